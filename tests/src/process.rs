@@ -535,10 +535,18 @@ pub async fn every_role(names: [&str; 4]) -> [Node; 4] {
 /// # Panics
 /// When they do not become so in time, with the last status.
 pub async fn three_voters(names: [&str; 3]) -> [Node; 3] {
-    let [first, second, third] = names;
-    let first = Node::found(first).await;
-    let second = Node::join(second, &first, &["--voter"]).await;
-    let third = Node::join(third, &first, &["--voter"]).await;
+    start_voters(names.map(Node::new)).await
+}
+
+/// As [`three_voters`], with nodes that were made before.
+///
+/// # Panics
+/// When they do not become so in time, with the last status.
+pub async fn start_voters(nodes: [Node; 3]) -> [Node; 3] {
+    let [mut first, mut second, mut third] = nodes;
+    first.start(&[]).await;
+    second.join_at(&first, &["--voter"]).await;
+    third.join_at(&first, &["--voter"]).await;
     for node in [&first, &second, &third] {
         wait::until("three voters, led by the first", LIMIT, async || {
             let status = node.status().await;

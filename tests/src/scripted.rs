@@ -164,6 +164,26 @@ impl Clients {
         command
     }
 
+    /// Returns the variables of a node that is to run the clients for the user of a home, where a
+    /// scripted model answers Claude Code. Codex has that in its own settings.
+    ///
+    /// # Panics
+    /// When the clients are in no folder.
+    pub fn variables(&self, home: &Home, model: &Model) -> Vec<(String, String)> {
+        let folder = |program: &Path| program.parent().expect("a folder").display().to_string();
+        let path = format!("{}:{}:{SEARCH_PATH}", folder(&self.claude), folder(&self.codex));
+        let variables = [
+            ("HOME", home.path.display().to_string()),
+            ("PATH", path),
+            ("IS_SANDBOX", "1".to_owned()),
+            ("ANTHROPIC_BASE_URL", model.url.clone()),
+            ("ANTHROPIC_API_KEY", KEY.to_owned()),
+            ("CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC", "1".to_owned()),
+            ("DISABLE_AUTOUPDATER", "1".to_owned()),
+        ];
+        variables.map(|(name, value)| (name.to_owned(), value)).into()
+    }
+
     /// Returns the command that ends what Claude Code runs in the background of a home.
     pub fn end_background(&self, home: &Home) -> Command {
         let mut command = home.command(&self.claude);
@@ -189,15 +209,16 @@ impl Clients {
     }
 
     /// Returns the command of Codex, whose terminals share a server: that one, and no argument,
-    /// says how it works. It asks its user about hooks.
+    /// says how it works. It asks its user about hooks, and about commands if `asks` is set.
     ///
     /// # Panics
     /// When its home cannot be written.
-    pub fn codex_of_server(&self, home: &Home, model: &Model) -> Command {
+    pub fn codex_of_server(&self, home: &Home, model: &Model, asks: bool) -> Command {
         let (project, url) = (home.path.join("project"), format!("{}/v1", model.url));
+        let policy = if asks { "untrusted" } else { "never" };
         let settings = format!(
             "model = \"scripted\"\nmodel_provider = \"scripted\"\n\
-             approval_policy = \"never\"\nsandbox_mode = \"danger-full-access\"\n\
+             approval_policy = \"{policy}\"\nsandbox_mode = \"danger-full-access\"\n\
              [model_providers.scripted]\nname = \"scripted\"\nwire_api = \"responses\"\n\
              base_url = {}\n[projects.{}]\ntrust_level = \"trusted\"\n",
             json!(url),

@@ -136,6 +136,9 @@ pub struct Session {
     /// The machine on which it is, if that is another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device: Option<String>,
+    /// The machine on which it goes on, if it has moved away from here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moved_to: Option<String>,
 }
 
 /// What happens in a session.

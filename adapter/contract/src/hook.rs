@@ -23,6 +23,8 @@ pub const PRE_TOOL_USE: &str = "PreToolUse";
 pub const POST_TOOL_USE: &str = "PostToolUse";
 /// A tool has run, and its result is an error.
 pub const POST_TOOL_USE_FAILURE: &str = "PostToolUseFailure";
+/// All tools have run that the model used at once.
+pub const POST_TOOL_BATCH: &str = "PostToolBatch";
 /// The turn is about to end.
 pub const STOP: &str = "Stop";
 /// The turn has ended because the model could not be reached.

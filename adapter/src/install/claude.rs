@@ -37,15 +37,17 @@ const PROJECTS: &str = "projects";
 /// call alone does not say whose it is, and those that wait for the person at the keyboard.
 const BEFORE_TOOLS: &str = "mcp__.*|AskUserQuestion|ExitPlanMode";
 
-/// What the node and the conversation have to hear of. `Stop` may wait for news until its time is
+/// What the node and the conversation have to hear of. Claude Code does not let a tool that failed
+/// end the turn, but lets `PostToolBatch` do it. `Stop` may wait for news until its time is
 /// over; after that, the one that wakes waits for an hour beside the idle conversation. The one for
 /// permissions waits beside the dialog, which may stay open for a day.
-const HOOKS: [Hook; 10] = [
+const HOOKS: [Hook; 11] = [
     Hook::new("SessionStart", "claude", 10),
     Hook::new("UserPromptSubmit", "claude", 10),
     Hook { matcher: Some(BEFORE_TOOLS), ..Hook::new("PreToolUse", "claude", 10) },
     Hook::new("PostToolUse", "claude", 10),
     Hook::new("PostToolUseFailure", "claude", 10),
+    Hook::new("PostToolBatch", "claude", 10),
     Hook::new("Stop", "claude", 600),
     Hook { wakes: true, ..Hook::new("Stop", "claude --wait", 3_700) },
     Hook::new("StopFailure", "claude", 10),

@@ -110,7 +110,10 @@ fn row(session: &Session) -> Vec<String> {
         session.id.clone(),
         session.agent.id().to_owned(),
         session.device.clone().unwrap_or_else(|| "this one".to_owned()),
-        state.to_owned(),
+        match &session.moved_to {
+            Some(machine) => format!("goes on on {machine}"),
+            None => state.to_owned(),
+        },
         local_time(crate::service::time::from_seconds(session.updated_at)),
         session.title.clone(),
         session.workspace.clone(),

@@ -178,7 +178,7 @@ impl Delivery {
                 self.forget(id);
                 Reaction::default()
             }
-            Kind::BeforeTool | Kind::Other => Reaction::default(),
+            Kind::BeforeTool | Kind::AfterTools | Kind::Other => Reaction::default(),
         }
     }
 

@@ -39,8 +39,9 @@
 use nexus_contract::approvals::QUESTION_TOOL;
 use nexus_contract::conversations::ClientKind;
 use nexus_contract::hook::{
-    HookAnswer, HookCall, HookInput, INTERRUPT, POST_TOOL_USE, POST_TOOL_USE_FAILURE, PRE_TOOL_USE,
-    SESSION_END, SESSION_START, STOP, STOP_FAILURE, USER_PROMPT_SUBMIT,
+    HookAnswer, HookCall, HookInput, INTERRUPT, POST_TOOL_BATCH, POST_TOOL_USE,
+    POST_TOOL_USE_FAILURE, PRE_TOOL_USE, SESSION_END, SESSION_START, STOP, STOP_FAILURE,
+    USER_PROMPT_SUBMIT,
 };
 use nexus_contract::{ApiError, ErrorCode, ids};
 use nexus_domain::command::{Client, Status};
@@ -68,6 +69,8 @@ pub(super) enum Kind {
     BeforeTool,
     /// A tool has run.
     AfterTool,
+    /// All tools have run that were used at once, whether they failed or not.
+    AfterTools,
     /// The turn is about to end.
     Stop,
     /// The turn has ended otherwise: by its user, or by an error.
@@ -166,7 +169,7 @@ impl ParsedHook {
             Kind::Start if self.starts_run() => Some(Activity::Status(Status::Idle)),
             // The conversation was compacted, perhaps in the middle of a turn.
             Kind::Start | Kind::End => Some(Activity::Seen),
-            Kind::Prompt | Kind::BeforeTool | Kind::AfterTool => {
+            Kind::Prompt | Kind::BeforeTool | Kind::AfterTool | Kind::AfterTools => {
                 Some(Activity::Status(Status::Working))
             }
             Kind::Stop | Kind::Interrupted => Some(Activity::Status(Status::Idle)),
@@ -220,6 +223,7 @@ fn kind(name: &str) -> (Kind, &'static str) {
         (Kind::BeforeTool, PRE_TOOL_USE),
         (Kind::AfterTool, POST_TOOL_USE),
         (Kind::AfterTool, POST_TOOL_USE_FAILURE),
+        (Kind::AfterTools, POST_TOOL_BATCH),
         (Kind::Stop, STOP),
         (Kind::Interrupted, STOP_FAILURE),
         (Kind::Interrupted, INTERRUPT),
@@ -305,6 +309,7 @@ mod tests {
             (USER_PROMPT_SUBMIT, None, Some(working), false),
             (PRE_TOOL_USE, None, Some(working), false),
             (POST_TOOL_USE, None, Some(working), false),
+            (POST_TOOL_BATCH, None, Some(working), false),
             (STOP, None, Some(idle), false),
             (SESSION_END, None, Some(Activity::Ended), false),
             ("SubagentStop", None, None, false),

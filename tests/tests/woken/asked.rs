@@ -11,7 +11,7 @@ use crate::clients;
 use crate::seat::{CLIENT, PRESS_AGAIN, Program, Seat, reached, step};
 
 /// Waits until a machine shows what an agent asks with a tool.
-async fn asked(node: &Node, tool: &str) -> Value {
+pub(crate) async fn asked(node: &Node, tool: &str) -> Value {
     wait::until(&format!("a wish for {tool}"), CLIENT, async || {
         let list = node.http().get("/api/coding/approvals").await.unwrap_or_default();
         let found = list["approvals"].as_array().cloned().unwrap_or_default();
@@ -29,7 +29,7 @@ async fn settled(node: &Node) {
     .await;
 }
 
-async fn answer(node: &Node, approval: &Value, words: &[&str]) {
+pub(crate) async fn answer(node: &Node, approval: &Value, words: &[&str]) {
     let id = text(&approval["id"]);
     let command = [&["agents", "answer", &id], words].concat();
     let _ended = node.nexus(&command).await.good();

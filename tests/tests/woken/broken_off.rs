@@ -6,7 +6,7 @@ use std::path::Path;
 use nexus_tests::process::Node;
 use serde_json::{Value, json};
 
-use crate::seat::{Program, Seat};
+use crate::seat::{Program, Seat, step};
 use crate::{Mishap, converse, is_seen};
 
 /// What the user types, and the model works on.
@@ -42,12 +42,7 @@ impl Cut {
             (Self::Answer, _) => json!({
                 "text": "too late", "after": WORK, "touch": busy, "wait_file": late,
             }),
-            (Self::Command, Program::Claude) => {
-                json!({"tool": "Bash", "input": {"command": command}, "after": WORK})
-            }
-            (Self::Command, Program::Codex | Program::CodexOfServer) => {
-                json!({"tool": "exec_command", "input": {"cmd": command}, "after": WORK})
-            }
+            (Self::Command, _) => step(of.shell(&command), json!({"after": WORK})),
             (Self::Refusal, _) => {
                 json!({"error": 400, "after": WORK, "touch": busy, "wait_file": late})
             }

@@ -14,8 +14,10 @@ mod asked;
 mod background;
 mod broken_off;
 mod crossed;
+mod moved;
 mod resumed;
 mod seat;
+mod steered;
 
 use std::path::Path;
 

@@ -25,6 +25,8 @@ pub(crate) enum Program {
     Codex,
     /// Codex, whose terminals share a server.
     CodexOfServer,
+    /// The same, and it asks before it runs a command.
+    CodexThatAsks,
 }
 
 impl Program {
@@ -43,10 +45,24 @@ impl Program {
             Self::Claude => {
                 json!({"tool": format!("mcp__plugin_nexus_n2n-nexus__{tool}"), "input": input})
             }
-            Self::Codex | Self::CodexOfServer => {
+            Self::Codex | Self::CodexOfServer | Self::CodexThatAsks => {
                 json!({"tool": tool, "namespace": "mcp__n2n_nexus", "input": input})
             }
         }
+    }
+
+    /// Returns the step that runs a command.
+    pub(crate) fn shell(self, command: &str) -> Value {
+        match self {
+            Self::Claude => json!({"tool": "Bash", "input": {"command": command}}),
+            Self::Codex | Self::CodexOfServer | Self::CodexThatAsks => {
+                json!({"tool": "exec_command", "input": {"cmd": command}})
+            }
+        }
+    }
+
+    fn has_server(self) -> bool {
+        matches!(self, Self::CodexOfServer | Self::CodexThatAsks)
     }
 
     /// Returns the command that a person types in the project folder of a home.
@@ -54,7 +70,9 @@ impl Program {
         match self {
             Self::Claude => clients.claude_at_keyboard(home, model),
             Self::Codex => clients.codex_at_keyboard(home, model),
-            Self::CodexOfServer => clients.codex_of_server(home, model),
+            Self::CodexOfServer | Self::CodexThatAsks => {
+                clients.codex_of_server(home, model, self == Self::CodexThatAsks)
+            }
         }
     }
 
@@ -92,13 +110,21 @@ impl Seat {
         folder: &Path,
     ) -> Self {
         let model = Model::start(folder, name, &steps).await;
-        let home = Home::new(folder, name);
-        let command = program.command(clients, &home, &model);
-        program.connect(node, &home).await;
-        let server = match program {
-            Program::CodexOfServer => Some(clients.codex_server(&home).await),
-            Program::Claude | Program::Codex => None,
-        };
+        Self::sit(clients, program, name, (&Home::new(folder, name), model), node).await
+    }
+
+    /// As [`Self::take`], in a home and with a model that are there already.
+    pub(crate) async fn sit(
+        clients: &Clients,
+        program: Program,
+        name: &'static str,
+        (home, model): (&Home, Model),
+        node: &Node,
+    ) -> Self {
+        let command = program.command(clients, home, &model);
+        program.connect(node, home).await;
+        let server =
+            if program.has_server() { Some(clients.codex_server(home).await) } else { None };
         let seat = Self { _server: server, ..Self::start(program, name, model, &command).await };
         seat.says("hello").await;
         seat
@@ -112,7 +138,7 @@ impl Seat {
         command: &Command,
     ) -> Self {
         let terminal = Terminal::start(command);
-        if program == Program::CodexOfServer {
+        if program.has_server() {
             terminal.shows("2. Trust all and continue").await;
             // A key that comes too early is lost.
             let mut pressed: Option<Instant> = None;

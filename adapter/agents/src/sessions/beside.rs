@@ -85,6 +85,7 @@ impl<'a> Beside<'a> {
             run: None,
             parent_id: notes.parent.clone(),
             truncated: scan.is_cut,
+            moved_to: None,
             device: None,
             open: false,
         }

@@ -96,7 +96,7 @@ impl Approvals {
         let is_over = |call: &AskCall| match event.kind() {
             Kind::AfterTool => event.is_use_of(&call.tool, &call.input_hash),
             Kind::Stop | Kind::Interrupted | Kind::Prompt | Kind::Start | Kind::End => true,
-            Kind::BeforeTool | Kind::Other => false,
+            Kind::BeforeTool | Kind::AfterTools | Kind::Other => false,
         };
         let mut open = nexus_rt::lock(&self.open);
         let of_session =

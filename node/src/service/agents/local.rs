@@ -141,6 +141,7 @@ impl Agents {
         let mut found = self.look(move |all, now| all.list(&wanted, now)).await?;
         let (runs, open) = (self.runs.list(RUNS), self.look(|all, _| all.open()).await?);
         found.iter_mut().for_each(|session| note_work(session, &runs, &open));
+        self.note_moves(self.cluster.node(), found.iter_mut());
         Ok(found)
     }
 
@@ -155,6 +156,7 @@ impl Agents {
         let mut found = found.ok_or_else(|| no_session(agent, &id))?;
         let open = self.look(|all, _| all.open()).await?;
         note_work(&mut found.session, &self.runs.list(RUNS), &open);
+        self.note_moves(self.cluster.node(), std::iter::once(&mut found.session));
         let of_session = |run: &Run| run.agent == agent && is_about(run, &id);
         let runs = self.runs.list(RUNS).into_iter().filter(of_session).map(shortened);
         found.runs = runs.collect();

@@ -1,6 +1,6 @@
 //! The other machines: which there are, how they are asked, and what they said last.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -163,6 +163,7 @@ impl Agents {
             let by_time = other.updated_at.total_cmp(&one.updated_at);
             by_time.then_with(|| (one.agent, &one.id).cmp(&(other.agent, &other.id)))
         };
+        leave_out_moved(&mut list.sessions, |session| session);
         list.sessions.sort_by(newest_first);
         list.sessions.truncate(wanted.limit);
         list
@@ -200,6 +201,12 @@ impl Agents {
             session.device = (!is_own).then(|| member.name.clone());
             session
         }));
+        // What a machine said last may be older than a move.
+        let of_member = |session: &&mut Session| match &session.device {
+            Some(name) => *name == member.name,
+            None => is_own,
+        };
+        self.note_moves(member.id, list.sessions.iter_mut().filter(of_member));
         list.machines.push(AgentMachine {
             name: member.name.clone(),
             is_this: is_own,
@@ -249,6 +256,7 @@ impl Agents {
                 ..AgentMachine::default()
             });
         }
+        leave_out_moved(&mut result.hits, |hit| &hit.session);
         result
             .hits
             .sort_by(|one, other| other.session.updated_at.total_cmp(&one.session.updated_at));
@@ -281,4 +289,12 @@ impl Agents {
         members.sort_by_key(|member| (member.id != self.cluster.node(), member.id));
         members
     }
+}
+
+/// Leaves out what stayed behind of sessions that have moved, if they are listed where they go on.
+fn leave_out_moved<T>(found: &mut Vec<T>, session: impl Fn(&T) -> &Session) {
+    let key = |found: &T| (session(found).agent, session(found).id.clone());
+    let goes_on: BTreeSet<_> =
+        found.iter().filter(|found| session(found).moved_to.is_none()).map(key).collect();
+    found.retain(|found| session(found).moved_to.is_none() || !goes_on.contains(&key(found)));
 }

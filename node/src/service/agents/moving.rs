@@ -4,6 +4,7 @@
 //! hold back what is typed there, and its node begins no run. If the session then does not arrive,
 //! the log has the old machine again.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,9 +13,9 @@ use nexus_agents::handover::{self, Offer, Placed};
 use nexus_agents::sessions::Origin;
 use nexus_contract::agents::{AgentKind, Freedom, Run, SessionStatus};
 use nexus_contract::coding::{CodingError, Reason, SendRequest};
-use nexus_contract::moving::{CopyList, MoveRequest, Moved};
-use nexus_domain::Command;
+use nexus_contract::moving::{CopyList, CopyView, MoveRequest, Moved};
 use nexus_domain::command::agents::AgentCommand;
+use nexus_domain::{Command, NodeId};
 use nexus_raft::MemberStatus;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -44,7 +45,38 @@ const GO_ON: &str = "You were interrupted because this conversation has moved to
 pub(super) struct Left {
     /// Whether a turn was going on.
     was_working: bool,
+    folder: Option<PathBuf>,
     offer: Offer,
+}
+
+/// A session that has come to another machine.
+#[derive(Debug, Default)]
+struct Arrived {
+    workspace: String,
+    left_out: Vec<String>,
+    /// How old the copy was from which it goes on.
+    as_of: Option<String>,
+    was_working: bool,
+}
+
+impl Arrived {
+    fn at(folder: PathBuf) -> Self {
+        Self { workspace: folder.display().to_string(), ..Self::default() }
+    }
+}
+
+fn step(machine: &MemberStatus, step: Step) -> (String, Question) {
+    (machine.name.clone(), Question::Move(step))
+}
+
+/// Says what to do about a machine that is away with a session.
+fn without_copy(error: CodingError, from: &MemberStatus, to: &MemberStatus) -> CodingError {
+    let text = format!(
+        "{}; {} keeps no copy of the session. If {} is gone for good, remove it from the cluster: \
+         then the session goes on from what another machine has of it",
+        error.message, to.name, from.name
+    );
+    CodingError::new(Reason::DeviceOffline, text)
 }
 
 impl Service {
@@ -58,51 +90,96 @@ impl Service {
         request: MoveRequest,
     ) -> Result<Moved, CodingError> {
         let (agent, id) = (request.agent, request.session_id.as_str());
-        let (from, to) =
-            (self.machine(request.device.as_deref())?, self.machine(Some(&request.to))?);
-        if from.id == to.id {
+        let listed = self.machine(request.device.as_deref())?;
+        let to = self.machine(Some(&request.to))?;
+        let holder = self.agents.holder(agent, id).unwrap_or(listed.id);
+        if holder == to.id && (listed.id == to.id || self.has(by, &to, agent, id).await?) {
             let text = format!("the session is on {} already: name another machine", to.name);
             return Err(CodingError::new(Reason::Usage, text));
         }
-        let step = |machine: &MemberStatus, step| (machine.name.clone(), Question::Move(step));
         let copies: CopyList = self.put(by, step(&to, Step::Copies)).await?;
-        self.hand_over(by, (agent, id), (&from, &to)).await?;
-        let arrived = async {
-            let leave = Step::Leave { agent, id: id.to_owned() };
-            let left: Left = match self.put(by, step(&from, leave)).await {
-                Err(error) if error.code == Reason::DeviceOffline => {
-                    let is_it = |copy: &&nexus_contract::moving::CopyView| {
-                        copy.agent == agent && copy.session_id == id && copy.on == to.name
-                    };
-                    let Some(copy) = copies.copies.iter().find(is_it) else { return Err(error) };
-                    let (id, folder) = (id.to_owned(), request.folder.clone());
-                    let take = Step::TakeCopy { agent, id, folder };
-                    let placed: Placed = self.put(by, step(&to, take)).await?;
-                    return Ok((placed, Vec::new(), copy.as_of.clone(), false));
-                }
-                left => left?,
-            };
-            let known = self.put(by, step(&to, Step::Know(left.offer))).await?;
-            let pack = Step::Pack { agent, id: id.to_owned(), known };
-            let packed: Packed = self.put(by, step(&from, pack)).await?;
-            let left_out = packed.manifest.left_out.clone();
-            let take =
-                Step::Take { from: from.name.clone(), packed, folder: request.folder.clone() };
-            let placed: Placed = self.put(by, step(&to, take)).await?;
-            Ok((placed, left_out, None, left.was_working))
-        };
-        let (placed, left_out, as_of, was_working) = match arrived.await {
+        if holder != to.id {
+            self.hand_over(by, (agent, id), (holder, to.id)).await?;
+        }
+        let members = self.cluster.local_status().members;
+        let mut sources: Vec<MemberStatus> =
+            members.into_iter().filter(|member| member.id == holder).collect();
+        // A move that broke off has left the session where it was.
+        sources.extend([listed, to.clone()]);
+        let arrived = match self.bring(by, &request, (&sources, &to), &copies).await {
             Ok(arrived) => arrived,
             Err(error) => {
-                // If even that fails, the next attempt says where the session is.
-                self.hand_over(by, (agent, id), (&to, &from)).await.ok();
+                if holder != to.id {
+                    // If even that fails, the next attempt finds the session where it is.
+                    self.hand_over(by, (agent, id), (to.id, holder)).await.ok();
+                }
                 return Err(error);
             }
         };
-        let workspace = placed.folder.display().to_string();
+        let Arrived { workspace, left_out, as_of, was_working } = arrived;
         let run = if was_working { self.go_on(by, &to, agent, id).await } else { None };
         let session_id = id.to_owned();
         Ok(Moved { agent, session_id, device: to.name, workspace, left_out, as_of, run })
+    }
+
+    /// Has a machine get a session from the first one that has it.
+    async fn bring(
+        &self,
+        by: &str,
+        request: &MoveRequest,
+        (sources, to): (&[MemberStatus], &MemberStatus),
+        copies: &CopyList,
+    ) -> Result<Arrived, CodingError> {
+        let (agent, id) = (request.agent, request.session_id.as_str());
+        for from in sources {
+            let leave = Step::Leave { agent, id: id.to_owned() };
+            let left: Left = match self.put(by, step(from, leave)).await {
+                Err(error) if error.code == Reason::NoSession => continue,
+                Err(error) if error.code == Reason::DeviceOffline => {
+                    let is_it = |copy: &&CopyView| {
+                        copy.agent == agent && copy.session_id == id && copy.on == to.name
+                    };
+                    let Some(copy) = copies.copies.iter().find(is_it) else {
+                        return Err(without_copy(error, from, to));
+                    };
+                    let (id, folder) = (id.to_owned(), request.folder.clone());
+                    let take = Step::TakeCopy { agent, id, folder };
+                    let placed: Placed = self.put(by, step(to, take)).await?;
+                    return Ok(Arrived { as_of: copy.as_of.clone(), ..Arrived::at(placed.folder) });
+                }
+                left => left?,
+            };
+            if from.id == to.id {
+                return Ok(Arrived::at(left.folder.unwrap_or_default()));
+            }
+            let known = self.put(by, step(to, Step::Know(left.offer))).await?;
+            let pack = Step::Pack { agent, id: id.to_owned(), known };
+            let packed: Packed = self.put(by, step(from, pack)).await?;
+            let left_out = packed.manifest.left_out.clone();
+            let take =
+                Step::Take { from: from.name.clone(), packed, folder: request.folder.clone() };
+            let placed: Placed = self.put(by, step(to, take)).await?;
+            let was_working = left.was_working;
+            return Ok(Arrived { left_out, was_working, ..Arrived::at(placed.folder) });
+        }
+        Err(no_session(agent, id))
+    }
+
+    /// Returns whether a machine has a session.
+    async fn has(
+        &self,
+        by: &str,
+        machine: &MemberStatus,
+        agent: AgentKind,
+        id: &str,
+    ) -> Result<bool, CodingError> {
+        let id = id.to_owned();
+        let question = Question::Session { agent, id, before: None, limit: Some(1), since: None };
+        match self.put::<Value>(by, (machine.name.clone(), question)).await {
+            Ok(_found) => Ok(true),
+            Err(error) if error.code == Reason::NoSession => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 
     /// Has the agent go on with what it was doing.
@@ -131,10 +208,9 @@ impl Service {
         &self,
         by: &str,
         (agent, session): (AgentKind, &str),
-        (from, to): (&MemberStatus, &MemberStatus),
+        (from, to): (NodeId, NodeId),
     ) -> Result<(), CodingError> {
         let (agent, session) = (agent.id().to_owned(), session.to_owned());
-        let (from, to) = (from.id, to.id);
         let command = Command::Agents(AgentCommand::HandOver { agent, session, from, to });
         let caller = CallerState::Known(person_caller(by));
         let call = Call { id_is_optional: true, ..Call::new("nexus move", caller) };
@@ -220,7 +296,8 @@ impl Agents {
                 tokio::time::sleep(LOOK).await;
             }
         }
-        Ok(Left { was_working, offer: self.offer(agent, id).await? })
+        let folder = self.origin_of(agent, id).await?.folder;
+        Ok(Left { was_working, folder, offer: self.offer(agent, id).await? })
     }
 
     /// Returns whether somebody works in a session now.

@@ -9,10 +9,11 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use nexus_agents::terminals;
-use nexus_contract::agents::AgentKind;
+use nexus_contract::agents::{AgentKind, Session};
 use nexus_contract::coding::Stopped;
-use nexus_domain::agents;
+use nexus_contract::hook::POST_TOOL_USE_FAILURE;
 use nexus_domain::command::Client;
+use nexus_domain::{NodeId, agents};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -57,7 +58,9 @@ impl Agents {
     pub(crate) fn gate(&self, event: &ParsedHook) -> Option<Value> {
         let agent = agent(event.client())?;
         let (is_tool, is_prompt) = match event.kind() {
-            Kind::BeforeTool | Kind::AfterTool => (true, false),
+            // Claude Code goes on whatever it is told then, and asks again after all tools.
+            Kind::AfterTool if event.name() == POST_TOOL_USE_FAILURE => return None,
+            Kind::BeforeTool | Kind::AfterTool | Kind::AfterTools => (true, false),
             Kind::Prompt => (false, true),
             Kind::Start | Kind::Stop | Kind::Interrupted | Kind::End | Kind::Other => {
                 self.halts.take(event.session());
@@ -80,6 +83,12 @@ impl Agents {
         Some(json!({"continue": false, "stopReason": format!("{name} has stopped this turn.")}))
     }
 
+    /// Returns the machine that the log names for a session: it has one once the session has moved.
+    pub(super) fn holder(&self, agent: AgentKind, session: &str) -> Option<NodeId> {
+        let read = self.cluster.read_local(|view| agents::holder(view, agent.id(), session));
+        read.ok().flatten().map(|holder| holder.node)
+    }
+
     /// Returns the machine on which a session goes on, if that is not this one.
     pub(super) fn elsewhere(&self, agent: AgentKind, session: &str) -> Option<String> {
         let own = self.cluster.node();
@@ -90,6 +99,31 @@ impl Agents {
         });
         // Who cannot read the state says so elsewhere.
         read.ok().flatten()
+    }
+
+    /// Notes in sessions of a machine where they go on, if they have moved away from it.
+    pub(super) fn note_moves<'a>(
+        &self,
+        machine: NodeId,
+        sessions: impl Iterator<Item = &'a mut Session>,
+    ) {
+        let noted = self.cluster.read_local(|view| {
+            let mut machines = None;
+            for session in sessions {
+                let holder = agents::holder(view, session.agent.id(), &session.id)?;
+                session.moved_to = match holder.filter(|holder| holder.node != machine) {
+                    None => None,
+                    Some(holder) => {
+                        let known = machines.take().map_or_else(|| Machines::load(view), Ok)?;
+                        Some(machines.insert(known).name(holder.node))
+                    }
+                };
+            }
+            Ok(())
+        });
+        if let Err(error) = noted {
+            tracing::warn!(%error, "where sessions go on cannot be read");
+        }
     }
 
     /// Returns this machine's name.
