@@ -179,6 +179,8 @@ impl Runs {
             device: None,
             steps: Vec::new(),
             seq: 0,
+            freedom: order.freedom,
+            usage: None,
         };
         tracing::info!(run = id, agent = order.agent.id(), by = order.by, "a message for an agent");
         let stop = shared.jobs.token().child_token();

@@ -269,6 +269,33 @@ pub struct Run {
     /// The number of its last event.
     #[serde(default)]
     pub seq: u64,
+    /// What it may do without asking.
+    #[serde(default)]
+    pub freedom: Freedom,
+    /// What it has cost so far, if its program says.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub usage: Option<Usage>,
+}
+
+/// What a run has cost, as its program counts it: nexus knows no prices.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub struct Usage {
+    /// The tokens that the model has read, those from its cache included.
+    pub input_tokens: u64,
+    /// Those of them that came from its cache.
+    pub cached_input_tokens: u64,
+    /// The tokens that it has written.
+    pub output_tokens: u64,
+    /// US dollars, if the program names them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cost_usd: Option<f64>,
+}
+
+impl fmt::Display for Usage {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "tokens: {} in, {} out", self.input_tokens, self.output_tokens)?;
+        self.cost_usd.map_or(Ok(()), |dollars| write!(formatter, ", ${dollars:.2}"))
+    }
 }
 
 /// How a run goes.
@@ -328,6 +355,15 @@ pub struct RunEvent {
     /// Whether the run ended because somebody stopped it.
     #[serde(default, skip_serializing_if = "is_false")]
     pub stopped: bool,
+    /// Whether it is the last event of its run.
+    #[serde(rename = "final", default, skip_serializing_if = "is_false")]
+    pub is_final: bool,
+    /// In the last event: how long the run took.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub duration_ms: Option<u64>,
+    /// In the last event: what the run has cost.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub usage: Option<Usage>,
 }
 
 /// The kinds of events of a run.

@@ -229,6 +229,8 @@ async fn follow(
             out.value(&found.run);
         } else if found.run.status != RunStatus::Done {
             out.note(&format!("{}: {}", found.run.status.word(), found.run.error));
+        } else if let Some(usage) = found.run.usage {
+            out.note(&usage.to_string());
         }
         let is_done = found.run.status == RunStatus::Done;
         return Ok(if is_done { Exit::Done } else { Exit::Failed });

@@ -1,5 +1,7 @@
 //! Claude Code: `claude -p` that speaks and reads JSON, and asks for permission over its pipes.
 
+mod meter;
+
 use std::ffi::OsString;
 
 use nexus_contract::agents::{Freedom, Phase};
@@ -7,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::said::{message_text, result, text_at, tool_label};
 use super::{AgentDriver, Decision, Said, Talk, Turn, Wish};
+use meter::Meter;
 
 #[derive(Debug)]
 pub(super) struct Claude;
@@ -27,7 +30,7 @@ impl AgentDriver for Claude {
 
     fn talk(&self, turn: &Turn<'_>) -> Box<dyn Talk> {
         let text = turn.text.to_owned();
-        Box::new(Pipes { text, told: 0, taken: 0, is_interrupted: false })
+        Box::new(Pipes { text, told: 0, taken: 0, is_interrupted: false, meter: Meter::default() })
     }
 
     fn is_unknown_session(&self, error: &str) -> bool {
@@ -47,6 +50,7 @@ struct Pipes {
     told: u32,
     taken: u32,
     is_interrupted: bool,
+    meter: Meter,
 }
 
 impl Pipes {
@@ -64,7 +68,8 @@ impl Talk for Pipes {
 
     fn hear(&mut self, line: &Value) -> Vec<Said> {
         self.taken += u32::from(line.get("isReplay") == Some(&Value::Bool(true)));
-        let mut said = read(line);
+        let mut said: Vec<_> = self.meter.hear(line).map(Said::Used).into_iter().collect();
+        said.extend(read(line));
         if self.taken > 0 && self.taken < self.told && !self.is_interrupted {
             said.retain(|said| !matches!(said, Said::Over(_)));
         }

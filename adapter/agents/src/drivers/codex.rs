@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use nexus_contract::agents::{AgentKind, Freedom, Phase};
+use nexus_contract::agents::{AgentKind, Freedom, Phase, Usage};
 use serde_json::{Value, json};
 
 use super::codex_exec::CodexExec;
-use super::said::{short, text_at};
+use super::said::{count_at, short, text_at};
 use super::{AgentDriver, Ask, Decision, Said, Talk, Turn};
 use crate::programs::Programs;
 use asks::Asks;
@@ -78,6 +78,8 @@ struct Server {
     /// Its terminals share it: what they are asked, [`Wishes`] hears.
     is_shared: bool,
     asks: Asks,
+    /// The tokens of the whole thread, as it named them last.
+    tokens: u64,
 }
 
 /// What an answer of the server is about.
@@ -115,6 +117,7 @@ impl Server {
             is_interrupted: false,
             is_shared: turn.is_shared,
             asks: Asks::default(),
+            tokens: 0,
         }
     }
 
@@ -172,6 +175,21 @@ impl Server {
         }
     }
 
+    /// Reads what the last answer of the model has cost. The server repeats that now and then, and
+    /// tells it of an earlier turn when a thread is opened.
+    fn used(&mut self, params: &Value) -> Option<Said> {
+        let tokens = count_at(params, "/tokenUsage/total/totalTokens");
+        let is_new = std::mem::replace(&mut self.tokens, tokens) != tokens;
+        let is_own = !self.turn.is_empty() && text_at(params, "/turnId") == self.turn;
+        let last = params.pointer("/tokenUsage/last").filter(|_| is_new && is_own)?;
+        Some(Said::Used(Usage {
+            input_tokens: count_at(last, "/inputTokens"),
+            cached_input_tokens: count_at(last, "/cachedInputTokens"),
+            output_tokens: count_at(last, "/outputTokens"),
+            cost_usd: None,
+        }))
+    }
+
     fn told(&mut self, method: &str, params: &Value) -> Vec<Said> {
         let is_other = text_at(params, "/threadId") != self.thread;
         if is_other {
@@ -193,6 +211,7 @@ impl Server {
                 Some(Said::Message(text_at(params, "/item/text").to_owned()))
             }
             "item/completed" => tool(item, Phase::Completed),
+            "thread/tokenUsage/updated" => self.used(params),
             "serverRequest/resolved" => {
                 let id = params.get("requestId").map(ToString::to_string);
                 id.and_then(|id| self.asks.forget(&id).then_some(Said::Withdraws(id)))

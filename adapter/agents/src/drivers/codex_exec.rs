@@ -2,7 +2,8 @@
 
 use std::ffi::OsString;
 
-use nexus_contract::agents::Phase;
+use nexus_contract::agents::{Phase, Usage};
+use serde::Deserialize as _;
 use serde_json::Value;
 
 use super::codex::{is_unknown_session, sandbox, tool};
@@ -44,7 +45,9 @@ struct Printed;
 
 impl Talk for Printed {
     fn hear(&mut self, line: &Value) -> Vec<Said> {
-        read(line)
+        // Its names for the counts are ours.
+        let usage = line.get("usage").and_then(|usage| Usage::deserialize(usage).ok());
+        usage.map(Said::Used).into_iter().chain(read(line)).collect()
     }
 }
 

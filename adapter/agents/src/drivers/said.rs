@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
-use nexus_contract::agents::Phase;
+use nexus_contract::agents::{Phase, Usage};
 use serde_json::Value;
 
 /// What a line says.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Said {
     /// The program has named its session.
     Session { id: String, model: Option<String> },
@@ -24,6 +24,8 @@ pub(crate) enum Said {
     Withdraws(String),
     /// Something went wrong, and the turn goes on.
     Trouble(String),
+    /// What the turn has cost since it last said so.
+    Used(Usage),
     /// The program waits for this line.
     Expects(String),
     /// The turn is over: with a text that may hold what no message said, or with an error.
@@ -53,6 +55,11 @@ pub enum Decision {
 /// Returns a text at a place in a value; an empty one if there is none.
 pub(super) fn text_at<'a>(value: &'a Value, pointer: &str) -> &'a str {
     value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
+}
+
+/// Returns a number at a place in a value; 0 if there is none.
+pub(super) fn count_at(value: &Value, pointer: &str) -> u64 {
+    value.pointer(pointer).and_then(Value::as_u64).unwrap_or_default()
 }
 
 /// Returns the text of a message, whose blocks belong together.

@@ -208,7 +208,7 @@ impl Heard {
     fn note(&mut self, said: &Said) {
         match said {
             Said::Session { .. } | Said::Tool { .. } | Said::Asks(_) => self.has_begun = true,
-            Said::Withdraws(_) | Said::Expects(_) => {}
+            Said::Withdraws(_) | Said::Expects(_) | Said::Used(_) => {}
             Said::Part(_) | Said::Message(_) | Said::Answer(_) => self.has_spoken = true,
             Said::Trouble(text) => self.trouble.clone_from(text),
             Said::Over(_) if self.over == Some(Ok(())) => {}

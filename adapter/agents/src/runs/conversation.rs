@@ -96,6 +96,7 @@ impl Conversation {
                 | Said::Message(_)
                 | Said::Answer(_)
                 | Said::Tool { .. }
+                | Said::Used(_)
                 | Said::Trouble(_) => {}
             }
         }

@@ -1,8 +1,9 @@
 //! A run as others see it: its record, and the events of late.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
-use nexus_contract::agents::{Phase, Run, RunEvent, RunEventKind, RunStatus};
+use nexus_contract::agents::{Phase, Run, RunEvent, RunEventKind, RunStatus, Usage};
 use tokio::sync::watch;
 
 use crate::drivers::Said;
@@ -79,6 +80,7 @@ impl Record {
             }
             Said::Asks(wish) => self.tool(Phase::Note, format!("asks for {}", wish.tool)),
             Said::Withdraws(_) | Said::Expects(_) => {}
+            Said::Used(more) => add(self.run.usage.get_or_insert_default(), more),
             Said::Trouble(text) => self.tool(Phase::Note, text),
             Said::Over(Ok(text)) => {
                 if !squeezed(&self.run.output).contains(&squeezed(&text)) {
@@ -116,7 +118,15 @@ impl Record {
         self.run.error = error.trim().chars().take(ERROR_CHARACTERS_MAX).collect();
         let kind = if status == RunStatus::Done { RunEventKind::Done } else { RunEventKind::Error };
         let event = self.event(kind, self.run.error.clone());
-        self.push(RunEvent { stopped: status == RunStatus::Stopped, ..event });
+        let took = Duration::try_from_secs_f64(now - self.run.started_at).unwrap_or_default();
+        self.push(RunEvent {
+            stopped: status == RunStatus::Stopped,
+            is_final: true,
+            session_id: Some(self.run.session_id.clone()).filter(|id| !id.is_empty()),
+            duration_ms: took.as_millis().try_into().ok(),
+            usage: self.run.usage,
+            ..event
+        });
     }
 
     /// Puts a whole message in the place of what came of it in parts.
@@ -158,6 +168,9 @@ impl Record {
             session_id: None,
             model: None,
             stopped: false,
+            is_final: false,
+            duration_ms: None,
+            usage: None,
         }
     }
 
@@ -179,6 +192,15 @@ impl Record {
         let excess = excess(&self.run.output);
         self.run.output.drain(..excess);
         self.message = self.message.map(|begin| begin.saturating_sub(excess));
+    }
+}
+
+fn add(sum: &mut Usage, more: Usage) {
+    sum.input_tokens = sum.input_tokens.saturating_add(more.input_tokens);
+    sum.cached_input_tokens = sum.cached_input_tokens.saturating_add(more.cached_input_tokens);
+    sum.output_tokens = sum.output_tokens.saturating_add(more.output_tokens);
+    if let Some(dollars) = more.cost_usd {
+        *sum.cost_usd.get_or_insert_default() += dollars;
     }
 }
 

@@ -23,6 +23,8 @@ fn record() -> Record {
         device: None,
         steps: Vec::new(),
         seq: 0,
+        freedom: nexus_contract::agents::Freedom::Edit,
+        usage: None,
     })
 }
 

@@ -239,6 +239,9 @@ fn shown(run: &Run, found: &Transcript, place: &str) -> Markup {
             RunStatus::Done if is_last && !run.asked_session_id.is_empty() && !run.resumed => {
                 p.quiet { "This went on as a new session: the old one could not be continued." }
             }
+            RunStatus::Done if is_last && is_said(run, found) => {
+                @if let Some(usage) = run.usage { p.quiet { (usage) } }
+            }
             RunStatus::Done | RunStatus::Failed | RunStatus::Stopped => {}
         }
     }
@@ -264,7 +267,10 @@ fn bubble(run: &Run, place: &str, with_text: bool) -> Markup {
             article id=(format!("{}-text", run.id)) class="letter own" { (parts::said(&run.text)) }
         }
         article.letter id=(run.id) {
-            header { (word) @if !run.by.is_empty() { " for " bdi { (run.by) } } }
+            header {
+                (word) @if !run.by.is_empty() { " for " bdi { (run.by) } }
+                @if let Some(usage) = run.usage { " · " (usage) }
+            }
             (steps(&run.steps))
             @if is_live && !run.output.is_empty() { (parts::said(&run.output)) }
             @if !run.error.is_empty() { p.bad { (run.error) } }
