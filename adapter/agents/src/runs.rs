@@ -185,6 +185,10 @@ impl Runs {
         tracing::info!(run = id, agent = order.agent.id(), by = order.by, "a message for an agent");
         let stop = shared.jobs.token().child_token();
         let task = Task { run: id, order, folder, stop, words: mpsc::channel(WORDS_MAX) };
+        if run.agent == AgentKind::Codex {
+            // The run may go on in a terminal's server, and asks there.
+            self.hear_terminals(run.agent);
+        }
         let mut begun = run.clone();
         let task = lock(&shared.board).add(run, task)?;
         match task {

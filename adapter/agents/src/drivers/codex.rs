@@ -246,9 +246,7 @@ impl Talk for Server {
     fn hear(&mut self, line: &Value) -> Vec<Said> {
         let params = line.get("params").unwrap_or(&Value::Null);
         match (line.get("method").and_then(Value::as_str), line.get("id")) {
-            (Some(_), Some(_)) if self.is_shared && text_at(params, "/threadId") != self.thread => {
-                Vec::new()
-            }
+            (Some(_), Some(_)) if self.is_shared => Vec::new(),
             (Some(method), Some(id)) => vec![self.asks.ask(id, method, params)],
             (Some(method), None) => self.told(method, params),
             (None, Some(id)) => {

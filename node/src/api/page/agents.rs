@@ -17,7 +17,7 @@ use super::visit::Visit;
 use crate::service::agents::{Follows, Wanted};
 use crate::service::time;
 pub(super) use act::{let_in, on_list, on_place};
-pub(super) use approval::card;
+pub(super) use approval::{card, settled};
 use place::Place;
 pub(super) use session::{changes, one};
 

@@ -62,6 +62,7 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     }
     let service = &visit.node().service;
     let approvals = service.with_contents(visit.person, needs.approvals.clone()).await;
+    let settled = agents::settled(visit)?;
     let there = conversations::present(visit, false).await?;
     let cluster = machines::sentence(visit).await;
     let last_unread = needs.letters.iter().rfind(|letter| letter.is_unread());
@@ -108,6 +109,7 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
                 (tasks::cards(&needs.tasks, true))
             }
         }
+        (settled)
         section #here aria-labelledby="there" {
             h2 #there { "Who is there" }
             (who_is_there(&there))

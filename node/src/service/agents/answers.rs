@@ -8,7 +8,8 @@ use nexus_contract::browsers::PERSON;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::Command;
 use nexus_domain::agents::{self, Approval};
-use nexus_domain::command::agents::{AgentCommand, Level};
+use nexus_domain::command::agents::{AgentCommand, Level, Verdict};
+use nexus_domain::events::{self, EventRow};
 use serde_json::Value;
 
 use super::Question;
@@ -20,8 +21,31 @@ use crate::service::{Call, Service, errors, time};
 
 /// How long the machine of an agent may take to say what exactly that wants.
 const CONTENTS_LIMIT: Duration = Duration::from_secs(2);
+/// How long it is shown what became of a question, and of how many.
+const SETTLED_MILLIS: u64 = 3_600_000;
+const SETTLED_MAX: usize = 5;
+/// The events that end a question.
+const ENDS: [&str; 3] = ["approval.answer", "approval.close", "approval.expire"];
 
 impl Service {
+    /// Returns what became of the last questions, the newest first.
+    ///
+    /// # Errors
+    /// If the local state cannot be read.
+    pub(crate) fn settled_approvals(&self) -> Result<Vec<EventRow>, ApiError> {
+        let mut ends = Vec::new();
+        for action in ENDS {
+            let read =
+                self.cluster.read_local(|view| events::list(view, Some(action), SETTLED_MAX));
+            ends.extend(read.map_err(errors::read_failed)?);
+        }
+        let since = self.clock.wall_millis().saturating_sub(SETTLED_MILLIS);
+        ends.retain(|event| event.at >= since);
+        ends.sort_by_key(|event| std::cmp::Reverse(event.tick));
+        ends.truncate(SETTLED_MAX);
+        Ok(ends)
+    }
+
     /// Returns what waits for somebody who may answer it, the oldest first.
     ///
     /// # Errors
@@ -76,13 +100,19 @@ impl Service {
         waiting.retain(|approval| approval.id.starts_with(&request.id) && !request.id.is_empty());
         let [approval] = waiting.as_slice() else {
             let text = if waiting.is_empty() {
-                "this does not wait for an answer any more: somebody was first, or it is not needed"
+                "nothing with this id waits for your answer: somebody was first, it has expired, \
+                 or you may not steer that machine's agents"
             } else {
                 "the id is that of several: give more of it"
             };
             return Err(ApiError::new(ErrorCode::Conflict, text));
         };
         let verdict = verdict(&approval.tool, request.allow);
+        let is_chosen = |answer: &Value| answer.as_str().is_none_or(|text| !text.trim().is_empty());
+        if verdict == Verdict::Answered && !request.answers.values().any(is_chosen) {
+            let text = "answers: the agent asks a question; choose an option, or say it in words";
+            return Err(ApiError::new(ErrorCode::InvalidArguments, text));
+        }
         if !request.answers.is_empty() {
             let question =
                 Question::Choose { id: approval.id.clone(), answers: request.answers.clone() };

@@ -99,8 +99,10 @@ impl Approvals {
             Kind::BeforeTool | Kind::AfterTools | Kind::Other => false,
         };
         let mut open = nexus_rt::lock(&self.open);
-        let of_session =
-            open.values_mut().filter(|dialog| dialog.call.session_id == event.session());
+        // A program that asks the node itself, without a hook, also says when that is over.
+        let of_session = open.values_mut().filter(|dialog| {
+            dialog.call.session_id == event.session() && !dialog.call.input_hash.is_empty()
+        });
         let mut found = false;
         for dialog in of_session.filter(|dialog| is_over(&dialog.call)) {
             dialog.end.get_or_insert(End::Keyboard);
@@ -178,7 +180,8 @@ impl Agents {
             }
         };
         let output = json!({"hookEventName": "PermissionRequest", "decision": decision});
-        Some(json!({"hookSpecificOutput": output}))
+        let who = format!("{name} has answered this through nexus.");
+        Some(json!({"hookSpecificOutput": output, "systemMessage": who}))
     }
 
     /// Tells the log that a dialog is open, and when it is not any more.

@@ -195,8 +195,24 @@ pub(super) fn close(
     if end == End::Keyboard {
         let detail = format!("{}, answered at the keyboard", approval.agent);
         events::record(context, "approval.close", Some(approval.tool), Some(detail))?;
+    } else {
+        note_unanswered(context, approval, "does not ask any more")?;
     }
     Ok(Reply::Done)
+}
+
+/// Says why a question has gone from the pages, unless an answer says it.
+fn note_unanswered(
+    context: &mut Context<'_, impl Store>,
+    approval: Approval,
+    why: &str,
+) -> Result<(), Fault> {
+    if approval.answer.is_some() {
+        return Ok(());
+    }
+    let machine = cluster::display_name(context.state, approval.node)?;
+    let detail = format!("{} on {machine} {why}", approval.agent);
+    events::record(context, "approval.expire", Some(approval.tool), Some(detail))
 }
 
 /// Closes everything that the agents of a machine wait for, because they are gone.
@@ -215,6 +231,7 @@ pub(crate) fn expire(context: &mut Context<'_, impl Store>, due: &Due) -> Result
     };
     let Some(approval) = approval(context.state, node, id)? else { return Ok(Reply::fired(0)) };
     forget(context, &approval)?;
+    note_unanswered(context, approval, "got no answer within a day")?;
     Ok(Reply::fired(1))
 }
 

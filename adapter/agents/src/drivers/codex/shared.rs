@@ -94,7 +94,7 @@ impl Wishes {
             self.followed.remove(thread);
             return Some(self.request("thread/unsubscribe", &json!({"threadId": thread})));
         }
-        let params = json!({"threadId": thread, "excludeTurns": true});
+        let params = json!({"threadId": thread});
         let said = self.request("thread/resume", &params);
         self.followed.insert(thread.to_owned(), (self.last_request, PathBuf::new()));
         Some(said)
@@ -111,6 +111,14 @@ impl Wishes {
                 let Some(thread) = line.pointer("/result/thread") else { return Vec::new() };
                 if let Some((_, folder)) = self.followed.values_mut().find(|(own, _)| *own == id) {
                     *folder = text_at(thread, "/cwd").into();
+                    // What it wants to change was told before anybody here followed it.
+                    let turn =
+                        thread.get("turns").and_then(Value::as_array).and_then(|all| all.last());
+                    let items = turn.and_then(|turn| turn.get("items")?.as_array());
+                    let items = items.into_iter().flatten();
+                    for item in items.filter(|item| text_at(item, "/status") == "inProgress") {
+                        self.asks.note(Some(item));
+                    }
                     return Vec::new();
                 }
                 self.note(text_at(thread, "/id"), thread.get("status")).into_iter().collect()

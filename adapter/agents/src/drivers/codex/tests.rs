@@ -82,7 +82,9 @@ fn a_server_that_terminals_share_keeps_what_they_have_allowed() {
     talk.begin();
     let told = expected(&talk.hear(&json!({"id": 1, "result": {}})));
     assert_eq!(told[1]["params"], json!({"threadId": "t-1"}));
-    let asked = json!({"id": 7, "method": "item/tool/requestUserInput", "params": {}});
+    talk.hear(&json!({"id": 2, "result": {"thread": {"id": "t-1"}}}));
+    let params = json!({"threadId": "t-1"});
+    let asked = json!({"id": 7, "method": "item/tool/requestUserInput", "params": params});
     assert_eq!(talk.hear(&asked), [], "that is heard elsewhere");
 }
 

@@ -3,11 +3,14 @@
 use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::approvals::{AnswerRequest, ApprovalView, QUESTION_TOOL};
+use nexus_contract::browsers::PERSON;
 use serde_json::{Map, Value};
 
 use super::super::address::{Form, link};
 use super::super::parts;
 use super::super::visit::Visit;
+use super::session::coloured;
+use crate::service::time;
 
 /// How many questions an agent asks at a time; more are answered at its keyboard.
 const QUESTIONS_MAX: usize = 8;
@@ -45,6 +48,28 @@ pub(in super::super) fn card(approval: &ApprovalView) -> Markup {
     }
 }
 
+/// Shows what became of the last questions, so that none goes without a word.
+pub(in super::super) fn settled(visit: &Visit<'_>) -> Result<Markup, ApiError> {
+    let ends = visit.node().service.settled_approvals()?;
+    Ok(html! {
+        @if !ends.is_empty() {
+            section #settled aria-labelledby="asked" {
+                h2 #asked { "Agents have asked" }
+                ul.plain {
+                    @for end in &ends {
+                        li {
+                            b { bdi { (end.target.as_deref().unwrap_or_default()) } } ": "
+                            bdi { (end.detail.as_deref().unwrap_or_default()) }
+                            @if end.actor.starts_with(PERSON) { ", by " (visit.who(&end.actor)) }
+                            " " span.quiet { (parts::moment(&time::text(end.at))) }
+                        }
+                    }
+                }
+            }
+        }
+    })
+}
+
 /// Shows with what a tool is to be used.
 fn wish(input: &Value) -> Markup {
     let text = |name: &str| input.get(name).and_then(Value::as_str);
@@ -61,6 +86,12 @@ fn wish(input: &Value) -> Markup {
         } @else if let (Some(path), Some(content)) = (path, text("content")) {
             p { "to write " code { (path) } }
             details { summary { "What it writes" } pre.wish { (content) } }
+        } @else if let Some(changes) = input.get("changes").and_then(Value::as_array) {
+            @for change in changes {
+                @let part = |name| change.get(name).and_then(Value::as_str).unwrap_or_default();
+                p { code { (part("path")) } }
+                pre.wish { (coloured(part("diff"))) }
+            }
         } @else if input.is_null() {
             p.quiet { "Its machine does not say with what." }
         } @else {

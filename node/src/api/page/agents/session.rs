@@ -182,7 +182,7 @@ pub(in super::super) async fn changes(visit: &Visit<'_>, place: &str) -> Result<
 }
 
 /// Marks the lines that are new or gone.
-fn coloured(diff: &str) -> Markup {
+pub(super) fn coloured(diff: &str) -> Markup {
     html! {
         @for line in diff.lines() {
             @if line.starts_with('+') && !line.starts_with("+++") { ins { (line) } "\n" }
