@@ -94,12 +94,12 @@ async fn a_session_goes_on_on_another_machine_and_comes_back() {
     let session = sofa.nexus(&["sessions", "5f0c", "--on", "sofa", "--json"]).await.json();
     assert_eq!(session["messages"], 4, "{session}");
     let refused = say(desk, "mend it twice", "desk").await.unwrap_err();
-    assert!(refused.contains("goes on on sofa"), "{refused}");
+    assert!(refused.contains("has moved to sofa"), "{refused}");
     let held = typed(desk).await;
     assert_eq!(held["decision"], "block", "{held}");
     assert!(text(&held["reason"]).contains("--to desk"), "{held}");
     let again = desk.nexus(&["move", "5f0c", "--on", "desk", "--to", "third"]).await;
-    assert!(again.stderr.contains("goes on on sofa"), "{again}");
+    assert!(again.stderr.contains("has moved to sofa"), "{again}");
 
     std::fs::write(team.there().join("clock.rs"), "three\n").unwrap();
     let _ended = desk.nexus(&["move", "5f0c", "--on", "sofa", "--to", "desk"]).await.good();
@@ -146,5 +146,5 @@ async fn a_copy_goes_on_when_a_lid_has_closed_without_warning() {
     })
     .await;
     let refused = say(&team.desk, "mend it twice", "desk").await.unwrap_err();
-    assert!(refused.contains("goes on on sofa"), "{refused}");
+    assert!(refused.contains("has moved to sofa"), "{refused}");
 }

@@ -21,6 +21,7 @@ use nexus_contract::agents::{AgentKind, Freedom};
 use serde_json::Value;
 
 use crate::programs::Programs;
+pub(crate) use claude::background::Background;
 pub use said::Decision;
 pub(crate) use said::{Said, Wish};
 

@@ -83,6 +83,11 @@ impl Programs {
         self.search.program(kind)
     }
 
+    /// Returns where the programs keep their files.
+    pub(crate) fn homes(&self) -> &Homes {
+        &self.homes
+    }
+
     /// Returns the folder in which an agent keeps its files.
     pub(crate) fn home_of(&self, kind: AgentKind) -> &Path {
         match kind {

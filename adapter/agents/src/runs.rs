@@ -9,7 +9,7 @@
 //! 3. `attempt`: one start of a program, and what comes of it.
 //! 4. `conversation`: what it asks, and what it is told while it works.
 //! 5. `process`: the life of a program; `family`: all that belongs to it; `shared`: a server that
-//!    was there before.
+//!    was there before; `typed`: a session in the background.
 //! 6. `listening`: what is heard of either, and how long it is waited for more.
 
 mod attempt;
@@ -25,8 +25,11 @@ mod order;
 mod process;
 mod record;
 mod shared;
+mod typed;
 
-use std::path::PathBuf;
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -46,6 +49,7 @@ use family::Family;
 use file::RunsFile;
 pub use order::{Order, Prior, RunError};
 use record::Record;
+use typed::Typed;
 
 /// How long [`Runs::shutdown`] waits besides for processes that have to be killed.
 const KILL_LIMIT: Duration = Duration::from_secs(5);
@@ -217,14 +221,15 @@ impl Runs {
         self.get(&run)
     }
 
-    /// Returns whether a run works in a session now.
+    /// Returns whether a run may still write into a session, also one that was stopped.
     pub fn is_live(&self, agent: AgentKind, session: &str) -> bool {
-        lock(&self.0.board).at_work(agent, session).is_some()
+        let is_there = |run: &Run| run.agent == agent && run.session_id == session;
+        lock(&self.0.board).runs().any(|run| is_there(run) && run.ended_at.is_none())
     }
 
-    /// Returns whether a terminal has a session open whose program lets others take part.
-    pub async fn is_open(&self, agent: AgentKind, session: &str) -> bool {
-        shared::holding(&self.0.programs, drivers::of(agent), session).await.is_some()
+    /// Returns the sessions that are open in the server which the terminals of a program share.
+    pub async fn shared(&self, agent: AgentKind) -> BTreeSet<String> {
+        shared::sessions(&self.0.programs, drivers::of(agent)).await.unwrap_or_default()
     }
 
     /// Ends the turn that goes on in a session, whoever has begun it; returns whether something was
@@ -233,9 +238,18 @@ impl Runs {
     /// That is a run of this node, or a terminal whose program lets others do that.
     pub async fn interrupt(&self, agent: AgentKind, session: &str) -> bool {
         let run = lock(&self.0.board).at_work(agent, session).map(|(run, _)| run.id.clone());
-        match run {
-            Some(run) => self.stop(&run),
-            None => shared::interrupt(&self.0.programs, agent, session).await,
+        match (run, Typed::find(&self.0, agent, session)) {
+            (Some(run), _) => self.stop(&run),
+            (None, Some(typed)) => typed.interrupt().await,
+            (None, None) => shared::interrupt(&self.0.programs, agent, session).await,
+        }
+    }
+
+    /// Ends the program of a session that runs in the background; returns whether there was one.
+    pub async fn close_background(&self, agent: AgentKind, session: &str) -> bool {
+        match Typed::find(&self.0, agent, session) {
+            Some(typed) => typed.close().await,
+            None => false,
         }
     }
 
@@ -362,6 +376,12 @@ async fn work(shared: Arc<Shared>, first: Task) {
 impl Shared {
     fn now(&self) -> f64 {
         Duration::from_millis(self.clock.wall_millis()).as_secs_f64()
+    }
+
+    fn environment(&self, agent: AgentKind, program: &Path) -> Vec<(OsString, OsString)> {
+        let mut environment = environment::of_agent(agent, std::env::vars_os());
+        environment.push(("PATH".into(), self.programs.path_for(program)));
+        environment
     }
 
     fn change(&self, run: &str, change: impl FnOnce(&mut Record)) {

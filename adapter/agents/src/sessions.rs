@@ -26,7 +26,7 @@ mod value;
 mod tests;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -107,11 +107,23 @@ impl Sessions {
         open::of_claude(&self.homes.claude)
     }
 
+    /// Returns those of them that run in the background, where anybody can type, with the names
+    /// that their program has for them there.
+    pub fn in_background(&self) -> BTreeMap<String, String> {
+        open::jobs(&self.homes.claude)
+    }
+
     /// Returns whether a program has a session open that says what it does, and then whether a turn
     /// goes on there.
     #[must_use]
     pub fn is_busy(&self, agent: AgentKind, session: &str) -> Option<bool> {
         (agent == AgentKind::Claude).then(|| open::is_busy(&self.homes.claude, session)).flatten()
+    }
+
+    /// Returns the same of all such sessions.
+    #[must_use]
+    pub fn turns(&self) -> BTreeMap<String, bool> {
+        open::turns(&self.homes.claude)
     }
 
     /// Returns the processes of Claude Code that have a session open.

@@ -38,3 +38,13 @@ fn programs(sessions: &Sessions, agent: AgentKind, session: &str) -> BTreeSet<i3
         AgentKind::Codex | AgentKind::Cursor => BTreeSet::new(),
     }
 }
+
+/// Asks the process of Codex to end that a hook has named, unless it is a server, which has the
+/// sessions of others too; returns whether it was asked.
+pub async fn close_codex(id: u32) -> bool {
+    let mut all = processes::own().await.into_iter();
+    let found = all.find(|process| u32::try_from(process.id) == Ok(id));
+    let found = found.filter(|process| !process.says("app-server"));
+    let program = found.and_then(|process| Pid::from_raw(process.id));
+    program.is_some_and(|program| kill_process(program, Signal::TERM).is_ok())
+}

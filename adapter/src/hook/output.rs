@@ -17,3 +17,19 @@ pub fn context(event: &str, text: &str) -> Option<Value> {
 pub fn hold(text: &str) -> Value {
     json!({"decision": "block", "reason": text})
 }
+
+/// Returns what keeps a tool from running; the model reads why.
+#[must_use]
+pub fn deny_tool(why: &str) -> Value {
+    json!({"hookSpecificOutput": {
+        "hookEventName": nexus_contract::hook::PRE_TOOL_USE,
+        "permissionDecision": "deny",
+        "permissionDecisionReason": format!("No tool runs in this turn any more: {why}"),
+    }})
+}
+
+/// Returns what ends a turn of Claude Code after a tool; its user reads why.
+#[must_use]
+pub fn end_turn(why: &str) -> Value {
+    json!({"continue": false, "stopReason": why})
+}

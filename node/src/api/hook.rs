@@ -30,7 +30,7 @@ pub(super) async fn receive(
     let agents = shared.node.service.agents();
     agents.hear(&event);
     let answer = match agents.gate(&event) {
-        Some(output) => HookAnswer { output: Some(output), wait: None },
+        Some(answer) => answer,
         None => hook::handle(&shared.node.presence, &shared.node.delivery, event),
     };
     metrics::histogram!("nexus_hook_seconds", "event" => name).record(since.elapsed());

@@ -111,7 +111,7 @@ fn row(session: &Session) -> Vec<String> {
         session.agent.id().to_owned(),
         session.device.clone().unwrap_or_else(|| "this one".to_owned()),
         match &session.moved_to {
-            Some(machine) => format!("goes on on {machine}"),
+            Some(machine) => format!("moved to {machine}"),
             None => state.to_owned(),
         },
         local_time(crate::service::time::from_seconds(session.updated_at)),

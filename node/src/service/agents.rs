@@ -11,6 +11,7 @@ mod copies;
 pub(crate) mod door;
 mod follow;
 mod grants;
+mod holders;
 mod lending;
 mod local;
 mod log;
@@ -50,7 +51,7 @@ pub(super) use machines::Asked;
 use machines::Known;
 use parcels::Parcels;
 pub(crate) use question::{Question, Step, Wanted};
-use terminals::Halts;
+use terminals::Terminals;
 
 /// The coding agents of this machine, and the way to those of the others.
 #[derive(Debug)]
@@ -71,8 +72,8 @@ pub(crate) struct Agents {
     pub(crate) approvals: Approvals,
     /// What the other machines said last.
     known: Mutex<Known>,
-    /// The turns that somebody has stopped in terminals.
-    halts: Halts,
+    /// What goes on in terminals.
+    terminals: Terminals,
     /// Sessions on their way to other machines.
     pub(super) parcels: Parcels,
     /// Copies of sessions on other machines.
@@ -145,7 +146,7 @@ impl Agents {
             lent,
             approvals: Approvals::default(),
             known: Mutex::default(),
-            halts: Halts::default(),
+            terminals: Terminals::default(),
             parcels,
             copies: Copies::open(data.join("coding/copies")),
             copying: tokio::sync::Mutex::default(),
@@ -184,6 +185,7 @@ impl Agents {
     /// Learns from a hook what a conversation does.
     pub(crate) fn hear(self: &Arc<Self>, event: &ParsedHook) {
         self.approvals.hear(event);
+        self.terminals.hear(event);
         let Some(agent) = terminals::agent(event.client()) else { return };
         if agent == AgentKind::Codex {
             self.runs.hear_terminals(agent);

@@ -123,7 +123,7 @@ async fn goes_on(program: Program, way: Way) {
     if way == Way::Moved {
         // Whoever types at the desk is told where it goes on.
         seat.terminal.enter("are you there").await;
-        seat.terminal.shows("goes on on sofa").await;
+        seat.terminal.shows("has moved to sofa").await;
     }
     assert_eq!(seat.model.steps().len(), before, "{seat}");
     reached(folder, "went on", &[]).await;

@@ -1,5 +1,6 @@
 //! Claude Code: `claude -p` that speaks and reads JSON, and asks for permission over its pipes.
 
+pub(super) mod background;
 mod meter;
 
 use std::ffi::OsString;

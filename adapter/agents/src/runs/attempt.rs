@@ -2,9 +2,11 @@
 
 use std::mem;
 
+use nexus_contract::agents::{AgentKind, Freedom};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use super::Shared;
 use super::board::Task;
 use super::conversation::{Conversation, Word};
 use super::fallback::with_prior;
@@ -12,7 +14,7 @@ use super::listening::{Listener, Others, Turn, Why};
 use super::process::{Ended, Launch, live};
 use super::record::Outcome;
 use super::shared;
-use super::{Shared, environment};
+use super::typed::Typed;
 use crate::drivers::{self, AgentDriver, Said, Talk};
 
 /// How much of a program's output that is no JSON is kept.
@@ -20,6 +22,10 @@ const PRINTED_CHARACTERS_MAX: usize = 300;
 
 /// How a server of Codex says that it has no such request.
 const NOT_UNDERSTOOD: &str = "Invalid request";
+
+/// A session that is open keeps the rights that its user gave it.
+const HAS_MORE_RIGHTS: &str = "this session is open, and cannot be held to reading: write a direct \
+                               message to its conversation, or begin a new session";
 
 /// Gives an agent its message, in a new session if it does not know the one that was asked for.
 pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
@@ -36,8 +42,16 @@ pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
     let Some(session) = order.session_id.as_deref() else {
         return work.attempt(None, &order.text).await.outcome();
     };
+    if let Some(typed) = Typed::find(shared, order.agent, session) {
+        if order.freedom == Freedom::ReadOnly {
+            return Outcome::Failed(HAS_MORE_RIGHTS.to_owned());
+        }
+        // Further messages wait for the end of the turn.
+        drop(work.words);
+        return typed.run(&task, work.until).await;
+    }
     // Cursor takes any id, and answers without the history of that session.
-    let is_known = order.agent != nexus_contract::agents::AgentKind::Cursor;
+    let is_known = order.agent != AgentKind::Cursor;
     if !order.prior.as_ref().map_or(is_known, |prior| prior.resumable) {
         again("the chat cannot be continued from here: this is a new one");
         return work.attempt(None, &continued()).await.outcome();
@@ -66,6 +80,10 @@ impl Work<'_> {
         if let Some(session) = session
             && let Some(server) = shared::holding(&self.shared.programs, driver, session).await
         {
+            if self.task.order.freedom == Freedom::ReadOnly {
+                let ended = Err(HAS_MORE_RIGHTS.to_owned());
+                return Attempt { driver, heard: Heard::default(), ended };
+            }
             return self.share(server, driver, session, text).await;
         }
         let first = self.start(driver, session, text).await;
@@ -105,8 +123,7 @@ impl Work<'_> {
             let ended = Err(format!("{agent} is not installed on this machine"));
             return Attempt { driver, heard: Heard::default(), ended };
         };
-        let mut environment = environment::of_agent(agent, std::env::vars_os());
-        environment.push(("PATH".into(), shared.programs.path_for(&program)));
+        let environment = shared.environment(agent, &program);
         let turn = self.turn(session, text, false);
         let arguments = driver.arguments(&turn);
         let (mut ear, input) = Ear::new(shared, task, driver.talk(&turn));

@@ -1,6 +1,7 @@
 //! A program's server that its terminals share: whoever works in a session there is heard by all,
 //! and several can steer it together.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -95,17 +96,26 @@ pub(super) async fn holding(
     driver: &dyn AgentDriver,
     session: &str,
 ) -> Option<Server> {
-    let socket = driver.socket(programs)?;
-    let open = Server::connect(&socket).await?.ask(driver.ask(Ask::Open)?).await;
-    let is_it = |said: &Said| matches!(said, Said::Session { id, .. } if id == session);
-    if open.iter().any(is_it) { Server::connect(&socket).await } else { None }
+    sessions(programs, driver).await?.get(session)?;
+    Server::connect(&driver.socket(programs)?).await
+}
+
+/// Returns the sessions that the server has open, if there is one.
+pub(super) async fn sessions(
+    programs: &Programs,
+    driver: &dyn AgentDriver,
+) -> Option<BTreeSet<String>> {
+    let open = Server::connect(&driver.socket(programs)?).await?.ask(driver.ask(Ask::Open)?).await;
+    let id = |said| if let Said::Session { id, .. } = said { Some(id) } else { None };
+    Some(open.into_iter().filter_map(id).collect())
 }
 
 impl Server {
     /// Connects; nothing if no server is there.
     pub(super) async fn connect(socket: &Path) -> Option<Self> {
         let connecting = async {
-            let stream = UnixStream::connect(socket).await.ok()?;
+            // It is a link, since the path of a socket has to be short and a home's may not be.
+            let stream = UnixStream::connect(socket.canonicalize().ok()?).await.ok()?;
             let opened = tokio_tungstenite::client_async("ws://localhost/", stream).await;
             opened.ok().map(|(socket, _)| Self(socket))
         };

@@ -1,7 +1,7 @@
 //! Which sessions a program has open now. Claude Code lets two programs go on with one session, and
 //! then it has two ends, of which each program knows only its own.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read as _;
 use std::path::Path;
 
@@ -24,6 +24,23 @@ struct Process {
     session_id: String,
     #[serde(default)]
     status: String,
+    /// Only one in the background has it.
+    job_id: Option<String>,
+}
+
+/// Returns the sessions that run in the background, each with the name to attach to it by.
+pub(super) fn jobs(home: &Path) -> BTreeMap<String, String> {
+    let job = |process: Process| Some((process.session_id, process.job_id?));
+    running(home).into_iter().filter_map(job).collect()
+}
+
+/// Returns the sessions that are open, each with whether a turn goes on there.
+pub(super) fn turns(home: &Path) -> BTreeMap<String, bool> {
+    let mut turns = BTreeMap::new();
+    for process in running(home).into_iter().filter(|process| !process.status.is_empty()) {
+        *turns.entry(process.session_id).or_default() |= process.status != IDLE;
+    }
+    turns
 }
 
 /// Returns the ids of Claude Code's sessions that are open.
@@ -39,8 +56,7 @@ pub(super) fn processes(home: &Path, session: &str) -> Vec<i32> {
 
 /// Returns whether a session is open, and then whether a turn goes on there.
 pub(super) fn is_busy(home: &Path, session: &str) -> Option<bool> {
-    let running = running(home).into_iter().filter(|process| process.session_id == session);
-    running.map(|process| process.status != IDLE).reduce(|one, other| one || other)
+    turns(home).remove(session)
 }
 
 fn running(home: &Path) -> Vec<Process> {

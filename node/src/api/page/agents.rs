@@ -187,7 +187,7 @@ fn line(session: &Session, here: &str) -> Markup {
             (session.agent) " on " (session.device.as_deref().unwrap_or(here))
             @if !session.workspace.is_empty() { ", in " code { (session.workspace) } }
             " · " (moment(session.updated_at))
-            @if let Some(machine) = &session.moved_to { " · goes on on " (machine) }
+            @if let Some(machine) = &session.moved_to { " · moved to " (machine) }
         }
     }
 }

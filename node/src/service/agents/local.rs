@@ -65,7 +65,10 @@ impl Agents {
             }
             Question::Search { words, agent, limit } => {
                 let limit = limit.min(SESSIONS_MAX);
-                json(&self.look(move |all, now| all.search(&words, agent, limit, now)).await?)
+                let mut hits =
+                    self.look(move |all, now| all.search(&words, agent, limit, now)).await?;
+                self.note_present(hits.iter_mut().map(|hit| &mut hit.session).collect()).await?;
+                json(&hits)
             }
             Question::Run { id, after } => {
                 let events = match after {
@@ -103,7 +106,9 @@ impl Agents {
                     let text = "only people may stop what somebody else has begun";
                     return Err(CodingError::new(Reason::NotAllowed, text));
                 }
-                json(&self.interrupt(asker, (agent, &id), close).await)
+                let Stopped { stopped } = self.interrupt(asker, (agent, &id)).await?;
+                let is_closed = close && self.close(agent, &id).await;
+                json(&Stopped { stopped: stopped || is_closed })
             }
             Question::Changes { agent, id } => json(&self.changes(agent, &id).await?),
             Question::Move(step) => self.step(asker, step).await,
@@ -139,10 +144,24 @@ impl Agents {
             limit: wanted.limit.min(SESSIONS_MAX),
         };
         let mut found = self.look(move |all, now| all.list(&wanted, now)).await?;
-        let (runs, open) = (self.runs.list(RUNS), self.look(|all, _| all.open()).await?);
-        found.iter_mut().for_each(|session| note_work(session, &runs, &open));
-        self.note_moves(self.cluster.node(), found.iter_mut());
+        self.note_present(found.iter_mut().collect()).await?;
         Ok(found)
+    }
+
+    /// Notes in sessions what their files do not tell: who works there, and which have moved.
+    async fn note_present(&self, mut sessions: Vec<&mut Session>) -> Result<(), CodingError> {
+        let (open, turns) = (self.in_terminals().await?, self.look(|all, _| all.turns()).await?);
+        let runs = self.runs.list(ORDERS);
+        for session in &mut sessions {
+            session.status = match (turns.get(&session.id), session.status) {
+                (Some(true), _) => SessionStatus::Running,
+                (Some(false), SessionStatus::Running) => SessionStatus::Active,
+                (_, written) => written,
+            };
+            note_work(session, &runs, &open);
+        }
+        self.note_moves(self.cluster.node(), sessions.into_iter());
+        Ok(())
     }
 
     async fn transcript(
@@ -154,9 +173,7 @@ impl Agents {
         let wanted = id.clone();
         let found = self.look(move |all, now| all.read(agent, &wanted, page, now)).await?;
         let mut found = found.ok_or_else(|| no_session(agent, &id))?;
-        let open = self.look(|all, _| all.open()).await?;
-        note_work(&mut found.session, &self.runs.list(RUNS), &open);
-        self.note_moves(self.cluster.node(), std::iter::once(&mut found.session));
+        self.note_present(vec![&mut found.session]).await?;
         let of_session = |run: &Run| run.agent == agent && is_about(run, &id);
         let runs = self.runs.list(RUNS).into_iter().filter(of_session).map(shortened);
         found.runs = runs.collect();
@@ -164,11 +181,12 @@ impl Agents {
         Ok(found)
     }
 
-    /// Waits until something was written into a session, or a run begins or ends.
+    /// Waits until something was written into a session, or a turn begins or ends.
     async fn wait_for_change(&self, agent: AgentKind, id: &str, since: f64) {
         let mut runs = self.runs.changes();
         let until = Instant::now() + WAIT;
-        while Instant::now() < until {
+        let was_busy = self.sessions.is_busy(agent, id);
+        while Instant::now() < until && self.sessions.is_busy(agent, id) == was_busy {
             let id = id.to_owned();
             let written = self.look(move |all, _| all.changed(agent, &id)).await.ok().flatten();
             let is_new = |at: SystemTime| {
@@ -186,14 +204,11 @@ impl Agents {
 
     /// Returns where a session comes from, if it can go on here.
     async fn origin(&self, agent: AgentKind, id: &str) -> Result<Origin, CodingError> {
-        let wanted = id.to_owned();
-        let found = self.look(move |all, _| all.origin(agent, &wanted).map(|it| (it, all.open())));
-        let (mut origin, open) = found.await?.ok_or_else(|| no_session(agent, id))?;
-        if let Some(machine) = self.elsewhere(agent, id) {
-            let text = format!("this session goes on on {machine}: write to it there");
-            return Err(CodingError::new(Reason::Busy, text));
+        if let Some(why) = self.closed(agent, id) {
+            return Err(CodingError::new(Reason::Busy, why));
         }
-        note_work(&mut origin.session, &self.runs.list(RUNS), &open);
+        let mut origin = self.origin_of(agent, id).await?;
+        self.note_present(vec![&mut origin.session]).await?;
         if origin.session.open {
             let text = format!(
                 "this session is open in a terminal, and would have two ends: write to the \
@@ -281,7 +296,7 @@ fn note_work(session: &mut Session, runs: &[Run], open: &BTreeSet<String>) {
         session.run = Some(run.id.clone());
         return;
     }
-    session.open = session.agent == AgentKind::Claude && open.contains(&session.id);
+    session.open = open.contains(&session.id) && own().all(|run| run.ended_at.is_some());
     // Of a turn that was stopped, the program may write no end.
     let ended = own().find_map(|run| run.ended_at);
     if session.status == SessionStatus::Running

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use nexus_agents::handover::{self, Offer, Placed};
 use nexus_agents::sessions::Origin;
-use nexus_contract::agents::{AgentKind, Freedom, Run, SessionStatus};
+use nexus_contract::agents::{AgentKind, Freedom, Run};
 use nexus_contract::coding::{CodingError, Reason, SendRequest};
 use nexus_contract::moving::{CopyList, CopyView, MoveRequest, Moved};
 use nexus_domain::command::agents::AgentCommand;
@@ -286,7 +286,7 @@ impl Agents {
     ) -> Result<Left, CodingError> {
         let was_working = self.is_working(agent, id).await?;
         if was_working {
-            self.interrupt(asker, (agent, id), false).await;
+            self.interrupt(asker, (agent, id)).await?;
             let until = Instant::now() + REST_LIMIT;
             while self.is_working(agent, id).await? {
                 if Instant::now() >= until {
@@ -298,21 +298,6 @@ impl Agents {
         }
         let folder = self.origin_of(agent, id).await?.folder;
         Ok(Left { was_working, folder, offer: self.offer(agent, id).await? })
-    }
-
-    /// Returns whether somebody works in a session now.
-    async fn is_working(&self, agent: AgentKind, id: &str) -> Result<bool, CodingError> {
-        let (is_run, is_busy) = (self.runs.is_live(agent, id), self.sessions.is_busy(agent, id));
-        // Of one that no program has open, what was written may end in the middle of a turn.
-        let is_open = match is_busy {
-            Some(is_busy) => is_busy,
-            None if agent == AgentKind::Codex => {
-                self.origin_of(agent, id).await?.session.status == SessionStatus::Running
-                    && self.runs.is_open(agent, id).await
-            }
-            None => false,
-        };
-        Ok(is_run || is_open)
     }
 
     async fn offer(&self, agent: AgentKind, id: &str) -> Result<Offer, CodingError> {

@@ -1,24 +1,23 @@
 //! Sessions that are open in a terminal: what their hooks are told, and how their turn ends from
 //! elsewhere.
 //!
-//! Claude Code takes no order from outside, but each tool that it has used asks a hook whether to
-//! go on. So the command that runs is ended, and then the turn.
+//! An ordinary terminal takes no order from outside, but its program asks a hook about tools. So
+//! Claude Code has its command ended, and then its turn; Codex is denied every tool until it ends
+//! the turn itself.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::Duration;
 
+use nexus_adapter::{hook as client, process};
 use nexus_agents::terminals;
-use nexus_contract::agents::{AgentKind, Session};
-use nexus_contract::coding::Stopped;
-use nexus_contract::hook::POST_TOOL_USE_FAILURE;
+use nexus_contract::agents::{AgentKind, SessionStatus};
+use nexus_contract::coding::{CodingError, Stopped};
+use nexus_contract::hook::{HookAnswer, POST_TOOL_USE_FAILURE, Process};
 use nexus_domain::command::Client;
-use nexus_domain::{NodeId, agents};
-use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{Agents, Asker};
-use crate::service::conversations::Machines;
 use crate::service::hook::{Kind, ParsedHook};
 
 /// How long a turn is ended that was to end: longer than most answers of a model take.
@@ -27,10 +26,17 @@ const HALT: Duration = Duration::from_secs(600);
 const CLOSE_LIMIT: Duration = Duration::from_secs(10);
 /// How often to look whether it has.
 const LOOK: Duration = Duration::from_millis(100);
+/// How many open sessions of Codex are known; further ones count as closed.
+const CODEX_MAX: usize = 1_000;
 
-/// The turns that somebody has stopped, by their sessions.
+/// What is known of the terminals of this machine, by their sessions.
 #[derive(Debug, Default)]
-pub(super) struct Halts(Mutex<BTreeMap<String, Halt>>);
+pub(super) struct Terminals {
+    /// The turns that somebody has stopped.
+    halts: Mutex<BTreeMap<String, Halt>>,
+    /// The processes of Codex: only its hooks tell which has which session.
+    codex: Mutex<BTreeMap<String, Process>>,
+}
 
 #[derive(Debug)]
 struct Halt {
@@ -38,123 +44,124 @@ struct Halt {
     until: Instant,
 }
 
-impl Halts {
-    fn add(&self, session: &str, by: &str) {
-        let until = Instant::now() + HALT;
-        nexus_rt::lock(&self.0).insert(session.to_owned(), Halt { by: by.to_owned(), until });
+impl Terminals {
+    /// Learns from a hook that a turn is over, and who has a session open.
+    pub(super) fn hear(&self, event: &ParsedHook) {
+        let session = event.session();
+        match event.kind() {
+            Kind::BeforeTool | Kind::AfterTool | Kind::AfterTools | Kind::Other => return,
+            Kind::Start | Kind::Prompt | Kind::Stop | Kind::Interrupted | Kind::End => {}
+        }
+        nexus_rt::lock(&self.halts).remove(session);
+        if event.client() != Client::Codex {
+            return;
+        }
+        let mut codex = nexus_rt::lock(&self.codex);
+        codex.retain(|known, process| {
+            known != session && process::is_running(process) == Some(true)
+        });
+        let process = event.process().and_then(|process| process.parse().ok());
+        if let Some(process) = process.filter(|_| event.kind() != Kind::End)
+            && codex.len() < CODEX_MAX
+        {
+            codex.insert(session.to_owned(), process);
+        }
     }
 
-    /// Returns who has stopped the turn of a session; it is asked once.
-    fn take(&self, session: &str) -> Option<String> {
-        let mut halts = nexus_rt::lock(&self.0);
+    /// Returns the sessions that Codex has open, with their processes.
+    fn codex(&self) -> BTreeMap<String, Process> {
+        let mut all = nexus_rt::lock(&self.codex).clone();
+        all.retain(|_, process| process::is_running(process) == Some(true));
+        all
+    }
+
+    fn halt(&self, session: &str, by: &str) {
+        let until = Instant::now() + HALT;
+        nexus_rt::lock(&self.halts).insert(session.to_owned(), Halt { by: by.to_owned(), until });
+    }
+
+    /// Says who has stopped the turn of a session, if somebody has.
+    fn halted(&self, session: &str) -> Option<String> {
+        let mut halts = nexus_rt::lock(&self.halts);
         halts.retain(|_, halt| halt.until > Instant::now());
-        halts.remove(session).map(|halt| halt.by)
+        let by = &halts.get(session)?.by;
+        let name = by.split_once(':').map_or(by.as_str(), |(_, name)| name);
+        Some(format!("{name} has stopped this turn"))
     }
 }
 
 impl Agents {
-    /// Returns what a hook is told instead of everything else: that its session goes on on another
-    /// machine, or that somebody has stopped its turn.
-    pub(crate) fn gate(&self, event: &ParsedHook) -> Option<Value> {
-        let agent = agent(event.client())?;
-        let (is_tool, is_prompt) = match event.kind() {
+    /// Returns what a hook is told instead of everything else: that its session has moved, or that
+    /// somebody has stopped its turn. The conversation is elsewhere then, or rests.
+    pub(crate) fn gate(&self, event: &ParsedHook) -> Option<HookAnswer> {
+        let (agent, session) = (agent(event.client())?, event.session());
+        let why = self.closed(agent, session).or_else(|| self.terminals.halted(session))?;
+        let output = match event.kind() {
+            Kind::Prompt => Some(client::hold(&why)),
+            Kind::BeforeTool => Some(client::deny_tool(&why)),
             // Claude Code goes on whatever it is told then, and asks again after all tools.
-            Kind::AfterTool if event.name() == POST_TOOL_USE_FAILURE => return None,
-            Kind::BeforeTool | Kind::AfterTool | Kind::AfterTools => (true, false),
-            Kind::Prompt => (false, true),
-            Kind::Start | Kind::Stop | Kind::Interrupted | Kind::End | Kind::Other => {
-                self.halts.take(event.session());
-                return None;
-            }
+            Kind::AfterTool if event.name() == POST_TOOL_USE_FAILURE => None,
+            // Codex would show its model the reason instead of what the tool has done.
+            Kind::AfterTool if agent == AgentKind::Codex => None,
+            Kind::AfterTool | Kind::AfterTools => Some(client::end_turn(&why)),
+            Kind::Start | Kind::Stop | Kind::Interrupted | Kind::End | Kind::Other => None,
         };
-        if let Some(machine) = self.elsewhere(agent, event.session()) {
-            let text = format!(
-                "This conversation goes on on {machine}. To bring it back: nexus move {} --to {}",
-                event.session(),
-                self.name()
-            );
-            return Some(match is_prompt {
-                true => json!({"decision": "block", "reason": text}),
-                false => json!({"continue": false, "stopReason": text}),
-            });
+        Some(HookAnswer { output, wait: None })
+    }
+
+    /// Returns the sessions that are open where nobody else can write as their user.
+    pub(super) async fn in_terminals(&self) -> Result<BTreeSet<String>, CodingError> {
+        let (mut open, shared) = self.look(|all, _| (all.open(), all.in_background())).await?;
+        open.retain(|session| !shared.contains_key(session));
+        let codex: BTreeSet<_> = self.terminals.codex().into_keys().collect();
+        if !codex.is_empty() {
+            open.extend(&codex - &self.runs.shared(AgentKind::Codex).await);
         }
-        let by = self.halts.take(event.session()).filter(|_| is_tool)?;
-        let name = by.split_once(':').map_or(by.as_str(), |(_, name)| name);
-        Some(json!({"continue": false, "stopReason": format!("{name} has stopped this turn.")}))
+        Ok(open)
     }
 
-    /// Returns the machine that the log names for a session: it has one once the session has moved.
-    pub(super) fn holder(&self, agent: AgentKind, session: &str) -> Option<NodeId> {
-        let read = self.cluster.read_local(|view| agents::holder(view, agent.id(), session));
-        read.ok().flatten().map(|holder| holder.node)
-    }
-
-    /// Returns the machine on which a session goes on, if that is not this one.
-    pub(super) fn elsewhere(&self, agent: AgentKind, session: &str) -> Option<String> {
-        let own = self.cluster.node();
-        let read = self.cluster.read_local(|view| {
-            let holder = agents::holder(view, agent.id(), session)?;
-            let other = holder.filter(|holder| holder.node != own);
-            other.map(|holder| Ok(Machines::load(view)?.name(holder.node))).transpose()
-        });
-        // Who cannot read the state says so elsewhere.
-        read.ok().flatten()
-    }
-
-    /// Notes in sessions of a machine where they go on, if they have moved away from it.
-    pub(super) fn note_moves<'a>(
-        &self,
-        machine: NodeId,
-        sessions: impl Iterator<Item = &'a mut Session>,
-    ) {
-        let noted = self.cluster.read_local(|view| {
-            let mut machines = None;
-            for session in sessions {
-                let holder = agents::holder(view, session.agent.id(), &session.id)?;
-                session.moved_to = match holder.filter(|holder| holder.node != machine) {
-                    None => None,
-                    Some(holder) => {
-                        let known = machines.take().map_or_else(|| Machines::load(view), Ok)?;
-                        Some(machines.insert(known).name(holder.node))
-                    }
-                };
-            }
-            Ok(())
-        });
-        if let Err(error) = noted {
-            tracing::warn!(%error, "where sessions go on cannot be read");
+    /// Returns whether somebody works in a session now.
+    pub(super) async fn is_working(&self, agent: AgentKind, id: &str) -> Result<bool, CodingError> {
+        if self.runs.is_live(agent, id) || self.sessions.is_busy(agent, id) == Some(true) {
+            return Ok(true);
         }
+        // Of one that no program has open, what was written may end in the middle of a turn.
+        Ok(agent == AgentKind::Codex
+            && self.origin_of(agent, id).await?.session.status == SessionStatus::Running
+            && (self.terminals.codex().contains_key(id)
+                || self.runs.shared(agent).await.contains(id)))
     }
 
-    /// Returns this machine's name.
-    pub(super) fn name(&self) -> String {
-        let own = self.cluster.node();
-        let name = self.cluster.read_local(|view| Ok(Machines::load(view)?.name(own)));
-        name.unwrap_or_else(|_unreadable| format!("node {own}"))
-    }
-
-    /// Ends the turn that goes on in a session, and the program that has it open if `close` is set.
+    /// Ends the turn that goes on in a session.
     pub(super) async fn interrupt(
         &self,
         asker: Asker<'_>,
         (agent, id): (AgentKind, &str),
-        close: bool,
-    ) -> Stopped {
-        let mut stopped = self.runs.interrupt(agent, id).await;
-        let is_open = || self.sessions.open().contains(id);
-        if agent == AgentKind::Claude && !stopped && is_open() {
-            self.halts.add(id, asker.by);
+    ) -> Result<Stopped, CodingError> {
+        let stopped = self.is_working(agent, id).await?;
+        if stopped && !self.runs.interrupt(agent, id).await {
+            self.terminals.halt(id, asker.by);
             terminals::end_commands(&self.sessions, agent, id).await;
-            stopped = true;
         }
-        if close && terminals::close(&self.sessions, agent, id) {
-            stopped = true;
-            let until = Instant::now() + CLOSE_LIMIT;
-            while is_open() && Instant::now() < until {
-                tokio::time::sleep(LOOK).await;
+        Ok(Stopped { stopped })
+    }
+
+    /// Ends the program that has a session open; returns whether there was one.
+    pub(super) async fn close(&self, agent: AgentKind, id: &str) -> bool {
+        let is_asked = match self.terminals.codex().get(id) {
+            Some(process) => terminals::close_codex(process.id).await,
+            None => {
+                self.runs.close_background(agent, id).await
+                    || terminals::close(&self.sessions, agent, id)
             }
+        };
+        let is_open =
+            || self.sessions.open().contains(id) || self.terminals.codex().contains_key(id);
+        let until = Instant::now() + CLOSE_LIMIT;
+        while is_asked && is_open() && Instant::now() < until {
+            tokio::time::sleep(LOOK).await;
         }
-        Stopped { stopped }
+        is_asked
     }
 }
 

@@ -1,0 +1,171 @@
+//! A session that Claude Code runs in the background. Any number of terminals can attach to it, and
+//! what is typed in one of them comes from its user: so nexus is one more terminal (decision 130).
+
+use std::ffi::OsString;
+use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use pty_process::{Command, Pty, Size};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::process::Child;
+use tokio::time::timeout;
+
+/// Stands before the line where its user types, and in its dialogs.
+const PROMPT: &[u8] = "❯".as_bytes();
+/// Puts aside what somebody else has typed so far; it comes back after the next message.
+const STASH: &str = "\x13";
+const ENTER: &str = "\r";
+const ESCAPE: &str = "\x1b";
+/// How much is pasted at once. More, or several lines, would reach the model as an attachment.
+const PASTE_CHARACTERS_MAX: usize = 400;
+/// How long the program may take to show the session, or to take keys.
+const LIMIT: Duration = Duration::from_secs(20);
+/// The pause after keys: some mean something else if another one follows at once.
+const PAUSE: Duration = Duration::from_millis(300);
+
+/// The way to such a session.
+#[derive(Debug)]
+pub(crate) struct Background {
+    pub(crate) program: PathBuf,
+    pub(crate) environment: Vec<(OsString, OsString)>,
+    /// The program's name for it.
+    pub(crate) job: String,
+}
+
+/// A terminal that shows it. The session goes on when this is dropped.
+pub(crate) struct Attached {
+    terminal: Pty,
+    program: Child,
+}
+
+impl Background {
+    /// Returns whether the program would take a message for a command to itself.
+    pub(crate) fn is_command(text: &str) -> bool {
+        printable(text).trim_start().starts_with(['/', '!'])
+    }
+
+    /// Opens a terminal, and waits until it shows the session.
+    pub(crate) async fn attach(&self) -> io::Result<Attached> {
+        let mut attached = self.start("attach")?;
+        timeout(LIMIT, attached.prompt()).await??;
+        attached.pause().await;
+        Ok(attached)
+    }
+
+    /// Ends the session's process, so that its service does not start it again.
+    pub(crate) async fn close(&self) -> io::Result<()> {
+        let mut stopping = self.start("stop")?;
+        timeout(LIMIT, stopping.program.wait()).await?.map(drop)
+    }
+
+    fn start(&self, verb: &str) -> io::Result<Attached> {
+        let (terminal, other_end) = pty_process::open().map_err(io::Error::other)?;
+        terminal.resize(Size::new(50, 160)).map_err(io::Error::other)?;
+        let program = Command::new(&self.program)
+            .args([verb, &self.job])
+            .env_clear()
+            .envs(self.environment.clone())
+            .env_remove("CI")
+            .env("TERM", "xterm-256color")
+            .kill_on_drop(true)
+            .spawn(other_end)
+            .map_err(io::Error::other)?;
+        Ok(Attached { terminal, program })
+    }
+}
+
+impl Attached {
+    /// Writes a message, without sending it.
+    pub(crate) async fn write(&mut self, text: &str) -> io::Result<()> {
+        self.press(STASH).await?;
+        self.press(&pasted(text)).await
+    }
+
+    /// Sends what was written. In a dialog, the same key would say yes.
+    pub(crate) async fn send(&mut self) -> io::Result<()> {
+        self.press(ENTER).await
+    }
+
+    /// Ends the turn that goes on.
+    pub(crate) async fn interrupt(&mut self) -> io::Result<()> {
+        self.press(ESCAPE).await
+    }
+
+    /// Lets a moment pass. The screen is read meanwhile, or the program would wait for that.
+    pub(crate) async fn pause(&mut self) {
+        timeout(PAUSE, discard(&mut self.terminal)).await.ok();
+    }
+
+    async fn press(&mut self, keys: &str) -> io::Result<()> {
+        let (screen, mut keyboard) = self.terminal.split();
+        tokio::select! {
+            written = timeout(LIMIT, keyboard.write_all(keys.as_bytes())) => written??,
+            () = discard(screen) => {}
+        }
+        self.pause().await;
+        Ok(())
+    }
+
+    async fn prompt(&mut self) -> io::Result<()> {
+        let mut shown = Vec::with_capacity(4_096);
+        while !shown.windows(PROMPT.len()).any(|bytes| bytes == PROMPT) {
+            shown.drain(..shown.len().saturating_sub(PROMPT.len()));
+            if self.terminal.read_buf(&mut shown).await? == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Reads a screen for as long as it is polled; its end is noticed by whoever writes.
+async fn discard(mut screen: impl tokio::io::AsyncRead + Unpin) {
+    tokio::io::copy(&mut screen, &mut tokio::io::sink()).await.ok();
+    std::future::pending().await
+}
+
+/// Leaves out what a terminal would take for a key.
+fn printable(text: &str) -> String {
+    text.chars().filter(|letter| !letter.is_control() || "\n\t".contains(*letter)).collect()
+}
+
+/// Returns a text as a terminal pastes it. The blank at its end keeps Enter from completing a
+/// file's name, or from beginning a line after a backslash.
+fn pasted(text: &str) -> String {
+    let mut keys = String::new();
+    for line in format!("{} ", printable(text).trim()).split_inclusive('\n') {
+        for part in line.chars().collect::<Vec<_>>().chunks(PASTE_CHARACTERS_MAX) {
+            keys.push_str("\x1b[200~");
+            keys.extend(part);
+            keys.push_str("\x1b[201~");
+        }
+    }
+    keys
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn no_text_presses_a_key(text in "(a|ü{390}|\r|\n|\x03|\u{9b}|\x1b\\[201~){0,20}") {
+            let keys = pasted(&text);
+            let mut whole = String::new();
+            for paste in keys.split_terminator("\x1b[201~") {
+                let part = paste.strip_prefix("\x1b[200~").unwrap();
+                assert!(!part.trim_end_matches('\n').contains(char::is_control), "{part:?}");
+                assert!(part.chars().count() <= PASTE_CHARACTERS_MAX);
+                whole.push_str(part);
+            }
+            assert_eq!(whole.trim(), text.replace(['\r', '\x03', '\u{9b}', '\x1b'], "").trim());
+        }
+    }
+
+    #[test]
+    fn a_command_is_known_behind_what_is_not_typed() {
+        assert!(["/clear", " !ls", "\x03\n/exit"].into_iter().all(Background::is_command));
+        assert!(!Background::is_command("look at /srv!"));
+    }
+}

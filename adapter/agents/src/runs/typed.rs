@@ -1,0 +1,177 @@
+//! A run in a session that its program keeps in the background: the message is typed there, and the
+//! answer is read from what the program writes down.
+
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use nexus_contract::agents::{AgentKind, Phase, Role, SessionMessage, SessionStatus, Transcript};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use super::Shared;
+use super::board::Task;
+use super::record::Outcome;
+use crate::drivers::{Background, Said};
+use crate::sessions::{Page, Sessions};
+
+const AGENT: AgentKind = AgentKind::Claude;
+/// How often to look what the program does.
+const LOOK: Duration = Duration::from_millis(100);
+/// How long it may take to begin with a message, or to end a turn.
+const KEY_LIMIT: Duration = Duration::from_secs(20);
+/// How long after the end of a turn it may still write the answer down.
+const WRITE_LIMIT: Duration = Duration::from_secs(3);
+/// How many messages are read at a look: more do not come between two.
+const MESSAGES: usize = 20;
+
+/// Such a session.
+pub(super) struct Typed<'a> {
+    shared: &'a Shared,
+    sessions: Arc<Sessions>,
+    id: &'a str,
+    background: Background,
+}
+
+/// How much of a session the record of a run has.
+struct Heard {
+    /// The message that was heard last, which may still grow.
+    place: u32,
+    words: String,
+    steps: usize,
+}
+
+impl<'a> Typed<'a> {
+    /// Finds a session, if it is in the background.
+    pub(super) fn find(shared: &'a Shared, agent: AgentKind, id: &'a str) -> Option<Self> {
+        let sessions = Arc::new(Sessions::new(shared.programs.homes().clone()));
+        let job = (agent == AGENT).then(|| sessions.in_background().remove(id))??;
+        let program = shared.programs.cli(agent)?;
+        let environment = shared.environment(agent, &program);
+        Some(Self { shared, sessions, id, background: Background { program, environment, job } })
+    }
+
+    /// Gives it a message once it rests, and follows the turn.
+    pub(super) async fn run(&self, task: &Task, until: Instant) -> Outcome {
+        if Background::is_command(&task.order.text) {
+            let text = "Claude Code would take this for a command: begin with neither / nor !";
+            return Outcome::Failed(text.to_owned());
+        }
+        self.tell(task, Said::Session { id: self.id.to_owned(), model: None });
+        let work = async {
+            if task.stop.run_until_cancelled(self.rest()).await.is_none() {
+                return Ok(Outcome::Stopped);
+            }
+            let first = self.say(&task.order.text).await?;
+            if let Some(outcome) = task.stop.run_until_cancelled(self.follow(task, first)).await {
+                return outcome;
+            }
+            self.interrupt().await;
+            Ok(Outcome::Stopped)
+        };
+        let outcome = timeout_at(until, work).await.map_err(io::Error::from).flatten();
+        outcome.unwrap_or_else(|error| {
+            let job = &self.background.job;
+            Outcome::Failed(format!(
+                "{error}: look at the session there with `claude attach {job}`"
+            ))
+        })
+    }
+
+    /// Ends the turn that goes on; returns whether there was one, and it has ended.
+    pub(super) async fn interrupt(&self) -> bool {
+        let pressed = async {
+            let mut attached = self.background.attach().await?;
+            attached.interrupt().await?;
+            io::Result::Ok(timeout(KEY_LIMIT, self.rest()).await?)
+        };
+        self.is_busy() && pressed.await.is_ok()
+    }
+
+    /// Ends its program; returns whether that could be asked.
+    pub(super) async fn close(&self) -> bool {
+        self.background.close().await.is_ok()
+    }
+
+    /// Types a message; returns the place that it has in the session.
+    async fn say(&self, text: &str) -> io::Result<u32> {
+        let mut attached = self.background.attach().await?;
+        let first = self.read().await?.session.messages;
+        attached.write(text).await?;
+        // A turn may open a dialog at any moment, which the next key would answer.
+        if self.is_busy() {
+            return Err(io::Error::other(
+                "another turn began, so the message is typed and not sent",
+            ));
+        }
+        attached.send().await?;
+        let until = Instant::now() + KEY_LIMIT;
+        while !self.is_busy() && self.read().await?.session.messages == first {
+            if Instant::now() >= until {
+                return Err(io::Error::other("Claude Code did not take the message"));
+            }
+            attached.pause().await;
+        }
+        Ok(first)
+    }
+
+    async fn follow(&self, task: &Task, first: u32) -> io::Result<Outcome> {
+        let mut heard = Heard { place: first, words: String::new(), steps: 0 };
+        let mut worked = Instant::now();
+        loop {
+            let is_busy = self.is_busy();
+            let found = self.read().await?;
+            for (message, place) in found.transcript.iter().zip(found.first..) {
+                heard.add(place, message).into_iter().for_each(|said| self.tell(task, said));
+            }
+            if is_busy {
+                worked = Instant::now();
+            } else if heard.place > first && found.session.status != SessionStatus::Running {
+                return Ok(Outcome::Done);
+            } else if worked.elapsed() >= WRITE_LIMIT {
+                return Err(io::Error::other("the turn ended without an answer"));
+            }
+            sleep(LOOK).await;
+        }
+    }
+
+    async fn rest(&self) {
+        while self.is_busy() {
+            sleep(LOOK).await;
+        }
+    }
+
+    fn is_busy(&self) -> bool {
+        self.sessions.is_busy(AGENT, self.id) == Some(true)
+    }
+
+    async fn read(&self) -> io::Result<Transcript> {
+        let (sessions, id) = (Arc::clone(&self.sessions), self.id.to_owned());
+        let now = SystemTime::UNIX_EPOCH + Duration::from_millis(self.shared.clock.wall_millis());
+        let read = move || sessions.read(AGENT, &id, Page { before: None, limit: MESSAGES }, now);
+        let found = self.shared.jobs.blocking("read sessions", read).await;
+        found.map_err(io::Error::other)?.ok_or_else(|| io::Error::other("its file is gone"))
+    }
+
+    fn tell(&self, task: &Task, said: Said) {
+        self.shared.change(&task.run, |record| record.hear(said));
+    }
+}
+
+impl Heard {
+    /// Returns what is new in a message.
+    fn add(&mut self, place: u32, message: &SessionMessage) -> Vec<Said> {
+        if place < self.place || message.role == Role::User {
+            return Vec::new();
+        }
+        if place > self.place {
+            *self = Self { place, words: String::new(), steps: 0 };
+        }
+        let words = message.words();
+        let new = words.strip_prefix(&self.words).unwrap_or(&words).trim();
+        let text = (!new.is_empty()).then(|| Said::Message(new.to_owned()));
+        let steps = message.steps.iter().skip(self.steps).cloned();
+        let steps = steps.map(|text| Said::Tool { phase: Phase::Started, text, counts: true });
+        (self.words, self.steps) = (words, message.steps.len());
+        text.into_iter().chain(steps).collect()
+    }
+}

@@ -1,0 +1,68 @@
+//! Which machine may write into a session that has moved (decision 133).
+
+use nexus_contract::agents::{AgentKind, Session};
+use nexus_domain::{NodeId, agents};
+
+use super::Agents;
+use crate::service::conversations::Machines;
+
+impl Agents {
+    /// Returns why nobody may write into a session on this machine, and what to do, if that is so.
+    pub(super) fn closed(&self, agent: AgentKind, session: &str) -> Option<String> {
+        let why = match self.elsewhere(agent, session) {
+            Some(machine) => format!("this session has moved to {machine}; to bring it back"),
+            None => return None,
+        };
+        Some(format!("{why}: nexus move {session} --to {}", self.name()))
+    }
+
+    /// Returns the machine that the log names for a session: it has one once the session has moved.
+    pub(super) fn holder(&self, agent: AgentKind, session: &str) -> Option<NodeId> {
+        let read = self.cluster.read_local(|view| agents::holder(view, agent.id(), session));
+        read.ok().flatten().map(|holder| holder.node)
+    }
+
+    /// Returns the machine on which a session goes on, if that is not this one.
+    pub(super) fn elsewhere(&self, agent: AgentKind, session: &str) -> Option<String> {
+        let own = self.cluster.node();
+        let read = self.cluster.read_local(|view| {
+            let holder = agents::holder(view, agent.id(), session)?;
+            let other = holder.filter(|holder| holder.node != own);
+            other.map(|holder| Ok(Machines::load(view)?.name(holder.node))).transpose()
+        });
+        // Who cannot read the state says so elsewhere.
+        read.ok().flatten()
+    }
+
+    /// Notes in sessions of a machine where they go on, if they have moved away from it.
+    pub(super) fn note_moves<'a>(
+        &self,
+        machine: NodeId,
+        sessions: impl Iterator<Item = &'a mut Session>,
+    ) {
+        let noted = self.cluster.read_local(|view| {
+            let mut machines = None;
+            for session in sessions {
+                let holder = agents::holder(view, session.agent.id(), &session.id)?;
+                session.moved_to = match holder.filter(|holder| holder.node != machine) {
+                    None => None,
+                    Some(holder) => {
+                        let known = machines.take().map_or_else(|| Machines::load(view), Ok)?;
+                        Some(machines.insert(known).name(holder.node))
+                    }
+                };
+            }
+            Ok(())
+        });
+        if let Err(error) = noted {
+            tracing::warn!(%error, "where sessions go on cannot be read");
+        }
+    }
+
+    /// Returns this machine's name.
+    pub(super) fn name(&self) -> String {
+        let own = self.cluster.node();
+        let name = self.cluster.read_local(|view| Ok(Machines::load(view)?.name(own)));
+        name.unwrap_or_else(|_unreadable| format!("node {own}"))
+    }
+}
