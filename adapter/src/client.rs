@@ -164,6 +164,8 @@ fn with_id(error: ApiError, request_id: Option<&str>) -> ApiError {
 pub struct LocalNode {
     source: EndpointSource,
     line: Arc<Mutex<Option<Line>>>,
+    /// How long an answer may take.
+    limit: Duration,
 }
 
 /// The connections to one endpoint. A node that starts again has another one, or proves itself
@@ -178,7 +180,13 @@ impl LocalNode {
     /// Creates the client without connecting.
     #[must_use]
     pub fn new(source: EndpointSource) -> Self {
-        Self { source, line: Arc::default() }
+        Self { source, line: Arc::default(), limit: RESPONSE_LIMIT }
+    }
+
+    /// Returns the client for work that takes longer than a call.
+    #[must_use]
+    pub fn with_limit(self, limit: Duration) -> Self {
+        Self { limit, ..self }
     }
 
     /// Returns the connections to where the node is now.
@@ -394,7 +402,7 @@ impl LocalNode {
     ) -> Result<(String, Bytes), ClientError> {
         let Line { endpoint: Endpoint { url, token, .. }, http } = self.line()?;
         let is_write = method != Method::GET;
-        let mut request = http.request(method, format!("{url}{path}")).timeout(RESPONSE_LIMIT);
+        let mut request = http.request(method, format!("{url}{path}")).timeout(self.limit);
         if let Some(token) = &token {
             request = request.bearer_auth(token);
         }
@@ -420,7 +428,7 @@ impl LocalNode {
             return self.not_reachable(url.into(), reason, false);
         }
         let reason = if error.is_timeout() && !error.is_connect() {
-            format!("no answer within {} s", RESPONSE_LIMIT.as_secs())
+            format!("no answer within {} s", self.limit.as_secs())
         } else {
             root_cause(error)
         };

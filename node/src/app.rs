@@ -161,7 +161,14 @@ impl App {
             search_path: config::search_path(),
             home: config::home().unwrap_or_default(),
         };
-        let agents = Agents::new(cluster.clone(), Arc::clone(&clock), jobs.clone(), data, places);
+        let agents = Agents::new(
+            cluster.clone(),
+            Arc::clone(&clock),
+            jobs.clone(),
+            Arc::clone(&presence),
+            data,
+            places,
+        );
         let delivery = Arc::new(Delivery::new(
             cluster.clone(),
             Arc::clone(&presence),

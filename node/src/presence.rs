@@ -230,6 +230,11 @@ impl Presence {
         self.lock().sessions.conversation(session).to_owned()
     }
 
+    /// Returns the session that speaks for a conversation.
+    pub(crate) fn session_of(&self, conversation: &str) -> String {
+        self.lock().sessions.session(conversation).to_owned()
+    }
+
     /// Has a new session go on with the conversation of an earlier one, whose end may be told
     /// later.
     pub(crate) fn go_on(&self, session: &str, earlier: &str) {

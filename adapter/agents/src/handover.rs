@@ -99,6 +99,8 @@ pub struct Placed {
     pub root: PathBuf,
     /// The session's file.
     pub file: PathBuf,
+    /// Where that is kept which was here of the session, if it had gone another way.
+    pub set_aside: Option<PathBuf>,
 }
 
 /// Why a session could not be handed over; then nothing has changed.
@@ -141,7 +143,7 @@ pub enum HandoverError {
     )]
     WentOn(PathBuf),
     /// A program has the session open on this machine.
-    #[error("a program has session {session} open here: {how}, then place the parcel again")]
+    #[error("a program has session {session} open here: {how}, then try again")]
     Open {
         /// Its id.
         session: String,
@@ -273,7 +275,22 @@ impl Manifest {
 ///
 /// If something is in the way, or the parcel is damaged.
 pub fn place(parcel: &Path, homes: &Homes, folder: Option<&Path>) -> Result<Placed, HandoverError> {
-    place::place(parcel, homes, folder)
+    place::place(parcel, homes, folder, None)
+}
+
+/// Does the same as [`place()`], also if the session has gone another way here: what it was here is
+/// kept in the folder `aside`. Programs write into a session even when its prompts are held back.
+///
+/// # Errors
+///
+/// If something else is in the way, or the parcel is damaged.
+pub fn place_over(
+    parcel: &Path,
+    homes: &Homes,
+    folder: Option<&Path>,
+    aside: &Path,
+) -> Result<Placed, HandoverError> {
+    place::place(parcel, homes, folder, Some(aside))
 }
 
 /// Makes a folder that is gone when it is dropped.

@@ -134,8 +134,15 @@ impl Sessions {
     /// Returns sessions, those first in which something was written last.
     #[must_use]
     pub fn list(&self, wanted: &Wanted, now: SystemTime) -> Vec<Session> {
+        self.list_named("", wanted, now)
+    }
+
+    /// Returns those of them whose ids begin so, however old they are.
+    #[must_use]
+    pub fn list_named(&self, begin: &str, wanted: &Wanted, now: SystemTime) -> Vec<Session> {
         let beside = Beside::new(&self.homes);
-        let files = self.files(wanted.agent);
+        let mut files = self.files(wanted.agent);
+        files.retain(|file| file.id.starts_with(begin));
         let mut files = files.as_slice();
         let mut sessions = Vec::new();
         while sessions.len() < wanted.limit && !files.is_empty() {

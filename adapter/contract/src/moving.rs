@@ -1,6 +1,7 @@
 //! Moving a session of a coding agent to another machine, and keeping a copy of it there.
 
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -14,6 +15,8 @@ use crate::schema;
 pub const PATH_MOVE: &str = "/api/coding/move";
 /// `GET` the [`CopyList`] of a machine (`device=`). `POST` a [`CopyRequest`]; returns the new list.
 pub const PATH_COPIES: &str = "/api/coding/copies";
+/// How long either may take: a repository of gigabytes over a slow link.
+pub const MOVE_LIMIT: Duration = Duration::from_secs(3_600);
 
 /// Has a session go on on another machine, with its history and the files of its folder.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -62,6 +65,12 @@ pub struct Moved {
     /// When it was copied, if the machine from which it comes was away.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_of: Option<String>,
+    /// Where that machine keeps what it had of the session before, if that had gone another way.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub set_aside: Option<String>,
+    /// Why the agent does not go on, though it was at work.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trouble: Option<String>,
     /// The run that goes on with what the agent was doing, if it was at work.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<Run>,

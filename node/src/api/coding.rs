@@ -99,6 +99,7 @@ impl IntoResponse for Refusal {
 pub(super) struct Params {
     agent: Option<AgentKind>,
     workspace: Option<String>,
+    id: Option<String>,
     limit: Option<usize>,
     device: Option<String>,
     fresh: bool,
@@ -110,8 +111,8 @@ pub(super) struct Params {
 }
 
 impl QueryParams for Params {
-    const USAGE: &str = "give agent, workspace, limit, device, fresh, before, since, after, words \
-                         or by";
+    const USAGE: &str = "give agent, workspace, id, limit, device, fresh, before, since, after, \
+                         words or by";
 
     fn set(&mut self, name: &str, value: String) -> Option<Result<(), ApiError>> {
         fn number<T: std::str::FromStr>(name: &str, value: &str) -> Result<Option<T>, ApiError> {
@@ -125,6 +126,7 @@ impl QueryParams for Params {
                     self.agent = Some(value.parse().map_err(|text: String| bad_query(text))?);
                 }
                 "workspace" => self.workspace = given(value.clone()),
+                "id" => self.id = given(value.clone()),
                 "limit" => self.limit = number(name, &value)?,
                 "device" => self.device = given(value.clone()),
                 "fresh" => self.fresh = value == "1" || parse_bool(name, &value)?,
@@ -178,7 +180,7 @@ async fn sessions(
 ) -> Result<Json<SessionList>, Refusal> {
     let agents = shared.node.service.agents();
     let (limit, by) = (params.limit(), asker(params.by));
-    let wanted = Wanted { agent: params.agent, workspace: params.workspace, limit };
+    let wanted = Wanted { agent: params.agent, workspace: params.workspace, id: params.id, limit };
     if params.device.as_deref() == Some(ALL) {
         return Ok(Json(agents.everywhere(&by, &wanted).await));
     }

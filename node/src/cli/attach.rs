@@ -41,7 +41,7 @@ pub(crate) struct AttachArgs {
 
 /// Follows the session until the end of the input.
 pub(crate) async fn run(args: AttachArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let session = args.machine.find(&args.session).await?;
+    let mut session = args.machine.find(&args.session).await?;
     out.note(&format!("{} ({})", session.title, session.agent));
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     let mut shown: Option<u32> = None;
@@ -52,7 +52,8 @@ pub(crate) async fn run(args: AttachArgs, out: &mut Out) -> Result<Exit, Failure
     loop {
         let before = std::mem::take(&mut since);
         let query = [("since", before.as_str())];
-        let mut change = pin!(read(&args.machine, &session, &query));
+        let asked = session.clone();
+        let mut change = pin!(read(&args.machine, &asked, &query));
         let found = loop {
             tokio::select! {
                 found = &mut change => break found?,
@@ -70,6 +71,7 @@ pub(crate) async fn run(args: AttachArgs, out: &mut Out) -> Result<Exit, Failure
                 },
             }
         };
+        session.open = found.session.open;
         since = found.session.updated_at.to_string();
         let count = u32::try_from(found.transcript.len()).unwrap_or(u32::MAX);
         let all = found.first.saturating_add(count);

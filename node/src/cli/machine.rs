@@ -2,13 +2,12 @@
 
 use nexus_contract::agents::Session;
 use nexus_contract::coding::{AgentMachine, AgentsView, PATH_CODING, PATH_SESSIONS, SessionList};
+use nexus_contract::conversations::PeersOutput;
+use nexus_contract::http::PATH_PEERS;
 use nexus_contract::{ApiError, ErrorCode};
 
 use super::person::PersonArgs;
 use super::{Failure, Local, percent_encoded};
-
-/// How many sessions are looked through for one that is named by the beginning of its id.
-const LOOKED: usize = 200;
 
 /// Which machine, and who asks.
 #[derive(Debug, Clone, clap::Args)]
@@ -68,22 +67,39 @@ impl MachineArgs {
         }
     }
 
-    /// Finds a session by its id or the beginning of it, on whichever machine it is.
+    /// Returns the sessions whose ids begin so. Of a machine that is away, there is what is known.
+    async fn named(&self, id: &str, machine: Option<&str>) -> Result<Vec<Session>, Failure> {
+        let node = self.local.node()?;
+        let path = |device| self.path(PATH_SESSIONS, &[("id", id), ("device", device)]);
+        let error = match node.get::<SessionList>(&path(machine.unwrap_or("all"))).await {
+            Ok(list) => return Ok(list.sessions),
+            Err(error) => error,
+        };
+        let Some(machine) = machine else { return Err(error.into()) };
+        let mut known = node.get::<SessionList>(&path("all")).await?.sessions;
+        known
+            .retain(|it| it.device.as_ref().is_some_and(|name| name.eq_ignore_ascii_case(machine)));
+        if known.is_empty() { Err(error.into()) } else { Ok(known) }
+    }
+
+    /// Finds a session by the name of its conversation, by its id or by the beginning of that, on
+    /// whichever machine it is.
     pub(super) async fn find(&self, name: &str) -> Result<Session, Failure> {
-        let (id, machine) = name.split_once('@').unwrap_or((name, ""));
-        let (agent, id) = id.split_once(':').unwrap_or(("", id));
-        if id.is_empty() {
+        let name = name.trim();
+        let path = format!("{PATH_PEERS}?includeOffline=true");
+        let peers: PeersOutput = self.local.node()?.get(&path).await?;
+        let peer = peers.peers.iter().find(|peer| peer.name.eq_ignore_ascii_case(name));
+        let (id, machine) = match (peer, name.split_once('@')) {
+            (Some(peer), _) => (peer.id.as_str(), self.on.as_deref()),
+            (None, Some((id, machine))) => (id, Some(machine)),
+            (None, None) => (name, self.on.as_deref()),
+        };
+        if id.is_empty() || id.ends_with(':') {
             return Err(Failure::Usage("the session's id is missing".to_owned()));
         }
-        let limit = LOOKED.to_string();
-        let mut found = self.sessions(&[("agent", agent), ("limit", &limit)]).await?.sessions;
-        if let Some(on) = &self.on {
-            found.iter_mut().for_each(|session| session.device = Some(on.clone()));
-        }
-        let is_there = |session: &Session| {
-            machine.is_empty() || session.device.as_deref().unwrap_or(machine) == machine
-        };
-        found.retain(|session| session.id.starts_with(id) && is_there(session));
+        let (agent, own) = id.split_once(':').unwrap_or(("", id));
+        let mut found = self.named(if peer.is_some() { id } else { own }, machine).await?;
+        found.retain(|session| agent.is_empty() || agent.parse() == Ok(session.agent));
         let mut found = found.into_iter();
         match (found.next(), found.next()) {
             (Some(session), None) => Ok(session),

@@ -1,12 +1,16 @@
 //! `nexus move`: a session of a coding agent goes on on another machine.
 
+use std::pin::pin;
+use std::time::Duration;
+
 use nexus_contract::moving::{
-    CopyList, CopyRequest, CopyView, MoveRequest, Moved, PATH_COPIES, PATH_MOVE,
+    CopyList, CopyRequest, CopyView, MOVE_LIMIT, MoveRequest, Moved, PATH_COPIES, PATH_MOVE,
 };
+use tokio::time::{Instant, timeout};
 
 use super::machine::MachineArgs;
 use super::{Exit, Failure};
-use crate::out::Out;
+use crate::out::{Out, local_text};
 
 const AFTER_HELP: &str = "\
 The session goes with its history, the branch of its folder and the changes that are not committed.
@@ -14,22 +18,25 @@ On the machine that it leaves, nobody can write to it any more.
 
 Examples:
   nexus move 5f0c1d2e --to desk                what you do here goes on on desk
-  nexus move 5f0c1d2e --to laptop --on desk    it comes back
+  nexus move 5f0c1d2e --to laptop              it comes back
   nexus move 5f0c1d2e --keep-copy desk         desk always has the last turn: if this lid closes,
                                                `nexus move` there takes over
   nexus move                                   which copies there are";
+
+/// How often to say that it takes a while.
+const NOTE_EVERY: Duration = Duration::from_secs(5);
 
 /// Arguments of `nexus move`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct MoveArgs {
-    /// The session, as `nexus sessions` lists it; the beginning of its id is enough
+    /// The conversation's name, or the beginning of the id that `nexus sessions` lists
     #[arg(requires = "what")]
     session: Option<String>,
     /// The machine on which it goes on
     #[arg(long, value_name = "MACHINE", group = "what")]
     to: Option<String>,
-    /// The folder there [default: the same as here]
+    /// The folder there, whole or from the home there [default: the same as here]
     #[arg(long, value_name = "DIR", requires = "to")]
     folder: Option<String>,
     /// Have this machine keep a copy, renewed at the end of each turn
@@ -47,7 +54,7 @@ pub(crate) struct MoveArgs {
 
 /// Moves a session, has a copy of it kept, or lists the copies.
 pub(crate) async fn run(args: MoveArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let (machine, node) = (&args.machine, args.machine.local.node()?);
+    let (machine, node) = (&args.machine, args.machine.local.node()?.with_limit(MOVE_LIMIT));
     let Some(name) = &args.session else {
         let device = machine.on.as_deref().unwrap_or_default();
         let copies: CopyList = node.get(&machine.path(PATH_COPIES, &[("device", device)])).await?;
@@ -60,29 +67,49 @@ pub(crate) async fn run(args: MoveArgs, out: &mut Out) -> Result<Exit, Failure> 
         // `--keep-copy on desk` reads well, too.
         let on = args.keep_copy.last().cloned();
         let request = CopyRequest { agent, session_id, device, on, by };
-        let copies: CopyList = node.post(PATH_COPIES, &request).await?;
+        let copies: CopyList = patiently(node.post(PATH_COPIES, &request), out).await?;
         return Ok(show(&copies, out));
     };
-    out.note(&format!("moving {:?} to {to} …", session.title));
+    out.note(&format!("moving {:?} to {to}; that goes on after Ctrl-C …", session.title));
     let request = MoveRequest { agent, session_id, device, to, folder: args.folder, by };
-    let moved: Moved = node.post(PATH_MOVE, &request).await?;
+    let moved: Moved = patiently(node.post(PATH_MOVE, &request), out).await?;
     if out.is_json() {
         out.value(&moved);
         return Ok(Exit::Done);
     }
     out.line(&format!("{} has it now, in {}", moved.device, moved.workspace));
     if let Some(as_of) = &moved.as_of {
-        out.line(&format!("as it was at {as_of}: nothing later had been copied"));
+        out.line(&format!("as it was at {}: nothing later had been copied", local_text(as_of)));
     }
     moved.left_out.iter().for_each(|what| out.warning(&format!("left behind: {what}")));
+    if let Some(folder) = &moved.set_aside {
+        out.note(&format!("what {} had of it before is kept in {folder}", moved.device));
+    }
+    if let Some(trouble) = &moved.trouble {
+        out.warning(&format!("the agent was at work, and does not go on: {trouble}"));
+    }
     match &moved.run {
         Some(run) => out.line(&format!(
             "the agent goes on there; to follow it: nexus attach {}",
             run.session_id
         )),
-        None => out.line(&format!("to go on here: nexus attach {}", moved.session_id)),
+        None => out.line(&format!("to go on: nexus attach {}", moved.session_id)),
     }
     Ok(Exit::Done)
+}
+
+/// Waits for a session to travel, and says now and then that it still does.
+async fn patiently<T>(work: impl Future<Output = T>, out: &mut Out) -> T {
+    let (mut work, since) = (pin!(work), Instant::now());
+    loop {
+        if let Ok(done) = timeout(NOTE_EVERY, &mut work).await {
+            return done;
+        }
+        out.note(&format!(
+            "  waiting for the session and its files, {} s",
+            since.elapsed().as_secs()
+        ));
+    }
 }
 
 fn show(copies: &CopyList, out: &mut Out) -> Exit {
@@ -92,7 +119,11 @@ fn show(copies: &CopyList, out: &mut Out) -> Exit {
         out.line("no copies");
     } else {
         let row = |copy: &CopyView| {
-            let state = copy.trouble.clone().or_else(|| copy.as_of.clone()).unwrap_or_default();
+            let state = copy
+                .trouble
+                .clone()
+                .or_else(|| copy.as_of.as_deref().map(local_text))
+                .unwrap_or_default();
             let (from, on, title) = (copy.from.clone(), copy.on.clone(), copy.title.clone());
             vec![copy.session_id.clone(), copy.agent.id().to_owned(), from, on, state, title]
         };

@@ -28,6 +28,12 @@ impl Sessions {
         self.0.get(session).map_or(session, String::as_str)
     }
 
+    /// Returns the session that speaks for a conversation.
+    pub(super) fn session<'a>(&'a self, conversation: &'a str) -> &'a str {
+        let found = self.0.iter().find(|(_, spoken_for)| *spoken_for == conversation);
+        found.map_or(conversation, |(session, _)| session)
+    }
+
     /// Has a new session go on with the conversation of an earlier one. That one gets the new one's
     /// instead, since its user may resume it, and no two may share a conversation.
     pub(super) fn go_on(&mut self, session: &str, earlier: &str) {
@@ -64,6 +70,7 @@ mod tests {
         sessions.go_on("c", "b");
         let all = ["a", "b", "c"].map(|session| sessions.conversation(session).to_owned());
         assert_eq!(all, ["b", "c", "a"]);
+        assert_eq!((sessions.session("a"), sessions.session("d")), ("c", "d"));
         let restored = Sessions::restore(sessions.to_saved());
         assert_eq!(restored.conversation("c"), "a");
     }

@@ -19,6 +19,7 @@ mod machines;
 mod moving;
 mod parcels;
 mod question;
+mod steps;
 mod stream;
 mod terminals;
 pub(super) mod tool;
@@ -40,6 +41,7 @@ use nexus_rt::{Clock, Jobs};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::presence::Presence;
 use crate::service::hook::{Kind, ParsedHook};
 use approvals::Approvals;
 use asked::People;
@@ -59,6 +61,7 @@ pub(crate) struct Agents {
     cluster: Cluster,
     clock: Arc<dyn Clock>,
     jobs: Jobs,
+    presence: Arc<Presence>,
     sessions: Arc<Sessions>,
     programs: Arc<Programs>,
     runs: Runs,
@@ -119,6 +122,7 @@ impl Agents {
         cluster: Cluster,
         clock: Arc<dyn Clock>,
         jobs: Jobs,
+        presence: Arc<Presence>,
         data: &Path,
         places: Places,
     ) -> Arc<Self> {
@@ -138,6 +142,7 @@ impl Agents {
             cluster,
             clock,
             jobs,
+            presence,
             sessions,
             programs,
             runs,

@@ -20,6 +20,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use nexus_adapter::hook as client;
 use nexus_contract::conversations::ClientKind;
 use nexus_contract::hook::{HeardConversation, HookAnswer, HookStatus, WaitKind};
+use nexus_domain::agents;
 use nexus_domain::command::{Client, Status};
 use nexus_domain::conversations::caller_row;
 use nexus_raft::Cluster;
@@ -275,8 +276,15 @@ impl Delivery {
         let now = self.clock.boot_millis();
         let ((told, revision), turns) =
             self.remember(id, |memory| (memory.told(now), memory.turns()));
-        let news = self.cluster.read_local(|view| News::load(view, id, &told)).ok()?;
-        Some((news, revision, turns))
+        let session = self.presence.session_of(id);
+        let (agent, session) = session.split_once(':').unwrap_or_default();
+        let news = self.cluster.read_local(|view| {
+            // What stayed behind of one that has moved must not take its news away.
+            let holder = agents::holder(view, agent, session)?;
+            let is_here = holder.is_none_or(|holder| holder.node == self.cluster.node());
+            is_here.then(|| News::load(view, id, &told)).transpose()
+        });
+        Some((news.ok()??, revision, turns))
     }
 
     /// Returns as [`Self::look`] what may begin a turn or hold one now; `None` if there is nothing

@@ -29,6 +29,15 @@ pub(super) struct Arrival {
     pub(super) places: Vec<(String, PathBuf)>,
 }
 
+/// What is here of a session already.
+#[derive(Debug)]
+pub(super) struct Older {
+    /// The files that the new one makes superfluous: Codex keeps a session packed or not.
+    pub(super) superfluous: Vec<PathBuf>,
+    /// Those that have something which the new one lacks.
+    pub(super) went_on: Vec<PathBuf>,
+}
+
 impl Arrival {
     /// Finds them, for a session that goes on in this folder.
     pub(super) fn new(
@@ -65,25 +74,27 @@ impl Arrival {
         Ok(Self { store, main, places })
     }
 
-    /// Checks that each file of this session that is here has nothing that the new one lacks.
-    ///
-    /// Returns those that the new one makes superfluous: Codex keeps a session packed or not.
+    /// Compares the files of this session that are here with the new one.
     pub(super) fn older(
         &self,
         homes: &Homes,
         manifest: &Manifest,
         new: &Path,
-    ) -> Result<Vec<PathBuf>, HandoverError> {
+    ) -> Result<Older, HandoverError> {
         let mut here = every(homes, manifest.agent);
         here.retain(|file| file.id == manifest.session);
+        let mut went_on = Vec::new();
         for file in &here {
             if !is_beginning(&file.path, new).map_err(at(&file.path))? {
-                return Err(HandoverError::WentOn(file.path.clone()));
+                went_on.push(file.path.clone());
             }
         }
         // Copies of Claude Code in other folders stay: there it looks for those of a folder only.
-        let is_other = |path: &PathBuf| manifest.agent == AgentKind::Codex && *path != self.main.1;
-        Ok(here.into_iter().map(|file| file.path).filter(is_other).collect())
+        let is_other = |path: &PathBuf| {
+            (manifest.agent == AgentKind::Codex || went_on.contains(path)) && *path != self.main.1
+        };
+        let superfluous = here.into_iter().map(|file| file.path).filter(is_other).collect();
+        Ok(Older { superfluous, went_on })
     }
 
     /// Makes the folders for them, and refuses those that are elsewhere.

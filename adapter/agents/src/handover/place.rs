@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use std::path::{Component, Path, PathBuf};
 
 use super::advance::Advance;
-use super::arrival::{self, Arrival};
+use super::arrival::{self, Arrival, Older};
 use super::fresh::Fresh;
 use super::repository::Repository;
 use super::shadow::Shadow;
@@ -31,6 +31,7 @@ pub(super) fn place(
     parcel: &Path,
     homes: &Homes,
     folder: Option<&Path>,
+    aside: Option<&Path>,
 ) -> Result<Placed, HandoverError> {
     let manifest = parcel::manifest(parcel)?;
     let root = folder.map_or_else(
@@ -53,13 +54,20 @@ pub(super) fn place(
         scratch.path().join(place.map_or(BUNDLE.to_owned(), |place| format!("{place}{packed}")))
     };
     parcel::unpack(parcel, &manifest, ready)?;
-    let superfluous = files.older(homes, &manifest, &ready(&files.main.0))?;
+    let Older { superfluous, went_on } = files.older(homes, &manifest, &ready(&files.main.0))?;
+    if let (Some(file), None) = (went_on.first(), aside) {
+        return Err(HandoverError::WentOn(file.clone()));
+    }
     let step = match &manifest.state {
         Some(state) => step(&manifest, state, &root, scratch.path())?,
         None => Step::Done,
     };
     // Until here, nothing has changed. What can still fail comes first.
     files.make_folders()?;
+    let set_aside = aside.filter(|_| !went_on.is_empty()).map(Path::to_owned);
+    if let Some(aside) = &set_aside {
+        keep(&went_on, aside)?;
+    }
     match step {
         Step::Done => {}
         Step::Fresh(fresh) => fresh.finish(&root)?,
@@ -77,7 +85,18 @@ pub(super) fn place(
         fs::remove_file(&file).map_err(at(&file))?;
     }
     let (agent, session) = (manifest.agent, manifest.session);
-    Ok(Placed { agent, session, folder, root, file: files.main.1 })
+    Ok(Placed { agent, session, folder, root, file: files.main.1, set_aside })
+}
+
+/// Copies files into a folder, numbered, since they may have one name.
+fn keep(files: &[PathBuf], aside: &Path) -> Result<(), HandoverError> {
+    fs::create_dir_all(aside).map_err(at(aside))?;
+    for (file, number) in files.iter().zip(1..) {
+        let kept =
+            aside.join(format!("{number}-{}", file.file_name().unwrap_or_default().display()));
+        fs::copy(file, &kept).and_then(|_| fs::File::open(&kept)?.sync_all()).map_err(at(&kept))?;
+    }
+    Ok(())
 }
 
 /// Returns where a folder of another machine belongs on this one.

@@ -36,7 +36,7 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let chosen = visit.address.get("agent").and_then(|agent| agent.parse::<AgentKind>().ok());
     let words = visit.address.get("words").map(str::to_owned);
     let agents = visit.node().service.agents();
-    let wanted = Wanted { agent: chosen, workspace: None, limit: SESSIONS };
+    let wanted = Wanted { agent: chosen, limit: SESSIONS, ..Wanted::default() };
     let found = agents.everywhere(visit.person, &wanted).await;
     let hits = match &words {
         Some(words) => Some(agents.search(visit.person, words, chosen, SESSIONS).await.hits),

@@ -74,6 +74,11 @@ impl Approvals {
         if let Some(dialog) = nexus_rt::lock(&self.open).get_mut(id) {
             change(dialog);
         }
+        self.wake();
+    }
+
+    /// Has all who wait beside a dialog look again.
+    pub(super) fn wake(&self) {
         self.changes.send_modify(|count| *count = count.wrapping_add(1));
     }
 
@@ -110,7 +115,7 @@ impl Approvals {
         }
         drop(open);
         if found {
-            self.changes.send_modify(|count| *count = count.wrapping_add(1));
+            self.wake();
         }
     }
 }
@@ -161,8 +166,11 @@ impl Agents {
         tokio::time::timeout(limit, answered).await.unwrap_or_default()
     }
 
-    /// Returns what the hook prints, if the log has an answer.
+    /// Returns what the hook prints, if the log has an answer, or the turn is to end.
     fn output(&self, dialog: &Dialog) -> Option<Value> {
+        if let Some(why) = self.held_back(dialog.call.agent, &dialog.call.session_id) {
+            return Some(decided(&json!({"behavior": "deny", "message": why}), &why));
+        }
         let (id, node) = (&dialog.call.id, self.cluster.node());
         let approval = self.cluster.read_local(|view| agents::approval(view, node, id)).ok()??;
         let answer = approval.answer?;
@@ -179,9 +187,7 @@ impl Agents {
                 json!({"behavior": "allow", "updatedInput": input})
             }
         };
-        let output = json!({"hookEventName": "PermissionRequest", "decision": decision});
-        let who = format!("{name} has answered this through nexus.");
-        Some(json!({"hookSpecificOutput": output, "systemMessage": who}))
+        Some(decided(&decision, &format!("{name} has answered this through nexus.")))
     }
 
     /// Tells the log that a dialog is open, and when it is not any more.
@@ -218,7 +224,7 @@ impl Agents {
         };
         let close = AgentCommand::Close { id: id.to_owned(), end };
         nexus_rt::lock(&self.approvals.open).remove(id);
-        self.approvals.changes.send_modify(|count| *count = count.wrapping_add(1));
+        self.approvals.wake();
         while may_be_there {
             let closed = log::note(&self.cluster, close.clone()).await;
             may_be_there = closed.is_err_and(|error| !matches!(error, ProposeError::Rejected(_)));
@@ -227,6 +233,12 @@ impl Agents {
             }
         }
     }
+}
+
+/// Returns what a hook prints: a decision, and a line for whoever sits there.
+fn decided(decision: &Value, line: &str) -> Value {
+    let output = json!({"hookEventName": "PermissionRequest", "decision": decision});
+    json!({"hookSpecificOutput": output, "systemMessage": line})
 }
 
 /// Returns how an answer is noted in the log.

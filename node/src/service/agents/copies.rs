@@ -4,21 +4,27 @@
 //! machine is away, the other one can go on alone.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use nexus_agents::handover::{self, Manifest, Placed};
-use nexus_contract::agents::AgentKind;
-use nexus_contract::coding::{CodingError, Reason};
+use nexus_agents::handover::{self, Placed};
+use nexus_contract::agents::{AgentKind, Session, SessionStatus};
+use nexus_contract::coding::{Access, CodingError, Reason};
 use nexus_contract::moving::{CopyList, CopyView};
+use nexus_domain::NodeId;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::local::no_session;
 use super::parcels::{Packed, failed, fetch};
 use super::question::Step;
-use super::{Agents, Question};
+use super::{Agents, Asker, Question};
 use crate::config::folder::write_whole;
 use crate::service::time;
+
+/// How long after the end of a turn its program may still write it down.
+const SETTLE: Duration = Duration::from_secs(1);
 
 /// What a machine notes of copies.
 #[derive(Debug)]
@@ -37,6 +43,8 @@ struct Noted {
     kept: BTreeMap<String, Kept>,
     /// Where the sessions go on that came from other machines: Codex says that only after a turn.
     placed: BTreeMap<String, PathBuf>,
+    /// Sessions that are on their way here, with the machines that have them.
+    awaited: BTreeMap<String, NodeId>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -53,13 +61,15 @@ struct Sent {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Kept {
-    title: String,
+    session: Session,
+    conversation: String,
     /// The machine that has the session.
     from: String,
     at: u64,
 }
 
-fn key(agent: AgentKind, id: &str) -> String {
+/// Returns the name of a session among those of all programs.
+pub(super) fn key(agent: AgentKind, id: &str) -> String {
     format!("{}:{id}", agent.id())
 }
 
@@ -84,7 +94,24 @@ impl Copies {
     }
 
     fn file(&self, key: &str) -> PathBuf {
-        self.folder.join(key.replace(':', "-"))
+        self.folder.join(key.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-"))
+    }
+
+    /// Returns the machine from which a session has not come yet.
+    pub(super) fn awaited(&self, agent: AgentKind, id: &str) -> Option<NodeId> {
+        nexus_rt::lock(&self.noted).awaited.get(&key(agent, id)).copied()
+    }
+
+    /// Notes that a session is on its way here.
+    pub(super) fn note_awaited(&self, agent: AgentKind, id: &str, from: NodeId) {
+        self.change(|noted| noted.awaited.insert(key(agent, id), from));
+    }
+
+    /// Returns the sessions of a machine whose copies are here.
+    pub(super) fn kept_for(&self, machine: &str) -> Vec<Session> {
+        let noted = nexus_rt::lock(&self.noted);
+        let kept = noted.kept.values().filter(|kept| kept.from == machine);
+        kept.map(|kept| Session { status: SessionStatus::Idle, ..kept.session.clone() }).collect()
     }
 
     fn sent(&self, agent: AgentKind, id: &str) -> Option<Sent> {
@@ -94,7 +121,7 @@ impl Copies {
 
 impl Agents {
     /// Returns the copies that others keep for this machine, and those that it keeps.
-    pub(super) fn copies(&self) -> CopyList {
+    pub(crate) fn copies(&self) -> CopyList {
         let (here, noted) = (self.name(), nexus_rt::lock(&self.copies.noted).clone());
         let view = |key: &str, title: String, from: String, on: String, at: Option<u64>| {
             let (agent, id) = key.split_once(':')?;
@@ -107,7 +134,7 @@ impl Agents {
             Some(CopyView { trouble: sent.trouble, ..view })
         });
         let kept = noted.kept.into_iter().filter_map(|(key, kept)| {
-            view(&key, kept.title, kept.from, here.clone(), Some(kept.at))
+            view(&key, kept.session.title, kept.from, here.clone(), Some(kept.at))
         });
         CopyList { copies: sent.chain(kept).collect() }
     }
@@ -133,10 +160,27 @@ impl Agents {
             let text = "the session is on that machine: name another one for the copy";
             return Err(CodingError::new(Reason::Usage, text));
         };
+        if let Some(why) = self.closed(agent, id) {
+            return Err(CodingError::new(Reason::Busy, why));
+        }
+        // Once this machine is away, nobody could allow that any more.
+        if self.door.check(Asker { node: member.id, by, insists: false }, Access::Steer).is_err() {
+            let (here, there) = (self.name(), &member.name);
+            let text = format!(
+                "{there} could not take the session over while {here} is away. Type on {here} \
+                 first: nexus agents allow {there} steer"
+            );
+            return Err(CodingError::new(Reason::NotAllowed, text));
+        }
         let title = self.origin_of(agent, id).await?.session.title;
         let sent = Sent { title, on: member.name, by: by.to_owned(), at: None, trouble: None };
         self.copies.change(|noted| noted.sent.insert(key(agent, id), sent));
-        self.renew(agent, id).await
+        self.renew(agent, id).await.inspect_err(|_| {
+            self.copies.change(|noted| match before {
+                Some(before) => noted.sent.insert(key(agent, id), before),
+                None => noted.sent.remove(&key(agent, id)),
+            });
+        })
     }
 
     /// Sends a new copy of a session, if another machine is to have one.
@@ -154,8 +198,9 @@ impl Agents {
         let now = self.clock.wall_millis();
         let sent = async {
             let known = self.known_there(&by, &on, agent, id).await?;
-            let packed = self.pack(agent, id.to_owned(), known).await?;
-            let keep = Step::Keep { from: self.name(), packed };
+            let session = Box::new(self.origin_of(agent, id).await?.session);
+            let packed = Box::new(self.pack(agent, id.to_owned(), known).await?);
+            let keep = Step::Keep { from: self.name(), packed, session };
             self.ask::<Value>(&by, Some(&on), Question::Move(keep)).await
         };
         let sent = sent.await;
@@ -175,7 +220,14 @@ impl Agents {
         }
         let (agents, id, token) = (Arc::clone(self), id.to_owned(), self.jobs.token());
         self.jobs.spawn("copy of a session", async move {
-            let renewed = token.run_until_cancelled(agents.renew(agent, &id)).await;
+            let work = async {
+                let copied = agents.sessions.changed(agent, &id);
+                agents.renew(agent, &id).await?;
+                tokio::time::sleep(SETTLE).await;
+                let is_whole = agents.sessions.changed(agent, &id) == copied;
+                if is_whole { Ok(()) } else { agents.renew(agent, &id).await }
+            };
+            let renewed = token.run_until_cancelled(work).await;
             if let Some(Err(error)) = renewed {
                 tracing::warn!(%error, id, "the copy of a session is old");
             }
@@ -183,13 +235,19 @@ impl Agents {
     }
 
     /// Fetches a copy from another machine, and keeps it instead of the last one.
-    pub(super) async fn keep(&self, from: &str, packed: &Packed) -> Result<(), CodingError> {
-        let Manifest { agent, session, title, .. } = &packed.manifest;
-        let key = key(*agent, session);
+    pub(super) async fn keep(
+        &self,
+        from: &str,
+        packed: &Packed,
+        session: Session,
+    ) -> Result<(), CodingError> {
+        let key = key(session.agent, &session.id);
         let member = self.member(Some(from))?.ok_or_else(own_parcel)?;
         fetch(&self.cluster, member.id, packed, &self.copies.file(&key)).await?;
-        let (title, from, at) = (title.clone(), member.name, self.clock.wall_millis());
-        self.copies.change(|noted| noted.kept.insert(key, Kept { title, from, at }));
+        let (conversation, from, at) =
+            (packed.conversation.clone(), member.name, self.clock.wall_millis());
+        self.copies
+            .change(|noted| noted.kept.insert(key, Kept { session, conversation, from, at }));
         Ok(())
     }
 
@@ -208,7 +266,9 @@ impl Agents {
         folder: Option<String>,
     ) -> Result<Placed, CodingError> {
         let file = self.copies.file(&key(agent, id));
-        let placed = self.put_in_place(file, folder).await?;
+        let kept = nexus_rt::lock(&self.copies.noted).kept.get(&key(agent, id)).cloned();
+        let kept = kept.ok_or_else(|| no_session(agent, id))?;
+        let placed = self.put_in_place(file, folder, &kept.conversation).await?;
         self.forget_copy(agent, id);
         Ok(placed)
     }
@@ -218,16 +278,31 @@ impl Agents {
         &self,
         parcel: PathBuf,
         folder: Option<String>,
+        conversation: &str,
     ) -> Result<Placed, CodingError> {
+        self.catch_up().await?;
+        let aside = self.copies.folder.with_file_name("set-aside");
+        let aside = aside.join(self.clock.wall_millis().to_string());
         let sessions = Arc::clone(&self.sessions);
         let place = move || {
-            let folder = folder.as_deref().filter(|folder| !folder.is_empty()).map(Path::new);
-            handover::place(&parcel, sessions.homes(), folder).map_err(failed)
+            // The node's own folder means nothing to whoever names one from elsewhere.
+            let in_home =
+                |folder: String| sessions.homes().user.join(folder.trim_start_matches("~/"));
+            let folder = folder.filter(|folder| !folder.is_empty()).map(in_home);
+            handover::place_over(&parcel, sessions.homes(), folder.as_deref(), &aside)
+                .map_err(failed)
         };
         let placed = self.jobs.blocking("put session in place", place).await;
         let placed = placed.map_err(failed).flatten()?;
         let (key, folder) = (key(placed.agent, &placed.session), placed.folder.clone());
-        self.copies.change(|noted| noted.placed.insert(key, folder));
+        if key != conversation {
+            self.presence.go_on(&key, &self.presence.session_of(conversation));
+        }
+        self.copies.change(|noted| {
+            noted.awaited.remove(&key);
+            noted.sent.remove(&key);
+            noted.placed.insert(key, folder);
+        });
         Ok(placed)
     }
 

@@ -11,7 +11,10 @@ impl Agents {
     pub(super) fn closed(&self, agent: AgentKind, session: &str) -> Option<String> {
         let why = match self.elsewhere(agent, session) {
             Some(machine) => format!("this session has moved to {machine}; to bring it back"),
-            None => return None,
+            None => {
+                self.holder(agent, session).and_then(|_| self.copies.awaited(agent, session))?;
+                "this session is on its way to this machine; if it does not come".to_owned()
+            }
         };
         Some(format!("{why}: nexus move {session} --to {}", self.name()))
     }

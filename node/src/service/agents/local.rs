@@ -138,12 +138,15 @@ impl Agents {
     }
 
     async fn list(&self, wanted: Wanted) -> Result<Vec<Session>, CodingError> {
+        let id = wanted.id.map(|id| self.presence.session_of(&id));
         let wanted = sessions::Wanted {
             agent: wanted.agent,
             workspace: wanted.workspace.map(PathBuf::from),
             limit: wanted.limit.min(SESSIONS_MAX),
         };
-        let mut found = self.look(move |all, now| all.list(&wanted, now)).await?;
+        let mut found = self
+            .look(move |all, now| all.list_named(own_part(id.as_deref()), &wanted, now))
+            .await?;
         self.note_present(found.iter_mut().collect()).await?;
         Ok(found)
     }
@@ -204,6 +207,10 @@ impl Agents {
 
     /// Returns where a session comes from, if it can go on here.
     async fn origin(&self, agent: AgentKind, id: &str) -> Result<Origin, CodingError> {
+        if self.closed(agent, id).is_some() {
+            // It may have been given back a moment ago; if nobody can say, it stays closed.
+            self.catch_up().await.ok();
+        }
         if let Some(why) = self.closed(agent, id) {
             return Err(CodingError::new(Reason::Busy, why));
         }
@@ -281,6 +288,11 @@ impl Agents {
         });
         Ok(run)
     }
+}
+
+/// Returns an id without the program's name that conversations have before it.
+pub(super) fn own_part(id: Option<&str>) -> &str {
+    id.and_then(|id| id.rsplit(':').next()).unwrap_or_default()
 }
 
 fn is_about(run: &Run, session: &str) -> bool {

@@ -6,17 +6,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use nexus_contract::agents::{AgentKind, Hit, Session};
+use nexus_contract::agents::{AgentKind, Hit, Session, SessionStatus};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::{
     AgentMachine, AgentsView, CodingError, Reason, SearchResult, SessionList,
 };
+use nexus_contract::moving::MOVE_LIMIT;
 use nexus_domain::{NodeId, agents};
 use nexus_raft::{MemberState, MemberStatus};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::local::own_part;
 use super::{Agents, Asker, Question, Wanted};
 use crate::service::{questions, time};
 
@@ -97,8 +99,11 @@ impl Agents {
             return Err(CodingError::new(Reason::DeviceOffline, text));
         }
         let is_order = matches!(asked.question, Question::Send { .. });
+        // A machine that goes away meanwhile ends its connection long before.
+        let is_long = matches!(asked.question, Question::Move(_));
+        let limit = if is_long { MOVE_LIMIT } else { ANSWER_LIMIT };
         let asked = questions::Question::Agents(asked);
-        let put = || questions::put(&self.cluster, member.id, &asked, ANSWER_LIMIT);
+        let put = || questions::put(&self.cluster, member.id, &asked, limit);
         let mut answer = put().await;
         if is_order && answer.is_err() {
             // It may have arrived; under the same id it is done once.
@@ -189,7 +194,15 @@ impl Agents {
             }
             // Somebody else may have asked for it, and it may have been taken back.
             Err(error) if error.code == Reason::DeviceOffline && self.may_see(member.id, by) => {
-                (known.0.get(&member.id).cloned().unwrap_or_default(), Some(error))
+                let mut said = known.0.get(&member.id).cloned().unwrap_or_default();
+                let mut kept = self.copies.kept_for(&member.name);
+                kept.retain(|copy| said.sessions.iter().all(|session| session.id != copy.id));
+                said.sessions.extend(kept);
+                said.sessions
+                    .retain(|session| session.id.starts_with(own_part(wanted.id.as_deref())));
+                // Nobody knows that now.
+                said.sessions.iter_mut().for_each(|session| session.status = SessionStatus::Idle);
+                (said, Some(error))
             }
             Err(error) => (Said::default(), Some(error)),
         };

@@ -38,6 +38,8 @@ pub(crate) struct Packed {
     pub(super) ticket: String,
     pub(super) bytes: u64,
     pub(super) manifest: Manifest,
+    /// The conversation that the session speaks for, whose inbox, meetings and tasks go along.
+    pub(super) conversation: String,
 }
 
 /// The parcels that others may fetch, by their tickets.
@@ -61,6 +63,7 @@ impl Parcels {
         &self,
         sessions: Arc<Sessions>,
         (agent, id): (AgentKind, String),
+        conversation: String,
         known: Vec<String>,
     ) -> Result<Packed, CodingError> {
         let ticket = HEXLOWER.encode(&nexus_rt::unique_bytes::<16>());
@@ -75,7 +78,7 @@ impl Parcels {
         let (bytes, manifest) = packed.map_err(failed).flatten()?;
         nexus_rt::lock(&self.open).insert(ticket.clone(), Instant::now());
         self.jobs.spawn("forget parcel", self.clone().forget(ticket.clone()));
-        Ok(Packed { ticket, bytes, manifest })
+        Ok(Packed { ticket, bytes, manifest, conversation })
     }
 
     /// Returns a part of a parcel; nothing after its end.

@@ -2,8 +2,9 @@
 
 use data_encoding::HEXLOWER;
 use nexus_agents::handover::Offer;
-use nexus_contract::agents::AgentKind;
+use nexus_contract::agents::{AgentKind, Session};
 use nexus_contract::coding::{Access, SendRequest};
+use nexus_domain::NodeId;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -98,7 +99,7 @@ pub(crate) enum Question {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Step {
-    /// Has the session rest, and says what its folder is: [`super::moving::Left`].
+    /// Has the session rest, and says what its folder is: [`super::steps::Left`].
     Leave {
         /// Whose it is.
         agent: AgentKind,
@@ -125,6 +126,22 @@ pub(crate) enum Step {
     },
     /// The copies here, of own sessions and of others': [`nexus_contract::moving::CopyList`].
     Copies,
+    /// Keeps the session closed here until it has come: nothing.
+    Await {
+        /// Whose it is.
+        agent: AgentKind,
+        /// The session.
+        id: String,
+        /// The machine that has it.
+        from: NodeId,
+    },
+    /// From where it has not come yet: a machine's number, or nothing.
+    Awaited {
+        /// Whose it is.
+        agent: AgentKind,
+        /// The session.
+        id: String,
+    },
     /// Which of the commits of an [`Offer`] are here: a list.
     Know(Offer),
     /// Fetches a session and puts it where it goes on: [`nexus_agents::handover::Placed`].
@@ -132,7 +149,7 @@ pub(crate) enum Step {
         /// Where it is.
         from: String,
         /// What was packed there.
-        packed: Packed,
+        packed: Box<Packed>,
         /// The folder here; else the same as there.
         folder: Option<String>,
     },
@@ -150,7 +167,9 @@ pub(crate) enum Step {
         /// Where the session is.
         from: String,
         /// What was packed there.
-        packed: Packed,
+        packed: Box<Packed>,
+        /// How it is listed while that machine is away.
+        session: Box<Session>,
     },
     /// Forgets a copy: nothing.
     Drop {
@@ -169,6 +188,8 @@ pub(crate) struct Wanted {
     pub(crate) agent: Option<AgentKind>,
     /// Only those about this folder.
     pub(crate) workspace: Option<String>,
+    /// Only those whose id begins so, or that of the conversation with this id.
+    pub(crate) id: Option<String>,
     /// How many at most.
     pub(crate) limit: usize,
 }

@@ -95,7 +95,7 @@ impl Agents {
     /// somebody has stopped its turn. The conversation is elsewhere then, or rests.
     pub(crate) fn gate(&self, event: &ParsedHook) -> Option<HookAnswer> {
         let (agent, session) = (agent(event.client())?, event.session());
-        let why = self.closed(agent, session).or_else(|| self.terminals.halted(session))?;
+        let why = self.held_back(agent, session)?;
         let output = match event.kind() {
             Kind::Prompt => Some(client::hold(&why)),
             Kind::BeforeTool => Some(client::deny_tool(&why)),
@@ -107,6 +107,11 @@ impl Agents {
             Kind::Start | Kind::Stop | Kind::Interrupted | Kind::End | Kind::Other => None,
         };
         Some(HookAnswer { output, wait: None })
+    }
+
+    /// Returns why the turn in a session must not go on, if that is so.
+    pub(super) fn held_back(&self, agent: AgentKind, session: &str) -> Option<String> {
+        self.closed(agent, session).or_else(|| self.terminals.halted(session))
     }
 
     /// Returns the sessions that are open where nobody else can write as their user.
@@ -141,6 +146,7 @@ impl Agents {
         let stopped = self.is_working(agent, id).await?;
         if stopped && !self.runs.interrupt(agent, id).await {
             self.terminals.halt(id, asker.by);
+            self.approvals.wake();
             terminals::end_commands(&self.sessions, agent, id).await;
         }
         Ok(Stopped { stopped })

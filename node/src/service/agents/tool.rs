@@ -101,7 +101,7 @@ async fn everywhere(
     input: &CodingAgentsInput,
     limit: usize,
 ) -> SessionList {
-    let wanted = Wanted { agent: input.agent, workspace: input.workspace.clone(), limit };
+    let wanted = Wanted { agent: input.agent, workspace: input.workspace.clone(), id: None, limit };
     let mut found = agents.everywhere(by, &wanted).await;
     if let Some(device) = &input.device {
         found.machines.retain(|machine| machine.name == *device);

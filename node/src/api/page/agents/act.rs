@@ -95,7 +95,15 @@ pub(in super::super) async fn on_place(
             let service = &visit.node().service;
             let moved = service.move_session(visit.person, request).await?;
             let place = format!("{}:{}@{}", agent.id(), moved.session_id, moved.device);
-            return Ok(Outcome::Go(link(&["agents", &place])));
+            let there = link(&["agents", &place]);
+            if moved.trouble.is_none() && moved.left_out.is_empty() {
+                return Ok(Outcome::Go(there));
+            }
+            return Ok(Outcome::Say(html! {
+                p { a href=(there) { (moved.device) " has it now." } }
+                @for what in &moved.left_out { p { "Left behind: " (what) } }
+                @if let Some(why) = &moved.trouble { p { "The agent does not go on: " (why) } }
+            }));
         }
         ("copy", What::Session(agent, id)) => {
             let on = form.get("machine").to_owned();

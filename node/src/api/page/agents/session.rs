@@ -5,6 +5,7 @@ use nexus_contract::agents::{
     AgentKind, Changes, Role, Run, RunStatus, Session, SessionMessage, SessionStatus, Transcript,
 };
 use nexus_contract::coding::Followed;
+use nexus_contract::moving::CopyView;
 use nexus_contract::{ApiError, ErrorCode};
 
 use super::super::address::filtered;
@@ -25,9 +26,27 @@ pub(in super::super) async fn one(visit: &Visit<'_>, place: &str) -> Result<View
     let body = html! {
         h1 { "Not to be seen now" }
         p { (refused.message) }
+        (take_over(visit, place))
         p { a href=(super::link(&["agents"])) { "All agents" } }
     };
     Ok(View::new("Not to be seen now", body))
+}
+
+/// Offers to go on from a copy, if this machine keeps one of the session.
+fn take_over(visit: &Visit<'_>, place: &str) -> Markup {
+    let copies = visit.node().service.agents().copies().copies;
+    let mut copies = copies.into_iter();
+    let copy =
+        copies.find(|it| format!("{}:{}@{}", it.agent.id(), it.session_id, it.from) == place);
+    html! {
+        @if let Some(CopyView { title, on, as_of: Some(as_of), .. }) = copy {
+            form.card method="post" action=(super::link(&["agents", place])) {
+                p { "A copy of " b { bdi { (title) } } " is here, from " (parts::moment(&as_of)) }
+                input type="hidden" name="machine" value=(on);
+                button.main name="do" value="move" { "Go on from the copy" }
+            }
+        }
+    }
 }
 
 async fn found(visit: &Visit<'_>, place: &str) -> Result<View, ApiError> {
@@ -86,7 +105,7 @@ async fn session(
     let body = html! {
         h1 { bdi { (title) } }
         (super::line(&found.session, machine))
-        (tools(visit, &found.session, machine, place))
+        @if found.session.moved_to.is_none() { (tools(visit, &found.session, machine)) }
         @if found.first > 0 {
             p { a href=(filtered(&["agents", place], &[("before", &found.first.to_string())])) {
                 "Earlier messages"
@@ -105,7 +124,9 @@ async fn session(
 }
 
 /// Shows what else can be done with a session: look at its changes, move it, end its turn.
-fn tools(visit: &Visit<'_>, session: &Session, machine: &str, place: &str) -> Markup {
+fn tools(visit: &Visit<'_>, session: &Session, machine: &str) -> Markup {
+    // The page may be that of a run.
+    let place = &format!("{}:{}@{machine}", session.agent.id(), session.id);
     let members = visit.node().service.agents().members();
     let others: Vec<_> = members.into_iter().filter(|name| name != machine).collect();
     let here = super::link(&["agents", place]);
@@ -302,6 +323,10 @@ fn letter(place: &str) -> Markup {
 }
 
 fn composer(session: &Session, is_busy: bool, place: &str) -> Markup {
+    if let Some(machine) = &session.moved_to {
+        let there = Place::of_session(&Session { device: None, ..session.clone() }, machine);
+        return html! { p #say { "It has moved. " a href=(there) { "Go on with it on " (machine) } } };
+    }
     if session.open {
         return letter(place);
     }
