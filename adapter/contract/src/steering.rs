@@ -31,6 +31,8 @@ pub enum Action {
     Runs,
     /// End a run.
     Stop,
+    /// Look for the words of `text` in all sessions.
+    Search,
 }
 
 /// Arguments of `coding_agents`.
@@ -51,9 +53,9 @@ pub struct CodingAgentsInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::FOLDER_CHARS_MAX))]
     pub workspace: Option<String>,
-    /// What to say.
+    /// For send and search.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(transform = no_description, length(max = limits::ORDER_CHARS_MAX))]
+    #[schemars(length(max = limits::ORDER_CHARS_MAX))]
     pub text: Option<String>,
     /// For stop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -124,6 +126,9 @@ pub struct SessionLine {
     pub status: String,
     /// When something was last written there.
     pub updated_at: String,
+    /// What a search has found there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub found: Option<String>,
 }
 
 /// A message of a session.
@@ -184,6 +189,9 @@ impl Tool for CodingAgents {
             Action::Send => {
                 needs("agent", input.agent.is_some())?;
                 needs("text", input.text.is_some())
+            }
+            Action::Search => {
+                needs("text", input.text.as_ref().is_some_and(|text| !text.trim().is_empty()))
             }
             Action::Stop => needs("run_id", input.run_id.is_some()),
         }

@@ -17,6 +17,7 @@ mod local;
 mod log;
 mod machines;
 mod moving;
+mod orders;
 mod parcels;
 mod question;
 mod steps;
@@ -40,6 +41,7 @@ use nexus_raft::Cluster;
 use nexus_rt::{Clock, Jobs};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tokio::sync::watch;
 
 use crate::presence::Presence;
 use crate::service::hook::{Kind, ParsedHook};
@@ -51,6 +53,7 @@ pub(crate) use follow::Follows;
 use lending::Lent;
 pub(super) use machines::Asked;
 use machines::Known;
+use orders::{Begun, Sent};
 use parcels::Parcels;
 pub(crate) use question::{Question, Step, Wanted};
 use terminals::Terminals;
@@ -66,7 +69,9 @@ pub(crate) struct Agents {
     programs: Arc<Programs>,
     runs: Runs,
     /// The latest orders, each with its run.
-    begun: tokio::sync::Mutex<VecDeque<(String, String)>>,
+    begun: tokio::sync::Mutex<VecDeque<Begun>>,
+    /// The latest runs that were ordered from here on other machines.
+    sent: watch::Sender<VecDeque<Sent>>,
     /// Who may see and steer them.
     pub(crate) door: Door,
     /// What others may do with them for a while.
@@ -147,6 +152,7 @@ impl Agents {
             programs,
             runs,
             begun: tokio::sync::Mutex::default(),
+            sent: watch::Sender::default(),
             door,
             lent,
             approvals: Approvals::default(),
@@ -180,10 +186,17 @@ impl Agents {
         question: Question,
         insists: bool,
     ) -> Result<T, CodingError> {
-        let answer = match self.member(machine)? {
-            None => self.answer(Asker { node: self.cluster.node(), by, insists }, question).await?,
-            Some(member) => self.ask_member(&member, Asked::new(by, question, insists)).await?,
+        let sent_to = question.run().and_then(|run| self.sent_to(run));
+        let machine = machine.filter(|name| !name.is_empty()).or(sent_to.as_deref());
+        let Some(member) = self.member(machine)? else {
+            let asker = Asker { node: self.cluster.node(), by, insists };
+            return read(Box::pin(self.answer(asker, question)).await?);
         };
+        let is_order = matches!(question, Question::Send { .. });
+        let answer = self.ask_member(&member, Asked::new(by, question, insists)).await?;
+        if let Some(run) = answer.get("id").and_then(Value::as_str).filter(|_| is_order) {
+            self.note_sent(Sent { run: run.to_owned(), machine: member.name, by: by.to_owned() });
+        }
         read(answer)
     }
 

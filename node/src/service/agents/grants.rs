@@ -76,6 +76,7 @@ impl Service {
             Call { request_id, id_is_optional: true, ..Call::new("nexus agents allow", caller) };
         self.propose(&call, command).await?;
         self.agents.door.forget(&decided);
+        self.agents.stop_forbidden().await;
         Ok(())
     }
 

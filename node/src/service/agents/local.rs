@@ -22,8 +22,6 @@ use super::{Agents, Asker, Question, Wanted, log};
 
 /// How many runs a list has.
 const RUNS: usize = 20;
-/// How many orders are known again: as many as there are runs.
-const ORDERS: usize = 50;
 /// How much of a run's output a list shows.
 const OUTPUT_CHARS: usize = 4_000;
 /// How many messages of a session are sent at a time.
@@ -79,18 +77,7 @@ impl Agents {
                 let run = self.runs.get(&id).ok_or_else(|| no_run(&id))?;
                 json(&Followed { run, events })
             }
-            Question::Send { id, order } => {
-                // One at a time, so that an order that comes again finds its run.
-                let mut begun = self.begun.lock().await;
-                let known = begun.iter().find(|(order, _)| *order == id);
-                if let Some(run) = known.and_then(|(_, run)| self.runs.get(run)) {
-                    return json(&run);
-                }
-                let run = self.send(asker, order).await?;
-                begun.push_front((id, run.id.clone()));
-                begun.truncate(ORDERS);
-                json(&run)
-            }
+            Question::Send { id, order } => json(&self.take_order(asker, id, order).await?),
             Question::Approval { id } => json(&self.approvals.contents(&id).unwrap_or_default()),
             Question::Choose { id, answers } => {
                 self.approvals.keep(&id, asker.by, answers);
@@ -154,7 +141,7 @@ impl Agents {
     /// Notes in sessions what their files do not tell: who works there, and which have moved.
     async fn note_present(&self, mut sessions: Vec<&mut Session>) -> Result<(), CodingError> {
         let (open, turns) = (self.in_terminals().await?, self.look(|all, _| all.turns()).await?);
-        let runs = self.runs.list(ORDERS);
+        let runs = self.runs.list(usize::MAX);
         for session in &mut sessions {
             session.status = match (turns.get(&session.id), session.status) {
                 (Some(true), _) => SessionStatus::Running,
@@ -237,7 +224,8 @@ impl Agents {
         Ok(())
     }
 
-    async fn send(
+    /// Gives an agent a message.
+    pub(super) async fn send(
         self: &Arc<Self>,
         asker: Asker<'_>,
         request: SendRequest,

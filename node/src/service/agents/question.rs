@@ -201,6 +201,11 @@ impl Question {
         Self::Send { id: id.unwrap_or_else(new), order }
     }
 
+    /// Returns the run that it is about.
+    pub(super) fn run(&self) -> Option<&str> {
+        if let Self::Run { id: run, .. } | Self::Stop { run } = self { Some(run) } else { None }
+    }
+
     /// Returns what whoever asks it must be allowed.
     pub(super) fn needs(&self) -> Access {
         match self {

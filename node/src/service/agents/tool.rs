@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use nexus_contract::agents::{Run, Session, SessionMessage, SessionStatus, Transcript};
+use nexus_contract::agents::{Hit, Run, Session, SessionMessage, SessionStatus, Transcript};
 use nexus_contract::coding::{AgentMachine, SendRequest, SessionList, Stopped};
 use nexus_contract::steering::{
     Action, CodingAgentsInput, CodingAgentsOutput, MachineLine, RunLine, Said, SessionLine,
@@ -32,13 +32,14 @@ pub(in crate::service) async fn coding_agents(
     input: CodingAgentsInput,
 ) -> ToolResult {
     let by = call.require_caller()?.id.clone();
-    let output = act(service.agents(), &by, input).await?;
+    let output = act(service.agents(), &by, call.request_id, input).await?;
     ReadMarks::default().stamp(&output)
 }
 
 async fn act(
     agents: &Arc<Agents>,
     by: &str,
+    request: Option<&str>,
     input: CodingAgentsInput,
 ) -> Result<CodingAgentsOutput, ApiError> {
     let device = input.device.as_deref();
@@ -75,16 +76,27 @@ async fn act(
             output.note = Some(QUOTED.to_owned());
         }
         Action::Send => {
-            let request = SendRequest {
+            let order = SendRequest {
                 agent: input.agent.map(|agent| agent.id().to_owned()).unwrap_or_default(),
                 text: input.text.unwrap_or_default(),
                 session_id: input.session_id,
                 workspace: input.workspace,
                 ..SendRequest::default()
             };
-            let run: Run = agents.ask(by, device, Question::send(None, request)).await?;
+            let run: Run =
+                agents.ask(by, device, Question::send(request.map(str::to_owned), order)).await?;
             output.runs = vec![run_line(&run, device)];
             output.note = Some(GOES_ON.to_owned());
+        }
+        Action::Search => {
+            let words = input.text.as_deref().unwrap_or_default();
+            let found = agents.search(by, words, input.agent, limit(SESSIONS)).await;
+            let line =
+                |hit: Hit| SessionLine { found: Some(hit.text), ..session_line(&hit.session) };
+            output.sessions = found.hits.into_iter().map(line).collect();
+            let silent = found.machines.iter().filter(|machine| machine.trouble.is_some());
+            output.machines = silent.map(machine_line).collect();
+            output.note = Some(QUOTED.to_owned());
         }
         Action::Stop => {
             let question = Question::Stop { run: input.run_id.unwrap_or_default() };
@@ -137,6 +149,7 @@ fn session_line(session: &Session) -> SessionLine {
         workspace: session.workspace.clone(),
         status: status.to_owned(),
         updated_at: time::text(time::from_seconds(session.updated_at)),
+        found: None,
     }
 }
 
