@@ -16,6 +16,8 @@ use crate::schema;
 pub const PATH_ASK: &str = "/api/ask";
 /// `GET` the [`ApprovalList`]. `POST` an [`AnswerRequest`]; returns [`crate::http::Done`].
 pub const PATH_APPROVALS: &str = "/api/coding/approvals";
+/// `POST` an [`AwayRequest`]; returns [`crate::http::Done`].
+pub const PATH_AWAY: &str = "/api/coding/away";
 
 /// The tool with which Claude Code asks its user something.
 pub const QUESTION_TOOL: &str = "AskUserQuestion";
@@ -43,6 +45,10 @@ pub struct AskCall {
     /// [`crate::hook::HookInput::tool_input_hash`].
     #[serde(default)]
     pub input_hash: String,
+    /// For how long no key was pressed in its terminal. Only a hook says it for which the dialog
+    /// waits; that one is answered within a second.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idle_seconds: Option<u64>,
 }
 
 impl Body for AskCall {
@@ -115,6 +121,22 @@ impl Body for AnswerRequest {
 
     fn schema() -> &'static Map<String, Value> {
         static SCHEMA: LazyLock<Map<String, Value>> = LazyLock::new(schema::input::<AnswerRequest>);
+        &SCHEMA
+    }
+}
+
+/// Says whether the user of this machine is away from its keyboard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct AwayRequest {
+    /// Whether they are.
+    pub away: bool,
+}
+
+impl Body for AwayRequest {
+    const EXAMPLE: &'static str = "{\"away\": true}";
+
+    fn schema() -> &'static Map<String, Value> {
+        static SCHEMA: LazyLock<Map<String, Value>> = LazyLock::new(schema::input::<AwayRequest>);
         &SCHEMA
     }
 }

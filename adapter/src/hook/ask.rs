@@ -1,19 +1,21 @@
-//! Waits beside a dialog of Claude Code for somebody who answers it from elsewhere.
+//! Waits beside a dialog of a client for somebody who answers it from elsewhere.
 //!
-//! The dialog is on the screen all the time, and the first answer counts. Whoever sits there never
-//! waits for this program: an answer that comes too late is ignored by the client.
+//! Whoever sits there never waits for this program. Claude Code has the dialog on its screen all
+//! the time, and ignores an answer that comes too late. Codex shows it only after its hooks: there
+//! it waits only for somebody who is away, and ends at their first key (decision 129).
 
 use std::io::{Read, Write};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use nexus_contract::agents::AgentKind;
 use nexus_contract::approvals::{AskAnswer, AskCall, PATH_ASK};
+use nexus_contract::conversations::ClientKind;
 use nexus_contract::hook::WAIT_SECONDS;
 use nexus_rt::{Backoff, Clock as _, SystemClock};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Connection, Hook, Outcome};
+use super::{Connection, Hook, LIMIT, Outcome};
 use crate::process;
 
 /// How many bytes of the event are read: a file that is to be written comes along.
@@ -27,7 +29,7 @@ const SLACK: Duration = Duration::from_secs(10);
 /// The pauses between attempts while the node is away.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(10));
 
-/// The event, as Claude Code writes it.
+/// The event, as both clients write it.
 #[derive(Debug, Deserialize)]
 struct Event {
     session_id: String,
@@ -42,7 +44,7 @@ impl Hook {
     /// Asks the node for an answer until there is one, or nobody needs it any more.
     pub(super) fn ask(&self, input: impl Read, output: &mut impl Write) -> Outcome {
         // Nobody sees a dialog there, and the client would wait.
-        if self.surroundings.claude_unattended {
+        if self.client == ClientKind::Claude && self.surroundings.claude_unattended {
             return Outcome::Done;
         }
         let mut text = Vec::new();
@@ -57,7 +59,15 @@ impl Hook {
             tool: event.tool_name,
             input_hash: super::event::fingerprint(&event.tool_input),
             input: shortened(event.tool_input),
+            idle_seconds: None,
         };
+        if self.client == ClientKind::Codex {
+            if let Some(text) = self.ask_while_away(AskCall { agent: AgentKind::Codex, ..call }) {
+                // A client that has gone needs no answer.
+                writeln!(output, "{text}").and_then(|()| output.flush()).ok();
+            }
+            return Outcome::Done;
+        }
         let client = self.surroundings.claude_process.and_then(process::find);
         let until = SystemClock.boot_millis().saturating_add(ASK_MILLIS);
         let limit = Duration::from_secs(WAIT_SECONDS).saturating_add(SLACK);
@@ -88,6 +98,32 @@ impl Hook {
         }
         Outcome::Done
     }
+
+    /// Asks for as long as the node takes the user to be away, and no key is pressed.
+    fn ask_while_away(&self, mut call: AskCall) -> Option<Value> {
+        let client = self.surroundings.parent?;
+        let pressed = last_key(client)?;
+        call.idle_seconds = Some((SystemClock.wall_millis() / 1_000).saturating_sub(pressed));
+        let until = SystemClock.boot_millis().saturating_add(ASK_MILLIS);
+        while last_key(client)? == pressed && SystemClock.boot_millis() < until {
+            let answer: AskAnswer = self.post(PATH_ASK, &call, LIMIT)?;
+            if answer.ended {
+                return answer.output;
+            }
+        }
+        None
+    }
+}
+
+/// Returns when a process last read from its terminal, in seconds since 1970, as `w` tells it: to
+/// eight seconds. `None` if it has no terminal, or if this system does not say.
+fn last_key(process: u32) -> Option<u64> {
+    let terminal = std::fs::read_link(format!("/proc/{process}/fd/0")).ok()?;
+    let name = terminal.to_str()?;
+    if !name.starts_with("/dev/pts/") && !name.starts_with("/dev/tty") {
+        return None;
+    }
+    Some(terminal.metadata().ok()?.accessed().ok()?.duration_since(UNIX_EPOCH).ok()?.as_secs())
 }
 
 /// Cuts the texts of an input that is too long to be passed on.

@@ -19,13 +19,15 @@ const SKILL_FILES: [&str; 1] = ["SKILL.md"];
 /// What the node and the conversation have to hear of.
 ///
 /// Any change here makes every user review the hooks again. `Stop` may wait for news until its
-/// time is over; Codex gives the last two 3 seconds at most.
-const HOOKS: [Hook; 7] = [
+/// time is over, and the one for permissions while its user is away; Codex gives the last two 3
+/// seconds at most.
+const HOOKS: [Hook; 8] = [
     Hook::new("SessionStart", "codex", 10),
     Hook::new("UserPromptSubmit", "codex", 10),
     Hook::new("PreToolUse", "codex", 10),
     Hook::new("PostToolUse", "codex", 10),
     Hook::new("Stop", "codex", 600),
+    Hook::new("PermissionRequest", "codex --ask", 86_400),
     Hook::new("SessionEnd", "codex", 3),
     Hook::new("Interrupt", "codex", 3),
 ];

@@ -15,7 +15,9 @@ use axum::{Json, Router};
 use futures::stream;
 use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, Changes, Run, Session, Transcript};
-use nexus_contract::approvals::{AnswerRequest, ApprovalList, PATH_APPROVALS};
+use nexus_contract::approvals::{
+    AnswerRequest, ApprovalList, AwayRequest, PATH_APPROVALS, PATH_AWAY,
+};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::{
     AgentsView, CodingError, Followed, GrantList, GrantRequest, InterruptRequest, PATH_CODING,
@@ -61,6 +63,7 @@ pub(super) fn routes() -> Router<Arc<Shared>> {
         .route(PATH_CODING_EVENTS, get(events))
         .route(PATH_GRANTS, get(grants).post(grant))
         .route(PATH_APPROVALS, get(approvals).post(answer))
+        .route(PATH_AWAY, post(away))
 }
 
 /// A refusal, with the codes of nanoMuse, or one that all paths have.
@@ -376,4 +379,16 @@ async fn answer(
     let answered = shared.node.service.answer(&by, request, None).await?;
     let text = format!("{} on {} has your answer", answered.agent, answered.device);
     Ok(Json(Done::new(text)))
+}
+
+async fn away(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<Done>, Refusal> {
+    let AwayRequest { away } = parse_body(body)?;
+    shared.node.service.agents().approvals.set_away(away);
+    Ok(Json(Done::new(match away {
+        true => "Codex asks on the pages first, until `nexus agents back`; a key shows its dialog",
+        false => "Codex asks at its keyboard, unless no key was pressed there for five minutes",
+    })))
 }

@@ -1,6 +1,8 @@
 //! `nexus agents`: the coding agents of all machines, and who may see and steer those of this one.
 
-use nexus_contract::approvals::{AnswerRequest, ApprovalList, ApprovalView, PATH_APPROVALS};
+use nexus_contract::approvals::{
+    AnswerRequest, ApprovalList, ApprovalView, AwayRequest, PATH_APPROVALS, PATH_AWAY,
+};
 use nexus_contract::coding::{
     Access, GrantList, GrantRequest, PATH_GRANTS, PATH_SEARCH, SearchResult,
 };
@@ -9,7 +11,7 @@ use nexus_contract::http::Done;
 use serde_json::{Value, json};
 
 use super::machine::MachineArgs;
-use super::{Exit, Failure};
+use super::{Exit, Failure, Local};
 use crate::out::{Out, local_text};
 
 const AFTER_HELP: &str = "\
@@ -49,6 +51,10 @@ enum AgentsVerb {
     Answer(AnswerArgs),
     /// Look for words in the sessions of all machines
     Search(SearchArgs),
+    /// Say that you leave this keyboard: Codex without its server asks on the pages then, too
+    Away(Local),
+    /// Say that you are back
+    Back(Local),
 }
 
 #[derive(Debug, clap::Args)]
@@ -116,6 +122,8 @@ pub(crate) async fn run(args: AgentsArgs, out: &mut Out) -> Result<Exit, Failure
         Some(AgentsVerb::Deny(deny)) => grant(&deny.machine, &deny.who, None, out).await,
         Some(AgentsVerb::Answer(given)) => answer(given, out).await,
         Some(AgentsVerb::Search(search)) => look_for(&search, out).await,
+        Some(AgentsVerb::Away(local)) => away(&local, true, out).await,
+        Some(AgentsVerb::Back(local)) => away(&local, false, out).await,
     }
 }
 
@@ -177,13 +185,20 @@ async fn answer(given: AnswerArgs, out: &mut Out) -> Result<Exit, Failure> {
         answers: texts.zip(given.choices.into_iter().map(Value::from)).collect(),
         by: Some(given.machine.person.id()),
     };
-    let done: Done = node.post(PATH_APPROVALS, &request).await?;
+    Ok(show_done(&node.post(PATH_APPROVALS, &request).await?, out))
+}
+
+async fn away(local: &Local, away: bool, out: &mut Out) -> Result<Exit, Failure> {
+    Ok(show_done(&local.node()?.post(PATH_AWAY, &AwayRequest { away }).await?, out))
+}
+
+fn show_done(done: &Done, out: &mut Out) -> Exit {
     if out.is_json() {
-        out.value(&done);
+        out.value(done);
     } else {
         out.line(&done.message);
     }
-    Ok(Exit::Done)
+    Exit::Done
 }
 
 /// Says which machines did not answer, and why.
@@ -216,6 +231,10 @@ async fn grant(
     access: Option<Access>,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
+    if let Some(other) = &machine.on {
+        let text = format!("each machine decides for itself: type this on {other}, without --on");
+        return Err(Failure::Usage(text));
+    }
     let by = Some(machine.person.id());
     let request = GrantRequest { who: who.to_owned(), access, by };
     let list: GrantList = machine.local.node()?.post(PATH_GRANTS, &request).await?;

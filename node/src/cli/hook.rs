@@ -18,7 +18,7 @@ pub(crate) struct HookArgs {
     /// Print news for as long as Claude Code runs
     #[arg(long, conflicts_with = "wait")]
     monitor: bool,
-    /// Wait for an answer to the dialog that Claude Code shows
+    /// Wait for an answer to the dialog that the client shows
     #[arg(long, conflicts_with_all = ["wait", "monitor"])]
     ask: bool,
     #[command(flatten)]

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use nexus_contract::approvals::{AskAnswer, AskCall, QUESTION_TOOL};
@@ -25,20 +26,20 @@ use crate::service::hook::{Kind, ParsedHook};
 const GONE: Duration = Duration::from_secs(3);
 /// The pause after the log did not take something.
 const AGAIN: Duration = Duration::from_secs(5);
+/// After how many seconds without a key somebody counts as away.
+const AWAY_SECONDS: u64 = 300;
+/// How long a hook is held for which its dialog waits: then it looks for a key.
+const GLANCE: Duration = Duration::from_millis(500);
 /// How many dialogs are kept at most; others are only on their own screen.
 const OPEN_MAX: usize = 64;
 
 /// The dialogs that are open on this machine, by id.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Approvals {
     open: std::sync::Mutex<BTreeMap<String, Dialog>>,
     changes: watch::Sender<u64>,
-}
-
-impl Default for Approvals {
-    fn default() -> Self {
-        Self { open: std::sync::Mutex::default(), changes: watch::Sender::new(0) }
-    }
+    /// Whether the user of this machine has said that they are away.
+    is_away: AtomicBool,
 }
 
 /// A dialog.
@@ -70,6 +71,11 @@ impl Drop for Held<'_> {
 }
 
 impl Approvals {
+    /// Notes whether the user of this machine is away.
+    pub(crate) fn set_away(&self, is_away: bool) {
+        self.is_away.store(is_away, Ordering::Relaxed);
+    }
+
     fn change(&self, id: &str, change: impl FnOnce(&mut Dialog)) {
         if let Some(dialog) = nexus_rt::lock(&self.open).get_mut(id) {
             change(dialog);
@@ -124,6 +130,11 @@ impl Agents {
     /// Holds a hook beside its dialog until there is an answer, or for a while.
     pub(crate) async fn hold(self: &Arc<Self>, call: AskCall) -> AskAnswer {
         let ended = AskAnswer { output: None, ended: true };
+        let limit = match call.idle_seconds {
+            None => Duration::from_secs(WAIT_SECONDS),
+            Some(idle) if self.may_hold_back(&call, idle).await => GLANCE,
+            Some(_) => return ended,
+        };
         let id = call.id.clone();
         let is_new = {
             let mut open = nexus_rt::lock(&self.approvals.open);
@@ -162,8 +173,13 @@ impl Agents {
                 }
             }
         };
-        let limit = Duration::from_secs(WAIT_SECONDS);
         tokio::time::timeout(limit, answered).await.unwrap_or_default()
+    }
+
+    /// Returns whether a dialog may wait for its hook: nobody sits there, and no server tells it.
+    async fn may_hold_back(&self, call: &AskCall, idle_seconds: u64) -> bool {
+        (idle_seconds >= AWAY_SECONDS || self.approvals.is_away.load(Ordering::Relaxed))
+            && !self.runs.shared(call.agent).await.contains(&call.session_id)
     }
 
     /// Returns what the hook prints, if the log has an answer, or the turn is to end.

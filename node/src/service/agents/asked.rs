@@ -27,6 +27,7 @@ impl Answers for People {
             input: asked.input,
             // No hook speaks of it: nobody sits there.
             input_hash: String::new(),
+            idle_seconds: None,
         };
         Box::pin(async move {
             let Some(agents) = agents else { return refused("the node stops.") };
