@@ -13,7 +13,7 @@ use crate::process::Setup;
 pub const SESSION: &str = "5f0c1d2e-0000-4000-8000-0000000000a1";
 
 /// Says its first word at once, and the rest when the file `go` is there, if it is told to wait.
-/// What was said goes into the session's file, as the real program does it.
+/// Told `clock`, it says the time until then. What was said goes into the session's file, as the real program does it.
 const AGENT: &str = r#"#!/bin/sh
 home=$(dirname "$0")/..
 if [ "$1" = --version ]; then echo "2.1.0 (Claude Code)"; exit; fi
@@ -32,6 +32,13 @@ echo "{\"type\":\"system\",\"subtype\":\"init\",$same,\"model\":\"m\"}"
 echo "{\"type\":\"stream_event\",\"event\":{$delta},\"parent_tool_use_id\":null,$same}"
 case "$told" in
   wait*) while [ ! -e "$home/go" ]; do sleep 0.05; done ;;
+  clock*)
+    while [ ! -e "$home/go" ]; do
+      now=$(echo "$delta" | sed "s/Look/ @$(date +%s%3N)/")
+      echo "{\"type\":\"stream_event\",\"event\":{$now},$same}"
+      sleep 0.03
+    done
+    ;;
   ask*)
     wish='"subtype":"can_use_tool","tool_name":"Bash","input":{"command":"make"}'
     echo "{\"type\":\"control_request\",\"request_id\":\"r\",\"request\":{$wish}}"

@@ -215,10 +215,11 @@ impl Clients {
     /// When its home cannot be written.
     pub fn codex_of_server(&self, home: &Home, model: &Model, asks: bool) -> Command {
         let (project, url) = (home.path.join("project"), format!("{}/v1", model.url));
-        let policy = if asks { "untrusted" } else { "never" };
+        let (policy, sandbox) =
+            if asks { ("on-request", "read-only") } else { ("never", "danger-full-access") };
         let settings = format!(
             "model = \"scripted\"\nmodel_provider = \"scripted\"\n\
-             approval_policy = \"{policy}\"\nsandbox_mode = \"danger-full-access\"\n\
+             approval_policy = \"{policy}\"\nsandbox_mode = \"{sandbox}\"\n\
              [model_providers.scripted]\nname = \"scripted\"\nwire_api = \"responses\"\n\
              base_url = {}\n[projects.{}]\ntrust_level = \"trusted\"\n",
             json!(url),

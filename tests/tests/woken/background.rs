@@ -1,16 +1,17 @@
 //! A conversation that its user sends to the background goes on there, in a session with another
-//! id: whoever writes to its name still reaches it.
+//! id: whoever writes to its name still reaches it, and whoever may steer it writes as its user.
 
 use std::process::Command;
 
 use nexus_tests::call::Speaker;
 use nexus_tests::command;
-use nexus_tests::process::Node;
-use nexus_tests::scripted::Home;
+use nexus_tests::process::{Node, text};
+use nexus_tests::scripted::{Home, Model};
 use nexus_tests::wait;
 use serde_json::json;
 
 use crate::seat::{CLIENT, Program, Seat, reached};
+use crate::steered::{WORK, last_run, machine, says, session, works};
 use crate::{answers, clients, is_seen};
 
 /// What Claude Code runs in the background of a home; it ends with this.
@@ -49,4 +50,48 @@ async fn claude_code_is_reached_by_its_name_in_the_background() {
     })
     .await;
     answering.has_read_once("ping");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn claude_code_in_the_background_is_written_to_as_its_user() {
+    let Some(clients) = clients() else { return };
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let (folder, program) = (folder.path(), Program::Claude);
+    let steps =
+        json!([{"text": "ready"}, says("last line", folder, "one"), works(program, folder)]);
+    let (home, model) = (Home::new(folder, "desk"), Model::start(folder, "desk", &steps).await);
+    let mut desk = machine("desk", &clients, &home, &model);
+    desk.start(&[]).await;
+    let mut begin = program.command(&clients, &home, &model);
+    begin.args(["--bg", "hello"]);
+    program.connect(&desk, &home).await;
+    let _background = Background(clients.end_background(&home));
+    let _ended = command::run(begin).await.good();
+    let id = text(&session(&desk, "desk", false).await["id"]);
+    let order = async |words: &str, freedom: &str| {
+        let order = json!({"agent": "claude", "text": words, "session_id": id, "freedom": freedom});
+        desk.http().post("/api/coding/send", &order).await.unwrap()
+    };
+
+    let words = format!("one\n\n  two ü\n{}\nthe last line \\", "long ".repeat(300).trim());
+    order(&words, "edit").await;
+    let run = last_run(&desk).await;
+    assert_eq!((&run["status"], &run["output"]), (&json!("done"), &json!("done: one")), "{run}");
+    let read = desk.nexus(&["sessions", &id, "--json"]).await.json();
+    assert_eq!(read["transcript"][2], json!({"role": "user", "text": words}), "{read}");
+    for (words, freedom, why) in [("/clear", "edit", "command"), ("look", "read-only", "reading")] {
+        order(words, freedom).await;
+        let run = last_run(&desk).await;
+        assert!(text(&run["error"]).contains(why), "{run}");
+    }
+
+    order(WORK, "edit").await;
+    reached(folder, "busy", &[]).await;
+    let _ended = desk.nexus(&["runs", "stop", &id]).await.good();
+    assert_eq!(last_run(&desk).await["status"], "stopped");
+    for is_there in [true, false] {
+        assert_eq!(desk.nexus(&["runs", "stop", &id, "--json"]).await.json()["stopped"], false);
+        let closed = desk.nexus(&["runs", "stop", &id, "--close", "--json"]).await.json();
+        assert_eq!(closed["stopped"], is_there);
+    }
 }

@@ -11,10 +11,12 @@
 )]
 
 mod asked;
+mod away;
 mod background;
 mod broken_off;
 mod crossed;
 mod moved;
+mod phone;
 mod resumed;
 mod seat;
 mod steered;

@@ -6,14 +6,14 @@ use std::process::Command;
 
 use nexus_tests::call::Speaker;
 use nexus_tests::command;
-use nexus_tests::process::{LIMIT, start_voters, text};
+use nexus_tests::process::{LIMIT, Node, start_voters, text};
 use nexus_tests::scripted::{Home, Model};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
 use crate::clients;
-use crate::seat::{CLIENT, Program, Seat, reached, step};
-use crate::steered::{WORK, machine, session, works};
+use crate::seat::{CLIENT, Program, Seat, step};
+use crate::steered::{WORK, machine, permits, says, session, works};
 
 /// How the conversation leaves its machine.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -42,91 +42,113 @@ fn write_project(home: &Home) {
     std::fs::write(project.join("stars.txt"), "two\n").unwrap();
 }
 
+/// Returns what the model does at the desk, and on the sofa.
+fn scripts(program: Program, folder: &Path) -> (Value, Value) {
+    let here = json!([
+        program.tool("set_profile", json!({"name": "counter"})), {"text": "ready"},
+        step(program.shell("echo three >> stars.txt"), json!({"after": "add one"})),
+        says("", folder, "added"),
+        works(program, folder),
+        says("back again", folder, "back"),
+    ]);
+    let mail = json!({"after": "is done already", "wait_file": folder.join("mailed")});
+    let there = json!([
+        step(program.tool("read", json!({})), mail),
+        {"text": "I went on", "expect": "ping"},
+    ]);
+    (here, there)
+}
+
+/// Gives the session a message on a machine.
+async fn order(node: &Node, moved: &Value, words: &str) -> Value {
+    let order = json!({"agent": moved["agent"], "text": words, "session_id": moved["session_id"]});
+    node.http().post("/api/coding/send", &order).await.unwrap()
+}
+
+/// Waits until a run on a machine has said something, and has ended.
+async fn answers(node: &Node, words: &str) {
+    let run = wait::until(words, CLIENT, async || {
+        let mut view = node.http().get("/api/coding").await.unwrap_or_default();
+        if view["runs"][0]["ended_at"].is_number() { Ok(view["runs"][0].take()) } else { Err(view) }
+    });
+    let run = run.await;
+    assert_eq!((&run["output"], &run["resumed"]), (&json!(words), &json!(true)), "{run}");
+}
+
+/// Waits until the copy on a machine has these words.
+async fn copied(node: &Node, name: &str, words: &str) {
+    let file = node.data().join("coding/copies").join(name);
+    wait::until("a copy of the last turn", LIMIT, async || {
+        let copy = std::fs::read(&file).unwrap_or_default();
+        if String::from_utf8_lossy(&copy).contains(words) { Ok(()) } else { Err(copy.len()) }
+    })
+    .await;
+}
+
 async fn goes_on(program: Program, way: Way) {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let folder = folder.path();
     let (here, there) = (Home::new(folder, "desk"), Home::new(folder, "sofa"));
     write_project(&here);
-    let file = |name: &str| json!(folder.join(name));
-    let steps = json!([{"text": "ready"}, works(program, folder), {"text": "this is done twice"}]);
-    let model = Model::start(folder, "desk", &steps).await;
-    let after = if way == Way::Moved { "has moved" } else { "what is there" };
-    let steps = json!([
-        step(program.tool("read", json!({})), json!({"after": after})),
-        step(json!({"text": "I went on"}), json!({"expect": "ping", "touch": file("went on")})),
-    ]);
-    let model_there = Model::start(folder, "sofa", &steps).await;
+    let steps = scripts(program, folder);
+    let model = Model::start(folder, "desk", &steps.0).await;
+    let model_there = Model::start(folder, "sofa", &steps.1).await;
     let desk = machine("desk", &clients, &here, &model);
     let sofa = machine("sofa", &clients, &there, &model_there);
-    let leader = nexus_tests::process::Node::new("leader");
-    let [leader, mut desk, sofa] = start_voters([leader, desk, sofa]).await;
+    let [mut desk, sofa, third] = start_voters([desk, sofa, Node::new("third")]).await;
     for (node, other) in [(&desk, "sofa"), (&sofa, "desk")] {
         let _ended = node.nexus(&["agents", "allow", other, "steer"]).await.good();
     }
     // What its user on the sofa has set up, without a session yet.
     let _command = program.command(&clients, &there, &model_there);
     program.connect(&sofa, &there).await;
-    if program == Program::Claude {
-        let allow = json!({"permissions": {"allow": ["mcp__plugin_nexus_n2n-nexus"]}});
-        std::fs::write(there.path().join(".claude/settings.json"), allow.to_string()).unwrap();
-    }
-
+    permits(&there, &json!({"allow": ["mcp__plugin_nexus_n2n-nexus"]}));
     let seat = Seat::sit(&clients, program, "desk", (&here, model), &desk).await;
+    seat.terminal.shows("ready").await;
     let id = text(&session(&sofa, "desk", false).await["id"]);
     if way == Way::Cut {
-        let _ended = desk.nexus(&["move", &id, "--keep-copy", "on", "sofa"]).await.good();
+        let _ended = desk.nexus(&["move", "counter", "--keep-copy", "on", "sofa"]).await.good();
+    }
+    seat.types("add one", || folder.join("added").exists()).await;
+    session(&sofa, "desk", false).await;
+    if way == Way::Cut {
+        copied(&sofa, &format!("{}-{id}", program.word()), "done: added").await;
     }
     seat.types(WORK, || folder.join("busy").exists()).await;
-    let before = seat.model.steps().len();
-    let writer = Speaker::Codex("writer".to_owned());
-    let to =
-        if program == Program::Claude { format!("claude:{id}") } else { format!("codex:{id}") };
-    let ping = json!({"to": to, "text": "ping"});
-    leader.http().call_as(&writer, "send", ping, None).await.unwrap();
+    let (writer, ping) =
+        (Speaker::Codex("writer".to_owned()), json!({"to": "counter", "text": "ping"}));
     if way == Way::Cut {
         desk.kill();
-        seat.terminal.press(&["C-c"]);
     }
-    let take = ["move", &id, "--to", "sofa", "--on", "desk", "--json"];
-    let moved = wait::until("it moves", LIMIT, async || {
-        let ended = sofa.nexus(&take).await;
-        if ended.status.success() { Ok(ended.json()) } else { Err(format!("{ended}")) }
-    })
-    .await;
+    let moved = sofa.nexus(&["move", "counter", "--to", "sofa", "--json"]).await.good().json();
+    third.http().call_as(&writer, "send", ping, None).await.unwrap();
+    std::fs::write(folder.join("mailed"), "").unwrap();
     assert_eq!(moved["as_of"].is_string(), way == Way::Cut, "{moved}");
-    let project = Path::new(moved["workspace"].as_str().unwrap());
-    assert!(project.starts_with(there.path()), "{moved}");
-    assert_eq!(std::fs::read_to_string(project.join("stars.txt")).unwrap(), "two\n");
     if way == Way::Cut {
-        let order = json!({
-            "agent": moved["agent"], "text": "look at what is there", "session_id": id,
-            "device": "sofa",
-        });
-        sofa.http().post("/api/coding/send", &order).await.unwrap();
+        order(&sofa, &moved, "look at what is done already").await;
     }
-    wait::until("it goes on", CLIENT, async || {
-        if folder.join("went on").exists() {
-            return Ok(());
-        }
-        let steps = json!(model_there.steps());
-        let runs = sofa.http().get("/api/coding?device=sofa").await.unwrap_or_default();
-        Err(format!("{:?} {steps:#} {runs:#}", model_there.mismatch()))
-    })
-    .await;
-    // The model was shown what was said at the desk.
-    let requests = model_there.requests();
-    let input = requests.iter().map(|request| request["input"].to_string()).collect::<String>();
-    assert!(input.contains(WORK) || way == Way::Cut, "{input}");
-    assert!(input.contains("ready"), "{input}");
-    std::fs::write(folder.join("late"), "").unwrap();
+    answers(&sofa, "I went on").await;
+    let stars = std::fs::read_to_string(there.path().join("project/stars.txt"));
+    assert_eq!(stars.unwrap(), "two\nthree\n");
+    // The model was shown what was said at the desk, where nothing has happened since.
+    let input = json!(model_there.requests()).to_string();
+    assert!(input.contains("done: added") && (input.contains(WORK) || way == Way::Cut), "{input}");
     if way == Way::Moved {
-        // Whoever types at the desk is told where it goes on.
-        seat.terminal.enter("are you there").await;
-        seat.terminal.shows("has moved to sofa").await;
+        let told = || seat.terminal.screen().matches("has moved to sofa").count();
+        let before = told();
+        seat.types("are you there", || told() > before).await;
     }
-    assert_eq!(seat.model.steps().len(), before, "{seat}");
-    reached(folder, "went on", &[]).await;
+    let went_on = |request: &Value| request["answer"]["text"] == "waiting";
+    assert!(way == Way::Cut || !seat.model.requests().iter().any(went_on), "{seat}");
+    std::fs::write(folder.join("late"), "").unwrap();
+    if way == Way::Moved && program == Program::Claude {
+        // It comes back, though its old terminal is still open.
+        let _ended = desk.nexus(&["move", &id, "--to", "desk"]).await.good();
+        order(&desk, &moved, "back again").await;
+        answers(&desk, "done: back").await;
+        assert!(json!(seat.model.requests()).to_string().contains("I went on"));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

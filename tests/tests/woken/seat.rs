@@ -25,12 +25,12 @@ pub(crate) enum Program {
     Codex,
     /// Codex, whose terminals share a server.
     CodexOfServer,
-    /// The same, and it asks before it runs a command.
+    /// The same, and it asks before a command leaves its sandbox.
     CodexThatAsks,
 }
 
 impl Program {
-    fn word(self) -> &'static str {
+    pub(crate) fn word(self) -> &'static str {
         if self == Self::Claude { "claude" } else { "codex" }
     }
 
@@ -59,6 +59,16 @@ impl Program {
                 json!({"tool": "exec_command", "input": {"cmd": command}})
             }
         }
+    }
+
+    /// Returns the step that runs a command for which its user is asked.
+    pub(crate) fn asking(self, command: &str) -> Value {
+        let mut step = self.shell(command);
+        if self != Self::Claude {
+            step["input"]["sandbox_permissions"] = json!("require_escalated");
+            step["input"]["justification"] = json!("it is outside");
+        }
+        step
     }
 
     fn has_server(self) -> bool {

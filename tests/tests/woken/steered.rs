@@ -1,16 +1,17 @@
 //! A session that somebody has begun in a terminal is read, stopped and continued on another
-//! machine, and what it asks is answered there.
+//! machine's page, and what it asks is answered there.
 
 use std::path::Path;
 
 use nexus_tests::command;
-use nexus_tests::process::{LIMIT, Node, start_voters, text};
+use nexus_tests::process::{Node, start_voters, text};
 use nexus_tests::scripted::{Clients, Home, Model};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
-use crate::asked::{answer, asked};
+use crate::asked::asked;
 use crate::clients;
+use crate::phone::Phone;
 use crate::seat::{CLIENT, Program, Seat, reached, step};
 
 /// What the user types, and the agent works on.
@@ -25,7 +26,8 @@ pub(crate) fn works(of: Program, folder: &Path) -> Value {
         busy.display(),
         late.display()
     );
-    step(of.shell(&command), json!({"after": WORK}))
+    let runs = if of == Program::CodexThatAsks { of.asking(&command) } else { of.shell(&command) };
+    step(runs, json!({"after": WORK}))
 }
 
 /// Returns a step that says something after these words, and makes a file.
@@ -52,74 +54,103 @@ pub(crate) async fn session(node: &Node, device: &str, is_working: bool) -> Valu
     .await
 }
 
+/// Waits until the last run on the desk has ended, and returns it.
+pub(crate) async fn last_run(node: &Node) -> Value {
+    wait::until("the end of a run", CLIENT, async || {
+        let mut view = node.http().get("/api/coding?device=desk").await.unwrap_or_default();
+        if view["runs"][0]["ended_at"].is_number() { Ok(view["runs"][0].take()) } else { Err(view) }
+    })
+    .await
+}
+
+/// Returns a step that asks whether it may make a folder of the name that the user types.
+pub(crate) fn asks_for(of: Program, folder: &Path, name: &str) -> Value {
+    step(of.asking(&format!("mkdir '{}'", folder.join(name).display())), json!({"after": name}))
+}
+
+/// Has the agent ask twice, with its dialog on the screen: once it may, once not.
+async fn is_answered(
+    program: Program,
+    seat: &Seat,
+    (sofa, phone): (&Node, &mut Phone),
+    folder: &Path,
+) {
+    let (tool, dialog) = match program == Program::Claude {
+        true => ("Bash", "Do you want to proceed"),
+        false => ("shell", "run the following"),
+    };
+    for (line, button, point) in [("allowed", "allow", "one"), ("denied", "deny", "two")] {
+        seat.types(line, || seat.terminal.screen().contains(dialog)).await;
+        assert_eq!(asked(sofa, tool).await["device"], "desk");
+        phone.shows("mkdir");
+        phone.taps(&format!("#to-approve button[value={button}]"));
+        reached(folder, point, &[seat]).await;
+        phone.shows(&format!("{line}, {} on desk, by anna", program.word()));
+        seat.terminal.shows(&format!("done: {point}")).await;
+    }
+    assert!(folder.join("allowed").exists() && !folder.join("denied").exists());
+    if program == Program::Claude {
+        seat.terminal.shows("anna has answered this").await;
+    }
+}
+
 async fn is_steered(program: Program) {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let folder = folder.path();
-    let allows = |point: &str| {
-        let command = format!("touch '{}'", folder.join(point).display());
-        step(program.shell(&command), json!({"after": point}))
-    };
-    let mut steps = vec![json!({"text": "ready"})];
-    if program == Program::CodexThatAsks {
-        steps.extend([allows("allowed"), says("", folder, "one")]);
-        steps.extend([allows("denied"), says("", folder, "two")]);
-    }
-    steps.extend([
+    let steps = json!([
+        {"text": "ready"},
+        asks_for(program, folder, "allowed"), says("", folder, "one"),
+        asks_for(program, folder, "denied"), says("", folder, "two"),
         works(program, folder),
         says("go on", folder, "here"),
         says("from the sofa", folder, "there"),
     ]);
     let home = Home::new(folder, "desk");
-    let model = Model::start(folder, "desk", &json!(steps)).await;
+    permits(&home, &json!({"ask": ["Bash(mkdir:*)"]}));
+    let model = Model::start(folder, "desk", &steps).await;
     let desk = machine("desk", &clients, &home, &model);
     let nodes = start_voters([Node::new("leader"), desk, Node::new("sofa")]).await;
     let (desk, sofa) = (&nodes[1], &nodes[2]);
+    let Some(mut phone) = Phone::at(sofa).await else { return };
     let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.good();
     let seat = Seat::sit(&clients, program, "desk", (&home, model), desk).await;
+    is_answered(program, &seat, (sofa, &mut phone), folder).await;
 
-    if program == Program::CodexThatAsks {
-        for (line, word, point) in [("allowed", "yes", "one"), ("denied", "no", "two")] {
-            seat.types(line, || seat.terminal.screen().contains("run the following")).await;
-            let wish = asked(sofa, "shell").await;
-            assert_eq!(wish["device"], "desk", "{wish}");
-            answer(sofa, &wish, &[word]).await;
-            reached(folder, point, &[&seat]).await;
-        }
-        assert!(folder.join("allowed").exists());
-        assert!(!folder.join("denied").exists());
-    }
-
+    // What Codex asks now is answered at the keyboard.
     seat.types(WORK, || folder.join("busy").exists()).await;
-    let seen = session(sofa, "desk", true).await;
-    let id = text(&seen["id"]);
-    let read = sofa.nexus(&["sessions", &id]).await.good();
-    assert!(read.stdout.contains("ready"), "{read}");
-    let before = seat.model.steps().len();
-    let _ended = sofa.nexus(&["runs", "stop", &id]).await.good();
+    let id = text(&session(sofa, "desk", true).await["id"]);
+    phone.opens("/agents");
+    phone.shows("at work");
+    phone.taps(&format!("a.title[href*='{id}']"));
+    phone.shows(WORK);
+    phone.taps("button[value=interrupt]");
     session(sofa, "desk", false).await;
     std::fs::write(folder.join("late"), "").unwrap();
     // Whoever sits there goes on as after a key of their own.
     seat.types("go on", || folder.join("here").exists()).await;
-    assert_eq!(seat.model.steps().len(), before + 1, "{seat}");
+    let went_on = |request: &Value| request["answer"]["text"] == "waiting";
+    assert!(!seat.model.requests().iter().any(went_on), "{seat}");
+    phone.shows("done: here");
+    session(sofa, "desk", false).await;
 
-    if program == Program::Claude {
-        let _ended = sofa.nexus(&["runs", "stop", &id, "--close"]).await.good();
-        wait::until("the terminal is free", LIMIT, async || {
-            if seat.terminal.has_ended() { Ok(()) } else { Err(&seat) }
-        })
-        .await;
-    }
-    let order = json!({
-        "agent": seen["agent"], "text": "from the sofa", "session_id": id, "device": "desk",
-        "wait": true,
-    });
-    let run = sofa.http().post("/api/coding/send", &order).await.unwrap();
+    phone.writes("from the sofa", if program == Program::Claude { "take" } else { "send" });
+    let run = last_run(sofa).await;
     assert_eq!((&run["status"], &run["resumed"]), (&json!("done"), &json!(true)), "{run}");
     assert_eq!(run["output"], "done: there", "{run}");
-    if program != Program::Claude {
+    phone.shows("tokens: 1 in, 1 out");
+    if program == Program::Claude {
+        assert!(seat.terminal.has_ended(), "{seat}");
+    } else {
         seat.terminal.shows("done: there").await;
     }
+}
+
+/// Writes what Claude Code may do in a home, and what it asks for.
+pub(crate) fn permits(home: &Home, permissions: &Value) {
+    let (folder, settings) = (home.path().join(".claude"), json!({"permissions": permissions}));
+    std::fs::create_dir_all(&folder).unwrap();
+    std::fs::write(folder.join("settings.json"), settings.to_string()).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,6 +2,10 @@
 //! the page. The agent is a script that prints what Claude Code prints.
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "all of this file is a test")]
 
+mod measure;
+mod moves;
+mod remote;
+
 use std::path::PathBuf;
 
 use nexus_tests::agent::{Home, SESSION as KNOWN};

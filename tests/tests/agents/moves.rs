@@ -1,11 +1,11 @@
 //! A session of a coding agent moves to another machine, with the files of its folder; and a lid
 //! closes without warning. The agent is a script that prints what Claude Code prints.
-#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "all of this file is a test")]
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use nexus_tests::agent::{Home, SESSION};
+use nexus_tests::command::Running;
 use nexus_tests::process::{LIMIT, Node, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
@@ -81,7 +81,7 @@ async fn typed(node: &Node) -> Value {
 async fn a_session_goes_on_on_another_machine_and_comes_back() {
     let team = Team::found().await;
     let (desk, sofa) = (&team.desk, &team.sofa);
-    assert_eq!(typed(desk).await, Value::Null);
+    assert_eq!(typed(desk).await["decision"], Value::Null);
     let moved = desk.nexus(&["move", "5f0c", "--to", "sofa", "--json"]).await.json();
     assert_eq!((&moved["device"], &moved["session_id"]), (&json!("sofa"), &json!(SESSION)));
     assert_eq!(moved["workspace"], json!(team.there()));
@@ -98,15 +98,18 @@ async fn a_session_goes_on_on_another_machine_and_comes_back() {
     let held = typed(desk).await;
     assert_eq!(held["decision"], "block", "{held}");
     assert!(text(&held["reason"]).contains("--to desk"), "{held}");
-    let again = desk.nexus(&["move", "5f0c", "--on", "desk", "--to", "third"]).await;
-    assert!(again.stderr.contains("has moved to sofa"), "{again}");
+    let again = desk.nexus(&["move", "5f0c", "--on", "desk", "--to", "sofa"]).await;
+    assert!(again.stderr.contains("on sofa already"), "{again}");
 
     std::fs::write(team.there().join("clock.rs"), "three\n").unwrap();
-    let _ended = desk.nexus(&["move", "5f0c", "--on", "sofa", "--to", "desk"]).await.good();
+    team.desk_home.say(&team.desk_home.path().join("kiln"), "another way", "Yes.");
+    let back = desk.nexus(&["move", "5f0c", "--to", "desk", "--json"]).await.good().json();
+    let kept = Path::new(&text(&back["set_aside"])).join(format!("1-{SESSION}.jsonl"));
+    assert!(std::fs::read_to_string(kept).unwrap().contains("another way"));
     let here = team.desk_home.path().join("kiln/clock.rs");
     assert_eq!(std::fs::read_to_string(here).unwrap(), "three\n");
     assert_eq!(say(sofa, "and now", "desk").await.unwrap()["status"], "done");
-    assert_eq!(typed(desk).await, Value::Null);
+    assert_eq!(typed(desk).await["decision"], Value::Null);
     assert_eq!(typed(sofa).await["decision"], "block");
 }
 
@@ -114,13 +117,15 @@ async fn a_session_goes_on_on_another_machine_and_comes_back() {
 async fn a_copy_goes_on_when_a_lid_has_closed_without_warning() {
     let mut team = Team::found().await;
     let keep = ["move", "5f0c", "--keep-copy", "on", "sofa", "--json"];
+    let useless = team.desk.nexus(&["move", "5f0c", "--keep-copy", "third"]).await;
+    assert!(useless.stderr.contains("nexus agents allow third steer"), "{useless}");
     let copies = team.desk.nexus(&keep).await.json();
     assert!(copies["copies"][0]["as_of"].is_string(), "{copies}");
     // Each turn brings a new one.
     assert_eq!(say(&team.desk, "mend it", "desk").await.unwrap()["status"], "done");
     let before = text(&copies["copies"][0]["as_of"]);
     wait::until("a new copy", LIMIT, async || {
-        let copies = team.sofa.nexus(&["move", "--json"]).await.json();
+        let copies = team.desk.nexus(&["move", "--json"]).await.json();
         let as_of = text(&copies["copies"][0]["as_of"]);
         if as_of > before { Ok(()) } else { Err(copies) }
     })
@@ -147,4 +152,77 @@ async fn a_copy_goes_on_when_a_lid_has_closed_without_warning() {
     .await;
     let refused = say(&team.desk, "mend it twice", "desk").await.unwrap_err();
     assert!(refused.contains("has moved to sofa"), "{refused}");
+}
+
+/// Waits until the last run of a machine has said this.
+async fn last_says(node: &Node, words: &str) -> Value {
+    wait::until(words, LIMIT, async || {
+        let mut view = node.http().get("/api/coding").await.unwrap();
+        if view["runs"][0]["output"] == words { Ok(view["runs"].take()) } else { Err(view) }
+    })
+    .await
+}
+
+/// Has the agent at the desk work, with a message that waits behind that.
+async fn set_to_work(desk: &Node, next: &str) {
+    let order = |words: &str| json!({"agent": "claude", "text": words, "session_id": SESSION, "freedom": "read-only"});
+    desk.http().post("/api/coding/send", &order("wait")).await.unwrap();
+    last_says(desk, "Look").await;
+    desk.http().post("/api/coding/send", &order(next)).await.unwrap();
+}
+
+/// Begins a move from the desk, and returns once the log has it.
+async fn begin_move(desk: &Node) -> Running {
+    let moving = Running::start(desk.command(&["move", "5f0c", "--to", "sofa"]));
+    wait::until("the session is closed", LIMIT, async || {
+        let held = typed(desk).await;
+        if held["decision"] == "block" { Ok(()) } else { Err(moving.stderr()) }
+    })
+    .await;
+    moving
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn work_goes_on_where_the_session_is_whoever_goes_away_during_a_move() {
+    let mut team = Team::found().await;
+    // The target: the session is given back.
+    set_to_work(&team.desk, "one").await;
+    let moving = begin_move(&team.desk).await;
+    team.sofa.kill();
+    let failed = moving.end(LIMIT).await;
+    assert!(failed.stderr.contains("The session stays on desk"), "{failed}");
+    last_says(&team.desk, "Looking at: one").await;
+    team.sofa.start(&[]).await;
+    sees(&team.desk, "sofa").await;
+
+    // The machine that leads the move: both sides are closed until somebody decides.
+    set_to_work(&team.desk, "two").await;
+    let _moving = begin_move(&team.desk).await;
+    team.desk.kill();
+    team.desk.start(&[]).await;
+    sees(&team.desk, "sofa").await;
+    sees(&team.sofa, "desk").await;
+    let refused = say(&team.sofa, "early", "sofa").await.unwrap_err();
+    assert!(refused.contains("on its way"), "{refused}");
+    let _ended = team.desk.nexus(&["move", "5f0c", "--to", "desk"]).await.good();
+
+    // Whoever has typed it: the move goes on, with no more rights than the work had.
+    set_to_work(&team.desk, "three").await;
+    drop(begin_move(&team.desk).await);
+    let runs = last_says(&team.sofa, "Looking at: three").await;
+    let freedoms: Vec<_> =
+        runs.as_array().unwrap().iter().map(|run| text(&run["freedom"])).collect();
+    assert_eq!(freedoms, ["read-only"; 2]);
+    let left = team.desk.http().get("/api/coding").await.unwrap()["runs"][0].take();
+    assert_eq!((&left["status"], &left["output"]), (&json!("stopped"), &json!("")), "{left}");
+}
+
+/// Waits until a machine gets answers from another one, and both are up to date.
+async fn sees(node: &Node, other: &str) {
+    let path = format!("/api/coding?device={other}");
+    wait::until(other, LIMIT, async || {
+        node.http().get("/api/peers").await?;
+        node.http().get(&path).await
+    })
+    .await;
 }

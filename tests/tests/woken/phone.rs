@@ -1,0 +1,57 @@
+//! Somebody on the sofa, with the pages on a phone.
+
+use std::path::Path;
+
+use nexus_tests::browser::Browser;
+use nexus_tests::process::{Node, text};
+use serde_json::json;
+
+/// A browser of that size, with the pages of one node.
+pub(crate) struct Phone {
+    browser: Browser,
+    url: String,
+}
+
+impl Phone {
+    /// Opens the pages as anna, or says why there is no browser.
+    pub(crate) async fn at(node: &Node) -> Option<Self> {
+        let started = Browser::start().await;
+        let mut browser = started.map_err(|why| eprintln!("skipped: a phone, {why}")).ok()?;
+        browser.look((390, 800), false);
+        browser.open(&text(&node.nexus(&["open", "--as", "anna", "--json"]).await.json()["url"]));
+        Some(Self { browser, url: node.http().url().to_owned() })
+    }
+
+    pub(crate) fn opens(&mut self, path: &str) {
+        self.browser.open(&format!("{}{path}", self.url));
+    }
+
+    /// Waits until the page has these words, and checks that it fits.
+    pub(crate) fn shows(&mut self, words: &str) {
+        let has = format!("document.querySelector('main').innerText.includes({})", json!(words));
+        self.browser.wait_for(&has);
+        // To look at: NEXUS_TEST_PICTURES=FOLDER.
+        if let Some(folder) = std::env::var_os("NEXUS_TEST_PICTURES") {
+            let name = words.replace(|letter: char| !letter.is_alphanumeric(), "-");
+            self.browser.picture(&Path::new(&folder).join(format!("phone-{name}.png")));
+        }
+        assert_eq!(self.browser.run("document.documentElement.scrollWidth > innerWidth"), false);
+        assert_eq!(self.browser.troubles(), Vec::<String>::new());
+    }
+
+    /// Taps something as soon as it is there.
+    pub(crate) fn taps(&mut self, selector: &str) {
+        let element = format!("document.querySelector({})", json!(selector));
+        self.browser.wait_for(&element);
+        self.browser.run(&format!("{element}.click()"));
+    }
+
+    /// Writes the next message of a session, and sends it with one of the buttons.
+    pub(crate) fn writes(&mut self, words: &str, button: &str) {
+        let button = format!("#say button[value={button}]");
+        self.browser.wait_for(&format!("document.querySelector('{button}')"));
+        self.browser
+            .run(&format!("document.querySelector('#say textarea').value = {}", json!(words)));
+        self.taps(&button);
+    }
+}
