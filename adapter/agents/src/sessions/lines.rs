@@ -73,6 +73,10 @@ fn next(lines: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<u64> {
 /// Returns what is said in a line, and where in it; `None` if there is no JSON in it.
 fn take_line(agent: AgentKind, notes: &mut Notes, line: &[u8]) -> Option<Vec<(u64, Said)>> {
     let mut take = |object: &[u8]| match agent {
+        // Serde would take the items of a list for the fields of a line.
+        _ if object.trim_ascii_start().starts_with(b"[") => {
+            serde_json::from_slice(object).map(|IgnoredAny| None)
+        }
         AgentKind::Claude => claude::take(notes, object),
         AgentKind::Codex => codex::take(notes, object),
         AgentKind::Cursor => cursor::take(notes, object),
@@ -142,6 +146,7 @@ mod tests {
             format!("{a}\n{b}\n{c}\n"),
             format!("\u{feff}{a}\r\n\r\n{b}\r\n{c}"),
             format!("{a}{b}\n{c}"),
+            format!("{a}\n[\"\", \"user\", {{\"content\": \"a list\"}}]\n{b}\n{c}"),
             format!("{a}\n\0\0\0\0{b}\0\0{c}\n"),
             format!("{a}\n{{\"role\": \"us\n[1, 2]\n7\n{b}\nnot at all\n{c}"),
             format!("{a}\n\u{feff}{b} {c}\n"),

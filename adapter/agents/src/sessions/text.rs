@@ -29,8 +29,8 @@ pub(super) fn own_words(text: &str) -> String {
 /// It looks at each tag once: messages can be megabytes long.
 fn without_added(text: &str) -> String {
     let mut kept = String::with_capacity(text.len());
-    // The added part in which we are, and where it began in `kept`.
-    let mut added: Option<(&str, usize)> = None;
+    // The added parts in which we may be, one of each kind, and where they began in `kept`.
+    let mut added: Vec<(&str, usize)> = Vec::new();
     let mut rest = text;
     while let Some(at) = rest.find('<') {
         let (before, from_tag) = rest.split_at(at);
@@ -42,24 +42,31 @@ fn without_added(text: &str) -> String {
         };
         let (whole, after) = from_tag.split_at(name.len() + 2);
         rest = after;
+        let kind = added_kind(name.strip_prefix('/').unwrap_or(name));
+        let open = added.iter().find(|(open, _)| Some(*open) == kind).map(|(_, began)| *began);
         let Some(closed) = name.strip_prefix('/') else {
-            if added.is_none() && (ADDED.contains(&name) || name.starts_with(ADDED_PREFIX)) {
-                added = Some((name, kept.len()));
+            if let (Some(kind), None) = (kind, open) {
+                added.push((kind, kept.len()));
             }
             kept.push_str(whole);
             continue;
         };
-        if let Some((_, began)) = added.filter(|(name, _)| *name == closed) {
+        if let Some(began) = open.or_else(|| opened_at_end(&kept, closed)) {
             kept.truncate(began);
-            added = None;
-        } else if let Some(began) = opened_at_end(&kept, closed) {
-            kept.truncate(began);
+            added.retain(|(_, at)| *at < began);
         } else {
             kept.push_str(whole);
         }
     }
     kept.push_str(rest);
     kept
+}
+
+/// Returns which of the added parts a tag stands for, whatever attributes it has.
+fn added_kind(tag: &str) -> Option<&'static str> {
+    let name = tag.split(' ').next()?;
+    let named = ADDED.into_iter().find(|added| *added == name);
+    named.or_else(|| name.starts_with(ADDED_PREFIX).then_some(ADDED_PREFIX))
 }
 
 /// Returns the name in the tag with which a text begins.
@@ -116,6 +123,9 @@ mod tests {
             ("<outer><git_status>a</git_status></outer>go", "go"),
             ("if a < b && c > d { <T>::new() }", "if a < b && c > d { <T>::new() }"),
             ("what is a <timestamp> here?", "what is a <timestamp> here?"),
+            ("a <timestamp>? <git_status>clean</git_status>", "a <timestamp>?"),
+            ("<attached_files count=\"1\">a.rs</attached_files>go", "go"),
+            ("<user_info><timestamp>a</user_info>ä</timestamp>", "ä</timestamp>"),
             ("half a <", "half a <"),
             ("  \n", ""),
         ] {

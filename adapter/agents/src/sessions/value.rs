@@ -5,7 +5,10 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{
+    Deserialize, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor,
+};
 
 /// A value of which only a text or a yes counts.
 #[derive(Debug, Default)]
@@ -178,6 +181,57 @@ impl<'de> Visitor<'de> for Details {
     }
 }
 
+/// Reads an item of a message's list: only an object is a block.
+struct Blocks;
+
+impl<'de> DeserializeSeed<'de> for Blocks {
+    type Value = Option<Block<'de>>;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
+        deserializer.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Blocks {
+    type Value = Option<Block<'de>>;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a block")
+    }
+
+    fn visit_str<E>(self, _: &str) -> Result<Self::Value, E> {
+        Ok(None)
+    }
+
+    fn visit_bool<E>(self, _: bool) -> Result<Self::Value, E> {
+        Ok(None)
+    }
+
+    fn visit_i64<E>(self, _: i64) -> Result<Self::Value, E> {
+        Ok(None)
+    }
+
+    fn visit_u64<E>(self, _: u64) -> Result<Self::Value, E> {
+        Ok(None)
+    }
+
+    fn visit_f64<E>(self, _: f64) -> Result<Self::Value, E> {
+        Ok(None)
+    }
+
+    fn visit_unit<E>(self) -> Result<Self::Value, E> {
+        Ok(None)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<Self::Value, A::Error> {
+        IgnoredAny.visit_seq(list).map(|_| None)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Self::Value, A::Error> {
+        Block::deserialize(MapAccessDeserializer::new(map)).map(Some)
+    }
+}
+
 impl Content {
     fn add(&mut self, block: &Block<'_>) {
         let text = match block.kind.text() {
@@ -230,8 +284,10 @@ impl<'de> Visitor<'de> for Contents {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
         let mut content = Content::default();
-        while let Some(block) = list.next_element::<Block<'_>>()? {
-            content.add(&block);
+        while let Some(item) = list.next_element_seed(Blocks)? {
+            if let Some(block) = item {
+                content.add(&block);
+            }
         }
         Ok(content)
     }
@@ -266,6 +322,13 @@ mod tests {
         let answer =
             of(r#"[{"type": "tool_result", "content": [{"type": "text", "text": "no"}]}]"#);
         assert_eq!(answer, Content { answers_tool: true, ..Content::default() });
+    }
+
+    #[test]
+    fn a_block_that_is_no_object_loses_only_itself() {
+        let blocks = r#"[null, 1, -1, 0.5, true, "no", ["text", "no"],
+            {"type": "text", "text": "a"}]"#;
+        assert_eq!(serde_json::from_str::<Content>(blocks).unwrap().text, "a");
     }
 
     #[test]
