@@ -13,10 +13,9 @@ use super::notes::Notes;
 use super::source::{WHOLE_BYTES_MAX, open};
 use super::talk::{Messages, Talk};
 
-/// How much is read of the beginning and the end of a longer one.
-const END_BYTES: u64 = 4 * 1024 * 1024;
-/// How much more is read when there is no message in that.
-const END_GROWS: u64 = 8;
+/// How much is read of the beginning and the end of a longer one: more while there is no message in
+/// that. The last step gets past a line of 100 MB; what lies further in is left out.
+const END_BYTES: [u64; 3] = [4 * 1024 * 1024, 32 * 1024 * 1024, 128 * 1024 * 1024];
 /// How much says in which folder a session is.
 const HEAD_BYTES: u64 = 64 * 1024;
 /// How many bytes before the place where it stopped tell whether a file is still the same.
@@ -47,10 +46,11 @@ pub(super) struct Scan {
 }
 
 impl Scan {
-    /// Returns whether the file goes on where this has stopped.
+    /// Returns whether the file goes on where this has stopped, with no more than is read at once.
     pub(super) fn goes_on_in(&self, file: &Found) -> bool {
         let same = || mark(file, self.end).is_ok_and(|mark| mark == self.mark);
-        !is_packed(&file.path) && file.size >= self.end && same()
+        let added = file.size.checked_sub(self.end);
+        !is_packed(&file.path) && added.is_some_and(|added| added <= WHOLE_BYTES_MAX) && same()
     }
 
     /// Reads what was not read yet.
@@ -58,6 +58,10 @@ impl Scan {
         let is_long = !is_packed(&file.path) && file.size > WHOLE_BYTES_MAX;
         if depth == Depth::Head {
             self.part(file, self.end, HEAD_BYTES)?;
+            if self.notes.folder.is_empty() {
+                // The line that names it may be long: with a picture, or with instructions.
+                return self.read_on(file, Depth::Whole);
+            }
         } else if is_long && self.end <= HEAD_BYTES {
             self.both_ends(file)?;
         } else {
@@ -85,18 +89,15 @@ impl Scan {
     /// Reads the beginning up to the first message of the user, and the end from a message on.
     fn both_ends(&mut self, file: &Found) -> io::Result<()> {
         self.is_cut = true;
-        let lengths = || {
-            let grown = std::iter::successors(Some(END_BYTES), |bytes| Some(bytes * END_GROWS));
-            grown.take_while(|bytes| *bytes < file.size).chain([file.size])
-        };
-        for bytes in lengths() {
+        let lengths = END_BYTES.map(|bytes| bytes.min(file.size));
+        for bytes in lengths {
             self.part(file, self.end, bytes)?;
             if !self.talk.first_user.is_empty() {
                 break;
             }
         }
         let (head, messages) = (self.end, self.talk.messages());
-        for bytes in lengths() {
+        for bytes in lengths {
             // The line in which this place is has lost its beginning, unless it begins there.
             let near = (file.size - bytes).max(head).saturating_sub(1);
             let tail = near + open(&file.path, near, u64::MAX)?.skip_until(b'\n')? as u64;

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::Write as _;
+use std::os::unix::fs::FileExt as _;
 
 use nexus_contract::agents::AgentKind;
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
@@ -10,6 +11,7 @@ use serde_json::json;
 use super::{Home, claude, codex, cursor, item, lines, texts};
 
 const CLAUDE: &str = ".claude/projects/-srv/a.jsonl";
+const MIB: u64 = 1024 * 1024;
 
 #[test]
 fn a_bad_first_line_hides_no_session() {
@@ -98,4 +100,58 @@ fn a_packed_file_is_not_unpacked_without_end() {
     assert_eq!(session.messages, 63);
     home.write(".codex/sessions/rollout-b.jsonl.zst", "no zstd", 0);
     assert_eq!(home.list().len(), 1);
+}
+
+#[test]
+fn nul_bytes_and_two_objects_in_a_line_lose_no_message_of_any_program() {
+    let home = Home::new();
+    let said = ["a", "b", "c\0"];
+    for (name, [a, b, c]) in [
+        (CLAUDE, said.map(|text| claude("user", text))),
+        (".codex/sessions/rollout-a.jsonl", said.map(|text| item("user", text))),
+        (".cursor/projects/p/agent-transcripts/a.jsonl", said.map(|text| cursor("user", text))),
+    ] {
+        home.write(name, format!("\0\0\n{a}{b}\n\0\0{c}\n\0"), 0);
+    }
+    assert_eq!(home.list().len(), 3);
+    for session in home.list() {
+        assert_eq!(texts(&home.read(session.agent, &session.id).transcript), said);
+    }
+}
+
+/// Writes a message at a place of the file; what was never written takes no room on the disk.
+fn say_at(home: &Home, at: u64, text: &str) {
+    let file = File::options().write(true).open(home.path(CLAUDE)).unwrap();
+    file.write_all_at(format!("\n{}\n", claude("user", text)).as_bytes(), at).unwrap();
+}
+
+#[test]
+fn lines_of_a_hundred_megabytes_at_both_ends_hide_no_message() {
+    let home = Home::new();
+    home.write(CLAUDE, r#"{"type": "user", "picture": ""#, 0);
+    say_at(&home, 100 * MIB, "between");
+    say_at(&home, 200 * MIB, "");
+    let read = home.read(AgentKind::Claude, "a");
+    assert_eq!((texts(&read.transcript), read.session.truncated), (vec!["between"], true));
+}
+
+#[test]
+fn the_middle_of_a_gigabyte_is_not_read_even_if_its_end_says_nothing() {
+    let home = Home::new();
+    home.write(CLAUDE, lines(&[claude("user", "first")]), 0);
+    say_at(&home, 512 * MIB, "middle");
+    say_at(&home, 1024 * MIB, "");
+    let read = home.read(AgentKind::Claude, "a");
+    assert_eq!((texts(&read.transcript), read.session.truncated), (vec!["first"], true));
+}
+
+#[test]
+fn a_file_that_has_grown_by_a_gigabyte_is_read_at_its_ends() {
+    let home = Home::new();
+    home.write(CLAUDE, "", 0);
+    say_at(&home, MIB, "first");
+    assert!(!home.only().truncated);
+    say_at(&home, 512 * MIB, "middle");
+    say_at(&home, 1024 * MIB, "last");
+    assert_eq!(texts(&home.read(AgentKind::Claude, "a").transcript), ["first", "last"]);
 }
