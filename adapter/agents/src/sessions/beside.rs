@@ -11,7 +11,7 @@ use nexus_contract::agents::{AgentKind, Session, SessionStatus};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::files::Found;
+use super::files::{Found, within};
 use super::scan::Scan;
 use super::slug;
 use super::talk::TITLE_CHARS;
@@ -37,8 +37,6 @@ pub(super) struct Beside<'a> {
 }
 
 /// A chat of Cursor's command-line program.
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
 struct Chat {
     cwd: String,
     title: String,
@@ -119,8 +117,8 @@ impl<'a> Beside<'a> {
         let mut projects = self.projects.borrow_mut();
         let project = projects.entry((file.agent, file.project.clone()));
         let find = || {
-            let trusted = self.homes.cursor.join("projects").join(&file.project);
-            let trusted = about(&trusted.join(".workspace-trusted"));
+            let root = self.homes.cursor.join("projects");
+            let trusted = about(&root, &root.join(&file.project).join(".workspace-trusted"));
             let path = trusted.as_ref().and_then(|about| about.get("workspacePath")?.as_str());
             path.filter(|_| file.agent == AgentKind::Cursor).map_or_else(
                 || slug::folder(&file.project, cfg!(windows), &folders_in),
@@ -142,12 +140,15 @@ impl<'a> Beside<'a> {
         if file.agent != AgentKind::Cursor {
             return None;
         }
-        let chats = self.chats.get_or_init(|| chats(&self.homes.cursor.join("chats")));
-        let folder = chats.get(&file.id)?;
-        let chat = about(&folder.join("meta.json")).map(serde_json::from_value);
+        let root = self.homes.cursor.join("chats");
+        let folder = self.chats.get_or_init(|| chats(&root)).get(&file.id)?;
+        let chat = about(&root, &folder.join("meta.json"));
         // Older ones have only their database.
         let is_known = chat.is_some() || folder.join("store.db").exists();
-        is_known.then(|| chat.and_then(Result::ok).unwrap_or_default())
+        let field = |name: &str| chat.as_ref()?.get(name);
+        let text = |name| field(name).and_then(Value::as_str).unwrap_or_default().to_owned();
+        let created_at_ms = field("createdAtMs").and_then(Value::as_f64).unwrap_or_default();
+        is_known.then(|| Chat { cwd: text("cwd"), title: text("title"), created_at_ms })
     }
 }
 
@@ -166,10 +167,15 @@ fn seconds(time: SystemTime) -> f64 {
     time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64()
 }
 
-/// Reads a small file with one JSON value.
-fn about(path: &Path) -> Option<Value> {
+/// Opens nothing but a plain file: a named pipe would wait for a writer.
+fn open(path: &Path) -> Option<File> {
+    path.is_file().then(|| File::open(path).ok())?
+}
+
+/// Reads a small file with one JSON value, unless a link leads out of the root.
+fn about(root: &Path, path: &Path) -> Option<Value> {
     let mut text = Vec::new();
-    File::open(path).ok()?.take(ABOUT_BYTES_MAX).read_to_end(&mut text).ok()?;
+    open(&within(root, path)?)?.take(ABOUT_BYTES_MAX).read_to_end(&mut text).ok()?;
     serde_json::from_slice(&text).ok()
 }
 
@@ -192,7 +198,7 @@ fn names(path: &Path) -> Option<BTreeMap<String, String>> {
         id: String,
         thread_name: String,
     }
-    let mut file = File::open(path).ok()?;
+    let mut file = open(path)?;
     let length = file.metadata().ok()?.len();
     file.seek(SeekFrom::Start(length.saturating_sub(NAMES_BYTES_MAX))).ok()?;
     let mut list = Vec::new();

@@ -33,12 +33,14 @@ pub(crate) struct Found {
     pub(crate) size: u64,
     pub(crate) modified: SystemTime,
     pub(crate) created: SystemTime,
+    /// The folder out of which no link may lead.
+    root: PathBuf,
 }
 
 impl Found {
-    /// Returns the same file as it is now; `None` if it is gone.
+    /// Returns the same file as it is now; `None` if it is gone, or behind a link that leads out.
     pub(super) fn again(&self) -> Option<Self> {
-        let now = fs::symlink_metadata(&self.path).ok().filter(Metadata::is_file)?;
+        let now = fs::metadata(within(&self.root, &self.path)?).ok().filter(Metadata::is_file)?;
         Some(Self { size: now.len(), modified: modified(&now), ..self.clone() })
     }
 }
@@ -80,6 +82,12 @@ pub(crate) fn is_packed(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "zst")
 }
 
+/// Returns where a path really leads, if that is within the root.
+pub(super) fn within(root: &Path, path: &Path) -> Option<PathBuf> {
+    let target = path.canonicalize().ok()?;
+    target.starts_with(root.canonicalize().ok()?).then_some(target)
+}
+
 struct Files {
     agent: AgentKind,
     found: Vec<Found>,
@@ -92,7 +100,7 @@ impl Files {
                 let id = file.name.strip_suffix(".jsonl").map(str::to_owned);
                 // Those are of agents that a session has started itself.
                 if let Some(id) = id.filter(|id| !id.starts_with("agent-")) {
-                    self.add(id, &project.name, file);
+                    self.add(root, id, &project.name, file);
                 }
             }
         }
@@ -107,7 +115,7 @@ impl Files {
             if entry.metadata.is_dir() && depth > 0 {
                 self.codex_below(root, &entry.path, depth - 1);
             } else if let Some(id) = codex_id(&entry.name) {
-                self.add(id.to_owned(), "", entry);
+                self.add(root, id.to_owned(), "", entry);
             }
         }
     }
@@ -121,16 +129,16 @@ impl Files {
                 if entry.metadata.is_dir() {
                     let name = format!("{}.jsonl", entry.name);
                     if let Some(file) = look(root, entry.path.join(&name), name) {
-                        self.add(entry.name, &project.name, file);
+                        self.add(root, entry.name, &project.name, file);
                     }
                 } else if let Some(id) = entry.name.strip_suffix(".jsonl") {
-                    self.add(id.to_owned(), &project.name, entry);
+                    self.add(root, id.to_owned(), &project.name, entry);
                 }
             }
         }
     }
 
-    fn add(&mut self, id: String, project: &str, file: Entry) {
+    fn add(&mut self, root: &Path, id: String, project: &str, file: Entry) {
         if !file.metadata.is_file() || !is_id(&id) {
             return;
         }
@@ -143,6 +151,7 @@ impl Files {
             size: file.metadata.len(),
             modified,
             created: file.metadata.created().map_or(modified, |created| created.min(modified)),
+            root: root.to_owned(),
         });
     }
 }
@@ -177,11 +186,7 @@ fn entries<'a>(root: &'a Path, folder: &Path) -> impl Iterator<Item = Entry> + '
 fn look(root: &Path, path: PathBuf, name: String) -> Option<Entry> {
     let mut metadata = fs::symlink_metadata(&path).ok()?;
     if metadata.is_symlink() {
-        let target = path.canonicalize().ok()?;
-        if !target.starts_with(root.canonicalize().ok()?) {
-            return None;
-        }
-        metadata = fs::metadata(&target).ok()?;
+        metadata = fs::metadata(within(root, &path)?).ok()?;
     }
     Some(Entry { name, path, metadata })
 }

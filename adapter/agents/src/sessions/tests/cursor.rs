@@ -82,3 +82,36 @@ fn a_project_that_is_trusted_names_its_folder() {
     home.write(".cursor/projects/srv-teapot/.workspace-trusted", trusted, 0);
     assert_eq!(home.only().workspace, "/srv/tea.pot");
 }
+
+#[test]
+fn a_chat_without_a_title_keeps_its_folder() {
+    let home = Home::new();
+    home.write(FILE, teapot(), 10);
+    let about = json!({"cwd": "/srv/tea-pot", "title": null, "createdAtMs": "noon"});
+    home.write(".cursor/chats/0a1b/c1/meta.json", about.to_string(), 0);
+    let session = home.only();
+    assert_eq!((session.title.as_str(), session.workspace.as_str()), ("add a lid", "/srv/tea-pot"));
+}
+
+#[test]
+fn what_stands_beside_a_chat_is_not_read_through_a_link_that_leads_out() {
+    let home = Home::new();
+    home.write(FILE, teapot(), 10);
+    home.write(".cursor/chats/0a1b/c1/store.db", "", 0);
+    let before = home.only();
+    home.write("outside", json!({"title": "private", "workspacePath": "/private"}).to_string(), 0);
+    for name in ["chats/0a1b/c1/meta.json", "projects/srv-teapot/.workspace-trusted"] {
+        std::os::unix::fs::symlink(home.path("outside"), home.path(".cursor").join(name)).unwrap();
+        assert_eq!(home.only(), before, "{name}");
+    }
+}
+
+#[test]
+fn a_named_pipe_in_the_place_of_a_file_holds_nobody_up() {
+    let home = Home::new();
+    home.write(FILE, teapot(), 10);
+    let project = home.path(".cursor/projects/srv-teapot");
+    let pipes = [".workspace-trusted", "agent-transcripts/c2.jsonl"].map(|name| project.join(name));
+    assert!(std::process::Command::new("mkfifo").args(pipes).status().unwrap().success());
+    assert_eq!(home.ids(), ["c1"]);
+}

@@ -100,7 +100,10 @@ fn an_id_is_found_only_if_a_file_has_exactly_this_name() {
     home.write(".claude/secret.jsonl", lines(&[claude("user", "a")]), 0);
     home.write(".codex/sessions/2026/03/02/rollout-1-abc.jsonl", lines(&[item("user", "a")]), 0);
     let out = ["../secret", "../../secret", "..", "-srv/abc", "..\\secret"];
-    for id in ["", "*", "a*", "bc", "ab", "abc.jsonl"].into_iter().chain(out) {
+    for id in ["", "*", "a*", "ab?", "[a]bc", "{abc}", "abc\0", "bc", "ab", "abc.jsonl"]
+        .into_iter()
+        .chain(out)
+    {
         for agent in AgentKind::ALL {
             assert!(home.sessions.origin(agent, id).is_none(), "{id}");
             assert!(home.sessions.changed(agent, id).is_none(), "{id}");
@@ -123,6 +126,51 @@ fn a_link_that_leads_out_of_the_programs_folder_is_not_followed() {
     assert_eq!(home.ids(), ["real"]);
     symlink(home.path(&path("real")), home.path(&path("within"))).unwrap();
     assert_eq!(home.ids(), ["real", "within"]);
+}
+
+#[test]
+fn a_folder_that_has_become_a_link_since_the_last_look_is_not_followed() {
+    let home = Home::new();
+    for (folder, name) in [
+        (".claude/projects/-srv", "a.jsonl"),
+        (".codex/sessions/2026", "rollout-a.jsonl"),
+        (".cursor/projects/p", "agent-transcripts/a.jsonl"),
+    ] {
+        home.write(&format!("{folder}/{name}"), "", 0);
+        let session = home.only();
+        let outside = home.path(session.agent.id());
+        std::fs::rename(home.path(folder), &outside).unwrap();
+        std::os::unix::fs::symlink(outside, home.path(folder)).unwrap();
+        assert!(home.sessions.origin(session.agent, &session.id).is_none(), "{folder}");
+    }
+}
+
+#[test]
+fn the_folder_of_all_sessions_may_itself_be_a_link() {
+    let home = Home::new();
+    home.write("disk/projects/-srv/a.jsonl", lines(&[claude("user", "a")]), 0);
+    std::os::unix::fs::symlink(home.path("disk"), home.path(".claude")).unwrap();
+    assert_eq!(home.only(), home.read(AgentKind::Claude, "a").session);
+}
+
+#[test]
+fn a_long_first_line_does_not_hide_a_session_from_its_folder() {
+    let home = Home::new();
+    let meta = json!({"cwd": "/srv/loom", "instructions": "x".repeat(100_000)});
+    home.write(".codex/sessions/rollout-a.jsonl", lines(&[codex("session_meta", &meta)]), 0);
+    let wanted = Wanted { agent: None, workspace: Some("/srv/loom".into()), limit: 9 };
+    assert_eq!(home.sessions.list(&wanted, now()).len(), 1);
+}
+
+#[test]
+fn a_list_reads_only_what_it_shows_and_names_no_file() {
+    let home = Home::new();
+    home.write(&path("new"), lines(&[claude("user", "ä".repeat(81))]), 1);
+    home.write(&path("old"), lines(&[claude("user", "a")]), 2);
+    let some = home.sessions.list(&Wanted { agent: None, workspace: None, limit: 1 }, now());
+    assert_eq!(some[0].title, "ä".repeat(79) + "…");
+    assert!(home.sessions.known.get(AgentKind::Claude, "old").is_none());
+    assert!(!json!(some).to_string().contains(".jsonl"));
 }
 
 #[test]
