@@ -40,15 +40,19 @@ impl Process {
 
 /// Returns the processes of this user; none if the system does not tell them.
 pub(crate) async fn own() -> Vec<Process> {
-    if cfg!(target_os = "linux") { from_proc() } else { from_ps().await }
+    if cfg!(target_os = "linux") {
+        from_proc(Path::new("/proc"), rustix::process::geteuid().as_raw())
+    } else {
+        let (rows, programs) = tokio::join!(ps("pid=,ppid=,pgid=,stat=,args="), ps("pid=,comm="));
+        from_ps(&rows, &programs)
+    }
 }
 
-fn from_proc() -> Vec<Process> {
-    let own = rustix::process::geteuid().as_raw();
+fn from_proc(root: &Path, user: u32) -> Vec<Process> {
     let is_own = |path: &Path| {
-        path.metadata().is_ok_and(|file| std::os::unix::fs::MetadataExt::uid(&file) == own)
+        path.metadata().is_ok_and(|file| std::os::unix::fs::MetadataExt::uid(&file) == user)
     };
-    let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    let entries = std::fs::read_dir(root).into_iter().flatten().flatten();
     let folders = entries.map(|entry| entry.path());
     folders.filter(|path| is_own(path)).filter_map(|path| read_process(&path)).collect()
 }
@@ -78,31 +82,44 @@ fn read_process(folder: &Path) -> Option<Process> {
     })
 }
 
-async fn from_ps() -> Vec<Process> {
+async fn ps(columns: &str) -> String {
     let mut command = Command::new("ps");
-    command.args(["-xo", "pid=,ppid=,pgid=,stat=,args="]).stdin(Stdio::null()).kill_on_drop(true);
+    command.args(["-xo", columns]).stdin(Stdio::null()).kill_on_drop(true);
     let table = match timeout(PS_LIMIT, command.output()).await {
         Ok(Ok(output)) => output.stdout,
         Ok(Err(_)) | Err(_) => Vec::new(),
     };
-    String::from_utf8_lossy(&table).lines().filter_map(read_row).collect()
+    String::from_utf8_lossy(&table).into_owned()
 }
 
-fn read_row(row: &str) -> Option<Process> {
+/// Reads two tables, since a command line does not show where a path with spaces ends.
+fn from_ps(rows: &str, programs: &str) -> Vec<Process> {
+    let programs = programs.lines().filter_map(|row| {
+        let (id, program) = row.trim().split_once(' ')?;
+        Some((id.parse().ok()?, program.trim()))
+    });
+    let programs = programs.collect();
+    rows.lines().filter_map(|row| read_row(row, &programs)).collect()
+}
+
+fn read_row(row: &str, programs: &BTreeMap<i32, &str>) -> Option<Process> {
     let mut fields = row.split_whitespace();
     let mut number = || fields.next()?.parse::<i32>().ok();
     let (id, parent, group) = (number()?, number()?, number()?);
     if fields.next()?.starts_with('Z') {
         return None;
     }
-    let words: Vec<_> = fields.take(WORDS).map(str::to_owned).collect();
-    let name = base_name(words.first()?);
+    let parts = programs.get(&id).map_or(1, |program| program.split_whitespace().count());
+    let program = fields.by_ref().take(parts).collect::<Vec<_>>().join(" ");
     // The desktop program of the same name is not the one for code.
-    let name = if row.contains("/Claude.app/") { String::new() } else { name };
+    let name = if program.contains("/Claude.app/") { String::new() } else { base_name(&program) };
+    let words = [program].into_iter().chain(fields.map(str::to_owned)).take(WORDS).collect();
     Some(Process { id, parent, group, names: [name, String::new()], words })
 }
 
 fn base_name(path: &str) -> String {
+    // So Linux marks a program that an update has replaced while it runs.
+    let path = path.strip_suffix(" (deleted)").unwrap_or(path);
     path.rsplit('/').next().unwrap_or(path).to_lowercase()
 }
 
@@ -136,13 +153,13 @@ fn agent(process: &Process) -> Option<AgentKind> {
             ("@openai/codex/", AgentKind::Codex),
             ("/cursor-agent/", AgentKind::Cursor),
         ];
-        let packaged = of_package.into_iter().find(|(package, _)| script.contains(package));
+        let packaged = of_package.into_iter().find(|(package, _)| process.says(package));
         packaged.map(|(_, kind)| kind).or_else(|| by_name(&base_name(script)))
     })
 }
 
 fn by_name(name: &str) -> Option<AgentKind> {
-    match name {
+    match name.strip_suffix(".exe").unwrap_or(name) {
         "claude" => Some(AgentKind::Claude),
         "codex" => Some(AgentKind::Codex),
         "cursor-agent" | "cursor" => Some(AgentKind::Cursor),
@@ -155,7 +172,7 @@ mod tests {
     use super::*;
 
     fn table(rows: &str) -> [u32; 3] {
-        count(&rows.lines().filter_map(read_row).collect::<Vec<_>>())
+        count(&from_ps(rows, ""))
     }
 
     #[test]
@@ -174,8 +191,42 @@ mod tests {
                      9 8 9 S bwrap --as-pid-1\n10 9 9 S /lib/vendor/codex sandbox";
         assert_eq!(table(codex), [0, 1, 0]);
         assert_eq!(table("7 1 7 S node --x=1 /o/cursor-agent/index.js -p"), [0, 0, 1]);
+        assert_eq!(table("7 1 7 S node -r hook /o/cursor-agent/index.js"), [0, 0, 1]);
+        assert_eq!(table("7 1 7 S node a b c /o/cursor-agent/index.js"), [0, 0, 0]);
+        assert_eq!(table("7 1 7 S node /lib/@anthropic-ai/claude-code/cli.js"), [1, 0, 0]);
+        assert_eq!(table("7 1 7 S node /usr/bin/claude\n8 7 7 S codex"), [1, 1, 0]);
         assert_eq!(table("7 1 7 S node /home/me/codex/server.js"), [0, 0, 0]);
         assert_eq!(table("7 1 7 S cursor\n8 7 7 S cursor\n9 8 7 S cursor"), [0, 0, 1]);
         assert_eq!(table("7 1 7 S /o/cursor-agent worker-server"), [0, 0, 0]);
+    }
+
+    #[test]
+    fn the_path_of_a_program_may_have_spaces() {
+        let rows = "7 1 7 S /Volumes/My Disk/claude -p x\n8 1 8 S /opt/codex notes/edit";
+        let programs = "  7 /Volumes/My Disk/claude\n  8 /opt/codex notes/edit";
+        assert_eq!(count(&from_ps(rows, programs)), [1, 0, 0]);
+    }
+
+    #[test]
+    fn on_linux_the_users_own_processes_are_known_by_their_file_or_their_command() {
+        let root = tempfile::tempdir().unwrap();
+        for (id, command, program, line) in [
+            ("7", "a name) that is", "/bin/Claude.exe", ""),
+            ("8", "claude", "/versions/2.1", ""),
+            ("9", "worker", "/bin/codex (deleted)", ""),
+            ("10", "MainThread", "/bin/node", "node\0/my disk/cursor-agent/index.js\0"),
+            ("11", "nexus", "/bin/nexus", "nexus\0codex\0"),
+            ("self", "codex", "/bin/codex", ""),
+        ] {
+            let folder = root.path().join(id);
+            std::fs::create_dir(&folder).unwrap();
+            std::fs::write(folder.join("stat"), format!("{id} ({command}) S 1 1")).unwrap();
+            std::fs::write(folder.join("cmdline"), line).unwrap();
+            std::os::unix::fs::symlink(program, folder.join("exe")).unwrap();
+        }
+        let user = rustix::process::geteuid().as_raw();
+        assert_eq!(count(&from_proc(root.path(), user)), [2, 1, 1]);
+        assert!(from_proc(root.path(), user + 1).is_empty());
+        assert!(from_proc(&root.path().join("missing"), user).is_empty());
     }
 }
