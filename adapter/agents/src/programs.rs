@@ -27,6 +27,9 @@ const INSTALLED_FOR: Duration = Duration::from_secs(60);
 const COUNTED_FOR: Duration = Duration::from_secs(2);
 /// How long a program may take to tell its version; then there is none.
 const VERSION_LIMIT: Duration = Duration::from_secs(8);
+/// How long it is waited whether a program fails that has written to its standard error only; else
+/// that is its version.
+const FAILURE_LIMIT: Duration = Duration::from_secs(1);
 const VERSION_CHARACTERS_MAX: usize = 60;
 /// How much of what a program prints is looked at for its version.
 const VERSION_BYTES_MAX: u64 = 4_096;
@@ -107,6 +110,8 @@ impl Programs {
     pub(crate) fn path_for(&self, program: &Path) -> OsString {
         let own = program.parent().map(Path::to_owned);
         let folders = std::env::split_paths(&self.search.path).chain(own);
+        // An empty one would stand for the folder in which the agent works.
+        let folders = folders.filter(|folder| !folder.as_os_str().is_empty());
         std::env::join_paths(folders).unwrap_or_else(|_| self.search.path.clone())
     }
 
@@ -145,16 +150,22 @@ async fn version(program: &Path, path: &OsString) -> String {
     command.arg("--version").env("PATH", path).process_group(0).kill_on_drop(true);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let Ok(mut child) = command.spawn() else { return String::new() };
-    let (Some(output), Some(errors)) = (child.stdout.take(), child.stderr.take()) else {
+    let (Some(output), Some(mut errors)) = (child.stdout.take(), child.stderr.take()) else {
         return String::new();
     };
+    let group = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
     let line = async {
         let said = first_line(output).await;
-        if said.is_empty() { first_line(errors).await } else { said }
+        if !said.is_empty() {
+            return said;
+        }
+        let said = first_line(&mut errors).await;
+        let ended = timeout(FAILURE_LIMIT, child.wait()).await;
+        if matches!(ended, Ok(Ok(status)) if !status.success()) { String::new() } else { said }
     };
     let line = timeout(VERSION_LIMIT, line).await.unwrap_or_default();
     // It may hang, or be a script whose program does.
-    if let Some(group) = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)) {
+    if let Some(group) = group {
         kill_process_group(group, Signal::KILL).ok();
     }
     line
@@ -165,4 +176,34 @@ async fn first_line(from: impl AsyncRead + Unpin) -> String {
     // What was read before an error counts too.
     BufReader::new(from.take(VERSION_BYTES_MAX)).read_until(b'\n', &mut line).await.ok();
     String::from_utf8_lossy(&line).trim().chars().take(VERSION_CHARACTERS_MAX).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn programs(home: &Path) -> Programs {
+        Programs::new(Homes::find(home, |_| None), None, home)
+    }
+
+    #[test]
+    fn without_a_path_a_program_gets_its_own_folder_only() {
+        assert_eq!(programs(Path::new("/h")).path_for(Path::new("/h/bin/codex")), "/h/bin");
+    }
+
+    #[tokio::test]
+    async fn processes_are_counted_anew_sooner_than_programs_are_looked_for() {
+        let home = tempfile::tempdir().unwrap();
+        let (programs, sessions) = (programs(home.path()), home.path().join(".claude/projects"));
+        std::fs::create_dir_all(&sessions).unwrap();
+        let agents = programs.agents(false).await;
+        std::fs::remove_dir(sessions).unwrap();
+        for (age, believed) in [(0, (true, true)), (2, (true, false)), (60, (false, false))] {
+            let at = Instant::now() - Duration::from_secs(age);
+            let (installed, running) = (Some((at, agents.clone())), Some((at, [u32::MAX; 3])));
+            *programs.seen.lock().await = Seen { installed, running };
+            let claude = programs.agents(false).await.remove(0);
+            assert_eq!((claude.installed, claude.running == u32::MAX), believed, "{age}");
+        }
+    }
 }

@@ -121,5 +121,7 @@ mod tests {
         std::fs::remove_file(&strange).unwrap();
         install(&bin, "agent", "#!/bin/sh\nexec /opt/cursor-agent \"$@\"\n");
         assert_eq!(search.program(AgentKind::Cursor), Some(strange));
+        let named = install(&home.join(".local/bin"), "cursor-agent", "");
+        assert_eq!(search.program(AgentKind::Cursor), Some(named));
     }
 }

@@ -2,7 +2,7 @@
 
 use nexus_contract::agents::AgentKind;
 
-use crate::support::{Machine, gone};
+use crate::support::{LIMIT, Machine, gone};
 
 #[tokio::test]
 async fn a_program_is_known_with_its_version_and_its_sessions() {
@@ -51,9 +51,34 @@ async fn programs_that_run_are_counted() {
         .unwrap();
     let process = machine.written("pid").await;
     let running = machine.programs.agents(true).await[2].running;
+    std::fs::remove_file(machine.path("bin/cursor-agent")).unwrap();
+    let without_program = machine.programs.agents(true).await[2].running;
     std::fs::write(machine.home("go"), "").unwrap();
     gone(&process).await;
     child.wait().unwrap();
     // Others may run on this machine.
     assert!(running >= 1);
+    assert_eq!(without_program, 0);
+}
+
+#[tokio::test]
+async fn the_complaint_of_a_broken_program_is_no_version() {
+    let machine = Machine::new("echo 'env: node: not found' >&2; exit 127");
+    let claude = machine.programs.agents(true).await.remove(0);
+    assert_eq!((claude.installed, claude.version.as_str()), (true, ""));
+}
+
+#[tokio::test]
+async fn a_program_that_hangs_or_floods_does_not_hide_the_others() {
+    let machine = Machine::new(
+        r#"case $0 in
+        */claude) echo $$ > "${0%/*}/../home/pid"; sleep 300;;
+        */codex) yes | tr -d '\n';;
+        *) echo 1.2 >&2;;
+        esac"#,
+    );
+    let agents = tokio::time::timeout(LIMIT, machine.programs.agents(true)).await.unwrap();
+    let versions: Vec<_> = agents.into_iter().map(|agent| agent.version).collect();
+    assert_eq!(versions, ["", &"y".repeat(60), "1.2"]);
+    gone(&machine.written("pid").await).await;
 }
