@@ -6,7 +6,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 use std::sync::Mutex;
 
-use nexus_contract::agents::Run;
+use nexus_contract::agents::{Run, RunStatus};
 use nexus_rt::lock;
 use serde_json::Value;
 
@@ -36,7 +36,7 @@ impl RunsFile {
                 Vec::new()
             }
         };
-        rows.into_iter().filter_map(|row| serde_json::from_value(row).ok()).collect()
+        rows.into_iter().filter_map(read_row).collect()
     }
 
     /// Writes the runs. They are asked for when it is this call's turn, so the last one to write
@@ -53,4 +53,13 @@ impl RunsFile {
         file.sync_all()?;
         fs::rename(&new, self.folder.join(NAME))
     }
+}
+
+fn read_row(row: Value) -> Option<Run> {
+    let mut run: Run = serde_json::from_value(row).ok()?;
+    // Only a run without an end is taken for left behind: this one would seem to go on for ever.
+    if matches!(run.status, RunStatus::Running | RunStatus::Queued) {
+        run.ended_at = None;
+    }
+    (!run.id.is_empty()).then_some(run)
 }

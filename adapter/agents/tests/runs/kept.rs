@@ -3,8 +3,9 @@
 use std::os::unix::fs::PermissionsExt as _;
 
 use nexus_contract::agents::{AgentKind, RunStatus};
+use serde_json::json;
 
-use crate::support::{Machine, assert_done, further, gone, order, until};
+use crate::support::{LIMIT, Machine, assert_done, further, gone, order, until};
 
 #[tokio::test]
 async fn a_node_that_died_leaves_a_stopped_run_and_no_process() {
@@ -64,4 +65,19 @@ async fn each_change_of_a_run_is_told() {
     std::fs::write(machine.home("go"), "").unwrap();
     changes.changed().await.unwrap();
     assert_eq!(machine.runs.get(&run.id).unwrap().status, RunStatus::Done);
+}
+
+#[tokio::test]
+async fn of_a_file_no_row_stays_running_and_none_lacks_its_id_or_agent() {
+    let machine = Machine::new("success");
+    let run = machine.finish(order(AgentKind::Claude, "x")).await;
+    machine.jobs.shutdown(LIMIT).await;
+    let rows = [("id", ""), ("agent", "unheard"), ("status", "running")].map(|(key, value)| {
+        let mut row = json!(run);
+        row[key] = json!(value);
+        row
+    });
+    std::fs::write(machine.path("node/runs.json"), json!(rows).to_string()).unwrap();
+    let kept = machine.next_node().list(9).into_iter().map(|run| (run.id, run.status));
+    assert_eq!(kept.collect::<Vec<_>>(), [(run.id, RunStatus::Stopped)]);
 }
