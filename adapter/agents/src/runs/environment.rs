@@ -92,7 +92,8 @@ mod tests {
     #[test]
     fn secrets_of_others_stay_here() {
         let secrets = "MY_KEY db_password A_TOKEN X_AUTH AUTH_Y COOKIES SESSION_ID AWS_REGION \
-                       GITHUB_REF NPM_X NEXUS_TOKEN NEXUS_INSTANCE_ID SSH_AUTH_SOCK GPG_AGENT_INFO";
+                       GITHUB_REF NPM_X NEXUS_TOKEN NEXUS_INSTANCE_ID SSH_AUTH_SOCK GPG_AGENT_INFO \
+                       A_SECRET A_PASSPHRASE CREDENTIALS AZURE_X GOOGLE_X GH_HOST";
         for agent in AgentKind::ALL {
             assert_eq!(kept(agent, secrets), "");
             let plain = "HOME PATH LANG DBUS_SESSION_BUS_ADDRESS XDG_SESSION_ID NEXUS_ROOT";
@@ -111,6 +112,8 @@ mod tests {
         assert_eq!(with("X"), "X CLOUD_ML_REGION");
         let bedrock = with("CLAUDE_CODE_USE_BEDROCK=yes");
         assert_eq!(bedrock, "CLAUDE_CODE_USE_BEDROCK AWS_PROFILE CLOUD_ML_REGION");
+        assert!(!with("CLAUDE_CODE_USE_BEDROCK=0").contains("AWS_"));
+        assert!(!kept(AgentKind::Codex, "CLAUDE_CODE_USE_BEDROCK=1 AWS_PROFILE").contains("AWS_"));
         let vertex = with("CLAUDE_CODE_USE_VERTEX=True");
         assert_eq!(vertex, "CLAUDE_CODE_USE_VERTEX GCLOUD_TOKEN CLOUD_ML_REGION GOOGLE_KEY");
     }

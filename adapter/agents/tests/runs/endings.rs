@@ -5,7 +5,7 @@ use std::time::Duration;
 use nexus_agents::runs::Limits;
 use nexus_contract::agents::{AgentKind, Run};
 
-use crate::support::{Machine, assert_done, assert_failed, gone, is_gone, order};
+use crate::support::{LIMIT, Machine, assert_done, assert_failed, gone, is_gone, order};
 
 const SHORT: Duration = Duration::from_secs(1);
 
@@ -112,4 +112,42 @@ async fn long_lines_and_floods_are_survived() {
     assert_done(&run(&long).await, "a");
     let noise = "head -c 2000000 /dev/zero | tr '\\0' '\\n'; head -c 9000000 /dev/zero >&2";
     assert_done(&run(&format!("{noise}; say a; success")).await, "a");
+}
+
+#[tokio::test]
+async fn any_program_that_ends_at_once_or_is_not_logged_in_fails_with_its_reason() {
+    for agent in AgentKind::ALL {
+        assert_failed(&run_of(agent, "exit 0").await, "exit 0");
+        assert_failed(&run_of(agent, "echo 'log in first' >&2; exit 1").await, "log in first");
+        assert_failed(&run_of(agent, "echo 'log in first'; exit 1").await, "log in first");
+    }
+}
+
+#[tokio::test]
+async fn a_server_that_hangs_or_refuses_is_not_tried_in_another_way() {
+    let refuses = r#"read -r asked; id=${asked#*'"id":'}
+        echo '{"id":'"${id%%,*}"',"error":{"message":"log in first"}}'"#;
+    for (server, silence, error) in [
+        ("sleep 60", SHORT, "nothing came from the agent any longer"),
+        (refuses, LIMIT, "log in first"),
+    ] {
+        let machine = Machine::with_limits("exit 7", Limits { silence, ..Limits::default() });
+        std::fs::write(machine.path("bin/server"), server).unwrap();
+        assert_failed(&machine.finish(order(AgentKind::Codex, "x")).await, error);
+    }
+}
+
+#[tokio::test]
+async fn an_endless_flood_ends_at_the_limit_even_if_the_program_does_not_want_to() {
+    let ends = async |flood: &str| {
+        let limits = Limits { whole: SHORT, polite: SHORT / 10, ..Limits::default() };
+        let machine =
+            Machine::with_limits(&format!("trap '' TERM; echo $$ > pid; {flood}"), limits);
+        let run = machine.finish(order(AgentKind::Cursor, "x")).await;
+        assert_failed(&run, "the agent took too long");
+        gone(&machine.written("pid").await).await;
+    };
+    for flood in ["yes 'a line that is no object'", "yes >&2", "cat /dev/zero"] {
+        ends(flood).await;
+    }
 }

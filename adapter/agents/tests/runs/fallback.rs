@@ -102,3 +102,37 @@ async fn a_program_that_has_gone_meanwhile_is_told() {
     let other = machine.finish(order(AgentKind::Codex, "x")).await;
     assert!(!other.error.contains("installed"), "{other:?}");
 }
+
+#[tokio::test]
+async fn each_way_to_say_that_a_session_is_unknown_leads_to_a_new_one() {
+    for (agent, words) in [
+        (AgentKind::Claude, "--resume requires a valid session"),
+        (AgentKind::Codex, "No saved session found"),
+        (AgentKind::Codex, "no rollout found"),
+    ] {
+        let machine = Machine::new(&UNKNOWN.replace("No conversation found", words));
+        machine.finish(Order { agent, ..further("plain") }).await;
+        assert_eq!(starts(&machine).await, 2, "{words}");
+        assert_eq!(machine.written("text").await, "plain\n");
+    }
+}
+
+#[tokio::test]
+async fn such_words_count_only_as_the_error_of_a_program_that_fails() {
+    for act in [
+        "say 'No conversation found to resume'; exit 1",
+        "echo 'No conversation found'; exit 1",
+        "echo 'No conversation found' >&2; exit 0",
+    ] {
+        let machine = Machine::new(&format!("echo >> starts; {act}"));
+        assert!(!machine.finish(further("x")).await.resumed);
+        assert_eq!(starts(&machine).await, 1, "{act}");
+    }
+}
+
+#[tokio::test]
+async fn a_chat_that_cursor_has_on_the_disk_goes_on() {
+    let machine = Machine::new(r#"while [ "$1" != --resume ]; do shift; done; begin $2; success"#);
+    let order = Order { agent: AgentKind::Cursor, prior: prior(true), ..further("x") };
+    assert!(machine.finish(order).await.resumed);
+}

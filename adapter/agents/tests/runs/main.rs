@@ -7,6 +7,7 @@ mod endings;
 mod fallback;
 mod installed;
 mod kept;
+mod lines;
 mod queue;
 mod stopping;
 mod support;

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use nexus_agents::runs::{Order, RunError};
+use nexus_agents::runs::{Order, Prior, RunError};
 use nexus_contract::agents::{AgentKind, Freedom, RunEventKind, RunStatus};
 
 use crate::support::{LIMIT, Machine, SESSION, assert_done, further, order};
@@ -104,6 +104,26 @@ async fn a_run_works_in_the_folder_that_was_named() {
     let workspace = Some(folder.clone());
     let run = machine.finish(Order { workspace, ..order(AgentKind::Claude, "x") }).await;
     assert_done(&run, folder.to_str().unwrap());
+}
+
+#[tokio::test]
+async fn a_session_goes_on_in_its_own_folder_unless_another_is_named() {
+    let machine = Machine::new("say \"${PWD##*/}\"; success");
+    let prior = Prior { folder: Some(machine.path("bin")), resumable: true, ..Prior::default() };
+    let order = Order { prior: Some(prior), ..further("x") };
+    assert_done(&machine.finish(order.clone()).await, "bin");
+    let workspace = Some(machine.path("home"));
+    assert_done(&machine.finish(Order { workspace, ..order }).await, "home");
+}
+
+#[tokio::test]
+async fn a_run_has_its_id_at_once_and_its_program_leads_a_group() {
+    let machine = Machine::new("kill -s 0 -- -$$ && say leads; success");
+    let run = machine.runs.start(further("x")).unwrap();
+    let digits = run.id.strip_prefix("run_").unwrap();
+    assert!(digits.len() == 8 && u32::from_str_radix(digits, 16).is_ok(), "{digits}");
+    assert_eq!((run.session_id.as_str(), run.ended_at), (SESSION, None));
+    assert_done(&machine.ended(&run.id).await, "leads");
 }
 
 #[tokio::test]
