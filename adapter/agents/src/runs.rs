@@ -63,7 +63,7 @@ pub struct Limits {
     pub whole: Duration,
     /// Between two lines of a program that works.
     pub silence: Duration,
-    /// For the end of a program whose turn is over, after its last line.
+    /// For the end of a program whose turn is over.
     pub exit: Duration,
     /// For the end of a program that has closed its output without a result.
     pub closed: Duration,

@@ -172,8 +172,9 @@ impl Sessions {
         now: SystemTime,
     ) -> Option<Transcript> {
         let known = self.known(agent, id)?;
-        let session = Beside::new(&self.homes).session(&known.file, &known.scan, now);
+        let mut session = Beside::new(&self.homes).session(&known.file, &known.scan, now);
         let (first, transcript) = messages(&known, page)?;
+        session.truncated |= first > 0;
         Some(Transcript { session, transcript, first, runs: Vec::new() })
     }
 

@@ -116,7 +116,7 @@ fn read(line: &Value) -> Vec<Said> {
         "assistant" => spoken(line),
         "control_request" => asks(line).into_iter().collect(),
         "control_cancel_request" => vec![Said::Withdraws(text_at(line, "/request_id").to_owned())],
-        "result" => vec![result(line)],
+        "result" if line.get("subtype").is_some() => vec![result(line)],
         _ => Vec::new(),
     }
 }

@@ -18,6 +18,9 @@ impl AgentDriver for Cursor {
         let mut all = vec!["-p", "--output-format", "stream-json", "--stream-partial-output"];
         // There is nothing between asking for everything and asking for nothing.
         all.extend((turn.freedom == Freedom::Full).then_some("--force"));
+        if turn.freedom == Freedom::ReadOnly {
+            all.extend(["--mode", "ask"]);
+        }
         all.extend(turn.session.into_iter().flat_map(|id| ["--resume", id]));
         let mut all: Vec<_> = all.into_iter().map(OsString::from).collect();
         all.extend(["--workspace".into(), turn.folder.into(), "--".into(), turn.text.into()]);
@@ -74,7 +77,8 @@ fn tool(line: &Value) -> Option<Said> {
         "completed" => Phase::Completed,
         _ => return None,
     };
-    let (name, call) = line.get("tool_call")?.as_object()?.iter().next()?;
+    let (name, call) =
+        line.get("tool_call")?.as_object()?.iter().find(|(_, call)| call.is_object())?;
     let name = name.trim_end_matches("ToolCall").replace('_', " ");
     let text = tool_label(&name, call.get("args").unwrap_or(&Value::Null));
     Some(Said::Tool { phase, text, counts: phase == Phase::Started })

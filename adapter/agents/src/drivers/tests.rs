@@ -57,6 +57,7 @@ fn cursor_is_forced_only_with_full_freedom() {
     let edit = of(Freedom::Edit, Some("s"));
     assert_eq!(edit, format!("{begin} --resume s --workspace /w -- -x"));
     assert_eq!(of(Freedom::Full, None), format!("{begin} --force --workspace /w -- -x"));
+    assert_eq!(of(Freedom::ReadOnly, None), format!("{begin} --mode ask --workspace /w -- -x"));
 }
 
 #[test]
@@ -175,7 +176,7 @@ proptest::proptest! {
         let line = format!("{{\"type\":\"{kind}\",\"{key}\":{value}}}");
         let is_json = serde_json::from_str::<Value>(&line).is_ok();
         proptest::prop_assert_eq!(object(&line).is_some(), is_json);
-        for driver in [&claude::Claude as &dyn AgentDriver, &codex_exec::CodexExec, &cursor::Cursor] {
+        for driver in [of(AgentKind::Claude), &codex_exec::CodexExec, &cursor::Cursor] {
             all_of(driver, &line);
         }
     }

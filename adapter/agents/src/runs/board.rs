@@ -151,7 +151,9 @@ impl Board {
         let entry = self.entries.iter_mut().find(|entry| entry.record.run.id == run)?;
         entry.place = Place::Over;
         if let Some(outcome) = outcome {
-            entry.record.end(outcome, now);
+            // Whoever has stopped it was told so.
+            let is_stopped = entry.record.run.status == RunStatus::Stopped;
+            entry.record.end(if is_stopped { Outcome::Stopped } else { outcome }, now);
             if self.is_closed && entry.record.run.status == RunStatus::Stopped {
                 "the node of this machine ended meanwhile".clone_into(&mut entry.record.run.error);
             }

@@ -34,8 +34,9 @@ impl Family<'_> {
     pub(super) async fn end(&self, polite: Duration) {
         let begun = Instant::now();
         let mut asked = BTreeSet::new();
+        let mut members = BTreeSet::new();
         loop {
-            let members = self.members().await;
+            members = self.members(&members).await;
             let waited = begun.elapsed();
             if members.is_empty() {
                 return;
@@ -44,7 +45,7 @@ impl Family<'_> {
                 tracing::warn!(run = self.run, left = members.len(), "processes do not end");
                 return;
             }
-            for id in members {
+            for &id in &members {
                 let signal = if waited >= polite { Signal::KILL } else { Signal::TERM };
                 if (asked.insert(id) || signal == Signal::KILL)
                     && let Some(process) = Pid::from_raw(id)
@@ -57,7 +58,8 @@ impl Family<'_> {
         }
     }
 
-    async fn members(&self) -> BTreeSet<i32> {
+    /// Finds them. Those of the last look still count when their parent has gone.
+    async fn members(&self, before: &BTreeSet<i32>) -> BTreeSet<i32> {
         let mut others = processes::own().await;
         // An agent may have started this very node anew.
         others.retain(|process| u32::try_from(process.id) != Ok(std::process::id()));
@@ -68,6 +70,7 @@ impl Family<'_> {
             let known = members.len();
             others.retain(|process| {
                 let belongs = Some(process.group) == group
+                    || before.contains(&process.id)
                     || members.contains(&process.parent)
                     || (known == 0 && has_mark(process.id, &mark));
                 if belongs {
@@ -95,7 +98,7 @@ mod tests {
     #[tokio::test]
     async fn a_node_does_not_end_itself() {
         let group = Some(rustix::process::getpgrp());
-        let members = Family { run: "run_0", group }.members().await;
+        let members = Family { run: "run_0", group }.members(&BTreeSet::new()).await;
         let own = i32::try_from(std::process::id()).unwrap();
         assert!(!members.contains(&own), "{members:?}");
     }

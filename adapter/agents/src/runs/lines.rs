@@ -21,6 +21,8 @@ impl<R: AsyncBufRead + Unpin> Lines<R> {
     /// Returns the next line; none at the end, or when reading fails.
     pub(super) async fn next(&mut self) -> Option<String> {
         loop {
+            // A flood is always there to be read, and would keep everything else from its turn.
+            tokio::task::coop::consume_budget().await;
             let chunk = self.from.fill_buf().await.unwrap_or_default();
             if chunk.is_empty() {
                 return self.take().filter(|line| !line.is_empty());

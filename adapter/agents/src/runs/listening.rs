@@ -101,7 +101,10 @@ pub(super) async fn listen<O: AsyncRead + Unpin, E: AsyncRead + Unpin, X: Future
                 listener.word(word);
             }
             line = lines.next(), if watch.has_output => {
-                watch.heard = Instant::now();
+                // What it says after its turn gives it no more time.
+                if watch.turn != Turn::Over {
+                    watch.heard = Instant::now();
+                }
                 match line {
                     Some(line) if watch.turn != Turn::Over => watch.turn = listener.line(&line),
                     Some(line) => drop(listener.line(&line)),

@@ -130,10 +130,12 @@ impl Server {
             while let Some(Ok(message)) = self.0.next().await {
                 let Some(line) = message.to_text().ok().and_then(drivers::object) else { continue };
                 for said in talk.hear(&line) {
-                    match said {
-                        Said::Expects(line) => self.tell(Some(line)).await?,
-                        Said::Over(_) => return Some(()),
-                        said => heard.push(said),
+                    if let Said::Expects(line) = said {
+                        self.tell(Some(line)).await?;
+                    } else if matches!(said, Said::Over(_)) {
+                        return Some(());
+                    } else {
+                        heard.push(said);
                     }
                 }
             }

@@ -61,7 +61,7 @@ pub(super) fn is_busy(home: &Path, session: &str) -> Option<bool> {
 
 fn running(home: &Path) -> Vec<Process> {
     let files = std::fs::read_dir(home.join(PROCESSES)).into_iter().flatten().flatten();
-    let processes = files.take(FILES_MAX).filter_map(|file| {
+    let processes = files.take(FILES_MAX).filter(|file| file.path().is_file()).filter_map(|file| {
         let mut text = Vec::new();
         let opened = std::fs::File::open(file.path()).ok()?;
         opened.take(BYTES_MAX).read_to_end(&mut text).ok()?;

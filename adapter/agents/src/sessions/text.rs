@@ -14,6 +14,8 @@ const ADDED: [&str; 9] = [
 ];
 /// With what the names of some more of them begin.
 const ADDED_PREFIX: &str = "permissions";
+/// What Claude Code puts around a long text that its user has pasted.
+const PASTED: &str = "pasted_content";
 /// How long the name of a tag is at most, in bytes.
 const TAG_BYTES_MAX: usize = 64;
 
@@ -42,6 +44,9 @@ fn without_added(text: &str) -> String {
         };
         let (whole, after) = from_tag.split_at(name.len() + 2);
         rest = after;
+        if name.trim_start_matches('/').starts_with(PASTED) {
+            continue;
+        }
         let kind = added_kind(name.strip_prefix('/').unwrap_or(name));
         let open = added.iter().find(|(open, _)| Some(*open) == kind).map(|(_, began)| *began);
         let Some(closed) = name.strip_prefix('/') else {
@@ -111,6 +116,11 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn what_was_pasted_was_said() {
+        assert_eq!(own_words("\n<pasted_content id=\"1\">\na log\n</pasted_content>"), "a log");
+    }
 
     #[test]
     fn what_the_programs_have_added_is_left_out() {

@@ -10,5 +10,6 @@ mod kept;
 mod lines;
 mod queue;
 mod stopping;
+mod stubborn;
 mod support;
 mod turns;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use serde_json::{Value, json};
 
 use super::super::said::text_at;
-use super::super::{Decision, Said, Talk};
+use super::super::{Decision, Said, Talk, Wish};
 use super::asks::Asks;
 
 /// The numbers of the first two requests; those about threads follow.
@@ -154,14 +154,9 @@ impl Talk for Wishes {
             (Some(method), Some(id)) => {
                 let thread = text_at(params, "/threadId").to_owned();
                 let folder = self.followed.get(&thread).map(|(_, folder)| folder.clone());
-                match self.asks.ask(id, method, params) {
-                    Said::Asks(mut wish) => {
-                        wish.place = Some((thread, folder.unwrap_or_default()));
-                        vec![Said::Asks(wish)]
-                    }
-                    // Somebody else there does that.
-                    _ => Vec::new(),
-                }
+                // What nexus cannot answer, a terminal does.
+                let Said::Asks(wish) = self.asks.ask(id, method, params) else { return Vec::new() };
+                vec![Said::Asks(Wish { place: Some((thread, folder.unwrap_or_default())), ..wish })]
             }
             (Some(method), None) => self.told(method, params).into_iter().collect(),
             (None, id) => {

@@ -31,10 +31,9 @@ fn parsed(line: &str) -> Value {
 }
 
 fn expected(said: &[Said]) -> Vec<Value> {
-    let lines = said.iter().filter_map(|said| match said {
-        Said::Expects(line) => Some(parsed(line)),
-        _ => None,
-    });
+    let lines = said
+        .iter()
+        .filter_map(|said| if let Said::Expects(line) = said { Some(parsed(line)) } else { None });
     lines.collect()
 }
 
