@@ -126,8 +126,8 @@ impl Sessions {
         open::turns(&self.homes.claude)
     }
 
-    /// Returns the processes of Claude Code that have a session open.
-    pub(crate) fn processes(&self, session: &str) -> Vec<i32> {
+    /// Returns the processes of Claude Code that have a session open, and when their turns began.
+    pub(crate) fn processes(&self, session: &str) -> BTreeMap<i32, u64> {
         open::processes(&self.homes.claude, session)
     }
 

@@ -3,7 +3,7 @@
 //! Claude Code takes no order from outside. But a command that it runs can be ended as from any
 //! shell, and its hooks can end the turn after that (the node answers them).
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use nexus_contract::agents::AgentKind;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
@@ -13,12 +13,22 @@ use crate::sessions::Sessions;
 
 /// How the shell of a command is known: it reads this, which Claude Code has written down before.
 const SHELL: &str = "/shell-snapshots/";
+/// How that of nexus is known which wakes the conversation.
+const MONITOR: &str = " claude --monitor";
+/// The place of the start time among the fields of `/proc/PID/stat` that follow the name, and how
+/// many of its units a second has.
+const START_FIELD: usize = 19;
+const TICKS: u64 = 100;
 
-/// Ends the commands that an agent runs now in a session; returns how many there were.
+/// Ends the commands of the turn that goes on in a session; returns how many there were. What an
+/// earlier turn has left running stays: that may be a server.
 pub async fn end_commands(sessions: &Sessions, agent: AgentKind, session: &str) -> usize {
     let programs = programs(sessions, agent, session);
     let of_session = processes::own().await.into_iter().filter(|process| {
-        programs.contains(&process.parent) && process.says(SHELL) && process.group == process.id
+        let is_of_turn = |began: &u64| started(process.id).is_none_or(|at| at >= *began);
+        let is_command =
+            process.says(SHELL) && !process.says(MONITOR) && process.group == process.id;
+        is_command && programs.get(&process.parent).is_some_and(is_of_turn)
     });
     let groups: Vec<_> = of_session.filter_map(|process| Pid::from_raw(process.group)).collect();
     // One that has ended meanwhile needs no signal.
@@ -27,15 +37,25 @@ pub async fn end_commands(sessions: &Sessions, agent: AgentKind, session: &str) 
 
 /// Asks the programs to end that have a session open; returns whether there was one.
 pub fn close(sessions: &Sessions, agent: AgentKind, session: &str) -> bool {
-    let programs = programs(sessions, agent, session).into_iter().filter_map(Pid::from_raw);
+    let programs = programs(sessions, agent, session).into_keys().filter_map(Pid::from_raw);
     programs.filter(|program| kill_process(*program, Signal::TERM).is_ok()).count() > 0
 }
 
-fn programs(sessions: &Sessions, agent: AgentKind, session: &str) -> BTreeSet<i32> {
+/// Returns by when a process had started, in seconds since 1970, if the system says.
+fn started(process: i32) -> Option<u64> {
+    let system = std::fs::read_to_string("/proc/stat").ok()?;
+    let boot: u64 = system.lines().find_map(|line| line.strip_prefix("btime "))?.parse().ok()?;
+    let own = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
+    let ticks: u64 = own.rsplit_once(") ")?.1.split(' ').nth(START_FIELD)?.parse().ok()?;
+    // Both are rounded down.
+    Some(boot + ticks / TICKS + 1)
+}
+
+fn programs(sessions: &Sessions, agent: AgentKind, session: &str) -> BTreeMap<i32, u64> {
     match agent {
-        AgentKind::Claude => sessions.processes(session).into_iter().collect(),
+        AgentKind::Claude => sessions.processes(session),
         // Nothing tells which of their processes has which session.
-        AgentKind::Codex | AgentKind::Cursor => BTreeSet::new(),
+        AgentKind::Codex | AgentKind::Cursor => BTreeMap::new(),
     }
 }
 

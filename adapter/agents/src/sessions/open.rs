@@ -10,8 +10,8 @@ use serde::Deserialize;
 
 /// Where Claude Code says what each of its processes does.
 const PROCESSES: &str = "sessions";
-/// How it says that nothing goes on.
-const IDLE: &str = "idle";
+/// How it says that no turn goes on: the second while a monitor or a command runs beside it.
+const RESTING: [&str; 2] = ["idle", "shell"];
 /// How many bytes of such a file are read: it has a few lines.
 const BYTES_MAX: u64 = 64 * 1024;
 /// How many of them are read.
@@ -24,6 +24,9 @@ struct Process {
     session_id: String,
     #[serde(default)]
     status: String,
+    /// Since when, in milliseconds since 1970.
+    #[serde(default)]
+    status_updated_at: u64,
     /// Only one in the background has it.
     job_id: Option<String>,
 }
@@ -38,7 +41,8 @@ pub(super) fn jobs(home: &Path) -> BTreeMap<String, String> {
 pub(super) fn turns(home: &Path) -> BTreeMap<String, bool> {
     let mut turns = BTreeMap::new();
     for process in running(home).into_iter().filter(|process| !process.status.is_empty()) {
-        *turns.entry(process.session_id).or_default() |= process.status != IDLE;
+        *turns.entry(process.session_id).or_default() |=
+            !RESTING.contains(&process.status.as_str());
     }
     turns
 }
@@ -48,10 +52,14 @@ pub(super) fn of_claude(home: &Path) -> BTreeSet<String> {
     running(home).into_iter().map(|process| process.session_id).collect()
 }
 
-/// Returns the processes of Claude Code that have a session open.
-pub(super) fn processes(home: &Path, session: &str) -> Vec<i32> {
+/// Returns the processes of Claude Code that have a session open, each with since when it does what
+/// it does, in seconds since 1970.
+pub(super) fn processes(home: &Path, session: &str) -> BTreeMap<i32, u64> {
     let running = running(home).into_iter();
-    running.filter(|process| process.session_id == session).map(|process| process.pid).collect()
+    running
+        .filter(|process| process.session_id == session)
+        .map(|process| (process.pid, process.status_updated_at / 1_000))
+        .collect()
 }
 
 /// Returns whether a session is open, and then whether a turn goes on there.
@@ -84,14 +92,14 @@ mod tests {
         std::fs::create_dir(home.path().join(PROCESSES)).unwrap();
         let own = std::process::id();
         for (name, text) in [
-            ("1.json", format!("{{\"pid\": {own}, \"sessionId\": \"a\", \"status\": \"idle\"}}")),
+            ("1.json", format!("{{\"pid\": {own}, \"sessionId\": \"a\", \"status\":\"shell\"}}")),
             ("2.json", "{\"pid\": 2147483000, \"sessionId\": \"b\"}".to_owned()),
             ("3.json", "{\"pid\": ".to_owned()),
         ] {
             std::fs::write(home.path().join(PROCESSES).join(name), text).unwrap();
         }
         assert_eq!(of_claude(home.path()), BTreeSet::from(["a".to_owned()]));
-        assert_eq!(processes(home.path(), "a"), [i32::try_from(own).unwrap()]);
+        assert_eq!(processes(home.path(), "a"), [(i32::try_from(own).unwrap(), 0)].into());
         assert!(processes(home.path(), "b").is_empty());
         assert_eq!((is_busy(home.path(), "a"), is_busy(home.path(), "b")), (Some(false), None));
     }
