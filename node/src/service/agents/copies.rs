@@ -13,6 +13,7 @@ use nexus_contract::agents::{AgentKind, Session, SessionStatus};
 use nexus_contract::coding::{Access, CodingError, Reason};
 use nexus_contract::moving::{CopyList, CopyView};
 use nexus_domain::NodeId;
+use nexus_domain::command::{Client, Status};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -21,7 +22,8 @@ use super::parcels::{Packed, failed, fetch};
 use super::question::Step;
 use super::{Agents, Asker, Question};
 use crate::config::folder::write_whole;
-use crate::service::time;
+use crate::presence::{Activity, HookEvent};
+use crate::service::{caller, time};
 
 /// How long after the end of a turn its program may still write it down.
 const SETTLE: Duration = Duration::from_secs(1);
@@ -273,7 +275,7 @@ impl Agents {
         Ok(placed)
     }
 
-    /// Puts a parcel where its session's program finds it.
+    /// Puts a parcel where its session's program finds it, and has its conversation live here.
     pub(super) async fn put_in_place(
         &self,
         parcel: PathBuf,
@@ -298,6 +300,14 @@ impl Agents {
         if key != conversation {
             self.presence.go_on(&key, &self.presence.session_of(conversation));
         }
+        self.presence.record_event(HookEvent {
+            id: conversation.to_owned(),
+            client: if placed.agent == AgentKind::Claude { Client::Claude } else { Client::Codex },
+            cwd: caller::displayable_cwd(Some(folder.display().to_string())),
+            title: String::new(),
+            activity: Activity::Status(Status::Idle),
+            starts_run: true,
+        });
         self.copies.change(|noted| {
             noted.awaited.remove(&key);
             noted.sent.remove(&key);

@@ -145,7 +145,6 @@ impl Agents {
         waiting.reverse();
         let turn = self.interrupt(asker, (agent, id)).await?.stopped.then_some(freedom);
         self.rest(agent, id).await?;
-        self.presence.record_gone(&self.presence.speaks_for(&key(agent, id)));
         Ok(Left { work: Work { turn, waiting }, offer: self.offer(agent, id).await? })
     }
 
