@@ -26,7 +26,7 @@ use nexus_contract::http::PATH_HOOK;
 
 use crate::endpoint::EndpointSource;
 use http::Connection;
-pub use output::{context, deny_tool, end_turn, hold};
+pub use output::{context, deny_tool, end_turn, hold, with_remark};
 pub use program::{Start, main};
 
 /// How every text of nexus for a model begins, so that a prompt that it wrote is known again.

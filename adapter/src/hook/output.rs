@@ -33,3 +33,11 @@ pub fn deny_tool(why: &str) -> Value {
 pub fn end_turn(why: &str) -> Value {
     json!({"continue": false, "stopReason": why})
 }
+
+/// Adds a line for the client's user, which its model does not get.
+#[must_use]
+pub fn with_remark(output: Option<Value>, line: String) -> Value {
+    let mut fields = output.as_ref().and_then(Value::as_object).cloned().unwrap_or_default();
+    fields.insert("systemMessage".to_owned(), line.into());
+    fields.into()
+}

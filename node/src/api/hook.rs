@@ -9,7 +9,7 @@ use axum::body::Bytes;
 use axum::extract::rejection::BytesRejection;
 use axum::extract::{ConnectInfo, State};
 use nexus_contract::approvals::{AskAnswer, AskCall};
-use nexus_contract::hook::{HookAnswer, HookCall, HookStatus, WaitAnswer, WaitCall};
+use nexus_contract::hook::{HookAnswer, HookCall, HookStatus, WaitAnswer, WaitCall, WaitKind};
 use tokio::time::Instant;
 
 use super::Shared;
@@ -29,10 +29,15 @@ pub(super) async fn receive(
     let name = event.name();
     let agents = shared.node.service.agents();
     agents.hear(&event);
-    let answer = match agents.gate(&event) {
+    let remark = agents.approvals.take_untold(&event);
+    let mut answer = match agents.gate(&event) {
         Some(answer) => answer,
         None => hook::handle(&shared.node.presence, &shared.node.delivery, event),
     };
+    // One that listens prints later, and may print only once.
+    if let Some(line) = remark.filter(|_| answer.wait != Some(WaitKind::Listen)) {
+        answer.output = Some(nexus_adapter::hook::with_remark(answer.output, line));
+    }
     metrics::histogram!("nexus_hook_seconds", "event" => name).record(since.elapsed());
     Ok(Json(answer))
 }

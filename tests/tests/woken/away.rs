@@ -52,7 +52,7 @@ async fn codex_without_its_server_asks_elsewhere_only_while_its_user_is_away() {
     seat.says("returned").await;
     asked(&desk, "Bash").await;
     wait::until("the dialog after a key", CLIENT, async || {
-        seat.terminal.press(&["Left"]);
+        seat.terminal.press(&["End"]);
         let list = desk.http().get("/api/coding/approvals").await.unwrap();
         if list["approvals"] == json!([]) { Ok(()) } else { Err(&seat) }
     })

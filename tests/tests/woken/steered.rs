@@ -89,9 +89,7 @@ async fn is_answered(
         seat.terminal.shows(&format!("done: {point}")).await;
     }
     assert!(folder.join("allowed").exists() && !folder.join("denied").exists());
-    if program == Program::Claude {
-        seat.terminal.shows("anna has answered this").await;
-    }
+    seat.terminal.shows("anna has answered this").await;
 }
 
 async fn is_steered(program: Program) {
@@ -132,6 +130,11 @@ async fn is_steered(program: Program) {
     let went_on = |request: &Value| request["answer"]["text"] == "waiting";
     assert!(!seat.model.requests().iter().any(went_on), "{seat}");
     phone.shows("done: here");
+    // Only its command was ended: mail still wakes it.
+    if program == Program::Claude {
+        let hooks = desk.http().get("/api/hook").await.unwrap();
+        assert_eq!(hooks["conversations"][0]["waits"], "monitor", "{hooks}");
+    }
     session(sofa, "desk", false).await;
 
     phone.writes("from the sofa", if program == Program::Claude { "take" } else { "send" });

@@ -5,7 +5,7 @@
 //! somebody answers at the keyboard, a later hook tells so; if the dialog goes away, so does the
 //! hook that stood beside it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -40,6 +40,8 @@ pub(crate) struct Approvals {
     changes: watch::Sender<u64>,
     /// Whether the user of this machine has said that they are away.
     is_away: AtomicBool,
+    /// Who has answered in which session, until a hook has shown that there.
+    untold: std::sync::Mutex<VecDeque<(String, String)>>,
 }
 
 /// A dialog.
@@ -100,6 +102,17 @@ impl Approvals {
     /// Keeps what somebody has chosen, until the log says whose answer counts.
     pub(super) fn keep(&self, id: &str, by: &str, answers: Map<String, Value>) {
         self.change(id, |dialog| drop(dialog.answers.insert(by.to_owned(), answers)));
+    }
+
+    /// Returns who has answered from elsewhere, if this hook can show it to whoever sits there. The
+    /// hook that brings an answer cannot.
+    pub(crate) fn take_untold(&self, event: &ParsedHook) -> Option<String> {
+        if !matches!(event.kind(), Kind::AfterTool | Kind::AfterTools | Kind::Stop) {
+            return None;
+        }
+        let mut untold = nexus_rt::lock(&self.untold);
+        let place = untold.iter().rposition(|(session, _)| session == event.session())?;
+        untold.remove(place).map(|(_, line)| line)
     }
 
     /// Learns from a hook that a dialog was answered at the keyboard.
@@ -185,7 +198,7 @@ impl Agents {
     /// Returns what the hook prints, if the log has an answer, or the turn is to end.
     fn output(&self, dialog: &Dialog) -> Option<Value> {
         if let Some(why) = self.held_back(dialog.call.agent, &dialog.call.session_id) {
-            return Some(decided(&json!({"behavior": "deny", "message": why}), &why));
+            return Some(decided(&json!({"behavior": "deny", "message": why})));
         }
         let (id, node) = (&dialog.call.id, self.cluster.node());
         let approval = self.cluster.read_local(|view| agents::approval(view, node, id)).ok()??;
@@ -203,7 +216,11 @@ impl Agents {
                 json!({"behavior": "allow", "updatedInput": input})
             }
         };
-        Some(decided(&decision, &format!("{name} has answered this through nexus.")))
+        let line = format!("{name} has answered this through nexus: {}", dialog.call.tool);
+        let mut untold = nexus_rt::lock(&self.approvals.untold);
+        untold.push_front((dialog.call.session_id.clone(), line));
+        untold.truncate(OPEN_MAX);
+        Some(decided(&decision))
     }
 
     /// Tells the log that a dialog is open, and when it is not any more.
@@ -251,10 +268,10 @@ impl Agents {
     }
 }
 
-/// Returns what a hook prints: a decision, and a line for whoever sits there.
-fn decided(decision: &Value, line: &str) -> Value {
+/// Returns what a hook prints for a decision.
+fn decided(decision: &Value) -> Value {
     let output = json!({"hookEventName": "PermissionRequest", "decision": decision});
-    json!({"hookSpecificOutput": output, "systemMessage": line})
+    json!({"hookSpecificOutput": output})
 }
 
 /// Returns how an answer is noted in the log.
