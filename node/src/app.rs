@@ -44,7 +44,7 @@ use crate::lan::{self, Lan};
 use crate::out::Out;
 use crate::outbox::Outbox;
 use crate::presence::Presence;
-use crate::service::agents::{Agents, Places};
+use crate::service::agents::Agents;
 use crate::service::delivery::Delivery;
 use crate::service::questions::Questions;
 use crate::service::upgrade::Programs;
@@ -156,18 +156,12 @@ impl App {
         let name = lan.rename(name).await;
         let presence = Arc::new(Presence::open(cluster.clone(), Arc::clone(&clock), data));
         let outbox = Outbox::open(data, jobs.clone(), config.outbox);
-        let places = Places {
-            homes: config::agent_homes(),
-            search_path: config::search_path(),
-            home: config::home().unwrap_or_default(),
-        };
         let agents = Agents::new(
             cluster.clone(),
             Arc::clone(&clock),
             jobs.clone(),
             Arc::clone(&presence),
             data,
-            places,
         );
         let delivery = Arc::new(Delivery::new(
             cluster.clone(),

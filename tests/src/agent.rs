@@ -13,7 +13,8 @@ use crate::process::Setup;
 pub const SESSION: &str = "5f0c1d2e-0000-4000-8000-0000000000a1";
 
 /// Says its first word at once, and the rest when the file `go` is there, if it is told to wait.
-/// Told `clock`, it says the time until then. What was said goes into the session's file, as the real program does it.
+/// Told `clock`, it says the time until then. What was said goes into the session's file, as the
+/// real program does it.
 const AGENT: &str = r#"#!/bin/sh
 home=$(dirname "$0")/..
 if [ "$1" = --version ]; then echo "2.1.0 (Claude Code)"; exit; fi
@@ -72,11 +73,12 @@ impl Home {
     #[must_use]
     #[expect(clippy::new_without_default, reason = "it writes files")]
     pub fn new() -> Self {
-        let home = tempfile::tempdir_in(command::scratch()).unwrap();
+        let home = tempfile::tempdir_in(command::scratch()).expect("a home can be written");
         let program = home.path().join("bin/claude");
-        std::fs::create_dir_all(home.path().join("bin")).unwrap();
-        std::fs::write(&program, AGENT).unwrap();
-        std::fs::set_permissions(program, std::fs::Permissions::from_mode(0o755)).unwrap();
+        std::fs::create_dir_all(home.path().join("bin")).expect("a home can be written");
+        std::fs::write(&program, AGENT).expect("a home can be written");
+        std::fs::set_permissions(program, std::fs::Permissions::from_mode(0o755))
+            .expect("a home can be written");
         Self(home)
     }
 
@@ -110,8 +112,9 @@ impl Home {
         let dashes = |letter: char| if letter.is_ascii_alphanumeric() { letter } else { '-' };
         let name: String = folder.display().to_string().chars().map(dashes).collect();
         let sessions = self.path().join(".claude/projects").join(name);
-        std::fs::create_dir_all(&sessions).unwrap();
-        std::fs::write(sessions.join(format!("{SESSION}.jsonl")), lines.concat()).unwrap();
+        std::fs::create_dir_all(&sessions).expect("a home can be written");
+        std::fs::write(sessions.join(format!("{SESSION}.jsonl")), lines.concat())
+            .expect("a home can be written");
     }
 
     /// Returns how a node is started whose user has this home.

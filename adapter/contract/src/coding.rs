@@ -197,8 +197,8 @@ pub struct SendRequest {
     /// The machine, if it is another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device: Option<String>,
-    /// Whether the message joins the turn that goes on in the session, if the program takes one; else
-    /// it waits until that is over.
+    /// Whether the message joins the turn that goes on in the session, if the program takes one;
+    /// else it waits until that is over.
     #[serde(default, skip_serializing_if = "is_false")]
     pub now: bool,
     /// Whether to answer only when the run has ended.

@@ -29,7 +29,6 @@ use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use nexus_agents::homes::Homes;
 use nexus_agents::programs::Programs;
 use nexus_agents::runs::Runs;
 use nexus_agents::sessions::Sessions;
@@ -43,6 +42,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::watch;
 
+use crate::config;
 use crate::presence::Presence;
 use crate::service::hook::{Kind, ParsedHook};
 use approvals::Approvals;
@@ -110,17 +110,6 @@ impl Asker<'_> {
     }
 }
 
-/// Where the programs of the agents are, and their files.
-#[derive(Debug)]
-pub(crate) struct Places {
-    /// The folders of the agents.
-    pub(crate) homes: Homes,
-    /// Where a shell looks for programs.
-    pub(crate) search_path: std::ffi::OsString,
-    /// The home of whoever runs this node.
-    pub(crate) home: std::path::PathBuf,
-}
-
 impl Agents {
     /// Creates it; nothing of the agents is read before somebody asks.
     pub(crate) fn new(
@@ -129,11 +118,10 @@ impl Agents {
         jobs: Jobs,
         presence: Arc<Presence>,
         data: &Path,
-        places: Places,
     ) -> Arc<Self> {
-        let sessions = Arc::new(Sessions::new(places.homes.clone()));
-        let programs =
-            Arc::new(Programs::new(places.homes, Some(places.search_path), &places.home));
+        let (homes, home) = (config::agent_homes(), config::home().unwrap_or_default());
+        let sessions = Arc::new(Sessions::new(homes.clone()));
+        let programs = Arc::new(Programs::new(homes, Some(config::search_path()), &home));
         let lent = Lent::open(data);
         let runs = Runs::open(
             data.join("coding"),

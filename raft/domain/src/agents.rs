@@ -1,5 +1,5 @@
-//! The coding agents of the members' machines: who may see and steer them, what they wait for, their
-//! runs, and where a session goes on that was moved.
+//! The coding agents of the members' machines: who may see and steer them, what they wait for,
+//! their runs, and where a session goes on that was moved.
 //!
 //! Agents and what they say stay on their machine. The log holds only what others need to know, or
 //! have to agree on. All of this came with state version 4.

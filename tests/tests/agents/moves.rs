@@ -165,7 +165,11 @@ async fn last_says(node: &Node, words: &str) -> Value {
 
 /// Has the agent at the desk work, with a message that waits behind that.
 async fn set_to_work(desk: &Node, next: &str) {
-    let order = |words: &str| json!({"agent": "claude", "text": words, "session_id": SESSION, "freedom": "read-only"});
+    let order = |words: &str| {
+        json!({
+            "agent": "claude", "text": words, "session_id": SESSION, "freedom": "read-only",
+        })
+    };
     desk.http().post("/api/coding/send", &order("wait")).await.unwrap();
     last_says(desk, "Look").await;
     desk.http().post("/api/coding/send", &order(next)).await.unwrap();

@@ -1,3 +1,5 @@
+//! Machines with homes, repositories and sessions, between which parcels travel.
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};

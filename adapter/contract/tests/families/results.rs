@@ -234,6 +234,7 @@ fn coding_agents(tried: &mut Tried) {
         trouble: Some("asleep".into()),
     };
     let session = SessionLine {
+        found: Some("the clock".to_owned()),
         agent: AgentKind::Codex,
         session_id: "019a-b2".into(),
         device: Some("desk".into()),

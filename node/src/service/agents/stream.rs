@@ -98,7 +98,7 @@ impl Agents {
                     return Some(found);
                 }
                 Err(error) if error.code == Reason::DeviceOffline => {
-                    tokio::time::sleep(AGAIN).await
+                    tokio::time::sleep(AGAIN).await;
                 }
                 Err(_refused) => break,
             }

@@ -122,7 +122,7 @@ impl Attached {
 /// Reads a screen for as long as it is polled; its end is noticed by whoever writes.
 async fn discard(mut screen: impl tokio::io::AsyncRead + Unpin) {
     tokio::io::copy(&mut screen, &mut tokio::io::sink()).await.ok();
-    std::future::pending().await
+    std::future::pending::<()>().await;
 }
 
 /// Leaves out what a terminal would take for a key.

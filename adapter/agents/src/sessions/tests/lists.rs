@@ -31,7 +31,7 @@ fn a_list_has_the_newest_sessions_of_all_programs_in_a_stable_order() {
 #[test]
 fn a_session_that_is_not_shown_takes_no_place_in_a_list() {
     let home = Home::new();
-    let part = codex("session_meta", &json!({"thread_source": "subagent"}));
+    let part = codex("session_meta", &json!({"thread_source": "subAgent"}));
     home.write(".codex/sessions/rollout-part.jsonl", lines(&[part, item("user", "a")]), 1);
     home.write(&path("a"), lines(&[claude("user", "a")]), 2);
     home.write(&path("b"), lines(&[claude("user", "a")]), 3);

@@ -325,7 +325,7 @@ fn letter(place: &str) -> Markup {
 fn composer(session: &Session, is_busy: bool, place: &str) -> Markup {
     if let Some(machine) = &session.moved_to {
         let there = Place::of_session(&Session { device: None, ..session.clone() }, machine);
-        return html! { p #say { "It has moved. " a href=(there) { "Go on with it on " (machine) } } };
+        return html! { p #say { "It has moved to " a href=(there) { (machine) } "." } };
     }
     if session.open {
         return letter(place);
