@@ -126,6 +126,12 @@ impl Sessions {
         open::turns(&self.homes.claude)
     }
 
+    /// Returns whether Claude Code says that a session waits for an answer on its screen.
+    #[must_use]
+    pub fn shows_dialog(&self, session: &str) -> bool {
+        open::shows_dialog(&self.homes.claude, session)
+    }
+
     /// Returns the processes of Claude Code that have a session open, and when their turns began.
     pub(crate) fn processes(&self, session: &str) -> BTreeMap<i32, u64> {
         open::processes(&self.homes.claude, session)

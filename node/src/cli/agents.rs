@@ -161,12 +161,44 @@ async fn show(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 /// Shows what an agent waits for, and how to answer it.
 pub(super) fn show_wish(approval: &ApprovalView, out: &mut Out) {
-    let telling = ["/command", "/file_path", "/path", "/questions/0/question"];
-    let wish = telling.iter().find_map(|field| approval.input.pointer(field)?.as_str());
-    let wish = wish.map_or_else(|| approval.input.to_string(), str::to_owned);
     let (agent, device, tool) = (&approval.agent, &approval.device, &approval.tool);
-    out.line(&format!("{agent} on {device} asks for {tool}: {wish}"));
-    out.hint(&format!("nexus agents answer {} yes|no", approval.id));
+    out.line(&format!("{agent} on {device} asks for {tool}, in {}:", approval.workspace));
+    wish(&approval.input).lines().for_each(|line| out.line(&format!("  {line}")));
+    let how = match list(&approval.input, "questions").len() {
+        0 => "yes|no".to_owned(),
+        count => format!("yes{}", " CHOICE".repeat(count)),
+    };
+    out.hint(&format!("nexus agents answer {} {how}", approval.id));
+}
+
+/// Returns the questions with their options, the changes, or the command.
+fn wish(input: &Value) -> String {
+    let text = |of: &Value, name| of.get(name).and_then(Value::as_str).map(str::to_owned);
+    let mut lines = Vec::new();
+    for question in list(input, "questions") {
+        lines.extend(text(question, "question"));
+        let labels = list(question, "options").iter().filter_map(|option| text(option, "label"));
+        lines.extend(labels.map(|label| format!("- {label}")));
+    }
+    for part in list(input, "changes").iter().chain([input]) {
+        lines.extend(
+            ["command", "file_path", "path", "diff"].iter().filter_map(|name| text(part, name)),
+        );
+    }
+    for (name, sign) in [("old_string", '-'), ("new_string", '+'), ("content", '+')] {
+        lines.extend(
+            text(input, name).unwrap_or_default().lines().map(|line| format!("{sign}{line}")),
+        );
+    }
+    match lines.is_empty() {
+        true if input.is_null() => "its machine does not say with what".to_owned(),
+        true => input.to_string(),
+        false => lines.join("\n"),
+    }
+}
+
+fn list<'a>(of: &'a Value, name: &str) -> &'a [Value] {
+    of.get(name).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 
 async fn answer(given: AnswerArgs, out: &mut Out) -> Result<Exit, Failure> {

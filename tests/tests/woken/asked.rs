@@ -86,6 +86,11 @@ async fn what_claude_code_asks_is_answered_on_another_machine() {
 
     seat.terminal.enter("ask me").await;
     let seen = asked(sofa, "AskUserQuestion").await;
+    let shown = sofa.nexus(&["agents"]).await.good();
+    assert!(shown.stdout.contains("Which?\n  - Red\n  - Blue"), "{shown}");
+    let other = json!({"id": seen["id"], "allow": true, "answers": {"Where?": "Here"}});
+    let refused = sofa.http().post("/api/coding/approvals", &other).await.unwrap_err();
+    assert!(refused.to_string().contains("Which?"), "{refused}");
     answer(sofa, &seen, &["yes", "Blue"]).await;
     reached(folder, "three", &[&seat]).await;
 

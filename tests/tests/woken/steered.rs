@@ -105,7 +105,7 @@ async fn is_steered(program: Program) {
         says("from the sofa", folder, "there"),
     ]);
     let home = Home::new(folder, "desk");
-    permits(&home, &json!({"ask": ["Bash(mkdir:*)"]}));
+    permits(&home, &json!({"ask": ["Bash(mkdir:*)", "Bash(touch:*)"]}));
     let model = Model::start(folder, "desk", &steps).await;
     let desk = machine("desk", &clients, &home, &model);
     let nodes = start_voters([Node::new("leader"), desk, Node::new("sofa")]).await;
@@ -115,8 +115,9 @@ async fn is_steered(program: Program) {
     let seat = Seat::sit(&clients, program, "desk", (&home, model), desk).await;
     is_answered(program, &seat, (sofa, &mut phone), folder).await;
 
-    // What Codex asks now is answered at the keyboard.
+    // What it asks now is answered at the keyboard, and the page says so while the command runs.
     seat.types(WORK, || folder.join("busy").exists()).await;
+    phone.shows("answered at the keyboard");
     let id = text(&session(sofa, "desk", true).await["id"]);
     phone.opens("/agents");
     phone.shows("at work");

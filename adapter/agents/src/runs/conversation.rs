@@ -56,6 +56,13 @@ pub(super) struct Conversation {
     open: BTreeMap<String, CancellationToken>,
 }
 
+impl Drop for Conversation {
+    fn drop(&mut self) {
+        // What a program has asked goes with it.
+        self.end();
+    }
+}
+
 impl Conversation {
     /// Begins one. The receiver has what the program is to read; there is none if it reads nothing.
     pub(super) fn begin(

@@ -67,6 +67,11 @@ pub(super) fn is_busy(home: &Path, session: &str) -> Option<bool> {
     turns(home).remove(session)
 }
 
+/// Returns whether a session waits for an answer on its screen.
+pub(super) fn shows_dialog(home: &Path, session: &str) -> bool {
+    running(home).iter().any(|process| process.session_id == session && process.status == "waiting")
+}
+
 fn running(home: &Path) -> Vec<Process> {
     let files = std::fs::read_dir(home.join(PROCESSES)).into_iter().flatten().flatten();
     let processes = files.take(FILES_MAX).filter(|file| file.path().is_file()).filter_map(|file| {

@@ -10,6 +10,7 @@ use nexus_domain::Command;
 use nexus_domain::agents::{self, Approval};
 use nexus_domain::command::agents::{AgentCommand, Level, Verdict};
 use nexus_domain::events::{self, EventRow};
+use nexus_raft::MemberState;
 use serde_json::Value;
 
 use super::Question;
@@ -64,6 +65,11 @@ impl Service {
             Ok(found)
         });
         let mut found = read.map_err(errors::read_failed)?;
+        if !found.is_empty() {
+            let mut away = self.cluster.local_status().members;
+            away.retain(|member| matches!(member.state, MemberState::Asleep | MemberState::Down));
+            found.retain(|approval| away.iter().all(|member| member.name != approval.device));
+        }
         found.sort_by(|one, other| (&one.asked_at, &one.id).cmp(&(&other.asked_at, &other.id)));
         Ok(found)
     }
@@ -101,7 +107,7 @@ impl Service {
         let [approval] = waiting.as_slice() else {
             let text = if waiting.is_empty() {
                 "nothing with this id waits for your answer: somebody was first, it has expired, \
-                 or you may not steer that machine's agents"
+                 its machine is away, or you may not steer the agents there"
             } else {
                 "the id is that of several: give more of it"
             };
@@ -113,11 +119,9 @@ impl Service {
             let text = "answers: the agent asks a question; choose an option, or say it in words";
             return Err(ApiError::new(ErrorCode::InvalidArguments, text));
         }
-        if !request.answers.is_empty() {
-            let question =
-                Question::Choose { id: approval.id.clone(), answers: request.answers.clone() };
-            self.agents.ask::<Value>(by, Some(&approval.device), question).await?;
-        }
+        // Only its machine knows whether the agent still waits.
+        let question = Question::Choose { id: approval.id.clone(), answers: request.answers };
+        self.agents.ask::<Value>(by, Some(&approval.device), question).await?;
         let members = self.cluster.local_status().members;
         let machine = members.iter().find(|member| member.name == approval.device);
         let node = machine.map_or(self.cluster.node(), |member| member.id);

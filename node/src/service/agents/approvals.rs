@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use nexus_contract::approvals::{AskAnswer, AskCall, QUESTION_TOOL};
+use nexus_contract::coding::{CodingError, Reason};
 use nexus_contract::hook::WAIT_SECONDS;
 use nexus_domain::agents;
 use nexus_domain::command::agents::{AgentCommand, End, Verdict};
@@ -28,7 +29,7 @@ const GONE: Duration = Duration::from_secs(3);
 const AGAIN: Duration = Duration::from_secs(5);
 /// After how many seconds without a key somebody counts as away.
 const AWAY_SECONDS: u64 = 300;
-/// How long a hook is held for which its dialog waits: then it looks for a key.
+/// How often to look whether somebody at the keyboard has done something about a dialog.
 const GLANCE: Duration = Duration::from_millis(500);
 /// How many dialogs are kept at most; others are only on their own screen.
 const OPEN_MAX: usize = 64;
@@ -85,6 +86,11 @@ impl Approvals {
         self.wake();
     }
 
+    /// Notes that a dialog has gone, unless that is known.
+    pub(super) fn end(&self, id: &str, end: End) {
+        self.change(id, |dialog| dialog.end = dialog.end.or(Some(end)));
+    }
+
     /// Has all who wait beside a dialog look again.
     pub(super) fn wake(&self) {
         self.changes.send_modify(|count| *count = count.wrapping_add(1));
@@ -100,8 +106,28 @@ impl Approvals {
     }
 
     /// Keeps what somebody has chosen, until the log says whose answer counts.
-    pub(super) fn keep(&self, id: &str, by: &str, answers: Map<String, Value>) {
+    ///
+    /// # Errors
+    /// If the dialog has gone, or if only some of its questions are answered.
+    pub(super) fn keep(
+        &self,
+        id: &str,
+        by: &str,
+        answers: Map<String, Value>,
+    ) -> Result<(), CodingError> {
+        let Some(dialog) = self.get(id).filter(|dialog| dialog.end.is_none()) else {
+            return Err(CodingError::new(Reason::Usage, "the agent does not ask this any more"));
+        };
+        let questions = dialog.call.input.get("questions").and_then(Value::as_array);
+        let mut texts =
+            questions.into_iter().flatten().filter_map(|it| it.get("question")?.as_str());
+        let is_open = |text: &&str| answers.get(*text).is_none_or(|answer| answer == "");
+        if let Some(open) = texts.find(is_open).filter(|_| !answers.is_empty()) {
+            let text = format!("answers: {open:?} has none; give one for each question");
+            return Err(CodingError::new(Reason::Usage, text));
+        }
         self.change(id, |dialog| drop(dialog.answers.insert(by.to_owned(), answers)));
+        Ok(())
     }
 
     /// Returns who has answered from elsewhere, if this hook can show it to whoever sits there. The
@@ -234,6 +260,7 @@ impl Agents {
         };
         let mut changes = self.approvals.changes.subscribe();
         let (mut tries, mut may_be_there) = (true, false);
+        let mut was_shown = false;
         let end = loop {
             if tries {
                 let noted = log::note(&self.cluster, asked.clone()).await;
@@ -251,7 +278,13 @@ impl Agents {
             if dialog.held == 0 && dialog.heard.elapsed() >= GONE {
                 break End::Gone;
             }
-            let pause = if dialog.held == 0 { GONE } else { AGAIN };
+            // The next hook comes only when the tool has run, which may take long.
+            let is_shown = !dialog.call.input_hash.is_empty()
+                && self.sessions.shows_dialog(&dialog.call.session_id);
+            if std::mem::replace(&mut was_shown, is_shown) && !is_shown {
+                break End::Keyboard;
+            }
+            let pause = if tries { AGAIN } else { GLANCE };
             // Without a change, it is time to look whether the hook is still there.
             tokio::time::timeout(pause, changes.changed()).await.ok();
         };

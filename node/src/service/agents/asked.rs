@@ -1,4 +1,4 @@
-//! What an agent asks in a run of this node: there is no screen, so only other pages can answer.
+//! What an agent asks the node itself: in a run, or through the server that its terminals share.
 
 use std::pin::Pin;
 use std::sync::Weak;
@@ -6,6 +6,7 @@ use std::sync::Weak;
 use data_encoding::HEXLOWER;
 use nexus_agents::runs::{Answers, Asked, Decision};
 use nexus_contract::approvals::AskCall;
+use nexus_domain::command::agents::End;
 use serde_json::Value;
 
 use super::Agents;
@@ -13,6 +14,19 @@ use super::Agents;
 /// Has people answer the agents of this machine.
 #[derive(Debug)]
 pub(super) struct People(pub(super) Weak<Agents>);
+
+/// A question that is open. It is dropped when its program needs no answer any more.
+struct Asking<'a> {
+    agents: &'a Agents,
+    call: &'a AskCall,
+}
+
+impl Drop for Asking<'_> {
+    fn drop(&mut self) {
+        let is_run = self.agents.runs.is_live(self.call.agent, &self.call.session_id);
+        self.agents.approvals.end(&self.call.id, if is_run { End::Gone } else { End::Keyboard });
+    }
+}
 
 impl Answers for People {
     fn answer(&self, asked: Asked) -> Pin<Box<dyn Future<Output = Decision> + Send>> {
@@ -31,6 +45,7 @@ impl Answers for People {
         };
         Box::pin(async move {
             let Some(agents) = agents else { return refused("the node stops.") };
+            let _asking = Asking { agents: &agents, call: &call };
             loop {
                 let answer = agents.hold(call.clone()).await;
                 if let Some(output) = answer.output {

@@ -79,10 +79,7 @@ impl Agents {
             }
             Question::Send { id, order } => json(&self.take_order(asker, id, order).await?),
             Question::Approval { id } => json(&self.approvals.contents(&id).unwrap_or_default()),
-            Question::Choose { id, answers } => {
-                self.approvals.keep(&id, asker.by, answers);
-                Ok(Value::Null)
-            }
+            Question::Choose { id, answers } => json(&self.approvals.keep(&id, asker.by, answers)?),
             Question::Stop { run } => {
                 self.check_own(asker, &run)?;
                 json(&Stopped { stopped: self.runs.stop(&run) })

@@ -81,6 +81,12 @@ impl Asks {
         self.open.remove(id).is_some()
     }
 
+    /// Forgets the requests of a thread that waits for nothing; returns their ids.
+    pub(super) fn forget_of(&mut self, thread: &str) -> Vec<String> {
+        let gone = self.open.extract_if(.., |_, open| text_at(&open.params, "/threadId") == thread);
+        gone.map(|(id, _)| id).collect()
+    }
+
     /// Returns the line that answers a request.
     pub(super) fn answer(&mut self, id: &str, decision: &Decision) -> Option<String> {
         let Open { kind, params } = self.open.remove(id)?;

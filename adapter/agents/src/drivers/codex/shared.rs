@@ -158,7 +158,15 @@ impl Talk for Wishes {
                 let Said::Asks(wish) = self.asks.ask(id, method, params) else { return Vec::new() };
                 vec![Said::Asks(Wish { place: Some((thread, folder.unwrap_or_default())), ..wish })]
             }
-            (Some(method), None) => self.told(method, params).into_iter().collect(),
+            (Some(method), None) => {
+                let mut said = Vec::from_iter(self.told(method, params));
+                // Of a thread that was let go, nobody tells that its requests were answered.
+                let thread = text_at(params, "/threadId");
+                if !self.followed.contains_key(thread) {
+                    said.extend(self.asks.forget_of(thread).into_iter().map(Said::Withdraws));
+                }
+                said
+            }
             (None, id) => {
                 id.and_then(Value::as_u64).map(|id| self.answered(id, line)).unwrap_or_default()
             }

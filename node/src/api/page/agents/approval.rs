@@ -40,7 +40,9 @@ pub(in super::super) fn card(approval: &ApprovalView) -> Markup {
             } @else {
                 (wish(&approval.input))
                 div.row {
-                    button.main name="do" value="allow" { "Allow" }
+                    button.main name="do" value="allow" disabled[approval.input.is_null()] {
+                        "Allow"
+                    }
                     button name="do" value="deny" { "Deny" }
                 }
             }
@@ -139,13 +141,14 @@ pub(super) async fn answer(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
     let allow = form.get("do") == "allow";
     let mut answers = Map::new();
     for at in 0..QUESTIONS_MAX {
-        let question = form.get(&format!("q{at}"));
+        // Browsers send the end of a line as two characters.
+        let question = form.get(&format!("q{at}")).replace("\r\n", "\n");
         if question.is_empty() || !allow {
             break;
         }
         let chosen = (0..OPTIONS_MAX).filter_map(|place| form.given(&format!("q{at}-{place}")));
         let all: Vec<String> = chosen.chain(form.given(&format!("q{at}-own"))).collect();
-        answers.insert(question.to_owned(), all.join(", ").into());
+        answers.insert(question, all.join(", ").into());
     }
     let id = form.get("approval").to_owned();
     let request = AnswerRequest { id, allow, answers, by: None };

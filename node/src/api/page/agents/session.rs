@@ -142,7 +142,7 @@ fn tools(visit: &Visit<'_>, session: &Session, machine: &str) -> Markup {
         }
         @if session.agent != AgentKind::Cursor && !others.is_empty() {
             details #move {
-                summary { "Go on on another machine" }
+                summary { "Move to another machine" }
                 p.quiet {
                     "The session goes there with the branch and the changes of its folder, and "
                     "nobody can write to it here any more."
