@@ -286,15 +286,16 @@ pub struct Usage {
     pub cached_input_tokens: u64,
     /// The tokens that it has written.
     pub output_tokens: u64,
-    /// US dollars, if the program names them.
+    /// US dollars for the whole session so far, if the program names them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cost_usd: Option<f64>,
+    pub session_cost_usd: Option<f64>,
 }
 
 impl fmt::Display for Usage {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "tokens: {} in, {} out", self.input_tokens, self.output_tokens)?;
-        self.cost_usd.map_or(Ok(()), |dollars| write!(formatter, ", ${dollars:.2}"))
+        self.session_cost_usd
+            .map_or(Ok(()), |dollars| write!(formatter, "; the session so far: ${dollars:.2}"))
     }
 }
 

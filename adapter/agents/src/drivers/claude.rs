@@ -1,7 +1,7 @@
 //! Claude Code: `claude -p` that speaks and reads JSON, and asks for permission over its pipes.
 
 pub(super) mod background;
-mod meter;
+mod usage;
 
 use std::ffi::OsString;
 
@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 
 use super::said::{message_text, result, text_at, tool_label};
 use super::{AgentDriver, Decision, Said, Talk, Turn, Wish};
-use meter::Meter;
 
 #[derive(Debug)]
 pub(super) struct Claude;
@@ -31,7 +30,7 @@ impl AgentDriver for Claude {
 
     fn talk(&self, turn: &Turn<'_>) -> Box<dyn Talk> {
         let text = turn.text.to_owned();
-        Box::new(Pipes { text, told: 0, taken: 0, is_interrupted: false, meter: Meter::default() })
+        Box::new(Pipes { text, told: 0, taken: 0, is_interrupted: false })
     }
 
     fn is_unknown_session(&self, error: &str) -> bool {
@@ -51,7 +50,6 @@ struct Pipes {
     told: u32,
     taken: u32,
     is_interrupted: bool,
-    meter: Meter,
 }
 
 impl Pipes {
@@ -69,7 +67,7 @@ impl Talk for Pipes {
 
     fn hear(&mut self, line: &Value) -> Vec<Said> {
         self.taken += u32::from(line.get("isReplay") == Some(&Value::Bool(true)));
-        let mut said: Vec<_> = self.meter.hear(line).map(Said::Used).into_iter().collect();
+        let mut said: Vec<_> = usage::of(line).map(Said::Used).into_iter().collect();
         said.extend(read(line));
         if self.taken > 0 && self.taken < self.told && !self.is_interrupted {
             said.retain(|said| !matches!(said, Said::Over(_)));

@@ -186,7 +186,7 @@ impl Server {
             input_tokens: count_at(last, "/inputTokens"),
             cached_input_tokens: count_at(last, "/cachedInputTokens"),
             output_tokens: count_at(last, "/outputTokens"),
-            cost_usd: None,
+            session_cost_usd: None,
         }))
     }
 

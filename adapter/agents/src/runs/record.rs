@@ -199,9 +199,7 @@ fn add(sum: &mut Usage, more: Usage) {
     sum.input_tokens = sum.input_tokens.saturating_add(more.input_tokens);
     sum.cached_input_tokens = sum.cached_input_tokens.saturating_add(more.cached_input_tokens);
     sum.output_tokens = sum.output_tokens.saturating_add(more.output_tokens);
-    if let Some(dollars) = more.cost_usd {
-        *sum.cost_usd.get_or_insert_default() += dollars;
-    }
+    sum.session_cost_usd = more.session_cost_usd.or(sum.session_cost_usd);
 }
 
 /// Returns how many bytes at the begin of a text are more than is kept.
