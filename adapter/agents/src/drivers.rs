@@ -47,6 +47,12 @@ pub(crate) enum Ask<'a> {
     Open,
     /// To end the turn that goes on in a session.
     Interrupt(&'a str),
+    /// To end the commands that a session has left running.
+    EndCommands(&'a str),
+    /// To put a session among the old ones, which is the only way to have it closed.
+    Archive(&'a str),
+    /// To take it from there again; it stays closed.
+    Unarchive(&'a str),
     /// What the agents in all terminals wait for, from now on.
     Wishes,
 }

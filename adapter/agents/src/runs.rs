@@ -39,8 +39,8 @@ use nexus_rt::{Clock, Jobs, lock};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 
-use crate::drivers;
 pub use crate::drivers::Decision;
+use crate::drivers::{self, Ask};
 use crate::programs::Programs;
 use board::{Board, Task};
 use conversation::Word;
@@ -241,15 +241,25 @@ impl Runs {
         match (run, Typed::find(&self.0, agent, session)) {
             (Some(run), _) => self.stop(&run),
             (None, Some(typed)) => typed.interrupt().await,
-            (None, None) => shared::interrupt(&self.0.programs, agent, session).await,
+            (None, None) => {
+                shared::order(&self.0.programs, agent, session, &[Ask::Interrupt(session)]).await
+            }
         }
     }
 
-    /// Ends the program of a session that runs in the background; returns whether there was one.
-    pub async fn close_background(&self, agent: AgentKind, session: &str) -> bool {
+    /// Ends the commands that a session has left running in a server that terminals share.
+    pub async fn end_commands(&self, agent: AgentKind, session: &str) {
+        shared::order(&self.0.programs, agent, session, &[Ask::EndCommands(session)]).await;
+    }
+
+    /// Closes a session that runs in the background or in such a server; returns whether it did.
+    pub async fn close(&self, agent: AgentKind, session: &str) -> bool {
         match Typed::find(&self.0, agent, session) {
             Some(typed) => typed.close().await,
-            None => false,
+            None => {
+                let orders = [Ask::Archive(session), Ask::Unarchive(session)];
+                shared::order(&self.0.programs, agent, session, &orders).await
+            }
         }
     }
 

@@ -85,6 +85,14 @@ async fn copied(node: &Node, name: &str, words: &str) {
     .await;
 }
 
+/// Returns whether a process names a file in its command line.
+fn is_running(file: &Path) -> bool {
+    let processes = std::fs::read_dir("/proc").unwrap().flatten();
+    let mut lines =
+        processes.filter_map(|it| std::fs::read_to_string(it.path().join("cmdline")).ok());
+    lines.any(|line| line.contains(file.to_str().unwrap()))
+}
+
 async fn goes_on(program: Program, way: Way) {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
@@ -135,6 +143,7 @@ async fn goes_on(program: Program, way: Way) {
     let input = json!(model_there.requests()).to_string();
     assert!(input.contains("done: added") && (input.contains(WORK) || way == Way::Cut), "{input}");
     if way == Way::Moved {
+        assert!(!is_running(&folder.join("late")), "the command goes on at the desk");
         let told = || seat.terminal.screen().matches("has moved to sofa").count();
         let before = told();
         seat.types("are you there", || told() > before).await;
@@ -142,7 +151,7 @@ async fn goes_on(program: Program, way: Way) {
     let went_on = |request: &Value| request["answer"]["text"] == "waiting";
     assert!(way == Way::Cut || !seat.model.requests().iter().any(went_on), "{seat}");
     std::fs::write(folder.join("late"), "").unwrap();
-    if way == Way::Moved && program == Program::Claude {
+    if way == Way::Moved {
         // It comes back, though its old terminal is still open.
         let _ended = desk.nexus(&["move", &id, "--to", "desk"]).await.good();
         order(&desk, &moved, "back again").await;

@@ -44,7 +44,11 @@ impl AgentDriver for Codex {
     }
 
     fn ask(&self, what: Ask<'_>) -> Option<Box<dyn Talk>> {
+        let about = |method, thread| Box::new(Once::new(method, json!({"threadId": thread})));
         Some(match what {
+            Ask::EndCommands(thread) => about("thread/backgroundTerminals/clean", thread),
+            Ask::Archive(thread) => about("thread/archive", thread),
+            Ask::Unarchive(thread) => about("thread/unarchive", thread),
             Ask::Open => Box::new(Once::new("thread/loaded/list", json!({}))),
             Ask::Interrupt(thread) => {
                 // Without an id, it is the turn that goes on.

@@ -25,24 +25,31 @@ use crate::programs::Programs;
 
 /// How long a server may take to say which sessions it has.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+/// How long it may take to do something with one.
+const ORDER_LIMIT: Duration = Duration::from_secs(10);
 const BUFFER_BYTES: usize = 64 * 1024;
 
 /// A connection to such a server.
 #[derive(Debug)]
 pub(super) struct Server(WebSocketStream<UnixStream>);
 
-/// Has the turn end that goes on in a session which a terminal has open; returns whether a server
-/// could be asked for that.
-pub(super) async fn interrupt(programs: &Programs, agent: AgentKind, session: &str) -> bool {
+/// Has the server do things with a session, in order; returns whether it had that open.
+pub(super) async fn order(
+    programs: &Programs,
+    agent: AgentKind,
+    session: &str,
+    orders: &[Ask<'_>],
+) -> bool {
     let driver = drivers::of(agent);
-    let Some(server) = holding(programs, driver, session).await else { return false };
-    match driver.ask(Ask::Interrupt(session)) {
-        Some(talk) => {
-            server.ask(talk).await;
-            true
+    let ordering = async {
+        sessions(programs, driver).await?.get(session)?;
+        for order in orders {
+            let server = Server::connect(&driver.socket(programs)?).await?;
+            server.ask(driver.ask(*order)?, ORDER_LIMIT).await;
         }
-        None => false,
-    }
+        Some(())
+    };
+    ordering.await.is_some()
 }
 
 /// Has others answer what agents ask in terminals, for as long as their server runs.
@@ -105,7 +112,10 @@ pub(super) async fn sessions(
     programs: &Programs,
     driver: &dyn AgentDriver,
 ) -> Option<BTreeSet<String>> {
-    let open = Server::connect(&driver.socket(programs)?).await?.ask(driver.ask(Ask::Open)?).await;
+    let open = Server::connect(&driver.socket(programs)?)
+        .await?
+        .ask(driver.ask(Ask::Open)?, ANSWER_LIMIT)
+        .await;
     let id = |said| if let Said::Session { id, .. } = said { Some(id) } else { None };
     Some(open.into_iter().filter_map(id).collect())
 }
@@ -123,7 +133,7 @@ impl Server {
     }
 
     /// Has a talk that ends by itself, such as a question; returns what was said.
-    pub(super) async fn ask(mut self, mut talk: Box<dyn Talk>) -> Vec<Said> {
+    pub(super) async fn ask(mut self, mut talk: Box<dyn Talk>, limit: Duration) -> Vec<Said> {
         let mut heard = Vec::new();
         let talking = async {
             self.tell(talk.begin()).await?;
@@ -142,7 +152,7 @@ impl Server {
             None
         };
         // A server that says nothing has nothing.
-        timeout(ANSWER_LIMIT, talking).await.ok();
+        timeout(limit, talking).await.ok();
         heard
     }
 

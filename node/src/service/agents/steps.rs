@@ -144,6 +144,10 @@ impl Agents {
         waiting.retain(|run| run.status == RunStatus::Queued && self.runs.stop(&run.id));
         waiting.reverse();
         let turn = self.interrupt(asker, (agent, id)).await?.stopped.then_some(freedom);
+        if turn.is_some() {
+            // Else they would finish here what the agent does again there.
+            self.runs.end_commands(agent, id).await;
+        }
         self.rest(agent, id).await?;
         Ok(Left { work: Work { turn, waiting }, offer: self.offer(agent, id).await? })
     }

@@ -152,14 +152,15 @@ impl Agents {
         Ok(Stopped { stopped })
     }
 
-    /// Ends the program that has a session open; returns whether there was one.
+    /// Closes a session where it is open; returns whether it was.
     pub(super) async fn close(&self, agent: AgentKind, id: &str) -> bool {
-        let is_asked = match self.terminals.codex().get(id) {
-            Some(process) => terminals::close_codex(process.id).await,
-            None => {
-                self.runs.close_background(agent, id).await
-                    || terminals::close(&self.sessions, agent, id)
-            }
+        let is_asked = if self.runs.close(agent, id).await {
+            nexus_rt::lock(&self.terminals.codex).remove(id);
+            true
+        } else if let Some(process) = self.terminals.codex().get(id) {
+            terminals::close_codex(process.id).await
+        } else {
+            terminals::close(&self.sessions, agent, id)
         };
         let is_open =
             || self.sessions.open().contains(id) || self.terminals.codex().contains_key(id);

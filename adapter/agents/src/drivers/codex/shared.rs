@@ -16,7 +16,11 @@ const QUESTION: u64 = 2;
 /// Returns the first request.
 pub(super) fn greeting() -> String {
     let version = env!("CARGO_PKG_VERSION");
-    let us = json!({"clientInfo": {"name": "nexus", "title": "nexus", "version": version}});
+    let us = json!({
+        "clientInfo": {"name": "nexus", "title": "nexus", "version": version},
+        // Without it, nobody can end the commands of a thread.
+        "capabilities": {"experimentalApi": true},
+    });
     json!({"id": GREETING, "method": "initialize", "params": us}).to_string()
 }
 
