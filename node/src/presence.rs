@@ -235,6 +235,15 @@ impl Presence {
         self.lock().sessions.session(conversation).to_owned()
     }
 
+    /// Has a session speak for a conversation, whoever did so far.
+    pub(crate) fn assign(&self, session: &str, conversation: &str) {
+        let earlier = self.session_of(conversation);
+        if earlier != session {
+            self.lock().sessions.go_on(session, &earlier);
+            self.unsaved.notify_one();
+        }
+    }
+
     /// Has a new session go on with the conversation of an earlier one, whose end may be told
     /// later.
     pub(crate) fn go_on(&self, session: &str, earlier: &str) {

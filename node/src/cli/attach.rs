@@ -71,7 +71,7 @@ pub(crate) async fn run(args: AttachArgs, out: &mut Out) -> Result<Exit, Failure
                 },
             }
         };
-        session.open = found.session.open;
+        session = found.session.clone();
         since = found.session.updated_at.to_string();
         let count = u32::try_from(found.transcript.len()).unwrap_or(u32::MAX);
         let all = found.first.saturating_add(count);

@@ -7,6 +7,7 @@
 mod answers;
 pub(crate) mod approvals;
 mod asked;
+mod background;
 mod copies;
 pub(crate) mod door;
 mod follow;

@@ -62,12 +62,18 @@ async fn claude_code_in_the_background_is_written_to_as_its_user() {
     let (home, model) = (Home::new(folder, "desk"), Model::start(folder, "desk", &steps).await);
     let mut desk = machine("desk", &clients, &home, &model);
     desk.start(&[]).await;
-    let mut begin = program.command(&clients, &home, &model);
-    begin.args(["--bg", "hello"]);
-    program.connect(&desk, &home).await;
-    let _background = Background(clients.end_background(&home));
-    let _ended = command::run(begin).await.good();
+    let seat = Seat::sit(&clients, program, "desk", (&home, model), &desk).await;
     let id = text(&session(&desk, "desk", false).await["id"]);
+    let _background = Background(clients.end_background(&home));
+    // It goes on under another id, which nobody has seen yet.
+    seat.types("/background", || seat.terminal.has_ended()).await;
+    wait::until("its start in the background", CLIENT, async || {
+        let files = std::fs::read_dir(home.path().join(".claude/sessions")).unwrap().flatten();
+        let all: String =
+            files.filter_map(|file| std::fs::read_to_string(file.path()).ok()).collect();
+        if all.contains("jobId") && all.contains("\"shell\"") { Ok(()) } else { Err(all) }
+    })
+    .await;
     let order = async |words: &str, freedom: &str| {
         let order = json!({"agent": "claude", "text": words, "session_id": id, "freedom": freedom});
         desk.http().post("/api/coding/send", &order).await.unwrap()
@@ -77,6 +83,7 @@ async fn claude_code_in_the_background_is_written_to_as_its_user() {
     order(&words, "edit").await;
     let run = last_run(&desk).await;
     assert_eq!((&run["status"], &run["output"]), (&json!("done"), &json!("done: one")), "{run}");
+    assert_ne!(run["session_id"], id);
     let read = desk.nexus(&["sessions", &id, "--json"]).await.json();
     assert_eq!(read["transcript"][2], json!({"role": "user", "text": words}), "{read}");
     for (words, freedom, why) in [("/clear", "edit", "command"), ("look", "read-only", "reading")] {

@@ -95,7 +95,8 @@ impl<'a> Typed<'a> {
     /// Types a message; returns the place that it has in the session.
     async fn say(&self, text: &str) -> io::Result<u32> {
         let mut attached = self.background.attach().await?;
-        let first = self.read().await?.session.messages;
+        // One that `/background` has made gets its file, with all before, only with this message.
+        let before = self.read().await.ok().map(|found| found.session.messages);
         attached.write(text).await?;
         // A turn may open a dialog at any moment, which the next key would answer.
         if self.is_busy() {
@@ -105,13 +106,27 @@ impl<'a> Typed<'a> {
         }
         attached.send().await?;
         let until = Instant::now() + KEY_LIMIT;
-        while !self.is_busy() && self.read().await?.session.messages == first {
-            if Instant::now() >= until {
-                return Err(io::Error::other("Claude Code did not take the message"));
+        let is_it = |message: &SessionMessage| {
+            message.role == Role::User
+                && message.text.split_whitespace().eq(text.split_whitespace())
+        };
+        while Instant::now() < until {
+            let place = self.read().await.ok().and_then(|found| match before {
+                Some(before) => {
+                    (self.is_busy() || found.session.messages > before).then_some(before)
+                }
+                None => (found.first..)
+                    .zip(&found.transcript)
+                    .filter(|(_, it)| is_it(it))
+                    .map(|(at, _)| at)
+                    .max(),
+            });
+            if let Some(place) = place {
+                return Ok(place);
             }
             attached.pause().await;
         }
-        Ok(first)
+        Err(io::Error::other("nothing shows that Claude Code has taken the message"))
     }
 
     async fn follow(&self, task: &Task, first: u32) -> io::Result<Outcome> {

@@ -17,7 +17,7 @@ use nexus_domain::command::{Client, Status};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::local::no_session;
+use super::local::{no_session, own_part};
 use super::parcels::{Packed, failed, fetch};
 use super::question::Step;
 use super::{Agents, Asker, Question};
@@ -109,10 +109,12 @@ impl Copies {
         self.change(|noted| noted.awaited.insert(key(agent, id), from));
     }
 
-    /// Returns the sessions of a machine whose copies are here.
-    pub(super) fn kept_for(&self, machine: &str) -> Vec<Session> {
+    /// Returns the sessions of a machine whose copies are here, as far as an id names them.
+    pub(super) fn kept_for(&self, machine: &str, id: Option<&str>) -> Vec<Session> {
         let noted = nexus_rt::lock(&self.noted);
-        let kept = noted.kept.values().filter(|kept| kept.from == machine);
+        let kept = noted.kept.values().filter(|kept| kept.from == machine).filter(|kept| {
+            id == Some(&kept.conversation) || kept.session.id.starts_with(own_part(id))
+        });
         kept.map(|kept| Session { status: SessionStatus::Idle, ..kept.session.clone() }).collect()
     }
 
@@ -297,9 +299,7 @@ impl Agents {
         let placed = self.jobs.blocking("put session in place", place).await;
         let placed = placed.map_err(failed).flatten()?;
         let (key, folder) = (key(placed.agent, &placed.session), placed.folder.clone());
-        if key != conversation {
-            self.presence.go_on(&key, &self.presence.session_of(conversation));
-        }
+        self.presence.assign(&key, conversation);
         self.presence.record_event(HookEvent {
             id: conversation.to_owned(),
             client: if placed.agent == AgentKind::Claude { Client::Claude } else { Client::Codex },

@@ -54,12 +54,12 @@ impl Agents {
             Question::Sessions(wanted) => json(&self.list(wanted).await?),
             Question::Session { agent, id, before, limit, since } => {
                 if let Some(since) = since {
-                    self.wait_for_change(agent, &id, since).await;
+                    self.wait_for_change(agent, &self.latest(agent, id.clone()), since).await;
                     // It may have been taken back meanwhile.
                     self.door.check(asker, Access::Read)?;
                 }
                 let limit = limit.unwrap_or(MESSAGES).min(MESSAGES);
-                json(&self.transcript(agent, id, Page { before, limit }).await?)
+                json(&self.transcript(agent, self.latest(agent, id), Page { before, limit }).await?)
             }
             Question::Search { words, agent, limit } => {
                 let limit = limit.min(SESSIONS_MAX);
@@ -90,6 +90,7 @@ impl Agents {
                     let text = "only people may stop what somebody else has begun";
                     return Err(CodingError::new(Reason::NotAllowed, text));
                 }
+                let id = self.successor(agent, &id).unwrap_or(id);
                 let Stopped { stopped } = self.interrupt(asker, (agent, &id)).await?;
                 let is_closed = close && self.close(agent, &id).await;
                 json(&Stopped { stopped: stopped || is_closed })
@@ -122,7 +123,7 @@ impl Agents {
     }
 
     async fn list(&self, wanted: Wanted) -> Result<Vec<Session>, CodingError> {
-        let id = wanted.id.map(|id| self.presence.session_of(&id));
+        let id = wanted.id.map(|id| self.written_as(id));
         let wanted = sessions::Wanted {
             agent: wanted.agent,
             workspace: wanted.workspace.map(PathBuf::from),
@@ -195,7 +196,7 @@ impl Agents {
             // It may have been given back a moment ago; if nobody can say, it stays closed.
             self.catch_up().await.ok();
         }
-        if let Some(why) = self.closed(agent, id) {
+        if let Some(why) = self.closed(agent, &self.latest(agent, id.to_owned())) {
             return Err(CodingError::new(Reason::Busy, why));
         }
         let mut origin = self.origin_of(agent, id).await?;
@@ -246,7 +247,7 @@ impl Agents {
         let order = Order {
             agent,
             text: request.text,
-            session_id,
+            session_id: session_id.map(|id| self.successor(agent, &id).unwrap_or(id)),
             workspace: request
                 .workspace
                 .filter(|folder| !folder.is_empty())

@@ -195,11 +195,13 @@ impl Agents {
             // Somebody else may have asked for it, and it may have been taken back.
             Err(error) if error.code == Reason::DeviceOffline && self.may_see(member.id, by) => {
                 let mut said = known.0.get(&member.id).cloned().unwrap_or_default();
-                let mut kept = self.copies.kept_for(&member.name);
+                let (id, copies) = (wanted.id.as_deref(), &self.copies);
+                let mut kept = copies.kept_for(&member.name, id);
+                // A conversation's id is also that of the session which it has left behind.
+                let is_found = !kept.is_empty() && id.is_some_and(|id| id.contains(':'));
+                said.sessions.retain(|session| !is_found && session.id.starts_with(own_part(id)));
                 kept.retain(|copy| said.sessions.iter().all(|session| session.id != copy.id));
                 said.sessions.extend(kept);
-                said.sessions
-                    .retain(|session| session.id.starts_with(own_part(wanted.id.as_deref())));
                 // Nobody knows that now.
                 said.sessions.iter_mut().for_each(|session| session.status = SessionStatus::Idle);
                 (said, Some(error))

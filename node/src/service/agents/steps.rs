@@ -133,6 +133,7 @@ impl Agents {
         id: &str,
     ) -> Result<Left, CodingError> {
         self.catch_up().await?;
+        self.recall(agent, id).await?;
         let mut waiting = {
             // An order that was let in before has its run by then.
             let _no_order = self.begun.lock().await;

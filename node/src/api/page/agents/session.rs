@@ -100,7 +100,7 @@ async fn session(
     let title = found.session.title.clone();
     let service = &visit.node().service;
     let mut asked = service.approvals(visit.person)?;
-    asked.retain(|approval| approval.session_id == id && approval.device == machine);
+    asked.retain(|approval| approval.session_id == found.session.id && approval.device == machine);
     let asked = service.with_contents(visit.person, asked).await;
     let body = html! {
         h1 { bdi { (title) } }
