@@ -28,7 +28,7 @@ mod tests;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
 use nexus_contract::agents::{AgentKind, Hit, Session, SessionMessage, Transcript};
@@ -53,6 +53,15 @@ const SEARCH_BYTES_MAX: u64 = 512 * 1024 * 1024;
 pub struct Sessions {
     homes: Homes,
     known: Cache,
+    folders: Mutex<BTreeMap<String, NewFolder>>,
+}
+
+/// The folder of a session that came from another machine, whose file still names the one there.
+#[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]
+pub struct NewFolder {
+    /// What the file says. Once it says something else, that counts.
+    stated: String,
+    folder: String,
 }
 
 /// Which sessions are wanted.
@@ -92,7 +101,21 @@ impl Sessions {
     /// Reads nothing yet.
     #[must_use]
     pub fn new(homes: Homes) -> Self {
-        Self { homes, known: Cache::default() }
+        Self { homes, known: Cache::default(), folders: Mutex::default() }
+    }
+
+    /// Has a session be about another folder than its file says. What is returned outlives this
+    /// value by [`Self::restore_folders`].
+    pub fn set_folder(&self, agent: AgentKind, id: &str, folder: &Path) -> Option<NewFolder> {
+        let stated = self.known(agent, id)?.scan.notes.folder.clone();
+        let new = NewFolder { stated, folder: folder.display().to_string() };
+        nexus_rt::lock(&self.folders).insert(id.to_owned(), new.clone());
+        Some(new)
+    }
+
+    /// Takes the folders that were set before, by the ids of their sessions.
+    pub fn restore_folders(&self, folders: BTreeMap<String, NewFolder>) {
+        *nexus_rt::lock(&self.folders) = folders;
     }
 
     /// Returns where the programs keep their files.
@@ -146,7 +169,7 @@ impl Sessions {
     /// Returns those of them whose ids begin so, however old they are.
     #[must_use]
     pub fn list_named(&self, begin: &str, wanted: &Wanted, now: SystemTime) -> Vec<Session> {
-        let beside = Beside::new(&self.homes);
+        let beside = Beside::new(&self.homes, &self.folders);
         let mut files = self.files(wanted.agent);
         files.retain(|file| file.id.starts_with(begin));
         let mut files = files.as_slice();
@@ -178,7 +201,8 @@ impl Sessions {
         now: SystemTime,
     ) -> Option<Transcript> {
         let known = self.known(agent, id)?;
-        let mut session = Beside::new(&self.homes).session(&known.file, &known.scan, now);
+        let mut session =
+            Beside::new(&self.homes, &self.folders).session(&known.file, &known.scan, now);
         let (first, transcript) = messages(&known, page)?;
         session.truncated |= first > 0;
         Some(Transcript { session, transcript, first, runs: Vec::new() })
@@ -189,7 +213,8 @@ impl Sessions {
     pub fn origin(&self, agent: AgentKind, id: &str) -> Option<Origin> {
         let known = self.known(agent, id)?;
         let file = &known.file;
-        let session = Beside::new(&self.homes).session(file, &known.scan, file.modified);
+        let session =
+            Beside::new(&self.homes, &self.folders).session(file, &known.scan, file.modified);
         let folder = Some(PathBuf::from(&session.workspace)).filter(|folder| folder.is_absolute());
         let (_, last) = messages(&known, Page { before: None, limit: 2 })?;
         Some(Origin { file: file.path.clone(), folder, session, last })
@@ -208,7 +233,7 @@ impl Sessions {
         now: SystemTime,
     ) -> Vec<Hit> {
         let Some(words) = Words::new(words) else { return Vec::new() };
-        let beside = Beside::new(&self.homes);
+        let beside = Beside::new(&self.homes, &self.folders);
         let mut bytes = 0;
         let mut files = self.files(agent);
         files.retain(|file| {

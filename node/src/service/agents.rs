@@ -151,6 +151,7 @@ impl Agents {
             copies: Copies::open(data.join("coding/copies")),
             copying: tokio::sync::Mutex::default(),
         });
+        agents.sessions.restore_folders(agents.copies.placed());
         agents.runs.answer_with(Arc::new(People(Arc::downgrade(&agents))));
         agents
     }

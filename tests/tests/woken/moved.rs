@@ -134,6 +134,8 @@ async fn goes_on(program: Program, way: Way) {
     std::fs::write(folder.join("mailed"), "").unwrap();
     assert_eq!(moved["as_of"].is_string(), way == Way::Cut, "{moved}");
     if way == Way::Cut {
+        // Its file still names the folder at the desk.
+        assert_eq!(session(&sofa, "sofa", false).await["workspace"], moved["workspace"]);
         order(&sofa, &moved, "look at what is done already").await;
     }
     answers(&sofa, "I went on").await;

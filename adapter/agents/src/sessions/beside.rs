@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use nexus_contract::agents::{AgentKind, Session, SessionStatus};
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::NewFolder;
 use super::files::{Found, within};
 use super::scan::Scan;
 use super::slug;
@@ -28,6 +30,8 @@ const ABOUT_BYTES_MAX: u64 = 64 * 1024;
 /// What stands beside the files, read when it is asked for, and then kept for one answer.
 pub(super) struct Beside<'a> {
     homes: &'a Homes,
+    /// The folders of sessions that came from other machines.
+    folders: &'a Mutex<BTreeMap<String, NewFolder>>,
     /// The names that Codex's sessions were given.
     names: OnceCell<BTreeMap<String, String>>,
     /// The folders of the chats that Cursor's command-line program keeps.
@@ -44,9 +48,9 @@ struct Chat {
 }
 
 impl<'a> Beside<'a> {
-    pub(super) fn new(homes: &'a Homes) -> Self {
+    pub(super) fn new(homes: &'a Homes, folders: &'a Mutex<BTreeMap<String, NewFolder>>) -> Self {
         let (names, chats) = (OnceCell::new(), OnceCell::new());
-        Self { homes, names, chats, projects: RefCell::default() }
+        Self { homes, folders, names, chats, projects: RefCell::default() }
     }
 
     /// Describes a session.
@@ -91,6 +95,10 @@ impl<'a> Beside<'a> {
 
     /// Returns the folder that a session is about, given the one that its lines name.
     pub(super) fn folder(&self, file: &Found, noted: &str) -> String {
+        let new = nexus_rt::lock(self.folders).get(&file.id).cloned();
+        if let Some(new) = new.filter(|new| new.stated == noted) {
+            return new.folder;
+        }
         let chat = self.chat(file).map(|chat| chat.cwd).unwrap_or_default();
         match [noted, &chat].into_iter().find(|folder| !folder.is_empty()) {
             Some(folder) if file.agent == AgentKind::Claude => self.moved(file, folder),

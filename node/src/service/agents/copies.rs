@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nexus_agents::handover::{self, Placed};
+use nexus_agents::sessions::NewFolder;
 use nexus_contract::agents::{AgentKind, Session, SessionStatus};
 use nexus_contract::coding::{Access, CodingError, Reason};
 use nexus_contract::moving::{CopyList, CopyView};
@@ -43,8 +44,8 @@ struct Noted {
     sent: BTreeMap<String, Sent>,
     /// Sessions of others whose copies are here.
     kept: BTreeMap<String, Kept>,
-    /// Where the sessions go on that came from other machines: Codex says that only after a turn.
-    placed: BTreeMap<String, PathBuf>,
+    /// The folders of sessions that came from other machines, by their ids alone.
+    placed: BTreeMap<String, NewFolder>,
     /// Sessions that are on their way here, with the machines that have them.
     awaited: BTreeMap<String, NodeId>,
 }
@@ -116,6 +117,11 @@ impl Copies {
             id == Some(&kept.conversation) || kept.session.id.starts_with(own_part(id))
         });
         kept.map(|kept| Session { status: SessionStatus::Idle, ..kept.session.clone() }).collect()
+    }
+
+    /// Returns the folders of sessions that came from other machines.
+    pub(super) fn placed(&self) -> BTreeMap<String, NewFolder> {
+        nexus_rt::lock(&self.noted).placed.clone()
     }
 
     fn sent(&self, agent: AgentKind, id: &str) -> Option<Sent> {
@@ -308,17 +314,14 @@ impl Agents {
             activity: Activity::Status(Status::Idle),
             starts_run: true,
         });
+        let (agent, id) = (placed.agent, placed.session.clone());
+        let folder = self.look(move |all, _| all.set_folder(agent, &id, &folder)).await?;
         self.copies.change(|noted| {
             noted.awaited.remove(&key);
             noted.sent.remove(&key);
-            noted.placed.insert(key, folder);
+            noted.placed.extend(folder.map(|folder| (placed.session.clone(), folder)));
         });
         Ok(placed)
-    }
-
-    /// Returns the folder in which a session goes on that came from another machine.
-    pub(super) fn placed(&self, agent: AgentKind, id: &str) -> Option<PathBuf> {
-        nexus_rt::lock(&self.copies.noted).placed.get(&key(agent, id)).cloned()
     }
 }
 

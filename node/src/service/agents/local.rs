@@ -239,7 +239,6 @@ impl Agents {
         {
             return Ok(run);
         }
-        let placed = session_id.as_ref().and_then(|id| self.placed(agent, id));
         let prior = match &session_id {
             Some(id) => Some(self.origin(agent, id).await?),
             None => None,
@@ -248,11 +247,7 @@ impl Agents {
             agent,
             text: request.text,
             session_id: session_id.map(|id| self.successor(agent, &id).unwrap_or(id)),
-            workspace: request
-                .workspace
-                .filter(|folder| !folder.is_empty())
-                .map(PathBuf::from)
-                .or(placed),
+            workspace: request.workspace.filter(|folder| !folder.is_empty()).map(PathBuf::from),
             freedom: if asker.is_person() { request.freedom } else { Freedom::ReadOnly },
             by: asker.by.to_owned(),
             prior: prior.map(|origin| Prior {
