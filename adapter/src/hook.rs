@@ -4,9 +4,10 @@
 //! A client runs it at every step of a turn, so it must be quick, and must never get in the way:
 //! there is no runtime here, everything has a deadline, and whatever fails, the client goes on as
 //! if there were no hook (decision 11). Only the node knows what a model was told; this program
-//! keeps nothing.
+//! keeps nothing. The one exception is a session that has moved away ([`closed`]).
 
 mod ask;
+pub mod closed;
 #[cfg(unix)]
 mod codex_server;
 mod event;
@@ -113,7 +114,10 @@ impl Hook {
         };
         let limit = if input.hook_event_name == SESSION_END { END_LIMIT } else { LIMIT };
         let call = HookCall { client: self.client, input };
-        let Some(answer) = self.post::<_, HookAnswer>(PATH_HOOK, &call, limit) else {
+        let Some(answer) = self
+            .post::<_, HookAnswer>(PATH_HOOK, &call, limit)
+            .or_else(|| closed::answer(&self.node.data, &call.input))
+        else {
             return Outcome::Done;
         };
         if let Some(text) = answer.output {

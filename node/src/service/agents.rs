@@ -27,7 +27,7 @@ mod terminals;
 pub(super) mod tool;
 
 use std::collections::VecDeque;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use nexus_agents::programs::Programs;
@@ -65,6 +65,8 @@ pub(crate) struct Agents {
     cluster: Cluster,
     clock: Arc<dyn Clock>,
     jobs: Jobs,
+    /// The data folder.
+    data: PathBuf,
     presence: Arc<Presence>,
     sessions: Arc<Sessions>,
     programs: Arc<Programs>,
@@ -136,6 +138,7 @@ impl Agents {
             cluster,
             clock,
             jobs,
+            data: data.to_owned(),
             presence,
             sessions,
             programs,
@@ -195,6 +198,9 @@ impl Agents {
         self.approvals.hear(event);
         self.terminals.hear(event);
         let Some(agent) = terminals::agent(event.client()) else { return };
+        if event.kind() == Kind::Prompt {
+            self.mark(agent, event.session());
+        }
         if agent == AgentKind::Codex {
             self.runs.hear_terminals(agent);
         }

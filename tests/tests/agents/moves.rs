@@ -79,7 +79,7 @@ async fn typed(node: &Node) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_goes_on_on_another_machine_and_comes_back() {
-    let team = Team::found().await;
+    let mut team = Team::found().await;
     let (desk, sofa) = (&team.desk, &team.sofa);
     assert_eq!(typed(desk).await["decision"], Value::Null);
     let moved = desk.nexus(&["move", "5f0c", "--to", "sofa", "--json"]).await.json();
@@ -110,7 +110,15 @@ async fn a_session_goes_on_on_another_machine_and_comes_back() {
     assert_eq!(std::fs::read_to_string(here).unwrap(), "three\n");
     assert_eq!(say(sofa, "and now", "desk").await.unwrap()["status"], "done");
     assert_eq!(typed(desk).await["decision"], Value::Null);
-    assert_eq!(typed(sofa).await["decision"], "block");
+
+    // Hooks know that without their nodes.
+    let input = json!({"hook_event_name": "UserPromptSubmit", "session_id": SESSION}).to_string();
+    for (node, is_closed) in [(&mut team.desk, false), (&mut team.sofa, true)] {
+        node.kill();
+        let hook = Running::fed(node.command(&["hook", "claude"]), input.as_bytes());
+        let told = hook.end(LIMIT).await.good();
+        assert_eq!(told.stdout.contains("this session has moved"), is_closed, "{told}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use nexus_adapter::hook::closed;
 use nexus_agents::handover::{self, Placed};
 use nexus_agents::sessions::NewFolder;
 use nexus_contract::agents::{AgentKind, Session, SessionStatus};
@@ -141,7 +142,8 @@ impl Agents {
         };
         let sent = noted.sent.into_iter().filter_map(|(key, sent)| {
             let view = view(&key, sent.title, here.clone(), sent.on, sent.at)?;
-            Some(CopyView { trouble: sent.trouble, ..view })
+            let is_here = self.elsewhere(view.agent, &view.session_id).is_none();
+            is_here.then_some(CopyView { trouble: sent.trouble, ..view })
         });
         let kept = noted.kept.into_iter().filter_map(|(key, kept)| {
             view(&key, kept.session.title, kept.from, here.clone(), Some(kept.at))
@@ -202,7 +204,6 @@ impl Agents {
         let _one_at_a_time = self.copying.lock().await;
         let Some(Sent { on, by, .. }) = self.copies.sent(agent, id) else { return Ok(()) };
         if self.elsewhere(agent, id).is_some() {
-            self.copies.change(|noted| noted.sent.remove(&key(agent, id)));
             return Ok(());
         }
         let now = self.clock.wall_millis();
@@ -259,6 +260,18 @@ impl Agents {
         self.copies
             .change(|noted| noted.kept.insert(key, Kept { session, conversation, from, at }));
         Ok(())
+    }
+
+    /// Notes the sessions as closed that were taken over while this machine was away.
+    pub(super) fn mark_taken_over(&self) {
+        let copied: Vec<_> = nexus_rt::lock(&self.copies.noted).sent.keys().cloned().collect();
+        for (agent, id) in copied.iter().filter_map(|key| key.split_once(':')) {
+            if let Ok(agent) = agent.parse()
+                && !closed::file(&self.data, id).exists()
+            {
+                self.mark(agent, id);
+            }
+        }
     }
 
     /// Forgets a copy.
@@ -321,6 +334,7 @@ impl Agents {
             noted.sent.remove(&key);
             noted.placed.extend(folder.map(|folder| (placed.session.clone(), folder)));
         });
+        self.mark(agent, &placed.session);
         Ok(placed)
     }
 }

@@ -1,9 +1,11 @@
 //! Which machine may write into a session that has moved (decision 133).
 
+use nexus_adapter::hook::closed;
 use nexus_contract::agents::{AgentKind, Session};
 use nexus_domain::{NodeId, agents};
 
 use super::Agents;
+use crate::config::folder::write_whole;
 use crate::service::conversations::Machines;
 
 impl Agents {
@@ -17,6 +19,21 @@ impl Agents {
             }
         };
         Some(format!("{why}: nexus move {session} --to {}", self.name()))
+    }
+
+    /// Writes down whether a session is closed here, for hooks that find no node.
+    pub(super) fn mark(&self, agent: AgentKind, session: &str) {
+        let file = closed::file(&self.data, session);
+        let Some(why) = self.closed(agent, session) else {
+            // Most never had one.
+            std::fs::remove_file(file).ok();
+            return;
+        };
+        // If the folder cannot be made, the next line says so.
+        std::fs::create_dir_all(self.data.join(closed::FOLDER)).ok();
+        if let Err(error) = write_whole(&file, why.as_bytes(), 0o600) {
+            tracing::warn!(%error, session, "a moved session is closed only while this node runs");
+        }
     }
 
     /// Returns the machine that the log names for a session: it has one once the session has moved.

@@ -192,10 +192,6 @@ impl Agents {
 
     /// Returns where a session comes from, if it can go on here.
     async fn origin(&self, agent: AgentKind, id: &str) -> Result<Origin, CodingError> {
-        if self.closed(agent, id).is_some() {
-            // It may have been given back a moment ago; if nobody can say, it stays closed.
-            self.catch_up().await.ok();
-        }
         if let Some(why) = self.closed(agent, &self.latest(agent, id.to_owned())) {
             return Err(CodingError::new(Reason::Busy, why));
         }

@@ -110,7 +110,7 @@ impl Move<'_> {
         let copy =
             match self.service.agents.ask::<Transcript>(self.by, Some(&from.name), look).await {
                 Ok(found) if from.id == to.id => {
-                    self.hand_over(holder, to.id).await?;
+                    self.give_back(holder).await?;
                     return Ok(self.moved(found.session.workspace));
                 }
                 Ok(_found) => None,
@@ -184,7 +184,7 @@ impl Move<'_> {
     /// Gives the session back, and returns the error with where the session is now.
     async fn undo(&self, error: &CodingError, work: Work) -> CodingError {
         let (from, id) = (&self.from.name, &self.request.session_id);
-        let now = if self.hand_over(self.to.id, self.from.id).await.is_err() {
+        let now = if self.give_back(self.to.id).await.is_err() {
             format!("Nobody can write to the session until: nexus move {id} --to {from}")
         } else if self.go_on(&self.from, STAY, work).await.is_err() {
             format!("The session stays on {from}, where its turn was ended")
@@ -212,6 +212,15 @@ impl Move<'_> {
             first.get_or_insert(self.service.agents.ask(self.by, Some(&on.name), order).await?);
         }
         Ok(first)
+    }
+
+    /// Has the session go on where its files are.
+    async fn give_back(&self, holder: NodeId) -> Result<(), CodingError> {
+        let (agent, id) = self.session();
+        self.hand_over(holder, self.from.id).await?;
+        // One that is away reads it in the log.
+        self.ask::<()>(&self.from, Step::Stay { agent, id }).await.ok();
+        Ok(())
     }
 
     /// Has the log say where the session goes on.

@@ -115,6 +115,13 @@ pub(crate) enum Step {
         /// The commits.
         known: Vec<String>,
     },
+    /// Says that it stays after all: nothing.
+    Stay {
+        /// Whose it is.
+        agent: AgentKind,
+        /// The session.
+        id: String,
+    },
     /// Has another machine keep a copy of it from now on, or no longer: nothing.
     Copy {
         /// Whose it is.

@@ -58,6 +58,9 @@ impl Agents {
                 Step::Await { agent, id, from } => {
                     json(&self.await_session(agent, &id, from).await?)
                 }
+                Step::Stay { agent, id } => {
+                    json(&self.catch_up().await.map(|()| self.mark(agent, &id))?)
+                }
                 Step::Awaited { agent, id } => json(&self.copies.awaited(agent, &id)),
                 Step::Leave { agent, id } => json(&self.leave(asker, agent, &id).await?),
                 Step::Pack { agent, id, known } => json(&self.pack(agent, id, known).await?),
@@ -133,6 +136,7 @@ impl Agents {
         id: &str,
     ) -> Result<Left, CodingError> {
         self.catch_up().await?;
+        self.mark(agent, id);
         self.recall(agent, id).await?;
         let mut waiting = {
             // An order that was let in before has its run by then.

@@ -1,0 +1,25 @@
+//! Sessions that have moved away stay closed while their old machine's node is down: it leaves a
+//! file for each, which says why.
+
+use std::path::{Path, PathBuf};
+
+use nexus_contract::hook::{HookAnswer, HookInput, USER_PROMPT_SUBMIT};
+
+/// Where the files are in the data folder.
+pub const FOLDER: &str = "coding/closed";
+
+/// Returns the file of a session.
+#[must_use]
+pub fn file(data: &Path, session: &str) -> PathBuf {
+    data.join(FOLDER).join(session.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-"))
+}
+
+/// Returns what the node would have answered to a prompt in such a session.
+pub(super) fn answer(data: &Path, event: &HookInput) -> Option<HookAnswer> {
+    if event.hook_event_name != USER_PROMPT_SUBMIT {
+        return None;
+    }
+    let why = std::fs::read_to_string(file(data, &event.session_id)).ok()?;
+    let text = format!("{why} (start the node first: nexus up)");
+    Some(HookAnswer { output: Some(super::hold(&text)), wait: None })
+}
