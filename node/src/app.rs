@@ -49,7 +49,7 @@ use crate::service::delivery::Delivery;
 use crate::service::questions::Questions;
 use crate::service::upgrade::Programs;
 use crate::service::{Beside, Service};
-use crate::{config, sleep, telemetry};
+use crate::{sleep, telemetry};
 use entry::EntryError;
 use port::PortError;
 pub(crate) use signals::{Signals, at_once};

@@ -226,6 +226,8 @@ impl Node {
             .args(&self.setup.arguments)
             .args(arguments)
             .env("NEXUS_LOG", &self.setup.log)
+            // The sessions of whoever runs the tests are no part of them.
+            .env("NEXUS_AGENTS_HOME", self.file("home"))
             .envs(self.setup.variables.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::null())
             .stdout(command::create(&self.file("stdout")))

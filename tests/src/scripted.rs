@@ -174,6 +174,7 @@ impl Clients {
         let path = format!("{}:{}:{SEARCH_PATH}", folder(&self.claude), folder(&self.codex));
         let variables = [
             ("HOME", home.path.display().to_string()),
+            ("NEXUS_AGENTS_HOME", home.path.display().to_string()),
             ("PATH", path),
             ("IS_SANDBOX", "1".to_owned()),
             ("ANTHROPIC_BASE_URL", model.url.clone()),

@@ -237,7 +237,10 @@ fn show_done(done: &Done, out: &mut Out) -> Exit {
 pub(super) fn troubles(machines: &[nexus_contract::coding::AgentMachine], out: &mut Out) {
     for machine in machines {
         if let Some(trouble) = &machine.trouble {
-            out.hint(trouble);
+            out.hint(&match &machine.as_of {
+                Some(as_of) => format!("{trouble}; what is shown is from {}", local_text(as_of)),
+                None => trouble.clone(),
+            });
         }
     }
 }

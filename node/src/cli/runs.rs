@@ -56,7 +56,7 @@ struct StartArgs {
     agent: AgentKind,
     /// What is to be done; else it is read from standard input
     text: Vec<String>,
-    /// The folder, on the machine that works [default: this one, on this machine]
+    /// The folder, on the machine that works [default: this one; with --on, the home there]
     #[arg(long, value_name = "DIR")]
     folder: Option<String>,
     /// Let it read only
@@ -137,8 +137,13 @@ async fn list(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 async fn begin(args: StartArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let here = || std::env::current_dir().ok().map(|folder| folder.display().to_string());
-    let workspace = args.folder.or_else(|| args.machine.on.is_none().then(here).flatten());
+    let workspace = match args.machine.on {
+        Some(_) => args.folder,
+        None => {
+            let whole = std::path::absolute(args.folder.as_deref().unwrap_or("."));
+            whole.ok().map(|folder| folder.display().to_string())
+        }
+    };
     let request = SendRequest {
         agent: args.agent.id().to_owned(),
         text: super::send::text(args.text)?,

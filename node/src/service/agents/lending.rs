@@ -104,8 +104,8 @@ impl Service {
         self.write_grant(by, who, Some(question.access), request_id).await
     }
 
-    /// Takes back what was lent, whenever its time is over. Sessions that were taken over are looked
-    /// for in the same moment, so that an idle machine wakes once.
+    /// Takes back what was lent, whenever its time is over. Sessions that were taken over are
+    /// looked for in the same moment, so that an idle machine wakes once.
     pub(crate) async fn take_back(self, token: CancellationToken) {
         let work = async {
             loop {

@@ -288,8 +288,14 @@ fn note_work(session: &mut Session, runs: &[Run], open: &BTreeSet<String>) {
     session.open = open.contains(&session.id) && own().all(|run| run.ended_at.is_some());
     // Of a turn that was stopped, the program may write no end.
     let ended = own().find_map(|run| run.ended_at);
+    // Nobody knows when one ended that died with its node.
+    let has_died = !session.open
+        && own().next().is_some_and(|run| {
+            run.ended_at == Some(run.started_at)
+                && run.text.starts_with(session.last_user.trim_end_matches('…'))
+        });
     if session.status == SessionStatus::Running
-        && ended.is_some_and(|ended| ended + JUST_NOW >= session.updated_at)
+        && ended.is_some_and(|ended| has_died || ended + JUST_NOW >= session.updated_at)
     {
         session.status = SessionStatus::Active;
     }

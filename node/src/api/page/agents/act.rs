@@ -4,7 +4,7 @@ use maud::html;
 use nexus_contract::agents::{AgentKind, Freedom, Run};
 use nexus_contract::coding::{Access, AgentsView, GrantQuestion, Reason, SendRequest, Stopped};
 use nexus_contract::mail::{Send, SendInput};
-use nexus_contract::moving::MoveRequest;
+use nexus_contract::moving::{MoveRequest, Moved};
 use nexus_contract::{ApiError, ErrorCode};
 use serde_json::Value;
 
@@ -91,19 +91,17 @@ pub(in super::super) async fn on_place(
         }
         ("move", What::Session(agent, session_id)) => {
             let (device, to) = (Some(machine.clone()), form.get("machine").to_owned());
-            let request = MoveRequest { agent, session_id, device, to, folder: None, by: None };
+            let request = MoveRequest {
+                agent,
+                session_id,
+                device,
+                to,
+                folder: form.given("folder"),
+                by: None,
+            };
             let service = &visit.node().service;
             let moved = service.move_session(visit.person, request).await?;
-            let place = format!("{}:{}@{}", agent.id(), moved.session_id, moved.device);
-            let there = link(&["agents", &place]);
-            if moved.trouble.is_none() && moved.left_out.is_empty() {
-                return Ok(Outcome::Go(there));
-            }
-            return Ok(Outcome::Say(html! {
-                p { a href=(there) { (moved.device) " has it now." } }
-                @for what in &moved.left_out { p { "Left behind: " (what) } }
-                @if let Some(why) = &moved.trouble { p { "The agent does not go on: " (why) } }
-            }));
+            return Ok(arrived(&moved));
         }
         ("copy", What::Session(agent, id)) => {
             let on = form.get("machine").to_owned();
@@ -140,6 +138,20 @@ pub(in super::super) async fn on_place(
         (what, _) => return Err(unknown(what)),
     }
     Ok(Outcome::Go(visit.address.path()))
+}
+
+/// Leads to a session that has moved, or says first what did not go along.
+fn arrived(moved: &Moved) -> Outcome {
+    let place = format!("{}:{}@{}", moved.agent.id(), moved.session_id, moved.device);
+    let there = link(&["agents", &place]);
+    if moved.trouble.is_none() && moved.left_out.is_empty() {
+        return Outcome::Go(there);
+    }
+    Outcome::Say(html! {
+        p { a href=(there) { (moved.device) " has it now." } }
+        @for what in &moved.left_out { p { "Left behind: " (what) } }
+        @if let Some(why) = &moved.trouble { p { "The agent does not go on: " (why) } }
+    })
 }
 
 /// Ends the turn that goes on in a session, and the program that has it open if `close` is set.

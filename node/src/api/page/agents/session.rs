@@ -43,6 +43,7 @@ fn take_over(visit: &Visit<'_>, place: &str) -> Markup {
             form.card method="post" action=(super::link(&["agents", place])) {
                 p { "A copy of " b { bdi { (title) } } " is here, from " (parts::moment(&as_of)) }
                 input type="hidden" name="machine" value=(on);
+                (folder_field())
                 button.main name="do" value="move" { "Go on from the copy" }
             }
         }
@@ -149,12 +150,18 @@ fn tools(visit: &Visit<'_>, session: &Session, machine: &str) -> Markup {
                 }
                 form.row method="post" action=(here) {
                     (machines(&others))
+                    (folder_field())
                     button.main name="do" value="move" { "Move" }
                     button name="do" value="copy" { "Keep a copy there after each turn" }
                 }
             }
         }
     }
+}
+
+/// Lets somebody say where the files go.
+fn folder_field() -> Markup {
+    html! { label { span { "Folder, if not the same" } input name="folder" autocomplete="off"; } }
 }
 
 /// Lets somebody choose a machine.
