@@ -51,7 +51,7 @@ pub(crate) enum Ask<'a> {
     EndCommands(&'a str),
     /// To put a session among the old ones, which is the only way to have it closed.
     Archive(&'a str),
-    /// To take it from there again; it stays closed.
+    /// To take it from there again; a terminal that had it opens it then.
     Unarchive(&'a str),
     /// What the agents in all terminals wait for, from now on.
     Wishes,

@@ -242,25 +242,38 @@ impl Runs {
             (Some(run), _) => self.stop(&run),
             (None, Some(typed)) => typed.interrupt().await,
             (None, None) => {
-                shared::order(&self.0.programs, agent, session, &[Ask::Interrupt(session)]).await
+                shared::order(&self.0.programs, agent, session, Ask::Interrupt(session)).await
             }
         }
     }
 
     /// Ends the commands that a session has left running in a server that terminals share.
     pub async fn end_commands(&self, agent: AgentKind, session: &str) {
-        shared::order(&self.0.programs, agent, session, &[Ask::EndCommands(session)]).await;
+        shared::order(&self.0.programs, agent, session, Ask::EndCommands(session)).await;
     }
 
-    /// Closes a session that runs in the background or in such a server; returns whether it did.
-    pub async fn close(&self, agent: AgentKind, session: &str) -> bool {
+    /// Ends the program of a session that runs in the background; returns whether there was one.
+    pub async fn close_background(&self, agent: AgentKind, session: &str) -> bool {
         match Typed::find(&self.0, agent, session) {
             Some(typed) => typed.close().await,
-            None => {
-                let orders = [Ask::Archive(session), Ask::Unarchive(session)];
-                shared::order(&self.0.programs, agent, session, &orders).await
-            }
+            None => false,
         }
+    }
+
+    /// Has a server that terminals share let go of a session during some work on its files.
+    pub async fn while_let_go<T>(
+        &self,
+        agent: AgentKind,
+        session: &str,
+        work: impl Future<Output = T>,
+    ) -> T {
+        let programs = &self.0.programs;
+        let was_open = shared::order(programs, agent, session, Ask::Archive(session)).await;
+        let done = work.await;
+        if was_open {
+            shared::take_up(programs, agent, session).await;
+        }
+        done
     }
 
     /// Has others answer what agents ask in terminals that share a server. It is called when one

@@ -156,7 +156,7 @@ impl Sessions {
     }
 
     /// Returns the processes of Claude Code that have a session open, and when their turns began.
-    pub(crate) fn processes(&self, session: &str) -> BTreeMap<i32, u64> {
+    pub fn processes(&self, session: &str) -> BTreeMap<i32, u64> {
         open::processes(&self.homes.claude, session)
     }
 

@@ -49,7 +49,8 @@ fn scripts(program: Program, folder: &Path) -> (Value, Value) {
         step(program.shell("echo three >> stars.txt"), json!({"after": "add one"})),
         says("", folder, "added"),
         works(program, folder),
-        says("back again", folder, "back"),
+        step(program.shell("touch returned"), json!({"after": "back again"})),
+        says("", folder, "back"),
     ]);
     let mail = json!({"after": "is done already", "wait_file": folder.join("mailed")});
     let there = json!([
@@ -159,6 +160,7 @@ async fn goes_on(program: Program, way: Way) {
         order(&desk, &moved, "back again").await;
         answers(&desk, "done: back").await;
         assert!(json!(seat.model.requests()).to_string().contains("I went on"));
+        assert!(here.path().join("project/returned").exists());
     }
 }
 

@@ -144,7 +144,10 @@ async fn is_steered(program: Program) {
     assert_eq!(run["output"], "done: there", "{run}");
     phone.shows("tokens: 1 in, 1 out");
     if program == Program::Claude {
-        assert!(seat.terminal.has_ended(), "{seat}");
+        wait::until("its end", CLIENT, async || {
+            seat.terminal.has_ended().then_some(()).ok_or(&seat)
+        })
+        .await;
     } else {
         seat.terminal.shows("done: there").await;
     }

@@ -58,7 +58,11 @@ impl Arrival {
             let belongs = belongs(manifest, name).ok_or_else(|| {
                 HandoverError::Damaged(format!("{name:?} is no file of this session"))
             })?;
-            let place = (format!("{FOLDER}{name}"), below.join(name));
+            // Codex has noted where a session is that it has archived, and fetches it from there.
+            let archived =
+                below.join("archived_sessions").join(name.rsplit('/').next().unwrap_or(name));
+            let path = if archived.is_file() { archived } else { below.join(name) };
+            let place = (format!("{FOLDER}{name}"), path);
             if belongs == Belongs::Main {
                 main = Some(place.clone());
             }

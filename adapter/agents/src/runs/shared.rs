@@ -27,29 +27,42 @@ use crate::programs::Programs;
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 /// How long it may take to do something with one.
 const ORDER_LIMIT: Duration = Duration::from_secs(10);
+/// How long a terminal may take to open its session again, and how often to look.
+const REOPEN_LIMIT: Duration = Duration::from_secs(5);
+const LOOK: Duration = Duration::from_millis(100);
 const BUFFER_BYTES: usize = 64 * 1024;
 
 /// A connection to such a server.
 #[derive(Debug)]
 pub(super) struct Server(WebSocketStream<UnixStream>);
 
-/// Has the server do things with a session, in order; returns whether it had that open.
+/// Has the server do something with a session; returns whether it had that open.
 pub(super) async fn order(
     programs: &Programs,
     agent: AgentKind,
     session: &str,
-    orders: &[Ask<'_>],
+    what: Ask<'_>,
 ) -> bool {
     let driver = drivers::of(agent);
-    let ordering = async {
-        sessions(programs, driver).await?.get(session)?;
-        for order in orders {
-            let server = Server::connect(&driver.socket(programs)?).await?;
-            server.ask(driver.ask(*order)?, ORDER_LIMIT).await;
+    let found = holding(programs, driver, session).await.zip(driver.ask(what));
+    let Some((server, talk)) = found else { return false };
+    server.ask(talk, ORDER_LIMIT).await;
+    true
+}
+
+/// Gives the server a session back that it has let go, and its terminal a moment to open it again:
+/// a run would take it away meanwhile. `None` if none does.
+pub(super) async fn take_up(programs: &Programs, agent: AgentKind, session: &str) -> Option<()> {
+    let driver = drivers::of(agent);
+    let server = Server::connect(&driver.socket(programs)?).await?;
+    server.ask(driver.ask(Ask::Unarchive(session))?, ORDER_LIMIT).await;
+    let opened = async {
+        while !sessions(programs, driver).await?.contains(session) {
+            tokio::time::sleep(LOOK).await;
         }
         Some(())
     };
-    ordering.await.is_some()
+    timeout(REOPEN_LIMIT, opened).await.ok()?
 }
 
 /// Has others answer what agents ask in terminals, for as long as their server runs.

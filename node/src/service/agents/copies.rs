@@ -291,7 +291,7 @@ impl Agents {
         let file = self.copies.file(&key(agent, id));
         let kept = nexus_rt::lock(&self.copies.noted).kept.get(&key(agent, id)).cloned();
         let kept = kept.ok_or_else(|| no_session(agent, id))?;
-        let placed = self.put_in_place(file, folder, &kept.conversation).await?;
+        let placed = self.put_in_place((agent, id), file, folder, &kept.conversation).await?;
         self.forget_copy(agent, id);
         Ok(placed)
     }
@@ -299,6 +299,7 @@ impl Agents {
     /// Puts a parcel where its session's program finds it, and has its conversation live here.
     pub(super) async fn put_in_place(
         &self,
+        (agent, id): (AgentKind, &str),
         parcel: PathBuf,
         folder: Option<String>,
         conversation: &str,
@@ -315,7 +316,8 @@ impl Agents {
             handover::place_over(&parcel, sessions.homes(), folder.as_deref(), &aside)
                 .map_err(failed)
         };
-        let placed = self.jobs.blocking("put session in place", place).await;
+        let place = async { self.jobs.blocking("put session in place", place).await };
+        let placed = Box::pin(self.runs.while_let_go(agent, id, place)).await;
         let placed = placed.map_err(failed).flatten()?;
         let (key, folder) = (key(placed.agent, &placed.session), placed.folder.clone());
         self.presence.assign(&key, conversation);
@@ -327,7 +329,7 @@ impl Agents {
             activity: Activity::Status(Status::Idle),
             starts_run: true,
         });
-        let (agent, id) = (placed.agent, placed.session.clone());
+        let id = id.to_owned();
         let folder = self.look(move |all, _| all.set_folder(agent, &id, &folder)).await?;
         self.copies.change(|noted| {
             noted.awaited.remove(&key);

@@ -123,7 +123,8 @@ impl Agents {
         let member = self.member(Some(from))?.ok_or_else(own_parcel)?;
         let file = self.parcels.arriving(packed);
         fetch(&self.cluster, member.id, packed, &file).await?;
-        let placed = self.put_in_place(file.clone(), folder, &packed.conversation).await;
+        let session = (packed.manifest.agent, packed.manifest.session.as_str());
+        let placed = self.put_in_place(session, file.clone(), folder, &packed.conversation).await;
         std::fs::remove_file(file).ok();
         placed.inspect(|placed| self.forget_copy(placed.agent, &placed.session))
     }

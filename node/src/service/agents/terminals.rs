@@ -152,18 +152,24 @@ impl Agents {
         Ok(Stopped { stopped })
     }
 
-    /// Closes a session where it is open; returns whether it was.
+    /// Ends the program that has a session open, but no server; returns whether there was one.
     pub(super) async fn close(&self, agent: AgentKind, id: &str) -> bool {
-        let is_asked = if self.runs.close(agent, id).await {
-            nexus_rt::lock(&self.terminals.codex).remove(id);
-            true
-        } else if let Some(process) = self.terminals.codex().get(id) {
-            terminals::close_codex(process.id).await
-        } else {
-            terminals::close(&self.sessions, agent, id)
+        let codex = self.terminals.codex().remove(id);
+        let claude = self.sessions.processes(id).into_keys();
+        let claude = claude.filter_map(|process| process::find(process.try_into().ok()?));
+        let programs: Vec<_> = claude.chain(codex.clone()).collect();
+        let is_asked = match codex {
+            Some(process) => terminals::close_codex(process.id).await,
+            None => {
+                self.runs.close_background(agent, id).await
+                    || terminals::close(&self.sessions, agent, id)
+            }
         };
-        let is_open =
-            || self.sessions.open().contains(id) || self.terminals.codex().contains_key(id);
+        // Claude Code still writes after it has said that the session is closed.
+        let is_open = || {
+            self.sessions.open().contains(id)
+                || programs.iter().any(|program| process::is_running(program) == Some(true))
+        };
         let until = Instant::now() + CLOSE_LIMIT;
         while is_asked && is_open() && Instant::now() < until {
             tokio::time::sleep(LOOK).await;
