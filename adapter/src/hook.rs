@@ -13,6 +13,7 @@ mod codex_server;
 mod event;
 mod http;
 mod output;
+pub mod permission;
 mod program;
 mod wait;
 mod wake;

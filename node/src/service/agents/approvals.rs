@@ -10,13 +10,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use nexus_adapter::hook::permission;
 use nexus_contract::approvals::{AskAnswer, AskCall, QUESTION_TOOL};
 use nexus_contract::coding::{CodingError, Reason};
 use nexus_contract::hook::WAIT_SECONDS;
 use nexus_domain::agents;
 use nexus_domain::command::agents::{AgentCommand, End, Verdict};
 use nexus_raft::ProposeError;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -224,29 +225,29 @@ impl Agents {
     /// Returns what the hook prints, if the log has an answer, or the turn is to end.
     fn output(&self, dialog: &Dialog) -> Option<Value> {
         if let Some(why) = self.held_back(dialog.call.agent, &dialog.call.session_id) {
-            return Some(decided(&json!({"behavior": "deny", "message": why})));
+            return Some(permission::deny(&why));
         }
         let (id, node) = (&dialog.call.id, self.cluster.node());
         let approval = self.cluster.read_local(|view| agents::approval(view, node, id)).ok()??;
         let answer = approval.answer?;
         let name = answer.by.split_once(':').map_or(answer.by.as_str(), |(_, name)| name);
         let decision = match answer.verdict {
-            Verdict::Allow => json!({"behavior": "allow"}),
-            Verdict::Deny => json!({"behavior": "deny", "message": format!("{name} says no.")}),
+            Verdict::Allow => permission::allow(None),
+            Verdict::Deny => permission::deny(&format!("{name} says no.")),
             Verdict::Answered => {
                 let mut input = dialog.call.input.clone();
                 let answers = dialog.answers.get(&answer.by).cloned().unwrap_or_default();
                 if let Some(fields) = input.as_object_mut() {
                     fields.insert("answers".to_owned(), Value::Object(answers));
                 }
-                json!({"behavior": "allow", "updatedInput": input})
+                permission::allow(Some(input))
             }
         };
         let line = format!("{name} has answered this through nexus: {}", dialog.call.tool);
         let mut untold = nexus_rt::lock(&self.approvals.untold);
         untold.push_front((dialog.call.session_id.clone(), line));
         untold.truncate(OPEN_MAX);
-        Some(decided(&decision))
+        Some(decision)
     }
 
     /// Tells the log that a dialog is open, and when it is not any more.
@@ -299,12 +300,6 @@ impl Agents {
             }
         }
     }
-}
-
-/// Returns what a hook prints for a decision.
-fn decided(decision: &Value) -> Value {
-    let output = json!({"hookEventName": "PermissionRequest", "decision": decision});
-    json!({"hookSpecificOutput": output})
 }
 
 /// Returns how an answer is noted in the log.

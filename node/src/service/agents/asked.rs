@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::sync::Weak;
 
 use data_encoding::HEXLOWER;
+use nexus_adapter::hook::permission;
 use nexus_agents::runs::{Answers, Asked, Decision};
 use nexus_contract::approvals::AskCall;
 use nexus_domain::command::agents::End;
@@ -65,12 +66,8 @@ fn refused(reason: &str) -> Decision {
 
 /// Reads what a hook would print.
 fn decision(output: &Value, input: Value) -> Decision {
-    let decision = output.pointer("/hookSpecificOutput/decision");
-    let field = |name: &str| decision.and_then(|decision| decision.get(name));
-    if field("behavior").is_some_and(|word| word == "allow") {
-        return Decision::Allow(field("updatedInput").cloned().unwrap_or(input));
-    }
-    refused(field("message").and_then(Value::as_str).unwrap_or("somebody said no."))
+    permission::read(output)
+        .map_or_else(refused, |new| Decision::Allow(new.cloned().unwrap_or(input)))
 }
 
 #[cfg(test)]
