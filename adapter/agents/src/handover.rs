@@ -1,6 +1,6 @@
 //! Handing over: a session with the files of its folder, from one machine to another.
 //!
-//! [`pack`] writes both into one file, a parcel, and changes nothing of what it reads. [`place`]
+//! [`pack`] writes both into one file, a parcel, and changes nothing of what it reads. [`place()`]
 //! puts a parcel where the session's program finds it. Uncommitted changes arrive as uncommitted
 //! changes. How the parcel travels is not known here. To send only what is missing there:
 //!

@@ -17,7 +17,7 @@ use crate::{ApiError, ErrorCode, limits, schema};
 /// Here and below, `device=NAME` means another machine than this one, and `by=PERSON` says who
 /// asks.
 pub const PATH_CODING: &str = "/api/coding";
-/// `GET` the [`SessionList`], with `agent=`, `workspace=`, `limit=`; the [`Transcript`] of one is
+/// `GET` the [`SessionList`], with `agent=`, `workspace=`, `limit=`; the transcript of one is
 /// at `/api/coding/sessions/{agent}/{id}`. `device=all` asks every machine.
 pub const PATH_SESSIONS: &str = "/api/coding/sessions";
 /// `GET` the [`SearchResult`] for `words=`, with `agent=` and `limit=`, on all machines.
