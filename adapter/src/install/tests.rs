@@ -339,9 +339,12 @@ fn hooks_of_codex_stay_the_same_from_version_to_version() {
         let command = "/usr/local/bin/nexus hook codex";
         json!([{"hooks": [{"type": "command", "command": command, "timeout": timeout}]}])
     };
+    let mut ask = hook(86_400);
+    ask[0]["hooks"][0]["command"] = json!("/usr/local/bin/nexus hook codex --ask");
     assert_eq!(
         hooks,
         json!({"hooks": {
+            "PermissionRequest": ask,
             "SessionStart": hook(10), "UserPromptSubmit": hook(10), "PreToolUse": hook(10),
             "PostToolUse": hook(10), "Stop": hook(600), "SessionEnd": hook(3), "Interrupt": hook(3),
         }})

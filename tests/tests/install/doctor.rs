@@ -64,7 +64,7 @@ async fn what_is_wrong_is_named_with_its_cure_until_all_is_well() {
     let _installed = nexus(home, &["install", "codex", "--data", &data]).await.good();
     let ended = doctor().await;
     assert_eq!(finding(&ended, "the MCP server that Codex starts answers"), says("ok", ""));
-    let (grade, cure) = finding(&ended, "Codex runs 7 of the hooks of nexus only after");
+    let (grade, cure) = finding(&ended, "Codex runs 8 of the hooks of nexus only after");
     assert!(grade == "wrong" && cure.contains("Trust all and continue"), "{ended}");
     trust(&home.join(".codex"));
     let well = doctor().await.good();

@@ -74,7 +74,8 @@ fn only_a_programs_own_words_say_that_a_session_is_unknown() {
 #[test]
 fn a_message_that_comes_too_late_for_a_turn_opens_the_next_one() {
     let mut talk = claude::Claude.talk(&turn(Freedom::Edit, None, "x"));
-    let (taken, over) = (json!({"type": "user", "isReplay": true}), json!({"type": "result"}));
+    let taken = json!({"type": "user", "isReplay": true});
+    let over = json!({"type": "result", "subtype": "success"});
     talk.begin();
     assert_eq!(talk.hear(&taken), []);
     talk.add("y").unwrap();
