@@ -160,6 +160,16 @@ async fn a_copy_goes_on_when_a_lid_has_closed_without_warning() {
     .await;
     let refused = say(&team.desk, "mend it twice", "desk").await.unwrap_err();
     assert!(refused.contains("has moved to sofa"), "{refused}");
+
+    // Back at the desk, it is copied again without anybody saying so.
+    sees(&team.desk, "sofa").await;
+    let _ended = team.desk.nexus(&["move", "5f0c", "--to", "desk"]).await.good();
+    assert_eq!(say(&team.desk, "once more", "desk").await.unwrap()["status"], "done");
+    wait::until("a copy after its return", LIMIT, async || {
+        let copies = team.sofa.nexus(&["move", "--json"]).await.json();
+        if copies["copies"][0]["from"] == "desk" { Ok(()) } else { Err(copies) }
+    })
+    .await;
 }
 
 /// Waits until the last run of a machine has said this.

@@ -333,7 +333,6 @@ impl Agents {
         let folder = self.look(move |all, _| all.set_folder(agent, &id, &folder)).await?;
         self.copies.change(|noted| {
             noted.awaited.remove(&key);
-            noted.sent.remove(&key);
             noted.placed.extend(folder.map(|folder| (placed.session.clone(), folder)));
         });
         self.mark(agent, &placed.session);
