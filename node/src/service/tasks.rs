@@ -64,6 +64,7 @@ pub(super) async fn create_task(
             opened_tick: 0,
             finished_tick: None,
             title: input.title,
+            work: None,
         })
     };
     // Its text is left out: the caller has just written it.

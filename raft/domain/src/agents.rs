@@ -15,14 +15,12 @@ pub use crate::agents::holders::{Holder, holder};
 pub use crate::agents::permissions::{level, permissions};
 use crate::command::AgentCommand;
 use crate::context::{Context, Stop};
-use crate::entry::{Actor, NodeId};
+use crate::entry::NodeId;
+use crate::people::{check_person, is_person};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Store};
 use crate::{limits, texts};
-
-/// How the id of a person's conversation begins.
-const PERSON: &str = "person:";
 
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
@@ -56,22 +54,6 @@ pub(crate) fn forget_member(
 ) -> Result<(), Fault> {
     permissions::forget(context, node)?;
     close_all(context, node)
-}
-
-/// Returns whether an id is that of a person's conversation.
-fn is_person(id: &str) -> bool {
-    id.strip_prefix(PERSON).is_some_and(|name| !name.is_empty())
-}
-
-/// Returns the id of the person from whom a command is, or the refusal of anybody else.
-fn check_person<'a>(context: &Context<'a, impl Store>) -> Result<&'a str, Rejection> {
-    match context.actor {
-        Actor::Caller(id) if is_person(id) => Ok(id),
-        Actor::Caller(_) | Actor::Node => Err(Rejection::forbidden(
-            "caller: only a person may decide this, not an AI conversation; ask one of those \
-             whose id begins with person:",
-        )),
-    }
 }
 
 /// Checks what a machine calls an agent, a session, a tool, a run or an approval.

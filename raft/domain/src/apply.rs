@@ -32,7 +32,10 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::requests::{self, Floor, Known, Outcome, Record};
 use crate::store::{Fault, Overlay, Store};
-use crate::{agents, chat, cluster, documents, mail, meetings, projects, revisions, system, tasks};
+use crate::{
+    agents, board, chat, cluster, decisions, documents, mail, meetings, principles, projects,
+    reminders, revisions, rooms, system, tasks,
+};
 
 /// Applies one entry to the state.
 ///
@@ -198,6 +201,11 @@ fn run_command(
         Command::Mail(command) => mail::run(context, command),
         Command::Revise(command) => revisions::run(context, command),
         Command::Agents(command) => agents::run(context, command),
+        Command::Room(command) => rooms::run(context, command),
+        Command::Board(command) => board::run(context, command),
+        Command::Decision(command) => decisions::run(context, command),
+        Command::Reminder(command) => reminders::run(context, command),
+        Command::Principle(command) => principles::run(context, command),
     };
     match done {
         Ok(reply) => {

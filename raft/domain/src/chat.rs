@@ -181,8 +181,9 @@ pub fn count(state: &impl Read, room: &Room) -> Result<u64, Fault> {
     Ok(room.last.saturating_sub(room.pruned.unwrap_or_default()))
 }
 
-/// Deletes the cursor in the global chat of a conversation that is removed.
+/// Deletes what the global chat knows of a conversation that is removed.
 pub(crate) fn forget_reader(state: &mut impl Store, reader: &str) -> Result<(), Fault> {
+    tables::VOICES.discard(state, (room_key(&Room::Global), reader))?;
     tables::CURSORS.delete(state, (room_key(&Room::Global), reader))
 }
 

@@ -5,15 +5,20 @@
 //! variant in one as `None`.
 
 pub mod agents;
+pub mod board;
 mod chat;
 mod cluster;
 mod conversations;
+pub mod decisions;
 pub mod documents;
 pub mod mail;
 pub mod meetings;
 pub mod presence;
+pub mod principles;
 pub mod projects;
+pub mod reminders;
 pub mod revisions;
+pub mod rooms;
 mod system;
 pub mod tasks;
 
@@ -22,14 +27,19 @@ use alloc::borrow::Cow;
 use minicbor::{Decode, Encode};
 
 pub use crate::command::agents::AgentCommand;
+pub use crate::command::board::BoardCommand;
 pub use crate::command::chat::{Category, ChatCommand, Room};
 pub use crate::command::cluster::{ClusterCommand, Role, Timing};
 pub use crate::command::conversations::{Change, Client, ConversationCommand, Status};
+pub use crate::command::decisions::DecisionCommand;
 pub use crate::command::documents::DocumentCommand;
 pub use crate::command::mail::MailCommand;
 pub use crate::command::meetings::MeetingCommand;
+pub use crate::command::principles::PrincipleCommand;
 pub use crate::command::projects::ProjectCommand;
+pub use crate::command::reminders::ReminderCommand;
 pub use crate::command::revisions::Revise;
+pub use crate::command::rooms::RoomCommand;
 pub use crate::command::system::{DueKind, SystemCommand};
 pub use crate::command::tasks::TaskCommand;
 
@@ -69,6 +79,21 @@ pub enum Command {
     /// Coding agents.
     #[n(10)]
     Agents(#[n(0)] AgentCommand),
+    /// Named rooms, and gates.
+    #[n(11)]
+    Room(#[n(0)] RoomCommand),
+    /// Tasks that are handed out and accepted.
+    #[n(12)]
+    Board(#[n(0)] BoardCommand),
+    /// Decisions.
+    #[n(13)]
+    Decision(#[n(0)] DecisionCommand),
+    /// Reminders.
+    #[n(14)]
+    Reminder(#[n(0)] ReminderCommand),
+    /// Lessons and principles.
+    #[n(15)]
+    Principle(#[n(0)] PrincipleCommand),
 }
 
 /// Who may propose a command to the leader.
@@ -94,7 +119,15 @@ impl Command {
             Self::Meeting(command) => command.origin(),
             Self::Revise(command) => command.origin(),
             Self::Agents(command) => command.origin(),
-            Self::Chat(_) | Self::Document(_) | Self::Task(_) | Self::Mail(_) => Origin::Caller,
+            Self::Board(command) => command.origin(),
+            Self::Chat(_)
+            | Self::Document(_)
+            | Self::Task(_)
+            | Self::Mail(_)
+            | Self::Room(_)
+            | Self::Decision(_)
+            | Self::Reminder(_)
+            | Self::Principle(_) => Origin::Caller,
         }
     }
 
@@ -117,7 +150,12 @@ impl Command {
             | Self::Task(_)
             | Self::Mail(_)
             | Self::Revise(_)
-            | Self::Agents(_) => Cow::Borrowed(self),
+            | Self::Agents(_)
+            | Self::Room(_)
+            | Self::Board(_)
+            | Self::Decision(_)
+            | Self::Reminder(_)
+            | Self::Principle(_) => Cow::Borrowed(self),
         }
     }
 
@@ -125,6 +163,12 @@ impl Command {
     #[must_use]
     pub fn needs(&self) -> u32 {
         match self {
+            Self::Room(_)
+            | Self::Board(_)
+            | Self::Decision(_)
+            | Self::Reminder(_)
+            | Self::Principle(_) => crate::FIFTH_VERSION,
+            Self::System(command) if command.is_fifth() => crate::FIFTH_VERSION,
             Self::Agents(_) => crate::FOURTH_VERSION,
             Self::System(command) if command.is_fourth() => crate::FOURTH_VERSION,
             Self::Cluster(command) if command.is_third() => crate::THIRD_VERSION,
@@ -158,6 +202,11 @@ impl Command {
             Self::Mail(command) => command.kind(),
             Self::Revise(command) => command.kind(),
             Self::Agents(command) => command.kind(),
+            Self::Room(command) => command.kind(),
+            Self::Board(command) => command.kind(),
+            Self::Decision(command) => command.kind(),
+            Self::Reminder(command) => command.kind(),
+            Self::Principle(command) => command.kind(),
         }
     }
 }

@@ -109,6 +109,9 @@ pub(crate) fn number(kind: DueKind) -> u8 {
         DueKind::Events => 15,
         DueKind::NodeDown => 16,
         DueKind::Approval => 17,
+        DueKind::HandOut => 18,
+        DueKind::Decision => 19,
+        DueKind::Alarm => 20,
     }
 }
 
@@ -133,6 +136,9 @@ pub(crate) fn kind_of(number: u8) -> Option<DueKind> {
         15 => Some(DueKind::Events),
         16 => Some(DueKind::NodeDown),
         17 => Some(DueKind::Approval),
+        18 => Some(DueKind::HandOut),
+        19 => Some(DueKind::Decision),
+        20 => Some(DueKind::Alarm),
         _ => None,
     }
 }

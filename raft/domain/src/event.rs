@@ -64,4 +64,6 @@ pub enum Event {
         /// The machine.
         node: NodeId,
     },
+    /// Gates, decisions, reminders, principles, or what machines do for the board changed.
+    Team,
 }

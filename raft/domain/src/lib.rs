@@ -23,7 +23,9 @@
 //!    [`documents`], [`meetings`], [`tasks`], [`mail`], [`notices`] and [`agents`]; and [`bodies`],
 //!    which holds long texts and files. What a conversation has to be told is in one of three
 //!    places: messages are in its inbox, facts about messages and turns in its notices, and news of
-//!    meetings is derived from their rows by [`meetings::news`].
+//!    meetings is derived from their rows by [`meetings::news`]. On these stand [`rooms`],
+//!    [`board`], [`decisions`], [`reminders`] and [`principles`], which tell whom it concerns by
+//!    mail.
 //! 6. [`codec`], [`digest`], [`limits`], [`invariants`]: encoding, comparison between nodes,
 //!    bounds, and what must always hold; `names` and `texts`: formats that families share.
 //!
@@ -65,7 +67,9 @@
 extern crate alloc;
 
 pub mod agents;
+mod alarms;
 pub mod apply;
+pub mod board;
 pub mod bodies;
 mod calendar;
 pub mod chat;
@@ -75,6 +79,7 @@ pub mod codec;
 pub mod command;
 mod context;
 pub mod conversations;
+pub mod decisions;
 pub mod digest;
 pub mod documents;
 pub mod due;
@@ -88,14 +93,19 @@ pub mod mail;
 pub mod meetings;
 pub mod names;
 pub mod notices;
+pub mod people;
+pub mod principles;
 pub mod projects;
 pub mod rejection;
+pub mod reminders;
 pub mod reply;
 pub mod requests;
 mod revisions;
+pub mod rooms;
 pub mod store;
 pub mod system;
 mod tables;
+pub mod tally;
 pub mod tasks;
 #[cfg(feature = "testing")]
 pub mod testing;
@@ -132,5 +142,9 @@ pub const THIRD_VERSION: u32 = 3;
 /// wait for.
 pub const FOURTH_VERSION: u32 = 4;
 
+/// The state version of teams: named rooms, mentions and gates, the board, decisions, reminders and
+/// principles.
+pub const FIFTH_VERSION: u32 = 5;
+
 /// The newest state version that this program supports.
-pub const SUPPORTED: u32 = FOURTH_VERSION;
+pub const SUPPORTED: u32 = FIFTH_VERSION;

@@ -5,6 +5,7 @@
 //! they relate.
 
 mod fits;
+pub mod team;
 
 /// One hour of ticks.
 const HOUR: u64 = 60 * 60 * 1000;

@@ -22,10 +22,11 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::chat::{self, Cursor};
+use crate::command::Room;
 use crate::conversations;
 use crate::entry::NodeId;
 use crate::limits;
-pub(crate) use crate::mail::commands::run;
+pub(crate) use crate::mail::commands::{run, tell};
 pub(crate) use crate::mail::ends::{report_unread, sweep_inbox};
 pub(crate) use crate::mail::inbox::{
     Inbox, arm_unread_timer, follow_reader, forget, is_empty, mark_arrived, report, wanted_timer,
@@ -77,6 +78,38 @@ pub struct Envelope {
     /// The id of the first reply to it.
     #[n(12)]
     pub answered_by: Option<u64>,
+    /// What it is about, if it is from the cluster itself.
+    #[n(13)]
+    pub subject: Option<Subject>,
+}
+
+/// What a letter of the cluster is about, for those who do not read its words.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Subject {
+    /// A message names the reader: room, number.
+    #[n(0)]
+    Mention(#[n(0)] Room, #[n(1)] u64),
+    /// A task is the reader's: its number, the epoch.
+    #[n(1)]
+    Work(#[n(0)] u64, #[n(1)] u64),
+    /// A task waits for the reader to accept or settle it.
+    #[n(2)]
+    Review(#[n(0)] u64),
+    /// Something else has become of a task.
+    #[n(3)]
+    Task(#[n(0)] u64),
+    /// The reader is asked to promise a date for a task.
+    #[n(4)]
+    Promise(#[n(0)] u64),
+    /// A decision waits for the reader: its number, the round.
+    #[n(5)]
+    Vote(#[n(0)] u64, #[n(1)] u32),
+    /// A decision was made.
+    #[n(6)]
+    Decided(#[n(0)] u64),
+    /// A reminder is due.
+    #[n(7)]
+    Reminder(#[n(0)] u64),
 }
 
 /// A message's text.

@@ -33,6 +33,7 @@ use crate::context::{Context, Stop};
 pub(crate) use crate::meetings::approvals::stances_on;
 pub use crate::meetings::approvals::{Approvals, StanceNote};
 pub(crate) use crate::meetings::drafts::remind;
+pub(crate) use crate::meetings::life::{activate, create};
 pub(crate) use crate::meetings::members::release;
 pub use crate::meetings::news::{News, news};
 pub(crate) use crate::meetings::retention::{expire, sweep};
@@ -40,7 +41,7 @@ pub use crate::meetings::view::{MemberView, View, approvals, list, members, newe
 use crate::rejection::{Rejection, Thing};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{SECOND_VERSION, limits, tables};
+use crate::{SECOND_VERSION, limits, rooms, tables};
 
 /// The phases of a meeting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -144,6 +145,11 @@ impl Meeting {
     #[must_use]
     pub fn room(&self) -> Room {
         Room::Meeting(self.id.clone())
+    }
+
+    /// Returns whether those speak here who name no meeting.
+    pub(crate) fn may_be_default(&self) -> bool {
+        self.phase == Phase::Active && !rooms::is_named(&self.id)
     }
 
     /// Returns the current draft's number; 0 if there is none.

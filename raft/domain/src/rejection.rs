@@ -211,6 +211,15 @@ pub enum Thing {
     /// A document.
     #[n(11)]
     Document,
+    /// A decision, by its number. State version 5, as are those below.
+    #[n(12)]
+    Decision,
+    /// A reminder that is still to come, by its number.
+    #[n(13)]
+    Reminder,
+    /// A lesson or principle, by its number.
+    #[n(14)]
+    Lesson,
 }
 
 impl fmt::Display for Thing {
@@ -228,6 +237,9 @@ impl fmt::Display for Thing {
             Self::Asset => "asset",
             Self::Upload => "upload",
             Self::Document => "document",
+            Self::Decision => "decision",
+            Self::Reminder => "reminder",
+            Self::Lesson => "lesson",
         })
     }
 }

@@ -6,9 +6,12 @@ use alloc::string::String;
 
 use minicbor::{Decode, Encode};
 
+use crate::board::Stage;
+use crate::command::Room;
 use crate::command::meetings::{Approver, Mode};
 use crate::command::tasks::TaskStatus;
 use crate::entry::NodeId;
+use crate::rooms::gates::Gate;
 
 /// The answer to an applied command.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -185,6 +188,36 @@ pub enum Reply {
         /// How many messages were pruned since the reader last read.
         #[n(2)]
         pruned: u64,
+    },
+    /// A message was not posted. That is no refusal, since gates remember it.
+    #[n(22)]
+    Held {
+        /// By which gate.
+        #[n(0)]
+        gate: Gate,
+        /// Where.
+        #[n(1)]
+        room: Room,
+        /// What its sender has not read, if that is why.
+        #[n(2)]
+        unread: IdRange,
+    },
+    /// A decision, reminder or lesson was made or changed.
+    #[n(23)]
+    Numbered {
+        /// Its number.
+        #[n(0)]
+        id: u64,
+    },
+    /// Something was done with a task of the board.
+    #[n(24)]
+    Moved {
+        /// Where it is now.
+        #[n(0)]
+        stage: Stage,
+        /// Its latest assignment.
+        #[n(1)]
+        epoch: u64,
     },
 }
 

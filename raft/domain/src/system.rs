@@ -14,8 +14,8 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
 use crate::{
-    FIRST_VERSION, SUPPORTED, agents, bodies, chat, cluster, conversations, events, limits, mail,
-    meetings, requests, tables, tasks,
+    FIRST_VERSION, SUPPORTED, agents, alarms, board, bodies, chat, cluster, conversations,
+    decisions, events, limits, mail, meetings, requests, tables, tasks,
 };
 
 /// The end of the year 9999, in milliseconds since 1970: the latest time in RFC 3339 format.
@@ -158,7 +158,9 @@ fn clock_step(context: &mut Context<'_, impl Store>, at: u64) -> Result<Reply, S
         let what = "clock: already shows that time; a step can only go forward";
         return Err(Rejection::conflict(what).into());
     }
-    tables::CLOCK.put(context.state, (), &Clock { tick: context.now.tick, at })?;
+    context.now = Clock { tick: context.now.tick, at };
+    tables::CLOCK.put(context.state, (), &context.now)?;
+    alarms::wind(context)?;
     Ok(Reply::Done)
 }
 
@@ -213,5 +215,8 @@ fn fire(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop>
         DueKind::Events => events::prune(context, due),
         DueKind::NodeDown => conversations::turns::end_turns_of_node(context, due),
         DueKind::Approval => agents::expire(context, due),
+        DueKind::HandOut => board::hand_out(context, due),
+        DueKind::Decision => decisions::expire(context, due),
+        DueKind::Alarm => alarms::ring(context),
     }
 }

@@ -14,6 +14,7 @@ use core::marker::PhantomData;
 use minicbor::{Decode, Encode};
 
 use crate::agents::{Approval, Holder};
+use crate::board::{History, Step, Workshop};
 use crate::bodies::{Chunk, Storage, Upload};
 use crate::chat::{Cursor, Message, Pruning, RoomState};
 use crate::clock::Clock;
@@ -23,14 +24,18 @@ use crate::command::agents::{Level, Who};
 use crate::conversations::nodes::NodeRow;
 use crate::conversations::turns::{Ended, Watch};
 use crate::conversations::{CallerRow, Totals};
+use crate::decisions::Decision;
 use crate::documents::{Document, Strategy};
 use crate::events::{EventRow, Window};
 use crate::keys::{Key, TEXT_END_BYTES};
 use crate::mail::{Envelope, Inbox, MailTotals, Place, Text};
 use crate::meetings::{Meeting, Member as MeetingMember, Stance, Totals as MeetingTotals};
 use crate::notices::{Notice, NoticeWindow};
+use crate::principles::Lesson;
 use crate::projects::{Asset, Details, Head, Label, ProjectTotals, References};
+use crate::reminders::Reminder;
 use crate::requests::{Floor, Record};
+use crate::rooms::gates::{Round, Voice};
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::tasks::{Task, TaskTotals};
 
@@ -194,6 +199,38 @@ pub(crate) const APPROVALS: Table<(u64, String), Approval> = Table::new(0x61);
 /// Where sessions go on that were moved: the agent, the session.
 pub(crate) const HOLDERS: Table<(String, String), Holder> = Table::new(0x62);
 
+/// Counters by name.
+pub(crate) const TALLY: Table<String, u64> = Table::new(0x68);
+/// What agents have said in a room since a person spoke.
+pub(crate) const ROUNDS: Table<RoomKey, Round> = Table::new(0x69);
+/// What gates know of a speaker: room, speaker.
+pub(crate) const VOICES: Table<(RoomKey, String), Voice> = Table::new(0x6a);
+/// Decisions by number.
+pub(crate) const DECISIONS: Table<u64, Decision> = Table::new(0x6b);
+/// Who has opened those that are not decided.
+pub(crate) const OPEN_DECISIONS: Table<u64, String> = Table::new(0x6c);
+/// Reminders that are still to come, by number.
+pub(crate) const REMINDERS: Table<u64, Reminder> = Table::new(0x6d);
+/// Lessons and principles by number.
+pub(crate) const LESSONS: Table<u64, Lesson> = Table::new(0x6e);
+
+/// Tasks of the board by stage: the stage's number, the task's.
+pub(crate) const STAGES: Table<(u8, u64), ()> = Table::new(0x70);
+/// Tasks in progress: who works on it, the task.
+pub(crate) const AT_WORK: Table<(String, u64), ()> = Table::new(0x71);
+/// What depends on a task: that task, the other one.
+pub(crate) const DEPENDENTS: Table<(u64, u64), ()> = Table::new(0x72);
+/// What was done with a task: the task, a number from 1.
+pub(crate) const STEPS: Table<(u64, u64), Step> = Table::new(0x73);
+/// How the tasks of a conversation have ended.
+pub(crate) const HISTORIES: Table<String, History> = Table::new(0x74);
+/// What machines do for the board.
+pub(crate) const WORKSHOPS: Table<u64, Workshop> = Table::new(0x75);
+/// What is due at a time of day: that time, kind, number.
+pub(crate) const ALARMS: Table<(u64, u8, u64), ()> = Table::new(0x76);
+/// The tick of the timer for the first of those, one row.
+pub(crate) const ALARM_TICK: Table<(), u64> = Table::new(0x77);
+
 /// A room in a key: its kind and its id (empty for the global chat).
 pub(crate) type RoomKey = (u8, String);
 
@@ -252,6 +289,11 @@ impl<K: Key, V> Table<K, V> {
     /// Deletes a row.
     pub(crate) fn delete(&self, state: &mut impl Store, key: K::Ref<'_>) -> Result<(), Fault> {
         state.delete(&self.key(key))
+    }
+
+    /// Deletes a row if it is there, and else changes nothing.
+    pub(crate) fn discard(&self, state: &mut impl Store, key: K::Ref<'_>) -> Result<(), Fault> {
+        if self.has(state, key)? { self.delete(state, key) } else { Ok(()) }
     }
 
     /// Counts the rows of a range, up to a limit.

@@ -1,4 +1,5 @@
-//! Tasks: work that people and conversations give each other. The cluster does not run any of them.
+//! Tasks: work that people and conversations give each other. One with criteria is on the
+//! [`crate::board`], which has more rules.
 //!
 //! A task has the next number of a counter. Whoever changes it may state what they expect it to be.
 //! If somebody else was first, they are told what it is and who changed it: of all who claim a
@@ -13,12 +14,13 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use crate::board::Work;
 use crate::command::tasks::TaskStatus;
 use crate::limits;
 use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::tables;
-pub(crate) use crate::tasks::commands::run;
-pub(crate) use crate::tasks::ends::{expire, timer};
+pub(crate) use crate::tasks::commands::{Wanted, answer, later, new, run, set_status};
+pub(crate) use crate::tasks::ends::{expire, save, timer};
 
 /// A task.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -76,6 +78,9 @@ pub struct Task {
     /// What it is called.
     #[n(16)]
     pub title: Option<String>,
+    /// What the board knows of it, if it has criteria.
+    #[n(17)]
+    pub work: Option<Work>,
 }
 
 impl Task {
@@ -88,7 +93,8 @@ impl Task {
     /// Returns the length of its texts in bytes.
     fn text_bytes(&self) -> usize {
         let texts = [&self.metadata, &self.result_uri, &self.error_message, &self.title];
-        texts.into_iter().flatten().map(String::len).fold(0, usize::saturating_add)
+        let criteria = self.work.iter().flat_map(|work| &work.criteria);
+        texts.into_iter().flatten().chain(criteria).map(String::len).fold(0, usize::saturating_add)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Rules for texts, wherever they occur.
 
 use alloc::format;
+use alloc::string::String;
 
 use crate::limits;
 use crate::rejection::Rejection;
@@ -31,4 +32,31 @@ pub(crate) fn check_line(field: &str, text: &str, chars_max: usize) -> Result<()
 /// are.
 pub(crate) fn is_plain(text: &str) -> bool {
     !text.chars().any(char::is_control)
+}
+
+/// Checks a line that has to say something, and returns it without the blanks around it.
+pub(crate) fn said<'a>(field: &str, text: &'a str, chars_max: usize) -> Result<&'a str, Rejection> {
+    let text = text.trim_matches(is_blank);
+    if text.is_empty() {
+        return Err(Rejection::invalid(field, "is blank; give some words"));
+    }
+    check_line(field, text, chars_max).map(|()| text)
+}
+
+/// Returns whether a character shows nothing.
+pub(crate) fn is_blank(letter: char) -> bool {
+    letter.is_whitespace() || matches!(letter, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
+}
+
+/// Checks the length of a text.
+pub(crate) fn check_length(field: &str, text: &str, chars_max: usize) -> Result<(), Rejection> {
+    if has_at_most(text, chars_max) {
+        return Ok(());
+    }
+    Err(Rejection::invalid(field, format!("must have at most {chars_max} characters")))
+}
+
+/// Returns the beginning of a text, with a mark if there is more.
+pub(crate) fn beginning(text: &str, chars_max: usize) -> String {
+    if has_at_most(text, chars_max) { text.into() } else { format!("{text:.chars_max$}…") }
 }

@@ -216,6 +216,7 @@ impl Delivery {
                 | Event::Project { .. }
                 | Event::Document { .. }
                 | Event::Strategy
+                | Event::Team
                 | Event::Task { .. }
                 | Event::Agents { .. } => {}
             }

@@ -13,6 +13,7 @@ use crate::conversations::{self, CallerRow};
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::{IdRange, Reply};
+use crate::rooms::{gates, mentions};
 use crate::store::{Direction, Fault, Read, Store};
 use crate::{codec, limits, meetings, tables, texts};
 
@@ -21,30 +22,31 @@ pub(crate) fn run(
     command: &ChatCommand,
 ) -> Result<Reply, Stop> {
     match command {
-        ChatCommand::Send { room, text, category } => {
-            let id = send(context, room, text, *category)?;
-            Ok(Reply::Posted { id })
-        }
+        ChatCommand::Send { room, text, category } => Ok(send(context, room, text, *category)?
+            .map_or_else(|held| held, |id| Reply::Posted { id })),
         ChatCommand::Take { room, limit } => take(context, room, *limit),
         ChatCommand::Prune { count } => maintenance::prune(context, *count),
         ChatCommand::Clear => maintenance::clear(context),
     }
 }
 
-/// Posts a message of the caller; returns its number.
+/// Posts a message of the caller; returns its number, or the answer if a gate holds it.
 pub(crate) fn send(
     context: &mut Context<'_, impl Store>,
     room: &Room,
     text: &str,
     category: Category,
-) -> Result<u64, Stop> {
+) -> Result<Result<u64, Reply>, Stop> {
     texts::check_message(text)?;
     let meeting = match room {
         Room::Global => None,
         Room::Meeting(id) => Some(meetings::active_with_room(context.state, id)?),
     };
-    next_id(context.state, room)?;
+    let next = next_id(context.state, room)?;
     let caller = conversations::mark_active(context)?;
+    if let Some(held) = gates::pass(context, room, next, text)? {
+        return Ok(Err(held));
+    }
     let sender_name = (caller.client != Client::Instance).then(|| caller.name.clone());
     let post = Post { from: &caller.id, sender_name, text, category, about: None };
     let id = append(context, room, post)?;
@@ -55,7 +57,8 @@ pub(crate) fn send(
     if let Some(meeting) = meeting {
         meetings::after_message(context, meeting, &caller.id, category)?;
     }
-    Ok(id)
+    mentions::tell(context, room, id, text)?;
+    Ok(Ok(id))
 }
 
 /// A message to be written.

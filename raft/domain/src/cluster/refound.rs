@@ -83,6 +83,7 @@ fn replace_members(
     names::check("cluster", new.cluster, limits::MEMBER_NAME_CHARS_MAX)?;
     let machine = Machine { public_key: new.public_key, name: new.name, host: new.host };
     machine.check()?;
+    crate::alarms::wind(context)?;
     let old = members(context.state)?;
     for member in &old {
         removal::forget(context, member.id)?;

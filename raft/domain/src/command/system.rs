@@ -115,6 +115,15 @@ pub enum DueKind {
     /// An agent has waited for a day. State version 4.
     #[n(17)]
     Approval,
+    /// Hands out the tasks that are ready. State version 5, as are those below.
+    #[n(18)]
+    HandOut,
+    /// The time of a decision is up.
+    #[n(19)]
+    Decision,
+    /// Something is due at a time of day.
+    #[n(20)]
+    Alarm,
 }
 
 impl SystemCommand {
@@ -129,6 +138,12 @@ impl SystemCommand {
     /// Returns whether it came with state version 4.
     pub(super) fn is_fourth(&self) -> bool {
         matches!(self, Self::Fire { kind: DueKind::Approval, .. })
+    }
+
+    /// Returns whether it came with state version 5.
+    pub(super) fn is_fifth(&self) -> bool {
+        use DueKind::{Alarm, Decision, HandOut};
+        matches!(self, Self::Fire { kind: HandOut | Decision | Alarm, .. })
     }
 
     /// Returns its name for logs, never its contents.

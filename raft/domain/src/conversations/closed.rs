@@ -12,13 +12,13 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::{CallerRow, turns};
-use crate::command::DueKind;
+use crate::command::{DueKind, Room};
 use crate::context::{Context, Stop};
 use crate::due::{self, Due};
 use crate::event::Event;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
-use crate::{chat, clock, limits, mail, notices, tables};
+use crate::{chat, clock, limits, mail, notices, reminders, tables};
 
 /// Schedules a check for when today's conversations have been silent for 30 days.
 pub(super) fn check_in_a_month(state: &mut impl Store) -> Result<(), Fault> {
@@ -80,9 +80,10 @@ pub(crate) fn remove_inactive(
     let found = inactive(context.state, walk.last.as_ref(), tick)?;
     let more = found.len() >= limits::CLOSED_LOOKED_MAX;
     let (mut changed, mut rows, mut done): (usize, usize, bool) = (0, 0, !more);
+    let reminders = reminders::list(context.state)?;
     for (active, id) in found {
         let row = tables::CALLERS.must(context.state, &id)?;
-        if mail::is_empty(context.state, &id)? {
+        if mail::is_empty(context.state, &id)? && !reminders::are_for(&reminders, &id) {
             // A step has room for the largest single removal, so every step makes progress.
             if rows > 0
                 && rows.saturating_add(rows_of(context.state, &id)?) > limits::CLOSED_ROWS_MAX
@@ -132,7 +133,17 @@ fn rows_of(state: &impl Read, id: &str) -> Result<usize, Fault> {
     let notices = tables::NOTICES.count(state, range, limits::NOTICES_MAX.saturating_add(1))?;
     let range = tables::WATCHES.beginning::<String>(id);
     let watches = tables::WATCHES.count(state, range, limits::WATCHES_MAX)?;
-    Ok(watches.saturating_mul(2).saturating_add(notices).saturating_add(8))
+    Ok(watches
+        .saturating_mul(2)
+        .saturating_add(notices)
+        .saturating_add(8)
+        .saturating_add(team_rows(state, id)?))
+}
+
+/// Returns how many rows gates and the board have of a conversation.
+fn team_rows(state: &impl Read, id: &str) -> Result<usize, Fault> {
+    let voice = tables::VOICES.has(state, (chat::room_key(&Room::Global), id))?;
+    Ok(usize::from(voice).saturating_add(tables::HISTORIES.has(state, id)?.into()))
 }
 
 /// Removes a conversation with everything that belongs to it; returns how many rows were deleted.
@@ -146,9 +157,11 @@ fn forget(state: &mut impl Store, row: &CallerRow) -> Result<usize, Fault> {
     let mut totals = tables::TOTALS.get(state, ())?.unwrap_or_default();
     totals.count = totals.count.saturating_sub(1);
     tables::TOTALS.put(state, (), &totals)?;
+    let of_team = team_rows(state, id)?;
     chat::forget_reader(state, id)?;
     mail::forget(state, id)?;
+    tables::HISTORIES.discard(state, id)?;
     let notices = notices::forget(state, id)?;
     let watches = turns::forget(state, id)?;
-    Ok(notices.saturating_add(watches).saturating_add(7))
+    Ok(notices.saturating_add(watches).saturating_add(7).saturating_add(of_team))
 }

@@ -15,7 +15,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Store;
-use crate::{chat, cluster, events, limits, mail, names, tables, texts};
+use crate::{board, chat, cluster, events, limits, mail, names, tables, texts};
 
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
@@ -195,6 +195,7 @@ fn transition(context: &mut Context<'_, impl Store>, changes: &[Change]) -> Resu
         }
         save(context.state, Some(&before), &after)?;
         turns::collect_end(context.state, &before, &after, &mut turns)?;
+        board::note_status(context, &before, &after)?;
         if (before.status, &before.name, &before.title) != (after.status, &after.name, &after.title)
         {
             context.events.push(Event::Conversation { id: after.id });

@@ -26,7 +26,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{limits, mail, tables};
+use crate::{board, limits, mail, tables};
 
 /// What was noted about a node; a node without a row was always up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -174,7 +174,10 @@ fn set(context: &mut Context<'_, impl Store>, change: NodeChange) -> Result<(), 
     }
     put(context.state, node, &after)?;
     match now {
-        NodeState::Up => mail::arm_unread_timer(context, node)?,
+        NodeState::Up => {
+            mail::arm_unread_timer(context, node)?;
+            board::look_again(context)?;
+        }
         NodeState::Down => turns::begin_node_down(context, node)?,
         NodeState::Asleep => {}
     }

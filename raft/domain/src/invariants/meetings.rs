@@ -29,7 +29,7 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
         if tables::MEETINGS_IN_PHASE.get(state, place)?.as_ref() != Some(&id) {
             found.push(format!("meeting {id}: is not among the {:?} ones", meeting.phase));
         }
-        if meeting.phase == Phase::Active {
+        if meeting.may_be_default() {
             active = active.saturating_add(1);
             if tables::MEETINGS_ACTIVE.get(state, meeting.activated)?.as_ref() != Some(&id) {
                 found.push(format!("meeting {id}: is not among those that may be the default"));

@@ -5,7 +5,7 @@ use alloc::format;
 
 use super::ends::sweep;
 use super::inbox::save;
-use super::{Envelope, Inbox, MailTotals, Offer, Place, Text, numbers};
+use super::{Envelope, Inbox, MailTotals, Offer, Place, Subject, Text, numbers};
 use crate::chat;
 use crate::command::Client;
 use crate::command::mail::MailCommand;
@@ -45,11 +45,12 @@ struct Letter<'a> {
     expects_reply: bool,
     wake: bool,
     reply_to: Option<u64>,
+    subject: Option<&'a Subject>,
 }
 
 impl<'a> Letter<'a> {
     fn new(text: &'a str, expects_reply: bool, wake: bool) -> Self {
-        Self { text, expects_reply, wake, reply_to: None }
+        Self { text, expects_reply, wake, reply_to: None, subject: None }
     }
 
     fn bytes(&self) -> u64 {
@@ -80,11 +81,35 @@ fn send(
     }
     let capacity = capacity(context.state, &recipient, letter)?;
     let caller = conversations::mark_active(context)?;
-    let id = deliver(context, &caller, &recipient, letter, capacity)?;
+    let id = deliver(context, (&caller.id, &caller.name), &recipient, letter, capacity)?;
     if notify_when_idle {
         turns::watch(context, &recipient.id, &caller.id)?;
     }
     Ok(Reply::Sent { id, to: recipient.id })
+}
+
+/// Sends a letter of the cluster itself. Whoever is gone, has no inbox or a full one gets none:
+/// what it tells of has happened all the same.
+pub(crate) fn tell(
+    context: &mut Context<'_, impl Store>,
+    to: &str,
+    subject: &Subject,
+    text: &str,
+    wake: bool,
+) -> Result<(), Fault> {
+    let found = conversations::caller_row(context.state, to)?;
+    let Some(recipient) = found.filter(|row| row.client != Client::Instance) else { return Ok(()) };
+    let text = texts::beginning(text, limits::TEXT_CHARS_MAX.saturating_sub(1));
+    let letter = Letter { subject: Some(subject), ..Letter::new(&text, false, wake) };
+    match capacity(context.state, &recipient, &letter) {
+        // Many may be told in one entry, which has no room for sweeping their inboxes.
+        Ok(capacity) if capacity.sweep_upto == capacity.before.unwrap_or_default().swept => {
+            let from = (chat::CLUSTER, chat::CLUSTER);
+            deliver(context, from, &recipient, &letter, capacity).map(drop)
+        }
+        Ok(_) | Err(Stop::Refused(_)) => Ok(()),
+        Err(Stop::Fault(fault)) => Err(fault),
+    }
 }
 
 /// Returns the conversation with an id, offline or not, or the one that holds a name.
@@ -118,13 +143,17 @@ fn reply(
         return Err(Rejection::not_found(Thing::Message, message).into());
     };
     let mut answered = tables::ENVELOPES.must(context.state, (&owner, number))?;
+    if answered.subject.is_some() {
+        let rule = "is from the cluster itself, which reads no replies; its text says what to do";
+        return Err(Rejection::invalid("messageId", rule).into());
+    }
     let Some(recipient) = conversations::caller_row(context.state, &answered.from)? else {
         return Err(Rejection::not_found(Thing::Sender, answered.from).into());
     };
     let capacity = capacity(context.state, &recipient, letter)?;
     let caller = conversations::mark_active(context)?;
     let letter = Letter { reply_to: Some(message), ..*letter };
-    let id = deliver(context, &caller, &recipient, &letter, capacity)?;
+    let id = deliver(context, (&caller.id, &caller.name), &recipient, &letter, capacity)?;
     if answered.answered_by.is_none() {
         answered.answered_by = Some(id);
         tables::ENVELOPES.put(context.state, (&owner, number), &answered)?;
@@ -187,7 +216,7 @@ fn capacity(
 /// Delivers a message to an inbox that has room; returns its id.
 fn deliver(
     context: &mut Context<'_, impl Store>,
-    caller: &CallerRow,
+    (from, from_name): (&str, &str),
     recipient: &CallerRow,
     letter: &Letter<'_>,
     capacity: Capacity,
@@ -202,8 +231,8 @@ fn deliver(
     let id = totals.last.saturating_add(1);
     let envelope = Envelope {
         id,
-        from: caller.id.clone(),
-        from_name: caller.name.clone(),
+        from: from.into(),
+        from_name: from_name.into(),
         reply_to: letter.reply_to,
         at: context.now.at,
         tick,
@@ -214,12 +243,13 @@ fn deliver(
         node: context.node,
         incarnation: recipient.incarnation,
         answered_by: None,
+        subject: letter.subject.cloned(),
     };
     tables::ENVELOPES.put(context.state, (&recipient.id, number), &envelope)?;
     let text = Text { text: letter.text.to_owned() };
     tables::TEXTS.put(context.state, (&recipient.id, number), &text)?;
     tables::MAIL_IDS.put(context.state, id, &Place { owner: recipient.id.clone(), number })?;
-    tables::SENT.put(context.state, (&caller.id, id), &())?;
+    tables::SENT.put(context.state, (from, id), &())?;
     totals.last = id;
     totals.kept = totals.kept.saturating_add(1);
     totals.bytes = totals.bytes.saturating_add(letter.bytes());

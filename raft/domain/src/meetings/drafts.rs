@@ -38,7 +38,7 @@ use crate::event::Event;
 use crate::rejection::{Rejection, Thing};
 use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
-use crate::{SECOND_VERSION, limits, tables, texts};
+use crate::{SECOND_VERSION, limits, rooms, tables, texts};
 
 /// Posts a message to the caller's own meeting, or to the global chat if it has joined none. State
 /// version 1 takes the default meeting, whoever has joined it.
@@ -54,8 +54,8 @@ pub(super) fn post(
     };
     let meeting = meeting.unwrap_or_default();
     let room = if meeting.is_empty() { Room::Global } else { Room::Meeting(meeting.clone()) };
-    let id = chat::send(context, &room, text, category)?;
-    Ok(Reply::PostedIn { meeting, id })
+    let sent = chat::send(context, &room, text, category)?;
+    Ok(sent.map_or_else(|held| held, |id| Reply::PostedIn { meeting, id }))
 }
 
 /// Publishes a draft. Its approvers are determined by the members at this moment.
@@ -70,12 +70,19 @@ pub(super) fn publish(
     }
     let id = given_or_default(context, given)?;
     let before = active_with_room(context.state, &id)?;
+    if rooms::is_named(&id) {
+        let rule = "would end this room once it is agreed; use decide here, or start a meeting";
+        return Err(Rejection::invalid("draft", rule).into());
+    }
     let caller = context.caller()?;
     let mut displaced = Vec::new();
     if caller.client != Client::Instance {
         displaced = members::room_for_meeting(context.state, &id, &caller.id)?;
     }
-    let number = chat::send(context, &before.room(), text, Category::Proposal)?;
+    let number = match chat::send(context, &before.room(), text, Category::Proposal)? {
+        Ok(number) => number,
+        Err(held) => return Ok(held),
+    };
     members::drop_news(context.state, &caller.id, &displaced)?;
     // This ends the previous draft: its timer, and what its author waits for.
     cancel_reminder(context.state, &before)?;

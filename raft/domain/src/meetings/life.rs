@@ -25,15 +25,43 @@ pub(super) fn start(context: &mut Context<'_, impl Store>, topic: &str) -> Resul
     let displaced = members::room_for_meeting(context.state, &id, &context.caller()?.id)?;
     let caller = conversations::mark_active(context)?;
     members::drop_news(context.state, &caller.id, &displaced)?;
+    begin(context, &id, topic, oldest)?;
+    let member = members::new(context, &caller, Mode::Active, Approver::Required, 0);
+    members::add(context.state, &id, &member)?;
+    Ok(Reply::Meeting { id })
+}
+
+/// Creates the meeting that a named room is, without members.
+pub(crate) fn create(
+    context: &mut Context<'_, impl Store>,
+    name: &str,
+    topic: &str,
+) -> Result<(), Stop> {
+    check_topic(topic)?;
+    if retention::has_rest(context.state, name)? {
+        let what = format!("room {name}: an old one of this name is being deleted; call again");
+        return Err(Rejection::busy(what).into());
+    }
+    let oldest = retention::oldest_to_remove(context.state)?;
+    begin(context, name, topic, oldest)
+}
+
+/// Writes a new meeting, in the place of the oldest one if that has to go.
+fn begin(
+    context: &mut Context<'_, impl Store>,
+    id: &str,
+    topic: &str,
+    oldest: Option<Meeting>,
+) -> Result<(), Stop> {
     if let Some(oldest) = oldest {
         retention::remove(context, oldest)?;
     }
     let turn = next_turn(context.state, 1)?;
     let meeting = Meeting {
-        id: id.clone(),
+        id: id.to_owned(),
         topic: topic.to_owned(),
         phase: Phase::Active,
-        initiator: caller.id.clone(),
+        initiator: context.caller()?.id.clone(),
         started: turn,
         started_at: context.now.at,
         activated: turn,
@@ -48,10 +76,7 @@ pub(super) fn start(context: &mut Context<'_, impl Store>, topic: &str) -> Resul
         kept_until: 0,
     };
     write(context.state, None, &meeting)?;
-    let member = members::new(context, &caller, Mode::Active, Approver::Required, 0);
-    members::add(context.state, &id, &member)?;
-    record(context, "meeting.start", &meeting, Some(topic.to_owned()))?;
-    Ok(Reply::Meeting { id })
+    record(context, "meeting.start", &meeting, Some(topic.to_owned()))
 }
 
 /// Counts a start or reopening, and returns its position in their order.
@@ -140,13 +165,23 @@ pub(super) fn reopen(context: &mut Context<'_, impl Store>, id: &str) -> Result<
     let before = existing(context.state, id)?;
     let against = (before.phase == Phase::Active).then_some("is active already");
     refuse(id, against)?;
+    activate(context, &before)?;
+    conversations::mark_active(context)?;
+    Ok(Reply::Meeting { id: id.to_owned() })
+}
+
+/// Makes a meeting active again that has ended.
+pub(crate) fn activate(
+    context: &mut Context<'_, impl Store>,
+    before: &Meeting,
+) -> Result<(), Stop> {
+    let id = before.id.as_str();
     let all = members_of(context.state, id)?;
     let displaced = members::room_for_reopening(context.state, id, &all)?;
-    conversations::mark_active(context)?;
     for (member, meetings) in &displaced {
         members::drop_news(context.state, member, meetings)?;
     }
-    retention::disarm_expiry(context.state, &before)?;
+    retention::disarm_expiry(context.state, before)?;
     let mut meeting = before.clone();
     meeting.phase = Phase::Active;
     meeting.activated = next_turn(context.state, 0)?;
@@ -158,14 +193,13 @@ pub(super) fn reopen(context: &mut Context<'_, impl Store>, id: &str) -> Result<
     if let Some(draft) = meeting.draft.take() {
         members::forget_guest(context.state, id, &draft.author)?;
     }
-    write(context.state, Some(&before), &meeting)?;
+    write(context.state, Some(before), &meeting)?;
     for member in all {
         if !member.instance {
             members::involve(context.state, id, &member.id)?;
         }
     }
-    record(context, "meeting.reopen", &meeting, None)?;
-    Ok(Reply::Meeting { id: id.to_owned() })
+    record(context, "meeting.reopen", &meeting, None)
 }
 
 fn refuse(id: &str, against: Option<&str>) -> Result<(), Rejection> {
@@ -183,14 +217,14 @@ pub(super) fn write(
 ) -> Result<(), Fault> {
     if let Some(before) = before {
         tables::MEETINGS_IN_PHASE.delete(state, (before.phase.number(), before.started))?;
-        if before.phase == Phase::Active {
+        if before.may_be_default() {
             tables::MEETINGS_ACTIVE.delete(state, before.activated)?;
         }
     } else {
         tables::MEETINGS_STARTED.put(state, after.started, &after.id)?;
     }
     tables::MEETINGS_IN_PHASE.put(state, (after.phase.number(), after.started), &after.id)?;
-    if after.phase == Phase::Active {
+    if after.may_be_default() {
         tables::MEETINGS_ACTIVE.put(state, after.activated, &after.id)?;
     }
     tables::MEETINGS.put(state, &after.id, after)

@@ -20,7 +20,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{chat, limits, tables};
+use crate::{board, chat, limits, tables};
 
 /// How a conversation wants to take part.
 pub(super) struct Part {
@@ -69,6 +69,7 @@ pub(super) fn join(
         add(context.state, id, &member)?;
         let detail = format!("{}, {}", word(part.mode), needed(part.approver));
         life::record(context, "meeting.join", &meeting, Some(detail))?;
+        board::look_again(context)?;
     } else if before.as_ref() != Some(&member) {
         add(context.state, id, &member)?;
         context.events.push(Event::Meeting { id: id.to_string() });

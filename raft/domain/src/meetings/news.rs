@@ -9,7 +9,7 @@ use super::{Ending, Meeting, Member, Phase, Stance};
 use crate::chat::{self, Gist};
 use crate::command::meetings::{Mode, Told};
 use crate::store::{Direction, Fault, Read};
-use crate::{limits, tables};
+use crate::{board, limits, tables};
 
 /// What one meeting has to tell a conversation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,11 +37,15 @@ pub struct News {
 }
 
 /// Returns what meetings have to tell a conversation, in the order of the meetings' ids. Its home
-/// node may know that it was told something (`shown`) before the log does.
+/// node may know that it was told something (`shown`) before the log does. While it works on a task
+/// of the board, all of that waits.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn news(state: &impl Read, conversation: &str, shown: &[Told]) -> Result<Vec<News>, Fault> {
+    if board::is_in_focus(state, conversation)? {
+        return Ok(Vec::new());
+    }
     let range = tables::INVOLVED.beginning::<String>(conversation);
     let keys: Vec<_> = tables::INVOLVED
         .keys(state, range, Direction::Forward)

@@ -59,6 +59,7 @@ pub(super) fn remove(context: &mut Context<'_, impl Store>, meeting: Meeting) ->
     tables::MEETINGS_STARTED.delete(context.state, meeting.started)?;
     tables::MEETINGS_IN_PHASE.delete(context.state, (meeting.phase.number(), meeting.started))?;
     tables::ROOMS.delete(context.state, chat::room_key(&meeting.room()))?;
+    tables::ROUNDS.discard(context.state, chat::room_key(&meeting.room()))?;
     tables::MEETING_READERS.delete(context.state, &meeting.id)?;
     let mut totals = tables::MEETING_TOTALS.get(context.state, ())?.unwrap_or_default();
     totals.kept = totals.kept.saturating_sub(1);
@@ -85,6 +86,10 @@ pub(crate) fn expire(context: &mut Context<'_, impl Store>, due: &Due) -> Result
 /// Deletes some of what an expired meeting left behind, and schedules another step if anything is
 /// left.
 pub(crate) fn sweep(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop> {
+    // The name of a room that left nothing behind may be in use again.
+    if super::is_kept(context.state, &due.id)? {
+        return Ok(Reply::fired(0));
+    }
     let rows_max = limits::FIRE_ROWS_MAX.saturating_sub(8);
     let (keys, all) = rest_of(context.state, &due.id, rows_max)?;
     for key in &keys {
@@ -94,6 +99,11 @@ pub(crate) fn sweep(context: &mut Context<'_, impl Store>, due: &Due) -> Result<
         context.arm(&due.again())?;
     }
     Ok(Reply::fired(keys.len()))
+}
+
+/// Returns whether rows of an expired meeting are left.
+pub(super) fn has_rest(state: &impl Read, id: &str) -> Result<bool, Fault> {
+    Ok(!rest_of(state, id, 1)?.0.is_empty())
 }
 
 /// Returns keys of an expired meeting's rows, as many as one step may delete, and whether those are
@@ -118,6 +128,7 @@ fn rest_of(state: &impl Read, id: &str, rows_max: usize) -> Result<(Vec<Vec<u8>>
     let ranges = [
         tables::MEETING_SPEAKERS.beginning::<String>(id),
         tables::STANCES.beginning::<String>(id),
+        tables::VOICES.beginning::<tables::RoomKey>(room),
         tables::CURSORS.beginning::<tables::RoomKey>(room),
         tables::MESSAGES.beginning::<tables::RoomKey>(room),
     ];

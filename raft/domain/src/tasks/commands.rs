@@ -13,7 +13,7 @@ use crate::conversations::{self, CallerRow};
 use crate::rejection::{Rejection, Thing};
 use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
-use crate::{limits, meetings, tables, texts};
+use crate::{board, limits, meetings, tables, texts};
 
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
@@ -28,7 +28,8 @@ pub(crate) fn run(
                 title: title.as_deref(),
                 text: text.as_deref(),
             };
-            create(context, &wanted)
+            let task = new(context, &wanted)?;
+            Ok(answer(context.state, &task)?)
         }
         TaskCommand::Update { task, expected, change } => update(context, *task, expected, change),
         TaskCommand::Cancel { task, expected } => cancel(context, *task, expected),
@@ -36,12 +37,12 @@ pub(crate) fn run(
 }
 
 /// What a new task is to be.
-struct Wanted<'a> {
-    source_meeting: Option<&'a str>,
-    metadata: Option<&'a Metadata>,
-    ttl: Option<u64>,
-    title: Option<&'a str>,
-    text: Option<&'a str>,
+pub(crate) struct Wanted<'a> {
+    pub(crate) source_meeting: Option<&'a str>,
+    pub(crate) metadata: Option<&'a Metadata>,
+    pub(crate) ttl: Option<u64>,
+    pub(crate) title: Option<&'a str>,
+    pub(crate) text: Option<&'a str>,
 }
 
 fn check_words(title: Option<&str>, text: Option<&str>) -> Result<(), Rejection> {
@@ -84,7 +85,11 @@ fn check_meeting(state: &impl Read, meeting: Option<&str>) -> Result<(), Stop> {
     }
 }
 
-fn create(context: &mut Context<'_, impl Store>, wanted: &Wanted<'_>) -> Result<Reply, Stop> {
+/// Creates a pending task.
+pub(crate) fn new(
+    context: &mut Context<'_, impl Store>,
+    wanted: &Wanted<'_>,
+) -> Result<Task, Stop> {
     check_words(wanted.title, wanted.text)?;
     wanted.metadata.map_or(Ok(()), check_metadata)?;
     if let Some(ttl) = wanted.ttl
@@ -124,10 +129,11 @@ fn create(context: &mut Context<'_, impl Store>, wanted: &Wanted<'_>) -> Result<
         opened_tick: context.now.tick,
         finished_tick: None,
         title: wanted.title.map(ToOwned::to_owned),
+        work: None,
     };
     save(context, None, &task)?;
     save_text(context.state, id, wanted.text)?;
-    Ok(answer(context.state, &task)?)
+    Ok(task)
 }
 
 fn check_change(change: &TaskChange) -> Result<(), Rejection> {
@@ -162,6 +168,7 @@ fn update(
     check_change(change)?;
     let before = as_expected(context.state, id, expected)?;
     let caller = conversations::mark_active(context)?;
+    let before = board::follow_update(context, before, change)?;
     let mut after = before.clone();
     if let Some(status) = change.status.status() {
         set_status(&mut after, status, context.now);
@@ -197,6 +204,10 @@ fn cancel(
     if before.status.is_finished() {
         return Err(changed(&before).into());
     }
+    if before.work.is_some() {
+        let what = "taskId: has criteria, so its end needs a reason; call board with action cancel";
+        return Err(Rejection::conflict(what).into());
+    }
     let caller = conversations::mark_active(context)?;
     let mut after = before.clone();
     set_status(&mut after, TaskStatus::Cancelled, context.now);
@@ -228,7 +239,7 @@ fn changed(task: &Task) -> Rejection {
 
 /// Sets a status. The time at which a task was finished is kept as long as it stays finished. If it
 /// is reopened, its time to live starts again.
-pub(super) fn set_status(task: &mut Task, status: TaskStatus, now: Clock) {
+pub(crate) fn set_status(task: &mut Task, status: TaskStatus, now: Clock) {
     match (task.status.is_finished(), status.is_finished()) {
         (false, true) => task.finished_tick = Some(now.tick),
         (true, false) => {
@@ -249,7 +260,7 @@ fn sign(task: &mut Task, caller: &CallerRow, now: Clock) {
 
 /// Returns the time of a change. It is always later than that of the previous one, so that the two
 /// can be told apart.
-pub(super) fn later(task: &Task, now: Clock) -> u64 {
+pub(crate) fn later(task: &Task, now: Clock) -> u64 {
     now.at.max(task.updated_at.saturating_add(1))
 }
 
@@ -257,7 +268,7 @@ fn shown_name(caller: &CallerRow) -> String {
     if caller.client == Client::Instance { String::new() } else { caller.name.clone() }
 }
 
-fn answer(state: &impl Read, task: &Task) -> Result<Reply, Fault> {
+pub(crate) fn answer(state: &impl Read, task: &Task) -> Result<Reply, Fault> {
     let same_target = match task.open_target() {
         Some(target) => with_target(state, target, task.id)?,
         None => None,

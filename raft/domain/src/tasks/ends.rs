@@ -4,7 +4,6 @@ use alloc::string::ToString;
 
 use super::commands::{later, set_status};
 use super::{Task, number, task};
-use crate::chat;
 use crate::command::DueKind;
 use crate::command::tasks::TaskStatus;
 use crate::context::{Context, Stop};
@@ -14,19 +13,24 @@ use crate::limits;
 use crate::reply::Reply;
 use crate::store::{Fault, Store};
 use crate::tables;
+use crate::{board, chat};
 
-/// Returns the timer that a task must have: for the end of its time to live, or for its deletion.
+/// Returns the timer that a task must have: for the end of its time to live or of its lease, or for
+/// its deletion.
 pub(crate) fn timer(task: &Task) -> Option<Due> {
     let due = match (task.finished_tick, task.ttl) {
+        (Some(finished), _) if task.work.is_some() => {
+            finished.saturating_add(limits::team::KEPT_TICKS)
+        }
         (Some(finished), _) => finished.saturating_add(limits::TASK_KEPT_TICKS),
         (None, Some(ttl)) => task.opened_tick.saturating_add(ttl),
-        (None, None) => return None,
+        (None, None) => task.work.as_ref()?.until_tick?,
     };
     Some(Due { due, kind: DueKind::Task, id: task.id.to_string(), generation: 1 })
 }
 
 /// Writes a task with its index rows and its timer; `before` is the present one.
-pub(super) fn save(
+pub(crate) fn save(
     context: &mut Context<'_, impl Store>,
     before: Option<&Task>,
     after: &Task,
@@ -70,6 +74,9 @@ pub(crate) fn expire(context: &mut Context<'_, impl Store>, due: &Due) -> Result
         forget(context, &before)?;
         return Ok(Reply::fired(1));
     }
+    if before.work.is_some() {
+        return board::expire(context, id, due);
+    }
     let now = context.now;
     let mut after = before.clone();
     set_status(&mut after, TaskStatus::Failed, now);
@@ -83,6 +90,7 @@ pub(crate) fn expire(context: &mut Context<'_, impl Store>, due: &Due) -> Result
 
 /// Deletes a finished task, whose timer has fired.
 fn forget(context: &mut Context<'_, impl Store>, task: &Task) -> Result<(), Fault> {
+    board::forget(context.state, task)?;
     tables::TASKS.delete(context.state, task.id)?;
     tables::TASK_TEXTS.delete(context.state, task.id)?;
     tables::TASKS_BY_STATUS.delete(context.state, (number(task.status), task.id))?;

@@ -1,0 +1,98 @@
+//! What is due at a time of day. Ticks stand still while all machines are off, so a timer alone
+//! would be late by as much: there is one for the first alarm, which is set anew when the clock
+//! steps.
+
+use crate::clock::Clock;
+use crate::command::DueKind;
+use crate::command::board::When;
+use crate::context::{Context, Stop};
+use crate::due::{self, Due};
+use crate::limits::team;
+use crate::rejection::Rejection;
+use crate::reply::Reply;
+use crate::store::{Direction, Fault, Read, Store};
+use crate::tables::{ALARM_TICK, ALARMS};
+use crate::{board, reminders};
+
+/// What an alarm is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Alarm {
+    /// A reminder, by its number.
+    Reminder,
+    /// The promise of a task, by the task's.
+    Promise,
+}
+
+impl Alarm {
+    /// Returns its number in keys. These numbers never change.
+    pub(crate) fn number(self) -> u8 {
+        match self {
+            Self::Reminder => 0,
+            Self::Promise => 1,
+        }
+    }
+}
+
+/// Returns a moment in milliseconds since 1970, or the refusal if it is too far ahead.
+pub(crate) fn moment(now: Clock, when: When) -> Result<u64, Rejection> {
+    let at = if when.is_from_now { now.at.saturating_add(when.millis) } else { when.millis };
+    if at.saturating_sub(now.at) > team::AHEAD_MILLIS_MAX {
+        return Err(Rejection::invalid("at", "must be within ten years"));
+    }
+    Ok(at)
+}
+
+/// Sets, moves or clears an alarm.
+pub(crate) fn set(
+    context: &mut Context<'_, impl Store>,
+    alarm: Alarm,
+    id: u64,
+    before: Option<u64>,
+    after: Option<u64>,
+) -> Result<(), Fault> {
+    if before == after {
+        return Ok(());
+    }
+    if let Some(at) = before {
+        ALARMS.delete(context.state, (at, alarm.number(), id))?;
+    }
+    if let Some(at) = after {
+        ALARMS.put(context.state, (at, alarm.number(), id), &())?;
+    }
+    wind(context)
+}
+
+/// Sets the timer for the first alarm, as the clock stands now.
+pub(crate) fn wind(context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
+    if let Some(tick) = ALARM_TICK.get(context.state, ())? {
+        due::disarm(context.state, &timer(tick))?;
+        ALARM_TICK.delete(context.state, ())?;
+    }
+    let Some((at, ..)) = first(context.state)? else { return Ok(()) };
+    let tick = context.now.tick.saturating_add(at.saturating_sub(context.now.at));
+    ALARM_TICK.put(context.state, (), &tick)?;
+    context.arm(&timer(tick))
+}
+
+/// Handles the first alarm, if its time has come.
+pub(crate) fn ring(context: &mut Context<'_, impl Store>) -> Result<Reply, Stop> {
+    let due = first(context.state)?.filter(|(at, ..)| *at <= context.now.at);
+    if let Some(key @ (_, kind, id)) = due {
+        ALARMS.delete(context.state, key)?;
+        if kind == Alarm::Reminder.number() {
+            reminders::ring(context, id)?;
+        } else {
+            board::ring(context, id)?;
+        }
+    }
+    wind(context)?;
+    Ok(Reply::fired(due.iter().count()))
+}
+
+pub(crate) fn timer(due: u64) -> Due {
+    Due { due, kind: DueKind::Alarm, id: "first".into(), generation: 1 }
+}
+
+fn first(state: &impl Read) -> Result<Option<(u64, u8, u64)>, Fault> {
+    ALARMS.keys(state, ALARMS.all(), Direction::Forward).next().transpose()
+}

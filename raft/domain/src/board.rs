@@ -1,0 +1,110 @@
+//! The board: tasks with criteria, which are handed out, delivered with evidence, and accepted by
+//! somebody else.
+//!
+//! ```text
+//! unconfirmed → waiting → ready → in progress ⇄ review → done
+//!                           ↑──────────┘ └→ escalated: a person assigns or cancels it
+//! ```
+//!
+//! Each assignment has an epoch and a lease, and what comes for an earlier one changes nothing.
+//! Every loop between agents ends with a person: after two leases, three deliveries without
+//! evidence, or three returns.
+//!
+//! Read `card` first: all changes go through it. Then `plans`, `moves`, `review`, `leases`,
+//! `handing`, `workshops` and `promises`; `letters` has what all of them write to whom.
+
+mod card;
+mod evidence;
+mod handing;
+mod leases;
+mod letters;
+mod moves;
+mod plans;
+mod promises;
+mod review;
+mod rows;
+mod workshops;
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+pub(crate) use crate::board::card::forget;
+pub use crate::board::handing::{WORKTREES, is_in_project};
+pub(crate) use crate::board::handing::{hand_out, look_again, note_status};
+pub(crate) use crate::board::leases::expire;
+pub use crate::board::letters::brief;
+pub(crate) use crate::board::moves::follow_update;
+pub(crate) use crate::board::promises::ring;
+pub(crate) use crate::board::rows::History;
+pub use crate::board::rows::{Did, Promise, Stage, Standing, Started, Step, Work};
+pub(crate) use crate::board::workshops::forget_member;
+pub use crate::board::workshops::{Workshop, workshops};
+use crate::command::BoardCommand;
+use crate::context::{Context, Stop};
+use crate::reply::Reply;
+use crate::store::{Direction, Fault, Read, Store};
+use crate::tables;
+use crate::tasks::Task;
+
+pub(crate) fn run(
+    context: &mut Context<'_, impl Store>,
+    command: &BoardCommand,
+) -> Result<Reply, Stop> {
+    match command {
+        BoardCommand::Create(plan) => plans::create(context, plan),
+        BoardCommand::Move { task, epoch, text, what } => {
+            moves::run(context, *task, *epoch, text, what)
+        }
+        BoardCommand::Saw { task, epoch, tokens, what } => {
+            leases::saw(context, *task, *epoch, *tokens, what)
+        }
+        BoardCommand::Offer(offer) => workshops::offer(context, offer),
+        BoardCommand::Limit(tokens) => workshops::limit(context, *tokens),
+        BoardCommand::Rest(rests) => workshops::rest(context, *rests),
+    }
+}
+
+/// Returns the tasks of a stage: in the order in which they are handed out, finished ones newest
+/// first.
+pub fn in_stage(state: &impl Read, stage: Stage) -> impl Iterator<Item = Result<Task, Fault>> {
+    let range = tables::STAGES.beginning::<u8>(stage.number());
+    let direction =
+        if stage.status().is_finished() { Direction::Reverse } else { Direction::Forward };
+    tables::STAGES.keys(state, range, direction).map(|key| tables::TASKS.must(state, key?.1))
+}
+
+/// Returns what was done with a task, newest first.
+pub fn steps(state: &impl Read, task: u64) -> impl Iterator<Item = Result<Step, Fault>> {
+    let range = tables::STEPS.beginning::<u64>(task);
+    tables::STEPS.rows(state, range, Direction::Reverse).map(|row| Ok(row?.1))
+}
+
+/// Returns what was handed in last for a task.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn delivery(state: &impl Read, task: u64) -> Result<Option<Step>, Fault> {
+    steps(state, task)
+        .find(|step| !step.as_ref().is_ok_and(|it| it.did != Did::HandedIn))
+        .transpose()
+}
+
+/// Returns whether somebody owns a task in progress: then rooms keep their news for later.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn is_in_focus(state: &impl Read, conversation: &str) -> Result<bool, Fault> {
+    Ok(load(state, conversation)? > 0)
+}
+
+/// Returns on how many tasks somebody works.
+fn load(state: &impl Read, worker: &str) -> Result<usize, Fault> {
+    let range = tables::AT_WORK.beginning::<String>(worker);
+    tables::AT_WORK.count(state, range, crate::limits::team::AT_WORK_MAX)
+}
+
+/// Returns the tasks that depend on one.
+fn dependents(state: &impl Read, task: u64) -> Result<Vec<u64>, Fault> {
+    let range = tables::DEPENDENTS.beginning::<u64>(task);
+    tables::DEPENDENTS.keys(state, range, Direction::Forward).map(|key| Ok(key?.1)).collect()
+}

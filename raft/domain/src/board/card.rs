@@ -1,0 +1,244 @@
+//! A task while a command changes it. Saving it keeps its indexes, its timer, its promise and the
+//! tasks that depend on it right, whatever was changed.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::{Did, Stage, Step, Work, dependents, handing, letters, promises};
+use crate::command::board::Evidence;
+use crate::context::{Context, Stop};
+use crate::conversations::caller_row;
+use crate::event::Event;
+use crate::limits::{PROGRESS_MAX, team};
+use crate::rejection::{Rejection, Thing};
+use crate::reply::Reply;
+use crate::store::{Direction, Fault, Read, Store};
+use crate::tasks::{self, Task};
+use crate::{chat, people, tables, tally};
+
+/// A task of the board.
+pub(super) struct Card {
+    /// The task as it is stored.
+    pub(super) task: Task,
+    /// What it is to be.
+    pub(super) work: Work,
+    /// Who acts.
+    pub(super) by: String,
+}
+
+impl Card {
+    /// Loads a task, or returns the refusal if it is not on the board.
+    pub(super) fn load(context: &Context<'_, impl Store>, id: u64) -> Result<Self, Stop> {
+        let task = tasks::task(context.state, id)?;
+        let task = task.ok_or_else(|| Rejection::not_found(Thing::Task, id))?;
+        let what =
+            || format!("task {id}: has no criteria, so it is not on the board; use update_task");
+        let work = task.work.clone().ok_or_else(|| Rejection::conflict(what()))?;
+        let by = context.caller.map_or(chat::CLUSTER, |caller| &caller.id).into();
+        Ok(Self { task, work, by })
+    }
+
+    /// Returns whether a person acts.
+    pub(super) fn is_by_person(&self) -> bool {
+        people::is_person(&self.by)
+    }
+
+    /// Returns the refusal of something that cannot be done with it now.
+    pub(super) fn conflict(&self, why: &str) -> Rejection {
+        Rejection::conflict(format!("task {}: {}; {why}", self.task.id, self.work.stage.words()))
+    }
+
+    /// Checks that it is in one of these stages.
+    pub(super) fn must_be(&self, stages: &[Stage], why: &str) -> Result<(), Rejection> {
+        if stages.contains(&self.work.stage) { Ok(()) } else { Err(self.conflict(why)) }
+    }
+
+    /// Checks that whoever acts is a person, its author or its approver.
+    pub(super) fn check_in_charge(&self) -> Result<(), Rejection> {
+        let is_named =
+            self.by == self.task.created_by || self.work.approver.as_ref() == Some(&self.by);
+        if self.is_by_person() || is_named {
+            return Ok(());
+        }
+        Err(Rejection::forbidden("caller: only a person, the task's author or its approver may"))
+    }
+
+    /// Notes what was done.
+    pub(super) fn note(
+        &mut self,
+        context: &mut Context<'_, impl Store>,
+        did: Did,
+        text: &str,
+        evidence: Option<&Evidence>,
+    ) -> Result<(), Fault> {
+        let (by, evidence) = (self.by.clone(), evidence.cloned());
+        let step = Step { at: context.now.at, by, did, text: text.into(), evidence };
+        self.work.steps = self.work.steps.saturating_add(1);
+        if let Some(oldest) = self.work.steps.checked_sub(team::STEPS_MAX) {
+            tables::STEPS.discard(context.state, (self.task.id, oldest))?;
+        }
+        tables::STEPS.put(context.state, (self.task.id, self.work.steps), &step)
+    }
+
+    /// Moves it to a stage, which ends what belonged to the one before.
+    pub(super) fn enter(&mut self, stage: Stage, tick: u64) {
+        let work = &mut self.work;
+        if work.stage == Stage::InProgress {
+            let took = tick.saturating_sub(work.began_tick);
+            work.worked_ticks = work.worked_ticks.saturating_add(took);
+        }
+        (work.stage, work.until_tick, work.has_respite) = (stage, None, false);
+        (work.reviewer, work.trouble, work.reason) = (None, None, None);
+    }
+
+    /// Gives it as much time as a lease has, from now.
+    pub(super) fn wait(&mut self, tick: u64) {
+        self.work.until_tick = Some(tick.saturating_add(self.work.lease_ticks));
+    }
+
+    /// Begins an assignment, and tells its owner unless that is who acts or a machine does it.
+    pub(super) fn begin(&mut self, context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
+        self.enter(Stage::InProgress, context.now.tick);
+        let work = &mut self.work;
+        (work.earlier_tokens, work.latest_tokens) = (work.tokens(), None);
+        work.epoch = work.epoch.saturating_add(1);
+        (work.began_tick, work.began_at) = (context.now.tick, context.now.at);
+        // People have no hooks that would show their progress.
+        if !work.owner.as_deref().is_some_and(people::is_person) {
+            self.wait(context.now.tick);
+        }
+        letters::assigned(context, self)
+    }
+
+    /// Gives it to a conversation or person.
+    pub(super) fn give(
+        &mut self,
+        context: &mut Context<'_, impl Store>,
+        to: &str,
+    ) -> Result<(), Fault> {
+        (self.work.owner, self.work.started, self.work.refusals) = (Some(to.into()), None, 0);
+        let name = people::name_of(context.state, to)?;
+        self.note(context, Did::Assigned, &format!("to {name}"), None)?;
+        self.begin(context)
+    }
+
+    /// Puts one that nobody works on where the tasks on which it depends let it be.
+    pub(super) fn line_up(&mut self, context: &Context<'_, impl Store>) -> Result<(), Fault> {
+        self.enter(Stage::Ready, context.now.tick);
+        for needed in &self.work.needs {
+            match stage_of(context.state, *needed)? {
+                None | Some(Stage::Done) => {}
+                Some(Stage::Cancelled) => {
+                    self.work.stage = Stage::Escalated;
+                    self.work.trouble =
+                        Some(format!("it depends on task {needed}, which is cancelled"));
+                    break;
+                }
+                Some(_) => self.work.stage = Stage::Waiting,
+            }
+        }
+        Ok(())
+    }
+
+    /// Lines it up, and lets it begin at once if it is ready and has an owner.
+    pub(super) fn launch(&mut self, context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
+        self.line_up(context)?;
+        match self.work.owner.clone().filter(|_| self.work.stage == Stage::Ready) {
+            Some(owner) => self.give(context, &owner),
+            None => Ok(()),
+        }
+    }
+
+    /// Leaves it to a person.
+    pub(super) fn escalate(
+        &mut self,
+        context: &mut Context<'_, impl Store>,
+        why: &str,
+    ) -> Result<(), Fault> {
+        self.enter(Stage::Escalated, context.now.tick);
+        self.work.trouble = Some(why.into());
+        tally::count(context.state, "tasks_escalated")?;
+        self.note(context, Did::Escalated, why, None)?;
+        letters::troubled(context, self, why)
+    }
+
+    /// Counts how it has ended for its owner.
+    pub(super) fn score(&self, state: &mut impl Store, is_done: bool) -> Result<(), Fault> {
+        let Some(owner) = &self.work.owner else { return Ok(()) };
+        if self.work.epoch == 0 || !tables::CALLERS.has(state, owner)? {
+            return Ok(());
+        }
+        let mut history = tables::HISTORIES.get(state, owner)?.unwrap_or_default();
+        let count = if is_done { &mut history.done } else { &mut history.failed };
+        *count = count.saturating_add(1);
+        tables::HISTORIES.put(state, owner, &history)
+    }
+
+    /// Writes it, and lines up those that depend on it if it was finished or is no more.
+    pub(super) fn save(mut self, context: &mut Context<'_, impl Store>) -> Result<Reply, Stop> {
+        promises::settle(context, &mut self)?;
+        self.write(context)?;
+        if self.task.status.is_finished() != self.work.stage.status().is_finished() {
+            for id in dependents(context.state, self.task.id)? {
+                let mut other = Self { by: chat::CLUSTER.into(), ..Self::load(context, id)? };
+                if matches!(other.work.stage, Stage::Waiting | Stage::Ready) {
+                    other.line_up(context)?;
+                    other.write(context)?;
+                }
+            }
+        }
+        let before = self.task.work.as_ref().map(|work| work.stage);
+        if before != Some(self.work.stage) && self.work.stage != Stage::InProgress {
+            handing::look_again(context)?;
+        }
+        Ok(Reply::Moved { stage: self.work.stage, epoch: self.work.epoch })
+    }
+
+    fn write(&self, context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
+        let mut after = Task { work: Some(self.work.clone()), ..self.task.clone() };
+        tasks::set_status(&mut after, self.work.stage.status(), context.now);
+        if self.work.stage == Stage::Done {
+            after.progress = PROGRESS_MAX;
+        }
+        after.updated_at = tasks::later(&self.task, context.now);
+        after.updated_by.clone_from(&self.by);
+        let name = caller_row(context.state, &self.by)?.map(|row| row.name);
+        after.updated_by_name = name.unwrap_or_default();
+        let (old, new) = (index_keys(&self.task), index_keys(&after));
+        for key in old.iter().filter(|key| !new.contains(key)) {
+            context.state.delete(key)?;
+        }
+        for key in new.iter().filter(|key| !old.contains(key)) {
+            context.state.put(key, crate::codec::encode_value(&()))?;
+        }
+        if let Some(owner) = self.task.work.as_ref().and_then(|work| work.owner.clone()) {
+            // Its focus may have ended.
+            context.events.push(Event::Inbox { conversation: owner });
+        }
+        tasks::save(context, Some(&self.task), &after)
+    }
+}
+
+/// Returns the stage of a task; `None` if it is gone, or not on the board.
+pub(super) fn stage_of(state: &impl Read, id: u64) -> Result<Option<Stage>, Fault> {
+    Ok(tasks::task(state, id)?.and_then(|task| task.work).map(|work| work.stage))
+}
+
+/// Returns the rows that a task has in the indexes of the board.
+pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
+    let Some(work) = &task.work else { return Vec::new() };
+    let mut keys = Vec::from([tables::STAGES.key((work.stage.number(), task.id))]);
+    keys.extend(work.workers().iter().map(|worker| tables::AT_WORK.key((worker, task.id))));
+    keys.extend(work.needs.iter().map(|needed| tables::DEPENDENTS.key((*needed, task.id))));
+    keys
+}
+
+/// Deletes what the board has of a task that is deleted.
+pub(crate) fn forget(state: &mut impl Store, task: &Task) -> Result<(), Fault> {
+    let mut keys = index_keys(task);
+    for row in state.scan(tables::STEPS.beginning::<u64>(task.id), Direction::Forward) {
+        keys.push(row?.0);
+    }
+    keys.iter().try_for_each(|key| state.delete(key))
+}

@@ -1,0 +1,152 @@
+//! Leases: what renews them, and what follows when they end. They run on ticks, so no wall clock
+//! ends one.
+
+use alloc::format;
+use alloc::string::String;
+
+use super::card::Card;
+use super::{Did, Stage, Work, letters, review};
+use crate::command::board::Sighting;
+use crate::context::{Context, Stop};
+use crate::due::Due;
+use crate::limits::team;
+use crate::rejection::Rejection;
+use crate::reply::Reply;
+use crate::store::{Fault, Store};
+use crate::{conversations, tally, texts};
+
+/// Checks that an assignment is the latest.
+pub(super) fn check_epoch(card: &Card, epoch: u64) -> Result<(), Rejection> {
+    if epoch == card.work.epoch {
+        return Ok(());
+    }
+    let now = card.work.epoch;
+    Err(card.conflict(&format!("its epoch is {now}, not {epoch}: look at it again")))
+}
+
+/// Begins the lease anew, up to the end of the assignment's day.
+pub(super) fn renew(card: &mut Card, tick: u64) {
+    let work = &mut card.work;
+    let last = work.began_tick.saturating_add(team::ASSIGNMENT_TICKS_MAX);
+    let wanted = tick.saturating_add(work.lease_ticks).min(last);
+    if work.until_tick.is_some_and(|until| until < wanted) {
+        (work.until_tick, work.has_respite) = (Some(wanted), false);
+    }
+}
+
+/// Takes it from its owner: for the next one, and the second time for a person.
+pub(super) fn release(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    why: &str,
+) -> Result<(), Fault> {
+    let is_second = !card.work.former.is_empty();
+    card.note(context, Did::Released, why, None)?;
+    if is_second {
+        let last = if why.is_empty() { "it was given back" } else { why };
+        return card.escalate(context, &format!("two have not finished it: {last}"));
+    }
+    card.work.former = card.work.workers();
+    (card.work.owner, card.work.started) = (None, None);
+    card.line_up(context)?;
+    if card.work.stage == Stage::Ready {
+        card.wait(context.now.tick);
+    }
+    Ok(())
+}
+
+/// Says that a task has cost more than it may, if it has.
+pub(super) fn over_limit(work: &Work) -> Option<String> {
+    let (used, most) = (work.tokens()?, work.tokens_max?);
+    (used >= most).then(|| format!("it has used {used} tokens, and its limit is {most}"))
+}
+
+/// Handles the timer of a task that is not finished.
+pub(crate) fn expire(
+    context: &mut Context<'_, impl Store>,
+    id: u64,
+    due: &Due,
+) -> Result<Reply, Stop> {
+    let (mut card, tick) = (Card::load(context, id)?, context.now.tick);
+    if tick.saturating_sub(due.due) > team::MINUTE_TICKS && !card.work.has_respite {
+        // The cluster has stood still, so nobody could have renewed anything.
+        card.wait(tick);
+        card.work.has_respite = true;
+    } else if card.work.stage == Stage::InProgress {
+        let why = "the lease has ended without progress";
+        tally::count(context.state, "leases_ended")?;
+        card.score(context.state, false)?;
+        letters::taken_away(context, &card, why)?;
+        release(context, &mut card, why)?;
+    } else if card.work.stage == Stage::Review {
+        review::ask_people(context, &mut card, "its approver has not answered")?;
+    } else {
+        card.escalate(context, "its owner has not finished it, and nobody else has taken it")?;
+    }
+    card.save(context)?;
+    Ok(Reply::fired(1))
+}
+
+/// Notes what the node has seen on which a task is worked on.
+pub(super) fn saw(
+    context: &mut Context<'_, impl Store>,
+    task: u64,
+    epoch: u64,
+    tokens: Option<u64>,
+    what: &Sighting,
+) -> Result<Reply, Stop> {
+    let mut card = Card::load(context, task)?;
+    check_epoch(&card, epoch)?;
+    card.must_be(&[Stage::InProgress], "nobody works on it")?;
+    check_witness(context, &card, what)?;
+    card.work.latest_tokens = card.work.latest_tokens.max(tokens);
+    match what {
+        Sighting::Cost => {}
+        Sighting::Progress => match over_limit(&card.work) {
+            Some(why) => {
+                letters::taken_away(context, &card, &why)?;
+                card.escalate(context, &why)?;
+            }
+            None => renew(&mut card, context.now.tick),
+        },
+        Sighting::Began(conversation) => {
+            conversations::check_id(conversation)?;
+            super::plans::check_owner(&card.work, Some(conversation))?;
+            card.work.owner = Some(conversation.clone());
+        }
+        Sighting::Ended { text, evidence } => {
+            card.by = card.work.owner.clone().unwrap_or(card.by);
+            let text = texts::beginning(text, team::NOTE_CHARS_MAX);
+            review::hand_in(context, &mut card, &text, evidence)?;
+        }
+        Sighting::Failed { why, was_stopped } => {
+            let why = texts::beginning(why, team::NOTE_CHARS_MAX);
+            if *was_stopped {
+                card.escalate(context, &why)?;
+            } else {
+                release(context, &mut card, &why)?;
+            }
+        }
+    }
+    card.save(context)
+}
+
+/// Checks that a node can know what it tells.
+fn check_witness(
+    context: &Context<'_, impl Store>,
+    card: &Card,
+    what: &Sighting,
+) -> Result<(), Stop> {
+    let node = match (&card.work.started, &card.work.owner, what) {
+        (Some(started), _, _) => Some(started.node),
+        (None, Some(owner), Sighting::Progress | Sighting::Cost) => {
+            conversations::caller_row(context.state, owner)?.map(|row| row.home)
+        }
+        (None, _, _) => None,
+    };
+    if node == Some(context.node) {
+        Ok(())
+    } else {
+        Err(card.conflict("not on this machine").into())
+    }
+}

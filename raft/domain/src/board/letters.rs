@@ -1,0 +1,125 @@
+//! What the board writes to whom. The first line is what wakes the reader, so it says it all. These
+//! words are state: others need a new state version.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::card::Card;
+use super::{Did, Stage, Work, steps};
+use crate::command::board::Evidence;
+use crate::context::Context;
+use crate::limits::team;
+use crate::mail::{self, Subject};
+use crate::store::{Fault, Read, Store};
+use crate::tasks::{self, Task};
+use crate::{people, texts};
+
+/// Returns what whoever does a task has to know: what was wrong last time, the text, the criteria.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn brief(state: &impl Read, task: &Task, work: &Work) -> Result<String, Fault> {
+    let mut parts = Vec::new();
+    for step in steps(state, task.id) {
+        let step = step?;
+        if matches!(step.did, Did::Returned | Did::Reopened | Did::Refused) {
+            parts.push(format!("It was not accepted: {}", step.text));
+            break;
+        }
+    }
+    let text = tasks::text(state, task.id)?;
+    parts.extend(text.map(|text| texts::beginning(&text, team::OUTPUT_CHARS_MAX)));
+    parts.push(criteria(work));
+    Ok(parts.join("\n\n"))
+}
+
+fn criteria(work: &Work) -> String {
+    format!("It is accepted when:\n- {}", work.criteria.join("\n- "))
+}
+
+/// Returns how a letter about a task begins.
+pub(super) fn heading(card: &Card) -> String {
+    let title = card.task.title.as_deref().unwrap_or_default();
+    format!("Task {} ({})", card.task.id, texts::beginning(title, 40))
+}
+
+/// Returns a last paragraph about tools, unless the reader is a person.
+pub(super) fn for_models(to: &str, advice: &str) -> String {
+    if people::is_person(to) { String::new() } else { format!("\n\nThe tool {advice}") }
+}
+
+/// Returns the owner, unless it acts itself or its machine speaks to it.
+fn owner(card: &Card) -> Option<&str> {
+    card.work.owner.as_deref().filter(|owner| *owner != card.by && card.work.started.is_none())
+}
+
+pub(super) fn assigned(context: &mut Context<'_, impl Store>, card: &Card) -> Result<(), Fault> {
+    let Some(to) = owner(card) else { return Ok(()) };
+    let (id, epoch) = (card.task.id, card.work.epoch);
+    let advice = format!(
+        "board takes it with action hand_in, taskId {id}, epoch {epoch}, and files, diff or \
+         output; action release gives it back."
+    );
+    let text = format!(
+        "Task {id} is yours: {}\nWritten by {}.\n\n{}{}",
+        card.task.title.as_deref().unwrap_or_default(),
+        people::name_of(context.state, &card.task.created_by)?,
+        brief(context.state, &card.task, &card.work)?,
+        for_models(to, &advice),
+    );
+    mail::tell(context, to, &Subject::Work(id, epoch), &text, true)
+}
+
+/// Tells an owner at work to stop. That wakes nobody who has stopped already.
+pub(super) fn taken_away(
+    context: &mut Context<'_, impl Store>,
+    card: &Card,
+    why: &str,
+) -> Result<(), Fault> {
+    let Some(to) = owner(card).filter(|_| card.work.stage == Stage::InProgress) else {
+        return Ok(());
+    };
+    let text = format!("{} is yours no more: {why}", heading(card));
+    mail::tell(context, to, &Subject::Task(card.task.id), &text, false)
+}
+
+pub(super) fn handed_in(
+    context: &mut Context<'_, impl Store>,
+    card: &Card,
+    said: &str,
+    evidence: &Evidence,
+) -> Result<(), Fault> {
+    let Some(to) = &card.work.reviewer else { return Ok(()) };
+    let (id, epoch) = (card.task.id, card.work.epoch);
+    let mut text = format!("{} waits for your review.\n\n{}", heading(card), criteria(&card.work));
+    let says = format!("{} says", people::name_of(context.state, &card.by)?);
+    let files = texts::beginning(&evidence.files.join("\n"), team::NOTE_CHARS_MAX);
+    let parts =
+        [(&*says, said), ("Files", &files), ("Output", &evidence.output), ("Diff", &evidence.diff)];
+    for (title, part) in parts.into_iter().filter(|(_, part)| !part.is_empty()) {
+        text.push_str(&format!("\n\n{title}:\n{}", texts::beginning(part, team::OUTPUT_CHARS_MAX)));
+    }
+    let advice = format!(
+        "board takes action accept or return, with taskId {id}, epoch {epoch}, and why as text."
+    );
+    text.push_str(&for_models(to, &advice));
+    mail::tell(context, to, &Subject::Review(id), &text, true)
+}
+
+pub(super) fn accepted(context: &mut Context<'_, impl Store>, card: &Card) -> Result<(), Fault> {
+    let Some(to) = owner(card) else { return Ok(()) };
+    let advice = for_models(to, "principles keeps what it has taught, with action learn.");
+    let text = format!("{} is accepted.{advice}", heading(card));
+    mail::tell(context, to, &Subject::Task(card.task.id), &text, false)
+}
+
+/// Tells its author that a person has to look at it; the pages show that to all of them.
+pub(super) fn troubled(
+    context: &mut Context<'_, impl Store>,
+    card: &Card,
+    why: &str,
+) -> Result<(), Fault> {
+    let text = format!("{} needs a person: {why}", heading(card));
+    mail::tell(context, &card.task.created_by, &Subject::Review(card.task.id), &text, false)
+}

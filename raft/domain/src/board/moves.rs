@@ -1,0 +1,179 @@
+//! What conversations and people do with a task, and who may.
+
+use alloc::format;
+
+use super::card::{Card, stage_of};
+use super::{Did, Stage, handing, leases, letters, load, plans, promises, review};
+use crate::command::board::Move;
+use crate::command::tasks::{TaskChange, TaskStatus};
+use crate::context::{Context, Stop};
+use crate::limits::team;
+use crate::rejection::Rejection;
+use crate::reply::Reply;
+use crate::store::{Read, Store};
+use crate::tasks::Task;
+use crate::{conversations, people, tables, texts};
+
+pub(super) fn run(
+    context: &mut Context<'_, impl Store>,
+    task: u64,
+    epoch: Option<u64>,
+    text: &str,
+    what: &Move,
+) -> Result<Reply, Stop> {
+    texts::check_length("text", text, team::NOTE_CHARS_MAX)?;
+    let text = text.trim_matches(texts::is_blank);
+    let mut card = Card::load(context, task)?;
+    epoch.map_or(Ok(()), |epoch| leases::check_epoch(&card, epoch))?;
+    conversations::mark_active(context)?;
+    if matches!(what, Move::Renew | Move::Release | Move::HandIn(_)) {
+        check_own(context.state, &card)?;
+    }
+    match what {
+        Move::Confirm => confirm(context, &mut card, text)?,
+        Move::Claim => claim(context, &mut card)?,
+        Move::Renew => leases::renew(&mut card, context.now.tick),
+        Move::Release => leases::release(context, &mut card, text)?,
+        Move::HandIn(_) if card.work.started.is_some() => {
+            let why = "end your turn: your last answer is handed in, with what you have changed";
+            return Err(card.conflict(why).into());
+        }
+        Move::HandIn(evidence) => review::hand_in(context, &mut card, text, evidence)?,
+        Move::Accept => review::accept(context, &mut card, text)?,
+        Move::Return => review::send_back(context, &mut card, text)?,
+        Move::Reopen => review::reopen(context, &mut card, text)?,
+        Move::Assign { owner, tokens_max } => {
+            assign(context, &mut card, owner.as_deref(), *tokens_max)?;
+        }
+        Move::Depend(needs) => plans::depend(context, &mut card, needs)?,
+        Move::Cancel => cancel(context, &mut card, text)?,
+        Move::Promise { by, at } => promises::make(context, &mut card, by.as_deref(), *at)?,
+        Move::Decline => promises::decline(context, &mut card)?,
+    }
+    card.save(context)
+}
+
+/// Does on the board what `update_task` means there, and returns the task after that: `running`
+/// claims it, and progress renews its lease.
+pub(crate) fn follow_update(
+    context: &mut Context<'_, impl Store>,
+    task: Task,
+    change: &TaskChange,
+) -> Result<Task, Stop> {
+    if task.work.is_none() {
+        return Ok(task);
+    }
+    let mut card = Card::load(context, task.id)?;
+    let is_author = card.by == task.created_by && !card.work.is_vouched;
+    if (change.title.is_some() || change.text.is_some()) && !card.is_by_person() && !is_author {
+        let what = "caller: only a person may change what this task asks for; write a new one";
+        return Err(Rejection::forbidden(what).into());
+    }
+    let is_own = card.work.workers().contains(&card.by);
+    match change.status.status() {
+        None | Some(TaskStatus::Running) if is_own => leases::renew(&mut card, context.now.tick),
+        None => card.check_in_charge()?,
+        Some(TaskStatus::Running) => claim(context, &mut card)?,
+        Some(_) => {
+            let why = "it has criteria, so call board with action hand_in, release or cancel";
+            return Err(card.conflict(why).into());
+        }
+    }
+    card.save(context)?;
+    Ok(tables::TASKS.must(context.state, task.id)?)
+}
+
+/// Checks that whoever acts works on it now.
+fn check_own(state: &impl Read, card: &Card) -> Result<(), Stop> {
+    if card.work.workers().contains(&card.by) {
+        return Ok(());
+    }
+    let why = match &card.work.owner {
+        Some(owner) if *owner != card.by => format!("it is {}'s", people::name_of(state, owner)?),
+        None if card.work.stage == Stage::Ready => "it is nobody's, so claim it first".into(),
+        Some(_) | None => "you do not work on it now".into(),
+    };
+    Err(card.conflict(&why).into())
+}
+
+fn confirm(context: &mut Context<'_, impl Store>, card: &mut Card, text: &str) -> Result<(), Stop> {
+    people::check_person(context)?;
+    if card.work.stage != Stage::Unconfirmed
+        && (card.work.is_vouched || card.task.status.is_finished())
+    {
+        return Err(card.conflict("there is nothing to confirm").into());
+    }
+    card.work.is_vouched = true;
+    card.note(context, Did::Confirmed, text, None)?;
+    if card.work.stage == Stage::Unconfirmed {
+        card.launch(context)?;
+    }
+    Ok(handing::look_again(context)?)
+}
+
+fn claim(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), Stop> {
+    let by = card.by.clone();
+    if let Some(owner) = card.work.owner.as_ref().filter(|owner| **owner != by) {
+        let why = format!("it is {}'s; take another", people::name_of(context.state, owner)?);
+        return Err(card.conflict(&why).into());
+    }
+    card.must_be(&[Stage::Ready], "only a ready one can be claimed")?;
+    plans::check_owner(&card.work, Some(&by))?;
+    if !card.is_by_person() && load(context.state, &by)? >= team::AT_WORK_MAX {
+        return Err(Rejection::full("caller: works on 4 tasks; hand one in, or release it").into());
+    }
+    Ok(card.give(context, &by)?)
+}
+
+fn assign(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    owner: Option<&str>,
+    tokens_max: Option<u64>,
+) -> Result<(), Stop> {
+    card.check_in_charge()?;
+    let open = [Stage::Waiting, Stage::Ready, Stage::InProgress, Stage::Review, Stage::Escalated];
+    card.must_be(&open, "it cannot be assigned now")?;
+    if tokens_max.is_some() || !matches!(card.work.stage, Stage::Waiting | Stage::Ready) {
+        people::check_person(context)?;
+    }
+    let owner = owner.map(|name| people::named_in(context.state, "owner", name)).transpose()?;
+    plans::check_owner(&card.work, owner.as_deref())?;
+    card.work.tokens_max = tokens_max.or(card.work.tokens_max);
+    if let Some(why) = leases::over_limit(&card.work) {
+        return Err(Rejection::invalid("max_tokens", format!("{why}; give a higher one")).into());
+    }
+    if owner != card.work.owner {
+        letters::taken_away(context, card, "it was given to somebody else")?;
+    }
+    if card.is_by_person() {
+        (card.work.returns, card.work.is_vouched) = (0, true);
+        card.work.former.clear();
+    }
+    for needed in core::mem::take(&mut card.work.needs) {
+        if stage_of(context.state, needed)? != Some(Stage::Cancelled) {
+            card.work.needs.push(needed);
+        }
+    }
+    (card.work.owner, card.work.started) = (owner, None);
+    card.launch(context)?;
+    Ok(handing::look_again(context)?)
+}
+
+fn cancel(context: &mut Context<'_, impl Store>, card: &mut Card, why: &str) -> Result<(), Stop> {
+    card.check_in_charge()?;
+    if card.task.status.is_finished() {
+        return Err(card.conflict("it cannot be cancelled any more").into());
+    }
+    if why.chars().count() < team::REASON_CHARS_MIN {
+        let rule = "must say why it is cancelled, in at least 10 characters";
+        return Err(Rejection::invalid("text", rule).into());
+    }
+    letters::taken_away(context, card, &format!("it was cancelled: {why}"))?;
+    if card.task.status == TaskStatus::Running {
+        card.score(context.state, false)?;
+    }
+    card.enter(Stage::Cancelled, context.now.tick);
+    card.work.reason = Some(why.into());
+    Ok(card.note(context, Did::Cancelled, why, None)?)
+}

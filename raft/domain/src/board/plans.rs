@@ -1,0 +1,138 @@
+//! New tasks, and what they depend on.
+
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::card::{Card, stage_of};
+use super::{Stage, Work, dependents};
+use crate::command::board::Plan;
+use crate::context::{Context, Stop};
+use crate::limits::{TASK_TITLE_CHARS_MAX, team};
+use crate::rejection::Rejection;
+use crate::reply::Reply;
+use crate::store::{Read, Store};
+use crate::tasks::{self, Wanted};
+use crate::{people, tables, texts};
+
+pub(super) fn create(context: &mut Context<'_, impl Store>, plan: &Plan) -> Result<Reply, Stop> {
+    let by = context.caller()?.id.clone();
+    let title = texts::said("title", &plan.title, TASK_TITLE_CHARS_MAX)?;
+    let named = |field, name: &Option<String>| {
+        name.as_ref().map(|name| people::named_in(context.state, field, name)).transpose()
+    };
+    let work = Work {
+        criteria: criteria(&plan.criteria)?,
+        project: project(&plan.project)?,
+        owner: named("owner", &plan.owner)?,
+        approver: named("approver", &plan.approver)?,
+        is_risky: plan.is_risky,
+        is_vouched: people::is_person(&by),
+        lease_ticks: plan.lease_ticks.unwrap_or(team::LEASE_TICKS),
+        tokens_max: plan.tokens_max,
+        ..Work::default()
+    };
+    check_owner(&work, work.owner.as_deref())?;
+    if !(1_000..=team::ASSIGNMENT_TICKS_MAX).contains(&work.lease_ticks) {
+        return Err(Rejection::invalid("lease", "must be from a second to a day").into());
+    }
+    let wanted = Wanted {
+        source_meeting: plan.room.as_deref(),
+        metadata: plan.metadata.as_ref(),
+        ttl: None,
+        title: Some(title),
+        text: plan.text.as_deref(),
+    };
+    let mut card = Card { task: tasks::new(context, &wanted)?, work, by };
+    let id = card.task.id;
+    card.work.needs = needs(context.state, id, &plan.needs)?;
+    if !plan.is_risky {
+        card.launch(context)?;
+    }
+    card.save(context)?;
+    Ok(tasks::answer(context.state, &tables::TASKS.must(context.state, id)?)?)
+}
+
+/// Replaces what a task depends on.
+pub(super) fn depend(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    given: &[u64],
+) -> Result<(), Stop> {
+    card.check_in_charge()?;
+    let not_begun = [Stage::Unconfirmed, Stage::Waiting, Stage::Ready, Stage::Escalated];
+    card.must_be(&not_begun, "only one that has not begun can wait for others")?;
+    card.work.needs = needs(context.state, card.task.id, given)?;
+    if matches!(card.work.stage, Stage::Waiting | Stage::Ready) {
+        card.launch(context)?;
+    }
+    Ok(())
+}
+
+/// Checks that nobody accepts their own work.
+pub(super) fn check_owner(work: &Work, owner: Option<&str>) -> Result<(), Rejection> {
+    if owner.is_some() && owner == work.approver.as_deref() {
+        return Err(Rejection::invalid("owner", "is the approver; somebody else has to do it"));
+    }
+    Ok(())
+}
+
+/// Checks the name of a project, and returns it as it is compared.
+pub(super) fn project(given: &str) -> Result<String, Rejection> {
+    let name = given.trim();
+    if name.contains(['/', '\\']) || !texts::is_plain(name) || name.len() > team::LINE_CHARS_MAX {
+        return Err(Rejection::invalid(
+            "project",
+            "must be the name of a folder, without its path",
+        ));
+    }
+    Ok(name.to_ascii_lowercase())
+}
+
+fn criteria(given: &[String]) -> Result<Vec<String>, Rejection> {
+    if !(1..=team::CRITERIA_MAX).contains(&given.len()) {
+        let rule = "must be 1 to 20 lines that say by what the task is accepted";
+        return Err(Rejection::invalid("criteria", rule));
+    }
+    let checked = |(place, line): (usize, &String)| {
+        texts::said(&format!("criteria[{place}]"), line, team::LINE_CHARS_MAX).map(String::from)
+    };
+    given.iter().enumerate().map(checked).collect()
+}
+
+fn needs(state: &impl Read, task: u64, given: &[u64]) -> Result<Vec<u64>, Stop> {
+    let refuse = |rule: String| Err(Rejection::invalid("depends_on", rule).into());
+    let needs: BTreeSet<u64> = given.iter().copied().collect();
+    if needs.len() > team::NEEDS_MAX {
+        return refuse("must be at most 16 tasks; gather more in one between them".into());
+    }
+    for needed in &needs {
+        if *needed == task {
+            return refuse(format!("task {task} would wait for itself; leave it out"));
+        }
+        if matches!(stage_of(state, *needed)?, None | Some(Stage::Cancelled)) {
+            return refuse(format!(
+                "task {needed} is not on the board, or cancelled; leave it out"
+            ));
+        }
+        let others = dependents(state, *needed)?;
+        if others.len() >= team::DEPENDENTS_MAX && !others.contains(&task) {
+            return refuse(format!("100 depend on task {needed}; depend on one of those"));
+        }
+    }
+    // A new task has none that wait for it, so the walk goes that way.
+    let (mut behind, mut next) = (BTreeSet::new(), dependents(state, task)?);
+    while let Some(other) = next.pop() {
+        if needs.contains(&other) {
+            return refuse(format!("task {other} waits for task {task}, which makes a cycle"));
+        }
+        if behind.len() >= team::WALK_MAX {
+            return refuse("over 1,000 tasks wait for this one; write a new one".into());
+        }
+        if behind.insert(other) {
+            next.extend(dependents(state, other)?);
+        }
+    }
+    Ok(needs.into_iter().collect())
+}

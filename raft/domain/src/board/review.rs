@@ -1,0 +1,153 @@
+//! Handing in, and what the approver makes of it.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::card::Card;
+use super::{Did, Stage, delivery, evidence, leases, letters};
+use crate::command::board::Evidence;
+use crate::context::{Context, Stop};
+use crate::limits::team;
+use crate::rejection::Rejection;
+use crate::store::{Fault, Read, Store};
+use crate::{people, tally};
+
+/// Brings a task to review. Without evidence it stays in progress, twice; then a person sees it.
+pub(super) fn hand_in(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    text: &str,
+    evidence: &Evidence,
+) -> Result<(), Stop> {
+    evidence::check(evidence)?;
+    let is_shown = evidence::shows_something(evidence);
+    if !is_shown && card.work.refusals < team::STRIKES_MAX {
+        card.work.refusals = card.work.refusals.saturating_add(1);
+        tally::count(context.state, "evidence_refused")?;
+        let why = "nothing shows that it is done: no file, no diff, no output";
+        card.note(context, Did::Refused, why, None)?;
+        if card.work.started.is_some() {
+            // Its turn is over, so it needs another one.
+            card.begin(context)?;
+        }
+        return Ok(());
+    }
+    card.enter(Stage::Review, context.now.tick);
+    (card.work.refusals, card.work.deliveries) = (0, card.work.deliveries.saturating_add(1));
+    card.note(context, Did::HandedIn, text, Some(evidence))?;
+    if !is_shown {
+        return Ok(ask_people(context, card, "it was handed in three times without evidence")?);
+    }
+    let author = Some(&card.task.created_by).filter(|id| id.contains(':') && **id != card.by);
+    card.work.reviewer = card.work.approver.as_ref().or(author).cloned();
+    if card.work.reviewer.as_ref().is_some_and(|id| !people::is_person(id)) {
+        card.wait(context.now.tick);
+    }
+    Ok(letters::handed_in(context, card, text, evidence)?)
+}
+
+/// Has any person review it.
+pub(super) fn ask_people(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    why: &str,
+) -> Result<(), Fault> {
+    card.enter(Stage::Review, context.now.tick);
+    card.work.trouble = Some(why.into());
+    letters::troubled(context, card, why)
+}
+
+/// Checks that whoever acts may judge it: a person or its reviewer, and never its owner.
+fn check_judge(card: &Card) -> Result<(), Rejection> {
+    card.must_be(&[Stage::Review], "only what was handed in can be accepted or returned")?;
+    if card.work.owner.as_ref() == Some(&card.by) {
+        return Err(Rejection::forbidden("caller: has done this task; somebody else judges it"));
+    }
+    if card.is_by_person() || card.work.reviewer.as_ref() == Some(&card.by) {
+        return Ok(());
+    }
+    Err(Rejection::forbidden(
+        "caller: is not asked to judge this task; its approver or a person is",
+    ))
+}
+
+pub(super) fn accept(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    why: &str,
+) -> Result<(), Stop> {
+    check_judge(card)?;
+    if why.is_empty() && !card.is_by_person() {
+        return Err(Rejection::invalid("text", "must say why the criteria are met").into());
+    }
+    card.enter(Stage::Done, context.now.tick);
+    card.work.reason = Some(reason(context.state, card, why)?);
+    card.score(context.state, true)?;
+    tally::count(context.state, "tasks_accepted")?;
+    card.note(context, Did::Accepted, why, None)?;
+    Ok(letters::accepted(context, card)?)
+}
+
+/// Returns the paragraph that stays with accepted work.
+fn reason(state: &impl Read, card: &Card, why: &str) -> Result<String, Fault> {
+    let shown = delivery(state, card.task.id)?.and_then(|step| step.evidence).unwrap_or_default();
+    let kinds =
+        [("files", shown.files.len()), ("diff", shown.diff.len()), ("output", shown.output.len())];
+    let kinds: Vec<_> = kinds.iter().filter(|(_, size)| *size > 0).map(|(kind, _)| *kind).collect();
+    let kinds = if kinds.is_empty() { "none".into() } else { kinds.join(", ") };
+    let why = why.split_whitespace().collect::<Vec<_>>().join(" ");
+    let why = if why.is_empty() { "the criteria are met" } else { why.trim_end_matches('.') };
+    Ok(format!(
+        "Asked: {} (criteria: {}). Accepted by {}: {why}. Returned before: {}. Evidence: {kinds}. \
+         Reopened only with new evidence.",
+        card.task.title.as_deref().unwrap_or_default(),
+        card.work.criteria.len(),
+        people::name_of(state, &card.by)?,
+        card.work.deliveries.saturating_sub(1),
+    ))
+}
+
+pub(super) fn send_back(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    why: &str,
+) -> Result<(), Stop> {
+    check_judge(card)?;
+    if why.is_empty() {
+        return Err(Rejection::invalid("text", "must say what is missing").into());
+    }
+    card.note(context, Did::Returned, why, None)?;
+    Ok(rework(context, card)?)
+}
+
+pub(super) fn reopen(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    why: &str,
+) -> Result<(), Stop> {
+    card.check_in_charge()?;
+    card.must_be(&[Stage::Done], "only a done one can be reopened")?;
+    if why.is_empty() {
+        return Err(Rejection::invalid("text", "must give the new evidence against it").into());
+    }
+    card.note(context, Did::Reopened, why, None)?;
+    Ok(rework(context, card)?)
+}
+
+fn rework(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), Fault> {
+    tally::count(context.state, "tasks_returned")?;
+    card.work.returns = card.work.returns.saturating_add(1);
+    if card.is_by_person() {
+        card.work.returns = 0;
+        card.work.former.clear();
+    }
+    if card.work.returns > team::STRIKES_MAX {
+        card.score(context.state, false)?;
+        return card.escalate(context, "it was returned three times");
+    }
+    match leases::over_limit(&card.work) {
+        Some(why) => card.escalate(context, &why),
+        None => card.begin(context),
+    }
+}

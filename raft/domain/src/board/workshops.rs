@@ -1,0 +1,116 @@
+//! What machines do for the board. Only a person at a machine says that, never another machine.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::{handing, plans};
+use crate::command::board::Offer;
+use crate::context::{Context, Stop};
+use crate::entry::NodeId;
+use crate::event::Event;
+use crate::limits::{self, team};
+use crate::rejection::Rejection;
+use crate::reply::Reply;
+use crate::store::{Direction, Fault, Read, Store};
+use crate::tables::WORKSHOPS;
+use crate::{events, people, texts};
+
+/// What a machine does for the board.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Workshop {
+    /// Where it starts agents.
+    #[n(0)]
+    pub offers: Vec<Offer>,
+    /// The person who has allowed that last.
+    #[n(1)]
+    pub by: String,
+    /// After how many tokens a day it gets no more tasks.
+    #[n(2)]
+    pub tokens_a_day: Option<u64>,
+    /// Whether those are used up.
+    #[n(3)]
+    pub rests: bool,
+}
+
+impl Workshop {
+    /// Returns the offer for a project. A task that names none is not done in one of several
+    /// folders by chance.
+    #[must_use]
+    pub fn offer_for(&self, project: &str) -> Option<&Offer> {
+        match self.offers.as_slice() {
+            [only] if project.is_empty() => Some(only),
+            all => all.iter().find(|offer| offer.project == project),
+        }
+    }
+}
+
+/// Returns what the machines do that do anything.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn workshops(state: &impl Read) -> Result<BTreeMap<NodeId, Workshop>, Fault> {
+    WORKSHOPS.rows(state, WORKSHOPS.all(), Direction::Forward).collect()
+}
+
+pub(super) fn offer(context: &mut Context<'_, impl Store>, offer: &Offer) -> Result<Reply, Stop> {
+    let by = people::check_person(context)?;
+    let project = plans::project(texts::said("project", &offer.project, team::LINE_CHARS_MAX)?)?;
+    let mut workshop = own(context)?;
+    workshop.offers.retain(|known| known.project != project);
+    if offer.most > 0 {
+        texts::check_line("folder", &offer.folder, limits::CWD_BYTES_MAX)?;
+        texts::check_line("agent", &offer.agent, limits::AGENT_NAME_CHARS_MAX)?;
+        if !usize::try_from(offer.most).is_ok_and(|most| most <= team::AT_WORK_MAX) {
+            return Err(Rejection::invalid("most", "must be 0 to 4").into());
+        }
+        if workshop.offers.len() >= team::OFFERS_MAX {
+            return Err(Rejection::full("offers: this machine has 32; end one first").into());
+        }
+        workshop.offers.push(Offer { project: project.clone(), ..offer.clone() });
+    }
+    workshop.by = by.into();
+    let detail = format!("at most {} at a time", offer.most);
+    events::record(context, "board.offer", Some(project), Some(detail))?;
+    save(context, &workshop)
+}
+
+pub(super) fn limit(
+    context: &mut Context<'_, impl Store>,
+    tokens_a_day: Option<u64>,
+) -> Result<Reply, Stop> {
+    people::check_person(context)?;
+    let detail = tokens_a_day.map_or_else(|| "none".into(), |most| format!("{most} tokens a day"));
+    events::record(context, "board.limit", None, Some(detail))?;
+    // Until the machine has counted, it gets nothing.
+    let workshop = Workshop { tokens_a_day, rests: tokens_a_day.is_some(), ..own(context)? };
+    save(context, &workshop)
+}
+
+pub(super) fn rest(context: &mut Context<'_, impl Store>, rests: bool) -> Result<Reply, Stop> {
+    let before = own(context)?;
+    save(context, &Workshop { rests: rests && before.tokens_a_day.is_some(), ..before })
+}
+
+/// Forgets what a removed member did; the leases of its tasks end by themselves.
+pub(crate) fn forget_member(state: &mut impl Store, node: NodeId) -> Result<(), Fault> {
+    WORKSHOPS.discard(state, node)
+}
+
+fn own(context: &Context<'_, impl Store>) -> Result<Workshop, Fault> {
+    Ok(WORKSHOPS.get(context.state, context.node)?.unwrap_or_default())
+}
+
+fn save(context: &mut Context<'_, impl Store>, workshop: &Workshop) -> Result<Reply, Stop> {
+    if workshop.offers.is_empty() && workshop.tokens_a_day.is_none() {
+        WORKSHOPS.discard(context.state, context.node)?;
+    } else {
+        WORKSHOPS.put(context.state, context.node, workshop)?;
+    }
+    context.events.push(Event::Team);
+    handing::look_again(context)?;
+    Ok(Reply::Done)
+}

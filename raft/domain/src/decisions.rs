@@ -1,0 +1,310 @@
+//! Decisions: a question with options, which is settled by votes, by a person, or in the end by its
+//! default.
+//!
+//! Who votes is fixed when a round begins. When its time is up, people are asked and have the same
+//! time again; votes still count then. A decision leaves the drafts of its meeting alone.
+
+mod rounds;
+
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::command::decisions::Motion;
+use crate::command::{DecisionCommand, DueKind};
+use crate::context::{Context, Stop};
+pub(crate) use crate::decisions::rounds::expire;
+use crate::due::{self, Due};
+use crate::event::Event;
+use crate::limits::team;
+use crate::rejection::{Rejection, Thing};
+use crate::reply::Reply;
+use crate::store::{Direction, Fault, Read, Store};
+use crate::tables::{DECISIONS, OPEN_DECISIONS};
+use crate::{conversations, people, tally, texts};
+
+/// A decision.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Decision {
+    /// Its number.
+    #[n(0)]
+    pub id: u64,
+    /// What is to be decided, and how.
+    #[n(1)]
+    pub motion: Motion,
+    /// Who has begun its latest round.
+    #[n(2)]
+    pub by: String,
+    /// That round, from 1.
+    #[n(3)]
+    pub round: u32,
+    /// Who was present then.
+    #[n(4)]
+    pub voters: Vec<String>,
+    /// What they have said.
+    #[n(5)]
+    pub votes: Vec<Vote>,
+    /// How far it is.
+    #[n(6)]
+    pub phase: Phase,
+    /// When that ends; a decided one is deleted then.
+    #[n(7)]
+    pub until_tick: u64,
+    /// When that began, milliseconds since 1970.
+    #[n(8)]
+    pub at: u64,
+    /// Why there were more rounds.
+    #[n(9)]
+    pub reopenings: Vec<Reopening>,
+}
+
+/// How far a decision is.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Phase {
+    /// The members vote.
+    #[n(0)]
+    Voting,
+    /// Their time is up, and people are asked.
+    #[n(1)]
+    Escalated,
+    /// It is made.
+    #[n(2)]
+    Decided {
+        /// What holds.
+        #[n(0)]
+        option: String,
+        /// `quorum`, `default`, or the id of a person.
+        #[n(1)]
+        by: String,
+    },
+}
+
+/// A vote.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Vote {
+    /// Whose.
+    #[n(0)]
+    pub by: String,
+    /// For what.
+    #[n(1)]
+    pub option: String,
+    /// The reason; may be empty.
+    #[n(2)]
+    pub why: String,
+}
+
+/// Why a decision was reopened.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Reopening {
+    /// By whom.
+    #[n(0)]
+    pub by: String,
+    /// What was new.
+    #[n(1)]
+    pub evidence: String,
+    /// What had been decided.
+    #[n(2)]
+    pub was: String,
+}
+
+impl Decision {
+    /// Returns how many equal votes decide it.
+    #[must_use]
+    pub fn needed(&self) -> usize {
+        let percent = usize::try_from(self.motion.percent).unwrap_or(100);
+        self.voters.len().saturating_mul(percent).div_ceil(100).max(1)
+    }
+
+    /// Returns how many have voted for an option.
+    #[must_use]
+    pub fn votes_for(&self, option: &str) -> usize {
+        self.votes.iter().filter(|vote| vote.option == option).count()
+    }
+
+    /// Returns its one timer.
+    pub(crate) fn timer(&self) -> Due {
+        Due {
+            due: self.until_tick,
+            kind: DueKind::Decision,
+            id: self.id.to_string(),
+            generation: 1,
+        }
+    }
+}
+
+/// Returns a decision.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn decision(state: &impl Read, id: u64) -> Result<Option<Decision>, Fault> {
+    DECISIONS.get(state, id)
+}
+
+/// Returns all decisions, newest first.
+pub fn newest(state: &impl Read) -> impl Iterator<Item = Result<Decision, Fault>> {
+    DECISIONS.rows(state, DECISIONS.all(), Direction::Reverse).map(|row| Ok(row?.1))
+}
+
+/// Returns those that are not decided, newest first.
+pub fn open(state: &impl Read) -> impl Iterator<Item = Result<Decision, Fault>> {
+    let ids = OPEN_DECISIONS.keys(state, OPEN_DECISIONS.all(), Direction::Reverse);
+    ids.map(|id| DECISIONS.must(state, id?))
+}
+
+pub(crate) fn run(
+    context: &mut Context<'_, impl Store>,
+    command: &DecisionCommand,
+) -> Result<Reply, Stop> {
+    let by = conversations::mark_active(context)?.id.clone();
+    let decision = match command {
+        DecisionCommand::Open(motion) => create(context, motion, by)?,
+        DecisionCommand::Vote { decision, round, option, why } => {
+            let mut decision = undecided(context.state, *decision)?;
+            texts::check_length("text", why, team::LINE_CHARS_MAX)?;
+            let option = chosen(&decision.motion.options, "option", option)?;
+            rounds::vote(
+                context,
+                &mut decision,
+                *round,
+                Vote { by, option, why: why.trim().into() },
+            )?;
+            decision
+        }
+        DecisionCommand::Settle { decision, option } => {
+            people::check_person(context)?;
+            let mut decision = undecided(context.state, *decision)?;
+            let option = chosen(&decision.motion.options, "option", option)?;
+            rounds::decide(context, &mut decision, option, &by)?;
+            decision
+        }
+        DecisionCommand::Reopen { decision, evidence } => reopen(context, *decision, evidence, by)?,
+    };
+    save(context, &decision)?;
+    Ok(Reply::Numbered { id: decision.id })
+}
+
+fn create(
+    context: &mut Context<'_, impl Store>,
+    motion: &Motion,
+    by: String,
+) -> Result<Decision, Stop> {
+    let motion = checked(motion)?;
+    let id = tally::count(context.state, "decisions_opened")?;
+    if let Some(old) = decision(context.state, id.saturating_sub(team::DECISIONS_MAX))?
+        && matches!(old.phase, Phase::Decided { .. })
+    {
+        due::disarm(context.state, &old.timer())?;
+        DECISIONS.delete(context.state, old.id)?;
+    }
+    let mut decision = Decision {
+        id,
+        motion,
+        by,
+        round: 0,
+        voters: Vec::new(),
+        votes: Vec::new(),
+        phase: Phase::Voting,
+        until_tick: 0,
+        at: 0,
+        reopenings: Vec::new(),
+    };
+    rounds::begin(context, &mut decision)?;
+    Ok(decision)
+}
+
+fn reopen(
+    context: &mut Context<'_, impl Store>,
+    id: u64,
+    evidence: &str,
+    by: String,
+) -> Result<Decision, Stop> {
+    let mut decision = existing(context.state, id)?;
+    let Phase::Decided { option, by: decider } = decision.phase.clone() else {
+        return Err(Rejection::conflict(format!("decision {id}: is open; vote on it")).into());
+    };
+    if people::is_person(&decider) {
+        people::check_person(context)?;
+    }
+    let evidence = evidence.trim_matches(texts::is_blank);
+    texts::check_length("text", evidence, team::NOTE_CHARS_MAX)?;
+    let is_known = decision.reopenings.iter().any(|it| it.evidence.eq_ignore_ascii_case(evidence));
+    if evidence.is_empty() || is_known {
+        return Err(Rejection::invalid("text", "must give evidence that is new").into());
+    }
+    if decision.reopenings.len() >= team::DECISION_ROUNDS_MAX {
+        return Err(
+            Rejection::full(format!("decision {id}: was reopened 10 times; it holds")).into()
+        );
+    }
+    decision.reopenings.push(Reopening { by: by.clone(), evidence: evidence.into(), was: option });
+    decision.by = by;
+    rounds::begin(context, &mut decision)?;
+    Ok(decision)
+}
+
+fn checked(given: &Motion) -> Result<Motion, Rejection> {
+    let question = texts::said("question", &given.question, team::LINE_CHARS_MAX)?.into();
+    if !(2..=team::OPTIONS_MAX).contains(&given.options.len()) {
+        return Err(Rejection::invalid("options", "must be 2 to 10"));
+    }
+    let mut options: Vec<String> = Vec::new();
+    for option in &given.options {
+        let option = texts::said("options", option, team::LINE_CHARS_MAX)?;
+        if options.iter().any(|other| other.eq_ignore_ascii_case(option)) {
+            return Err(Rejection::invalid("options", "must differ from each other"));
+        }
+        options.push(option.into());
+    }
+    let first = options.first().filter(|_| given.default.is_empty());
+    let default = chosen(&options, "default", first.unwrap_or(&given.default))?;
+    if !(1_000..=team::TIME_BOX_TICKS_MAX).contains(&given.ticks) {
+        return Err(Rejection::invalid("within", "must be from a second to 30 days"));
+    }
+    if !(1..=100).contains(&given.percent) {
+        return Err(Rejection::invalid("percent", "must be 1 to 100"));
+    }
+    texts::check_length("text", &given.criterion, team::NOTE_CHARS_MAX)?;
+    Ok(Motion { question, options, default, ..given.clone() })
+}
+
+/// Returns the option that somebody means, by its words or else by its number.
+fn chosen(options: &[String], field: &str, given: &str) -> Result<String, Rejection> {
+    let given = given.trim();
+    // Among options that are numbers themselves, a number that is none of them is a slip.
+    let counts = options.iter().all(|option| option.parse::<usize>().is_err());
+    let numbered = || options.get(given.parse::<usize>().ok().filter(|_| counts)?.checked_sub(1)?);
+    let found = options.iter().find(|option| option.eq_ignore_ascii_case(given)).or_else(numbered);
+    let rule = || format!("must be one of: {}", options.join(" | "));
+    found.cloned().ok_or_else(|| Rejection::invalid(field, rule()))
+}
+
+fn existing(state: &impl Read, id: u64) -> Result<Decision, Stop> {
+    Ok(decision(state, id)?.ok_or_else(|| Rejection::not_found(Thing::Decision, id))?)
+}
+
+fn undecided(state: &impl Read, id: u64) -> Result<Decision, Stop> {
+    let decision = existing(state, id)?;
+    if let Phase::Decided { option, .. } = &decision.phase {
+        let what =
+            format!("decision {id}: is decided ({option:.80}); only new evidence reopens it");
+        return Err(Rejection::conflict(what).into());
+    }
+    Ok(decision)
+}
+
+/// Writes a decision with its index row and its timer.
+fn save(context: &mut Context<'_, impl Store>, after: &Decision) -> Result<(), Fault> {
+    if let Some(before) = decision(context.state, after.id)? {
+        due::disarm(context.state, &before.timer())?;
+    }
+    context.arm(&after.timer())?;
+    if matches!(after.phase, Phase::Decided { .. }) {
+        OPEN_DECISIONS.delete(context.state, after.id)?;
+    } else {
+        OPEN_DECISIONS.put(context.state, after.id, &after.by)?;
+    }
+    context.events.push(Event::Team);
+    DECISIONS.put(context.state, after.id, after)
+}

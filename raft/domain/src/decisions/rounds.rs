@@ -1,0 +1,215 @@
+//! A round of a decision: who is asked, their votes, and its end.
+
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::{Decision, Phase, Vote, existing, save};
+use crate::chat::{self, Post};
+use crate::command::presence::NodeState;
+use crate::command::{Category, Room, Status};
+use crate::context::{Context, Stop};
+use crate::conversations::{self, node_state};
+use crate::due::Due;
+use crate::limits::team;
+use crate::mail::{self, Subject};
+use crate::rejection::Rejection;
+use crate::reply::Reply;
+use crate::store::{Direction, Read, Store};
+use crate::tables::{self, OPEN_DECISIONS};
+use crate::{calendar, meetings, people, tally};
+
+/// Begins a round, and asks those who are present.
+pub(super) fn begin(
+    context: &mut Context<'_, impl Store>,
+    decision: &mut Decision,
+) -> Result<(), Stop> {
+    check_room(context.state, &decision.by)?;
+    decision.voters = present(context.state, &decision.motion.room, &decision.by)?;
+    decision.round = decision.round.saturating_add(1);
+    decision.votes.clear();
+    enter(context, decision, Phase::Voting);
+    let Decision { id, round, motion, .. } = &*decision;
+    let mut text =
+        format!("Decision {id}: {}\nOptions: {}", motion.question, motion.options.join(" | "));
+    if !motion.criterion.is_empty() {
+        text.push_str(&format!("\nChoose by: {}", motion.criterion));
+    }
+    if let Some(reopening) = decision.reopenings.last() {
+        text.push_str(&format!("\nIt was {}. New evidence: {}", reopening.was, reopening.evidence));
+    }
+    announce(context, decision, &text, Category::Update)?;
+    let how = format!(
+        "{text}\n\nThe tool decide takes action vote, with id {id}, round {round} and option, until {}.",
+        end(decision)
+    );
+    for voter in decision.voters.iter().filter(|voter| **voter != decision.by) {
+        let text = if people::is_person(voter) { &text } else { &how };
+        mail::tell(context, voter, &Subject::Vote(*id, *round), text, true)?;
+    }
+    Ok(())
+}
+
+fn check_room(state: &impl Read, by: &str) -> Result<(), Stop> {
+    let rows = OPEN_DECISIONS.rows(state, OPEN_DECISIONS.all(), Direction::Forward);
+    let open: Vec<_> = rows.collect::<Result<_, _>>()?;
+    let own = open.iter().filter(|(_, opener)| opener == by && !people::is_person(by)).count();
+    if open.len() >= team::OPEN_DECISIONS_MAX || own >= team::OWN_DECISIONS_MAX {
+        let what = "decisions: a conversation has at most 3 open, and all have 100; wait for one";
+        return Err(Rejection::full(what).into());
+    }
+    Ok(())
+}
+
+/// Returns the members of a room who are present: conversations on machines that are up, and people
+/// who have a page open. A person who asks wants to hear the others.
+fn present(state: &impl Read, room: &Room, asker: &str) -> Result<Vec<String>, Stop> {
+    if let Room::Meeting(id) = room {
+        meetings::active_with_room(state, id)?;
+    }
+    let mut voters = Vec::new();
+    for row in conversations::peers(state, None, usize::MAX)? {
+        let is_member = match room {
+            Room::Global => true,
+            Room::Meeting(id) => tables::MEETING_MEMBERS.has(state, (id, &row.id))?,
+        };
+        let is_there =
+            !people::is_person(&row.id) || (row.status == Status::Listening && row.id != asker);
+        if is_member && is_there && node_state(state, row.home)? == NodeState::Up {
+            voters.push(row.id);
+        }
+    }
+    if voters.len() > team::VOTERS_MAX {
+        return Err(Rejection::invalid("room", "has over 64 present; ask in a smaller one").into());
+    }
+    voters.sort();
+    Ok(voters)
+}
+
+pub(super) fn vote(
+    context: &mut Context<'_, impl Store>,
+    decision: &mut Decision,
+    round: u32,
+    vote: Vote,
+) -> Result<(), Stop> {
+    let refuse =
+        |why: &str| Err(Rejection::conflict(format!("decision {}: {why}", decision.id)).into());
+    if round != decision.round {
+        let now = decision.round;
+        return refuse(&format!(
+            "is in round {now}, not {round}; read what is new, and give that round"
+        ));
+    }
+    if !decision.voters.contains(&vote.by) {
+        return refuse("only the members vote who were present when it was opened");
+    }
+    if decision.votes.iter().any(|other| other.by == vote.by) {
+        return refuse("you have voted in this round, and that vote stands");
+    }
+    let option = vote.option.clone();
+    decision.votes.push(vote);
+    if decision.votes_for(&option) >= decision.needed() {
+        decide(context, decision, option, "quorum")?;
+    }
+    Ok(())
+}
+
+/// Ends a round, and tells the room and whoever has asked.
+pub(super) fn decide(
+    context: &mut Context<'_, impl Store>,
+    decision: &mut Decision,
+    option: String,
+    by: &str,
+) -> Result<(), Stop> {
+    let who = if people::is_person(by) { people::name_of(context.state, by)? } else { by.into() };
+    let text = format!(
+        "Decision {} is made by {who}: {option}\n{}",
+        decision.id, decision.motion.question
+    );
+    enter(context, decision, Phase::Decided { option, by: by.into() });
+    tally::count(context.state, "decisions_made")?;
+    announce(context, decision, &text, Category::Decision)?;
+    if context.caller.is_none_or(|caller| caller.id != decision.by) {
+        mail::tell(context, &decision.by, &Subject::Decided(decision.id), &text, true)?;
+    }
+    Ok(())
+}
+
+/// Handles the timer of a decision.
+pub(crate) fn expire(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop> {
+    let id = due.id.parse().map_err(|_words| due.misnamed("a decision"))?;
+    let mut decision = existing(context.state, id)?;
+    match decision.phase {
+        Phase::Voting => escalate(context, &mut decision)?,
+        Phase::Escalated => {
+            tally::count(context.state, "decisions_defaulted")?;
+            let default = decision.motion.default.clone();
+            decide(context, &mut decision, default, "default")?;
+        }
+        Phase::Decided { .. } => {
+            tables::DECISIONS.delete(context.state, id)?;
+            return Ok(Reply::fired(1));
+        }
+    }
+    save(context, &decision)?;
+    Ok(Reply::fired(1))
+}
+
+/// Gives people four lines, and as much time as the members had.
+fn escalate(context: &mut Context<'_, impl Store>, decision: &mut Decision) -> Result<(), Stop> {
+    enter(context, decision, Phase::Escalated);
+    tally::count(context.state, "decisions_escalated")?;
+    let Decision { id, round, motion, .. } = &*decision;
+    let counted = |option: &String| format!("{option} ({})", decision.votes_for(option));
+    let text = format!(
+        "Decision {id} needs a person: {}\nVotes: {}\nDefault: {}\nIt holds unless somebody decides by {}.",
+        motion.question,
+        motion.options.iter().map(counted).collect::<Vec<_>>().join(" | "),
+        motion.default,
+        end(decision),
+    );
+    let range = tables::CALLERS.beginning_as(people::PERSON);
+    let all = tables::CALLERS.keys(context.state, range, Direction::Forward).take(team::VOTERS_MAX);
+    for person in all.collect::<Result<BTreeSet<_>, _>>()? {
+        mail::tell(context, &person, &Subject::Vote(*id, *round), &text, true)?;
+    }
+    Ok(())
+}
+
+fn enter(context: &Context<'_, impl Store>, decision: &mut Decision, phase: Phase) {
+    let is_made = matches!(phase, Phase::Decided { .. });
+    let ticks = if is_made { team::KEPT_TICKS } else { decision.motion.ticks };
+    (decision.phase, decision.at) = (phase, context.now.at);
+    decision.until_tick = context.now.tick.saturating_add(ticks);
+}
+
+fn end(decision: &Decision) -> String {
+    calendar::text(decision.at.saturating_add(decision.motion.ticks))
+}
+
+/// Posts to the room of a decision, unless that has ended meanwhile.
+fn announce(
+    context: &mut Context<'_, impl Store>,
+    decision: &Decision,
+    text: &str,
+    category: Category,
+) -> Result<(), Stop> {
+    let room = &decision.motion.room;
+    if let Room::Meeting(id) = room {
+        match meetings::active_with_room(context.state, id) {
+            Ok(meeting) if category == Category::Decision => {
+                let decisions = meeting.decisions.saturating_add(1);
+                tables::MEETINGS.put(
+                    context.state,
+                    id,
+                    &meetings::Meeting { decisions, ..meeting },
+                )?;
+            }
+            Ok(_) => {}
+            Err(Stop::Refused(_)) => return Ok(()),
+            Err(fault @ Stop::Fault(_)) => return Err(fault),
+        }
+    }
+    chat::append(context, room, Post::by_cluster(text, category, &decision.by)).map(drop)
+}

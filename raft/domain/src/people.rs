@@ -1,0 +1,61 @@
+//! Who is a person, and whom a name means. A node says who is one, by the id under which it acts
+//! for somebody who has logged in; no field of a command does.
+
+use alloc::format;
+use alloc::string::String;
+
+use crate::context::{Context, Stop};
+use crate::conversations::{CallerRow, by_name, caller_row};
+use crate::entry::Actor;
+use crate::rejection::Rejection;
+use crate::store::{Fault, Read, Store};
+
+/// What the id of a person begins with.
+pub(crate) const PERSON: &str = "person:";
+
+/// Returns whether an id is that of a person's conversation.
+#[must_use]
+pub fn is_person(id: &str) -> bool {
+    id.strip_prefix(PERSON).is_some_and(|name| !name.is_empty())
+}
+
+/// Returns the id of the person from whom a command is, or the refusal of anybody else.
+pub(crate) fn check_person<'a>(context: &Context<'a, impl Store>) -> Result<&'a str, Rejection> {
+    match context.actor {
+        Actor::Caller(id) if is_person(id) => Ok(id),
+        Actor::Caller(_) | Actor::Node => Err(Rejection::forbidden(
+            "caller: only a person may decide this, not an AI conversation; ask one of those \
+             whose id begins with person:",
+        )),
+    }
+}
+
+/// Returns the conversation or person with an id or a name. People keep theirs while they are away.
+pub(crate) fn called(state: &impl Read, name: &str) -> Result<Option<CallerRow>, Fault> {
+    if name.contains(':') {
+        return caller_row(state, name);
+    }
+    let small = name.to_ascii_lowercase();
+    for name in [name, &small] {
+        if let Some(found) = by_name(state, name)? {
+            return Ok(Some(found));
+        }
+    }
+    caller_row(state, &format!("{PERSON}{small}"))
+}
+
+/// Returns the id of whom a field names, or its refusal.
+pub(crate) fn named_in(state: &impl Read, field: &str, name: &str) -> Result<String, Stop> {
+    let name = name.trim().trim_start_matches('@');
+    let rule = || format!("nobody is called {name:.60}; peers shows who is there");
+    Ok(called(state, name)?.ok_or_else(|| Rejection::invalid(field, rule()))?.id)
+}
+
+/// Returns somebody's name, or else the id.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn name_of(state: &impl Read, id: &str) -> Result<String, Fault> {
+    let name = caller_row(state, id)?.map(|row| row.name).filter(|name| !name.is_empty());
+    Ok(name.unwrap_or_else(|| id.into()))
+}

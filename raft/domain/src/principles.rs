@@ -1,0 +1,164 @@
+//! Lessons and principles: what two finished tasks of a project have taught is shown to its new
+//! conversations, until a person takes it back.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::command::PrincipleCommand;
+use crate::command::tasks::TaskStatus;
+use crate::context::{Context, Stop};
+use crate::event::Event;
+use crate::limits::team;
+use crate::rejection::{Rejection, Thing};
+use crate::reply::Reply;
+use crate::store::{Direction, Fault, Read, Store};
+use crate::tables::LESSONS;
+use crate::{board, conversations, events, people, tally, tasks, texts};
+
+/// What tasks have taught.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Lesson {
+    /// Its number.
+    #[n(0)]
+    pub id: u64,
+    /// The project of those tasks; empty for all.
+    #[n(1)]
+    pub project: String,
+    /// What it says.
+    #[n(2)]
+    pub text: String,
+    /// The first tasks in which it was seen.
+    #[n(3)]
+    pub tasks: Vec<u64>,
+    /// How much it counts.
+    #[n(4)]
+    pub rank: Rank,
+}
+
+/// How much a lesson counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
+pub enum Rank {
+    /// It was seen once, or the project has no room for another principle.
+    #[n(0)]
+    Lesson,
+    /// New conversations are shown it.
+    #[n(1)]
+    Principle,
+    /// A person has taken it back.
+    #[n(2)]
+    Retired,
+}
+
+/// Returns all lessons, newest first.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn list(state: &impl Read) -> Result<Vec<Lesson>, Fault> {
+    LESSONS.rows(state, LESSONS.all(), Direction::Reverse).map(|row| Ok(row?.1)).collect()
+}
+
+/// Returns the principles for whoever works in a folder: the newest 20.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn of_folder(state: &impl Read, path: &str) -> Result<Vec<String>, Fault> {
+    let holds = |it: &Lesson| it.rank == Rank::Principle && board::is_in_project(path, &it.project);
+    Ok(list(state)?
+        .into_iter()
+        .filter(holds)
+        .take(team::PRINCIPLES_MAX)
+        .map(|it| it.text)
+        .collect())
+}
+
+pub(crate) fn run(
+    context: &mut Context<'_, impl Store>,
+    command: &PrincipleCommand,
+) -> Result<Reply, Stop> {
+    let all = list(context.state)?;
+    let lesson = match command {
+        PrincipleCommand::Learn { task, text } => learn(context, &all, *task, text)?,
+        PrincipleCommand::Pin(id) => ranked(context, &all, *id, Rank::Principle)?,
+        PrincipleCommand::Retire(id) => ranked(context, &all, *id, Rank::Retired)?,
+    };
+    conversations::mark_active(context)?;
+    if all.iter().any(|before| before.id == lesson.id && before.rank != lesson.rank) {
+        let action =
+            if lesson.rank == Rank::Retired { "principle.retire" } else { "principle.adopt" };
+        let project = Some(lesson.project.clone()).filter(|project| !project.is_empty());
+        events::record(context, action, project, Some(lesson.text.clone()))?;
+    }
+    LESSONS.put(context.state, lesson.id, &lesson)?;
+    context.events.push(Event::Team);
+    Ok(Reply::Numbered { id: lesson.id })
+}
+
+fn learn(
+    context: &mut Context<'_, impl Store>,
+    all: &[Lesson],
+    task: u64,
+    text: &str,
+) -> Result<Lesson, Stop> {
+    let text = texts::said("text", text, team::LESSON_CHARS_MAX)?;
+    let found = tasks::task(context.state, task)?;
+    let found = found.ok_or_else(|| Rejection::not_found(Thing::Task, task))?;
+    // Anybody can complete a task without criteria, and so could write to all who come later.
+    let Some(work) = found.work.filter(|_| found.status == TaskStatus::Completed) else {
+        return Err(
+            Rejection::invalid("taskId", "must be a task that was accepted on the board").into()
+        );
+    };
+    let known = all.iter().find(|it| it.project == work.project && words(&it.text).eq(words(text)));
+    let Some(mut lesson) = known.cloned() else {
+        if all.len() >= team::LESSONS_MAX {
+            let oldest = all.iter().rfind(|lesson| lesson.rank != Rank::Principle);
+            let full = || Rejection::full("principles: there are 1,000; have some retired");
+            LESSONS.delete(context.state, oldest.ok_or_else(full)?.id)?;
+        }
+        let (id, tasks) = (tally::count(context.state, "lessons_learnt")?, Vec::from([task]));
+        return Ok(Lesson {
+            id,
+            project: work.project,
+            text: text.into(),
+            tasks,
+            rank: Rank::Lesson,
+        });
+    };
+    if !lesson.tasks.contains(&task) && lesson.tasks.len() < team::SOURCES_MAX {
+        lesson.tasks.push(task);
+    }
+    if lesson.rank == Rank::Lesson && lesson.tasks.len() > 1 && has_room(all, &lesson) {
+        lesson.rank = Rank::Principle;
+    }
+    Ok(lesson)
+}
+
+fn ranked(
+    context: &Context<'_, impl Store>,
+    all: &[Lesson],
+    id: u64,
+    rank: Rank,
+) -> Result<Lesson, Stop> {
+    people::check_person(context)?;
+    let found = all.iter().find(|lesson| lesson.id == id);
+    let lesson = found.ok_or_else(|| Rejection::not_found(Thing::Lesson, id))?;
+    if rank == Rank::Principle && !has_room(all, lesson) {
+        return Err(Rejection::full("principles: this project has 20; retire one first").into());
+    }
+    Ok(Lesson { rank, ..lesson.clone() })
+}
+
+fn has_room(all: &[Lesson], new: &Lesson) -> bool {
+    let is_other =
+        |it: &&Lesson| it.rank == Rank::Principle && it.project == new.project && it.id != new.id;
+    all.iter().filter(is_other).count() < team::PRINCIPLES_MAX
+}
+
+/// Returns the words by which two lessons are the same. Beyond ASCII, letter case differs between
+/// versions of Unicode.
+fn words(text: &str) -> impl Iterator<Item = String> {
+    text.trim_end_matches(['.', '!']).split_whitespace().map(str::to_ascii_lowercase)
+}

@@ -1,0 +1,121 @@
+//! Reminders. The entry that deletes one puts its letter into the inbox, so it comes once, whoever
+//! leads and whoever sleeps.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::alarms::{self, Alarm};
+use crate::command::ReminderCommand;
+use crate::command::board::When;
+use crate::context::{Context, Stop};
+use crate::event::Event;
+use crate::limits::team;
+use crate::mail::{self, Subject};
+use crate::rejection::{Rejection, Thing};
+use crate::reply::Reply;
+use crate::store::{Direction, Fault, Read, Store};
+use crate::tables::REMINDERS;
+use crate::{conversations, people, tally, texts};
+
+/// A reminder that is still to come.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Reminder {
+    /// Its number.
+    #[n(0)]
+    pub id: u64,
+    /// Who has set it.
+    #[n(1)]
+    pub by: String,
+    /// Whom it reminds.
+    #[n(2)]
+    pub to: String,
+    /// Of what.
+    #[n(3)]
+    pub text: String,
+    /// When, milliseconds since 1970.
+    #[n(4)]
+    pub at: u64,
+}
+
+/// Returns the reminders that are still to come, the next one first.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn list(state: &impl Read) -> Result<Vec<Reminder>, Fault> {
+    let rows = REMINDERS.rows(state, REMINDERS.all(), Direction::Forward);
+    let mut all = rows.map(|row| Ok(row?.1)).collect::<Result<Vec<_>, Fault>>()?;
+    all.sort_by_key(|reminder| reminder.at);
+    Ok(all)
+}
+
+pub(crate) fn run(
+    context: &mut Context<'_, impl Store>,
+    command: &ReminderCommand,
+) -> Result<Reply, Stop> {
+    let id = match command {
+        ReminderCommand::Set { to, text, at } => set(context, to.as_deref(), text, *at)?,
+        ReminderCommand::Cancel(id) => cancel(context, *id)?,
+    };
+    conversations::mark_active(context)?;
+    context.events.push(Event::Team);
+    Ok(Reply::Numbered { id })
+}
+
+fn set(
+    context: &mut Context<'_, impl Store>,
+    to: Option<&str>,
+    text: &str,
+    when: When,
+) -> Result<u64, Stop> {
+    let (by, text) = (context.caller()?.id.clone(), text.trim_matches(texts::is_blank));
+    if text.is_empty() {
+        return Err(Rejection::invalid("text", "is blank; say of what to remind").into());
+    }
+    texts::check_length("text", text, team::NOTE_CHARS_MAX)?;
+    let at = alarms::moment(context.now, when)?;
+    let to = to.map_or(Ok(by.clone()), |name| people::named_in(context.state, "to", name))?;
+    if !to.contains(':') {
+        let rule = "is missing, and an instance has no inbox; name a conversation or person";
+        return Err(Rejection::invalid("to", rule).into());
+    }
+    let all = list(context.state)?;
+    let own = all.iter().filter(|reminder| reminder.by == by).count();
+    if all.len() >= team::REMINDERS_MAX || own >= team::OWN_REMINDERS_MAX {
+        let what = "reminders: a caller has at most 100, and all have 1,000; cancel some";
+        return Err(Rejection::full(what).into());
+    }
+    let id = tally::count(context.state, "reminders_set")?;
+    REMINDERS.put(context.state, id, &Reminder { id, by, to, text: text.into(), at })?;
+    alarms::set(context, Alarm::Reminder, id, None, Some(at))?;
+    Ok(id)
+}
+
+fn cancel(context: &mut Context<'_, impl Store>, id: u64) -> Result<u64, Stop> {
+    let caller = &context.caller()?.id;
+    let own = REMINDERS.get(context.state, id)?.filter(|it| it.by == *caller || it.to == *caller);
+    let reminder = own.ok_or_else(|| Rejection::not_found(Thing::Reminder, id))?;
+    REMINDERS.delete(context.state, id)?;
+    alarms::set(context, Alarm::Reminder, id, Some(reminder.at), None)?;
+    Ok(id)
+}
+
+/// Returns whether somebody is still to be reminded, and so has to be kept.
+pub(crate) fn are_for(all: &[Reminder], id: &str) -> bool {
+    all.iter().any(|reminder| reminder.to == id)
+}
+
+/// Sends a reminder whose time has come.
+pub(crate) fn ring(context: &mut Context<'_, impl Store>, id: u64) -> Result<(), Fault> {
+    let Reminder { by, to, text, .. } = REMINDERS.must(context.state, id)?;
+    REMINDERS.delete(context.state, id)?;
+    context.events.push(Event::Team);
+    let text = if by == to {
+        format!("Reminder: {text}")
+    } else {
+        format!("Reminder from {}: {text}", people::name_of(context.state, &by)?)
+    };
+    mail::tell(context, &to, &Subject::Reminder(id), &text, true)
+}

@@ -1,0 +1,120 @@
+//! Rooms: the global chat, meetings, and named rooms have one kind of history, cursors, mentions
+//! and gates.
+//!
+//! A named room is a meeting whose id is its name. It has no drafts, since those end a meeting, and
+//! it is nobody's default: whoever speaks there says so. Names begin with a letter, and the ids of
+//! other meetings with a digit.
+
+pub mod gates;
+pub(crate) mod mentions;
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::command::meetings::{Approver, MeetingCommand, Mode, Since};
+use crate::command::{Room, RoomCommand};
+use crate::context::{Context, Stop};
+use crate::limits::{NAME_CHARS_MAX, team};
+use crate::meetings::{self, Meeting, Phase};
+use crate::rejection::Rejection;
+use crate::reply::Reply;
+use crate::store::{Direction, Fault, KeyRange, Read, Store};
+use crate::tables;
+
+/// What the global chat is called.
+const GLOBAL: &str = "global";
+
+/// Returns whether the id of a meeting is the name of a room.
+#[must_use]
+pub fn is_named(id: &str) -> bool {
+    id.starts_with(|first: char| first.is_ascii_lowercase())
+}
+
+/// Returns what tools call a room.
+#[must_use]
+pub fn id_of(room: &Room) -> &str {
+    match room {
+        Room::Global => GLOBAL,
+        Room::Meeting(id) => id,
+    }
+}
+
+/// Returns the named rooms that are open, by name.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn list(state: &impl Read) -> Result<Vec<Meeting>, Fault> {
+    let mut open = Vec::new();
+    for row in tables::MEETINGS.rows(state, named(), Direction::Forward) {
+        open.extend(Some(row?.1).filter(|room| room.phase == Phase::Active));
+    }
+    Ok(open)
+}
+
+/// Returns the ids of those who have joined a room or meeting.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn members(state: &impl Read, id: &str) -> Result<Vec<String>, Fault> {
+    let range = tables::MEETING_MEMBERS.beginning::<String>(id);
+    tables::MEETING_MEMBERS.keys(state, range, Direction::Forward).map(|key| Ok(key?.1)).collect()
+}
+
+fn named() -> KeyRange {
+    KeyRange { start: tables::MEETINGS.key("a"), ..tables::MEETINGS.all() }
+}
+
+pub(crate) fn run(
+    context: &mut Context<'_, impl Store>,
+    command: &RoomCommand,
+) -> Result<Reply, Stop> {
+    match command {
+        RoomCommand::Enter { name, topic, mode } => enter(context, name, topic, *mode),
+        RoomCommand::Gates { room, on } => gates::switch(context, room, *on),
+    }
+}
+
+fn enter(
+    context: &mut Context<'_, impl Store>,
+    name: &str,
+    topic: &str,
+    mode: Mode,
+) -> Result<Reply, Stop> {
+    open(context, name, topic)?;
+    let (approver, since) = (Approver::Optional, Since::Unsaid);
+    meetings::run(context, &MeetingCommand::Join { meeting: name.into(), mode, approver, since })
+}
+
+/// Opens a named room, unless it is open.
+pub(crate) fn open(
+    context: &mut Context<'_, impl Store>,
+    name: &str,
+    topic: &str,
+) -> Result<(), Stop> {
+    check_name(name)?;
+    match meetings::meeting(context.state, name)? {
+        Some(room) if room.phase == Phase::Active => Ok(()),
+        Some(room) => meetings::activate(context, &room),
+        None => {
+            if tables::MEETINGS.count(context.state, named(), team::ROOMS_MAX)? >= team::ROOMS_MAX {
+                let what = "rooms: there are 256, which is the limit; use one, or start a meeting";
+                return Err(Rejection::full(what).into());
+            }
+            meetings::create(context, name, if topic.is_empty() { name } else { topic })
+        }
+    }
+}
+
+fn check_name(name: &str) -> Result<(), Rejection> {
+    let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_');
+    if name == GLOBAL {
+        return Err(Rejection::invalid("name", "is global, where everybody is; choose another"));
+    }
+    if is_named(name) && name.len() <= NAME_CHARS_MAX && name.bytes().all(is_allowed) {
+        return Ok(());
+    }
+    let rule =
+        format!("must begin with a letter, and have at most {NAME_CHARS_MAX} of a-z 0-9 - _");
+    Err(Rejection::invalid("name", rule))
+}

@@ -1,0 +1,292 @@
+//! Gates against endless chatter: they hold messages of agents, never those of people.
+//!
+//! Checking a message is applying it, so no two nodes let two through. A held message is kept for
+//! people to see until its sender says something else. Named rooms have gates from the start; the
+//! global chat and meetings when a person says so, since programs that post there never met any.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::chat::{self, room_key};
+use crate::command::Room;
+use crate::context::{Context, Stop};
+use crate::event::Event;
+use crate::limits::team;
+use crate::reply::{IdRange, Reply};
+use crate::store::{Direction, Fault, Read, Store};
+use crate::{FIFTH_VERSION, conversations, events, meetings, people, tables, tally};
+
+/// Why a message is held, in the order of the checks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
+pub enum Gate {
+    /// Its sender has tried more than 30 within a minute.
+    #[n(0)]
+    Rate,
+    /// It says what its sender, or the room, has said last.
+    #[n(1)]
+    Repeated,
+    /// Its sender has not read what others have said.
+    #[n(2)]
+    Unread,
+    /// No person is present, and the agents have had a message each.
+    #[n(3)]
+    Lapping,
+    /// A person is present, and the agents have said as much as the room bears.
+    #[n(4)]
+    Cap,
+}
+
+impl Gate {
+    /// All of them.
+    pub const ALL: [Self; 5] = [Self::Rate, Self::Repeated, Self::Unread, Self::Lapping, Self::Cap];
+
+    /// Returns the name of its counter.
+    #[must_use]
+    pub fn counter(self) -> &'static str {
+        match self {
+            Self::Rate => "held_rate",
+            Self::Repeated => "held_repeated",
+            Self::Unread => "held_unread",
+            Self::Lapping => "held_lapping",
+            Self::Cap => "held_cap",
+        }
+    }
+
+    /// Returns its word.
+    #[must_use]
+    pub fn word(self) -> &'static str {
+        self.counter().trim_start_matches("held_")
+    }
+}
+
+/// What agents have said in a room since a person spoke.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Round {
+    /// Whether the gates are on, if a person has said so.
+    #[n(0)]
+    is_gated: Option<bool>,
+    /// When a person spoke last.
+    #[n(1)]
+    person_tick: Option<u64>,
+    /// How many messages have passed the gates since.
+    #[n(2)]
+    pub(crate) messages: u32,
+    /// From whom.
+    #[n(3)]
+    speakers: Vec<String>,
+    /// How many passed in earlier rounds, the newest last.
+    #[n(4)]
+    earlier: Vec<u32>,
+    /// How many messages have woken somebody by a mention.
+    #[n(5)]
+    pub(super) calls: u32,
+    /// When an agent mentioned somebody last.
+    #[n(6)]
+    pub(super) call_tick: u64,
+}
+
+/// What the gates of a room know of a speaker.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Voice {
+    /// When the minute began in which its attempts are counted.
+    #[n(0)]
+    minute_tick: u64,
+    /// How many there were, held ones too.
+    #[n(1)]
+    attempts: u32,
+    /// The number of its last message.
+    #[n(2)]
+    last: u64,
+    /// Up to which message a gate has shown it what it had not read.
+    #[n(3)]
+    shown: u64,
+    /// What it could not say.
+    #[n(4)]
+    held: Option<Held>,
+}
+
+/// A message that was not posted.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Held {
+    /// Why.
+    #[n(0)]
+    pub gate: Gate,
+    /// What it says.
+    #[n(1)]
+    pub text: String,
+    /// When, milliseconds since 1970.
+    #[n(2)]
+    pub at: u64,
+}
+
+/// Returns whether messages of agents can be held in a room.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn is_on(state: &impl Read, room: &Room) -> Result<bool, Fault> {
+    is_gated(state, room, &round(state, room)?)
+}
+
+/// Returns what is held in a room, with its senders: of the first thousand speakers, at most
+/// `most`.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn held(state: &impl Read, room: &Room, most: usize) -> Result<Vec<(String, Held)>, Fault> {
+    let range = tables::VOICES.beginning::<tables::RoomKey>(room_key(room));
+    let mut found = Vec::new();
+    for row in tables::VOICES.rows(state, range, Direction::Forward).take(team::WALK_MAX) {
+        let ((_, speaker), voice) = row?;
+        found.extend(voice.held.map(|held| (speaker, held)));
+    }
+    found.sort_by_key(|(_, held)| core::cmp::Reverse(held.at));
+    found.truncate(most);
+    Ok(found)
+}
+
+/// Returns how many messages a room bears while a person is present: the mean of its earlier rounds
+/// and twice their deviation, from 6 to 12.
+#[must_use]
+pub fn cap(earlier: &[u32]) -> u32 {
+    let sum_of = |power| {
+        let each = earlier.iter().map(|round| u64::from(*round).saturating_pow(power));
+        each.fold(0, u64::saturating_add)
+    };
+    let (count, sum, squares) = (sum_of(0), sum_of(1), sum_of(2));
+    if count < 3 {
+        return team::ROUND_MIN;
+    }
+    // cap ≥ mean + 2σ, times the count and squared: there are no floats here.
+    let spread = count.saturating_mul(squares).saturating_sub(sum.saturating_pow(2));
+    let is_enough = |cap: &u32| {
+        let above = u64::from(*cap).saturating_mul(count).checked_sub(sum);
+        above.is_some_and(|above| above.saturating_pow(2) >= spread.saturating_mul(4))
+    };
+    (team::ROUND_MIN..team::ROUND_MAX).find(is_enough).unwrap_or(team::ROUND_MAX)
+}
+
+pub(super) fn round(state: &impl Read, room: &Room) -> Result<Round, Fault> {
+    Ok(tables::ROUNDS.get(state, room_key(room))?.unwrap_or_default())
+}
+
+fn is_gated(state: &impl Read, room: &Room, round: &Round) -> Result<bool, Fault> {
+    match (round.is_gated, room) {
+        (Some(is_on), _) => Ok(is_on),
+        (None, Room::Global) => Ok(false),
+        (None, Room::Meeting(id)) => Ok(super::is_named(id) || is_on(state, &Room::Global)?),
+    }
+}
+
+pub(super) fn switch(
+    context: &mut Context<'_, impl Store>,
+    room: &Room,
+    on: bool,
+) -> Result<Reply, Stop> {
+    people::check_person(context)?;
+    if let Room::Meeting(id) = room {
+        meetings::existing(context.state, id)?;
+    }
+    conversations::mark_active(context)?;
+    let round = Round { is_gated: Some(on), ..round(context.state, room)? };
+    tables::ROUNDS.put(context.state, room_key(room), &round)?;
+    let detail = if on { "on" } else { "off" };
+    events::record(context, "room.gates", Some(super::id_of(room).into()), Some(detail.into()))?;
+    context.events.push(Event::Team);
+    Ok(Reply::Done)
+}
+
+/// Takes the caller's message through the gates; `id` is the number that it would get. Returns the
+/// answer if it is held.
+pub(crate) fn pass(
+    context: &mut Context<'_, impl Store>,
+    room: &Room,
+    id: u64,
+    text: &str,
+) -> Result<Option<Reply>, Stop> {
+    if context.version < FIFTH_VERSION {
+        return Ok(None);
+    }
+    let (from, key, now) = (&context.caller()?.id, room_key(room), context.now);
+    let mut round = round(context.state, room)?;
+    if people::is_person(from) {
+        round.begin(now.tick);
+        tables::ROUNDS.put(context.state, key, &round)?;
+        return Ok(None);
+    }
+    if !is_gated(context.state, room, &round)? {
+        return Ok(None);
+    }
+    let mut voice = tables::VOICES.get(context.state, (key, from))?.unwrap_or_default();
+    let read = chat::cursor(context.state, room, from)?.map_or(0, |cursor| cursor.taken);
+    let latest = id.saturating_sub(1);
+    let unread = IdRange { after: read.max(voice.shown).max(voice.last), upto: latest };
+    let gate = if !voice.attempt(now.tick) {
+        Some(Gate::Rate)
+    } else if is_repeated(context.state, room, [voice.last, latest], text)? {
+        Some(Gate::Repeated)
+    } else if unread.after < latest && chat::has_news(context.state, room, unread.after, from)? {
+        voice.shown = latest;
+        Some(Gate::Unread)
+    } else {
+        round.admit(from, now.tick)
+    };
+    voice.held = gate.map(|gate| Held { gate, text: text.into(), at: now.at });
+    if let Some(gate) = gate {
+        tally::count(context.state, gate.counter())?;
+        context.events.push(Event::Team);
+    } else {
+        voice.last = id;
+        tables::ROUNDS.put(context.state, key, &round)?;
+    }
+    tables::VOICES.put(context.state, (key, from), &voice)?;
+    let unread = if gate == Some(Gate::Unread) { unread } else { IdRange::default() };
+    Ok(gate.map(|gate| Reply::Held { gate, room: room.clone(), unread }))
+}
+
+fn is_repeated(state: &impl Read, room: &Room, ids: [u64; 2], text: &str) -> Result<bool, Fault> {
+    for id in ids {
+        if chat::message(state, room, id)?.is_some_and(|said| said.text.trim() == text.trim()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+impl Voice {
+    /// Counts an attempt, and returns whether it is within the rate.
+    fn attempt(&mut self, tick: u64) -> bool {
+        if self.attempts == 0 || tick.saturating_sub(self.minute_tick) >= team::MINUTE_TICKS {
+            (self.minute_tick, self.attempts) = (tick, 0);
+        }
+        self.attempts = self.attempts.saturating_add(1);
+        self.attempts <= team::ATTEMPTS_MAX
+    }
+}
+
+impl Round {
+    /// Begins a new one: a person has spoken.
+    fn begin(&mut self, tick: u64) {
+        if self.messages > 0 {
+            self.earlier.push(self.messages);
+            self.earlier.drain(..self.earlier.len().saturating_sub(team::ROUNDS_KEPT));
+        }
+        (self.person_tick, self.messages, self.calls) = (Some(tick), 0, 0);
+        self.speakers.clear();
+    }
+
+    /// Counts a message, and returns the gate that holds it if it is one too many.
+    fn admit(&mut self, from: &str, tick: u64) -> Option<Gate> {
+        if !self.speakers.iter().any(|speaker| speaker == from) {
+            self.speakers.push(from.into());
+        }
+        self.messages = self.messages.saturating_add(1);
+        if self.person_tick.is_some_and(|last| tick.saturating_sub(last) < team::PRESENT_TICKS) {
+            return (self.messages > cap(&self.earlier)).then_some(Gate::Cap);
+        }
+        let speakers = u32::try_from(self.speakers.len()).unwrap_or(u32::MAX);
+        (self.messages > speakers.min(team::ROUND_MAX)).then_some(Gate::Lapping)
+    }
+}

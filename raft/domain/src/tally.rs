@@ -1,0 +1,22 @@
+//! Counters of what a team does, by name: the same on every node, and never reset.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+
+use crate::store::{Direction, Fault, Read, Store};
+use crate::tables::TALLY;
+
+/// Returns all counters that are not zero.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn all(state: &impl Read) -> Result<BTreeMap<String, u64>, Fault> {
+    TALLY.rows(state, TALLY.all(), Direction::Forward).collect()
+}
+
+/// Counts one more, and returns how many that makes.
+pub(crate) fn count(state: &mut impl Store, name: &'static str) -> Result<u64, Fault> {
+    let count = TALLY.get(state, name)?.unwrap_or_default().saturating_add(1);
+    TALLY.put(state, name, &count)?;
+    Ok(count)
+}
