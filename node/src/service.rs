@@ -8,16 +8,19 @@
 pub(crate) mod agents;
 pub(crate) mod assets;
 mod backup;
+pub(crate) mod board;
 pub(crate) mod caller;
 mod chat;
 pub(crate) mod cluster;
 mod conversations;
+mod decisions;
 pub(crate) mod delivery;
 mod dispatch;
 mod documents;
 mod errors;
 mod events;
 pub(crate) mod export;
+pub(crate) mod gates;
 pub(crate) mod hook;
 pub(crate) mod invites;
 mod mail;
@@ -27,19 +30,23 @@ mod names;
 mod parts;
 pub(crate) mod people;
 mod posting;
+mod principles;
 pub(crate) mod program;
 mod projects;
 pub(crate) mod questions;
 pub(crate) mod quota;
 pub(crate) mod receipts;
 mod recent_callers;
+mod reminders;
 mod revisions;
+mod rooms;
 mod tasks;
 pub(crate) mod time;
 pub(crate) mod upgrade;
 pub(crate) mod uploads;
 pub(crate) mod verdict;
 pub(crate) mod versions;
+mod when;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,7 +56,7 @@ use nexus_contract::http::ToolCall;
 use nexus_contract::{ApiError, ErrorCode, ReadMarks, catalog, ids};
 use nexus_domain::command::{Client, ConversationCommand};
 use nexus_domain::conversations::caller_row;
-use nexus_domain::{Actor, Command, Fault, Rejection, requests};
+use nexus_domain::{Actor, Command, Fault, Rejection, Reply, requests};
 use nexus_raft::{Cluster, Committed, Fresh, ProposeError, Request, View};
 use nexus_rt::{Backoff, Clock, Jobs};
 use serde_json::{Map, Value};
@@ -424,6 +431,27 @@ impl Service {
         marks.missing_your_write = None;
         marks.applied_here = Some(false);
         Ok(AfterWrite { value: fresh.value, includes_write: false, marks })
+    }
+
+    /// Answers a call that may write something first: with what a state says that has the write.
+    async fn write_and_read<T: serde::Serialize + Send>(
+        &self,
+        call: &Call<'_>,
+        command: Option<Command>,
+        query: impl FnOnce(&View<'_>, &Reply) -> Result<Result<T, ApiError>, Fault> + Send,
+    ) -> ToolResult {
+        let Some(command) = command else {
+            let fresh = self.read(|view| query(view, &Reply::Done)).await?;
+            return self.marks(call, &fresh).stamp(&fresh.value?);
+        };
+        let committed = self.propose(call, command).await.map_err(errors::explain_missing)?;
+        let look = |view: &View<'_>| query(view, &committed.reply);
+        let after = self.read_after_write(call, &committed, look).await?;
+        if !after.includes_write {
+            let text = "it is done, but this node is too far behind to show it: look later";
+            return Err(errors::done_but_not_visible(text, call.request_id));
+        }
+        after.marks.stamp(&after.value?)
     }
 
     /// Returns the marks that tell a reader how old an answer is.

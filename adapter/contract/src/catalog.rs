@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use crate::tool::ToolSpec;
 use crate::{
-    chat, conversations, documents, events, mail, maintenance, meetings, projects, receipts,
-    steering, tasks,
+    board, chat, conversations, decisions, documents, events, mail, maintenance, meetings,
+    principles, projects, receipts, reminders, rooms, steering, tasks,
 };
 
 /// The functions that make the tools of a family.
@@ -15,7 +15,7 @@ type Makers = &'static [fn() -> ToolSpec];
 
 /// Every family of tools, in the order in which clients see them. Nothing else affects the order,
 /// so that a client's cached list stays valid.
-const FAMILIES: [(Kind, Makers); 11] = [
+const FAMILIES: [(Kind, Makers); 16] = [
     (Kind::Talk, conversations::TOOLS),
     (Kind::Talk, mail::TOOLS),
     (Kind::Talk, chat::TOOLS),
@@ -27,6 +27,11 @@ const FAMILIES: [(Kind, Makers); 11] = [
     (Kind::Work, maintenance::TOOLS),
     (Kind::Talk, receipts::TOOLS),
     (Kind::Work, steering::TOOLS),
+    (Kind::Talk, board::TOOLS),
+    (Kind::Talk, rooms::TOOLS),
+    (Kind::Talk, decisions::TOOLS),
+    (Kind::Talk, reminders::TOOLS),
+    (Kind::Talk, principles::TOOLS),
 ];
 
 /// Whether it matters who calls a tool.

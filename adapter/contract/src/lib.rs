@@ -42,12 +42,14 @@
 
 pub mod agents;
 pub mod approvals;
+pub mod board;
 pub mod browsers;
 pub mod catalog;
 pub mod chat;
 pub mod coding;
 pub mod conversations;
 mod conversion;
+pub mod decisions;
 pub mod documents;
 pub mod error;
 pub mod events;
@@ -61,9 +63,12 @@ pub mod maintenance;
 pub mod marks;
 pub mod meetings;
 pub mod moving;
+pub mod principles;
 pub mod projects;
 pub mod receipts;
 mod remarks;
+pub mod reminders;
+pub mod rooms;
 mod schema;
 pub mod spelling;
 pub mod steering;
@@ -74,6 +79,7 @@ pub mod text;
 pub mod tool;
 pub mod upgrade;
 pub mod validate;
+pub mod workshops;
 
 pub use error::{ApiError, ErrorCode};
 pub use marks::ReadMarks;

@@ -131,3 +131,12 @@ pub const PROJECT_ID_PATTERN: &str = "^[A-Za-z0-9._-]+$";
 
 /// Violations that one error names. The rest are only counted.
 pub const VIOLATIONS_SHOWN_MAX: usize = 5;
+
+/// How much somebody says with a move on the board, a reminder or a decision.
+pub const REMARK_CHARS_MAX: u32 = 2_000;
+/// How long a criterion, a question or an option is.
+pub const LINE_CHARS_MAX: u32 = 300;
+/// How much output evidence has.
+pub const OUTPUT_CHARS_MAX: u32 = 8_000;
+/// How long a diff is that is handed in.
+pub const DIFF_BYTES_MAX: u32 = 65_536;

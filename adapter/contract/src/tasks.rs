@@ -1,4 +1,5 @@
-//! Tasks: work that people and conversations give each other. The cluster does not execute them.
+//! Tasks: work that people and conversations give each other. Those with criteria are on the
+//! [`crate::board`].
 //!
 //! If several callers claim a task at once, exactly one succeeds. Each gives the state in which it
 //! last saw the task (`expected_status`, `expected_updated_at`). If the state has changed since,
@@ -8,6 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use crate::board::{Risk, Work};
 use crate::limits;
 use crate::marks::is_false;
 use crate::schema::{KnownId, brief, no_description};
@@ -118,6 +120,9 @@ pub struct Task {
     pub updated_by_name: Option<String>,
     /// The time to live in milliseconds, after which an unfinished task fails.
     pub ttl: Option<u64>,
+    /// What the board knows of it, if it has criteria.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub board: Option<Work>,
 }
 
 /// Arguments of `create_task`.
@@ -150,6 +155,49 @@ pub struct CreateTaskInput {
     #[schemars(range(min = 1, max = limits::TASK_TTL_MILLIS_MAX), transform = brief)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl: Option<u64>,
+    /// For acceptance; with these it is handed out (board).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub criteria: Option<Vec<String>>,
+    /// Who is to do it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<KnownId>", transform = no_description)]
+    pub owner: Option<String>,
+    /// Who accepts it; else its author.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<KnownId>", transform = no_description)]
+    pub approver: Option<String>,
+    /// The tasks that have to be done before.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(with = "Vec<KnownId>", transform = no_description)]
+    pub depends_on: Vec<String>,
+    /// With a high one, a person confirms it first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = no_description)]
+    pub risk: Option<Risk>,
+    /// Name of its folder.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::LINE_CHARS_MAX), transform = brief)]
+    pub project: Option<String>,
+    /// Default 30m.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::ID_CHARS_MAX), transform = brief)]
+    pub lease: Option<String>,
+    /// After how many tokens a person is asked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1), transform = brief, transform = no_description)]
+    pub max_tokens: Option<u64>,
+}
+
+impl CreateTaskInput {
+    /// Returns whether it gives something that only a task with criteria has.
+    #[must_use]
+    pub fn is_for_the_board(&self) -> bool {
+        let named = [&self.owner, &self.approver, &self.project, &self.lease];
+        named.iter().any(|name| name.is_some())
+            || !self.depends_on.is_empty()
+            || self.risk.is_some()
+            || self.max_tokens.is_some()
+    }
 }
 
 /// Result of `create_task`.
@@ -157,7 +205,7 @@ pub struct CreateTaskInput {
 pub struct CreateTaskOutput {
     /// The new task's id.
     pub task_id: String,
-    /// Always pending.
+    /// Pending, unless it has begun with its owner.
     pub status: TaskStatus,
     /// The result in words. Names another unfinished task with the same target, if there is one.
     pub message: String,
@@ -180,6 +228,9 @@ impl Tool for CreateTask {
 
     fn check(input: &CreateTaskInput) -> Result<(), Violation> {
         check_title(input.title.as_deref())?;
+        if input.criteria.is_some() && input.ttl.is_some() {
+            return Err(Violation::new("ttl", "is given with criteria; give a lease instead"));
+        }
         check_metadata(input.metadata.as_ref())
     }
 }

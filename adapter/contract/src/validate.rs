@@ -29,6 +29,11 @@ pub struct Violation {
 }
 
 impl Violation {
+    /// Checks that a field is given which the action of a call needs.
+    pub(crate) fn unless(is_given: bool, field: &str) -> Result<(), Self> {
+        if is_given { Ok(()) } else { Err(Self::new(field, "is missing for this action; give it")) }
+    }
+
     /// Returns the violation of a field.
     pub fn new(field: impl Into<String>, message: impl Into<String>) -> Self {
         Self { field: field.into(), message: message.into() }

@@ -12,7 +12,7 @@ use nexus_contract::{CONTRACT_VERSION, ErrorCode};
 use serde_json::{Map, Value, json};
 
 /// The maximum size of the response to `tools/list` with all tools.
-const ALL_BYTES_MAX: usize = 22_000;
+const ALL_BYTES_MAX: usize = 26_000;
 /// The maximum size with the set `core`: about 2,000 tokens.
 const CORE_BYTES_MAX: usize = 6_000;
 
@@ -101,7 +101,7 @@ fn every_code_has_one_name_everywhere() {
 
 /// All tools: name, title, the hints for read-only, destructive and idempotent, and whether the
 /// result's schema is listed.
-const TABLE: [(&str, &str, [bool; 3], bool); 38] = {
+const TABLE: [(&str, &str, [bool; 3], bool); 43] = {
     const READS: [bool; 3] = [true, false, true];
     const ADDS: [bool; 3] = [false, false, false];
     const ADDS_ONCE: [bool; 3] = [false, false, true];
@@ -146,6 +146,11 @@ const TABLE: [(&str, &str, [bool; 3], bool); 38] = {
         ("host_maintenance", "Maintain Chat", REPLACES, false),
         ("receipts", "List Receipts", READS, false),
         ("coding_agents", "Coding Agents", REPLACES, false),
+        ("board", "Task Board", REPLACES, false),
+        ("room", "Rooms", REPLACES, false),
+        ("decide", "Decide", REPLACES, false),
+        ("remind", "Remind", REPLACES, false),
+        ("principles", "Principles", REPLACES, false),
     ]
 };
 
@@ -164,7 +169,7 @@ fn the_contract_is_the_table() {
     let count = |is: fn(&[bool; 3]) -> bool| whole.iter().filter(|(_, _, h, _)| is(h)).count();
     assert_eq!(count(|hints| hints[0]), 12, "tools that only read");
     assert_eq!(count(|hints| !hints[0] && !hints[1]), 9, "tools that only add");
-    assert_eq!(count(|hints| hints[1]), 17, "tools that replace or remove");
+    assert_eq!(count(|hints| hints[1]), 22, "tools that replace or remove");
     assert_eq!(whole.iter().filter(|(_, _, _, listed)| *listed).count(), 13);
 }
 

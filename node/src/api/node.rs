@@ -124,6 +124,9 @@ impl Node {
         metrics::gauge!("nexus_log_bytes").set(number(storage.log_bytes));
         metrics::gauge!("nexus_snapshot_index").set(number(storage.snapshot));
         metrics::gauge!("nexus_snapshot_bytes").set(number(storage.snapshot_bytes));
+        for (what, count) in self.service.tally() {
+            metrics::counter!("nexus_team_total", "what" => what).absolute(count);
+        }
         self.metrics.render()
     }
 

@@ -22,12 +22,12 @@ use super::caller::Caller;
 use super::meetings::{REMEDY, explain_error, reasons};
 use super::posting::{Posted, when_sent};
 use super::{
-    Call, Service, ToolOutput, ToolResult, errors, parts, take_or_look, time, write_marks,
+    Call, Service, ToolOutput, ToolResult, errors, parts, rooms, take_or_look, time, write_marks,
 };
 use crate::outbox::{Address, Post, QueuedMessage};
 
 /// How long a node that is behind waits for messages that were just taken.
-const APPLY_WAIT_MAX: Duration = Duration::from_secs(5);
+pub(super) const APPLY_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// `send_message`: posts to the given meeting, else to the newest one that the caller has joined,
 /// else to the global chat.
@@ -38,6 +38,7 @@ pub(super) async fn send_message(
 ) -> ToolResult {
     let identity = call.require_caller()?.identity();
     let SendMessageInput { message: text, category, meeting_id, draft } = input;
+    let meeting_id = meeting_id.as_deref().map(rooms::spelled);
     let is_draft = draft == Some(true);
     if is_draft && meeting_id.as_deref() == Some(GLOBAL) {
         let what = "meetingId: is global, and a draft needs a meeting; give the id of one";
@@ -60,6 +61,7 @@ pub(super) async fn send_message(
         Posted::Sent(committed) => committed,
         Posted::Queued(queued) => return queued_output(&queued, identity),
     };
+    service.check_passed(&call.require_caller()?.id, &committed).await?;
     let (meeting, id) = if let Reply::PostedIn { meeting, id } = &committed.reply {
         (meeting.clone(), *id)
     } else if let Reply::Posted { id } = &committed.reply {
@@ -67,23 +69,7 @@ pub(super) async fn send_message(
     } else {
         return Err(errors::unexpected_reply(call.tool));
     };
-    let message = match meeting.as_str() {
-        "" if meeting_id.is_none() => {
-            format!("Message {id} is posted to the global chat.{}", service.meeting_beside()?)
-        }
-        "" => format!("Message {id} is posted to the global chat."),
-        meeting if is_draft => format!(
-            "Message {id} is the current draft of meeting {meeting}: each required approver, \
-             including you if you are one, now takes a stance on it (stance)."
-        ),
-        meeting if meeting_id.is_none() => {
-            format!(
-                "Message {id} is posted to meeting {meeting}, your default while it is active; \
-                 meetingId {GLOBAL} is the chat of all."
-            )
-        }
-        meeting => format!("Message {id} is posted to meeting {meeting}."),
-    };
+    let message = service.posted(id, &meeting, meeting_id.is_none(), is_draft)?;
     let undecided = if is_draft {
         let found = service.cluster.read_local(|view| meetings::approvals(view, &meeting, id));
         found.map_err(errors::read_failed)?.and_then(|found| reasons::undecidable(&found))
@@ -126,6 +112,36 @@ fn queued_output(queued: &QueuedMessage, identity: Identity) -> ToolResult {
 }
 
 impl Service {
+    /// Says where a message has gone; `meeting` is empty for the global chat.
+    fn posted(
+        &self,
+        id: u64,
+        meeting: &str,
+        is_default: bool,
+        is_draft: bool,
+    ) -> Result<String, ApiError> {
+        Ok(match meeting {
+            "" if is_default => {
+                format!("Message {id} is posted to the global chat.{}", self.meeting_beside()?)
+            }
+            "" => format!("Message {id} is posted to the global chat."),
+            room if nexus_domain::rooms::is_named(room) => {
+                format!("Message {id} is posted to room {room}.")
+            }
+            meeting if is_draft => format!(
+                "Message {id} is the current draft of meeting {meeting}: each required approver, \
+                 including you if you are one, now takes a stance on it (stance)."
+            ),
+            meeting if is_default => {
+                format!(
+                    "Message {id} is posted to meeting {meeting}, your default while it is active; \
+                     meetingId {GLOBAL} is the chat of all."
+                )
+            }
+            meeting => format!("Message {id} is posted to meeting {meeting}."),
+        })
+    }
+
     /// Returns a hint for those who have posted to the global chat while a meeting is active: it
     /// was the default of everybody once.
     fn meeting_beside(&self) -> Result<String, ApiError> {
@@ -164,8 +180,9 @@ fn address_of(id: &str) -> Address {
 }
 
 /// Returns the room that an id names.
-fn room_of(id: &str) -> command::Room {
-    if id == GLOBAL { command::Room::Global } else { command::Room::Meeting(id.to_owned()) }
+pub(super) fn room_of(id: &str) -> command::Room {
+    let id = rooms::spelled(id);
+    if id == GLOBAL { command::Room::Global } else { command::Room::Meeting(id) }
 }
 
 /// `read_messages`: returns unread messages or history, from where `send_message` would post.

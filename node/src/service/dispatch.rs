@@ -2,8 +2,10 @@
 //! services.
 
 use nexus_contract::ApiError;
+use nexus_contract::board::Board;
 use nexus_contract::chat::{ReadMessages, SendMessage};
 use nexus_contract::conversations::{Listen, Peers, SetProfile};
+use nexus_contract::decisions::Decide;
 use nexus_contract::documents::{
     GetGlobalDoc, GetGlobalStrategy, ListGlobalDocs, SyncGlobalDoc, UpdateGlobalStrategy,
 };
@@ -14,11 +16,14 @@ use nexus_contract::meetings::{
     ArchiveMeeting, EndMeeting, JoinMeeting, LeaveMeeting, ListMeetings, ReopenMeeting, Stance,
     StartMeeting,
 };
+use nexus_contract::principles::Principles;
 use nexus_contract::projects::{
     GetGlobalTopology, GetProject, HostDeleteProject, RenameProject, SearchProjects,
     SyncProjectAssets, UpdateProject, UploadProjectAsset,
 };
 use nexus_contract::receipts::Receipts;
+use nexus_contract::reminders::Remind;
+use nexus_contract::rooms::Rooms;
 use nexus_contract::steering::CodingAgents;
 use nexus_contract::tasks::{CancelTask, CreateTask, GetTask, ListTasks, UpdateTask};
 use nexus_contract::tool::Tool;
@@ -26,8 +31,8 @@ use nexus_contract::validate::{self, Checked};
 use serde_json::{Map, Value};
 
 use super::{
-    Call, Service, ToolResult, agents, assets, chat, conversations, documents, events, mail,
-    maintenance, meetings, projects, receipts, tasks,
+    Call, Service, ToolResult, agents, assets, board, chat, conversations, decisions, documents,
+    events, mail, maintenance, meetings, principles, projects, receipts, reminders, rooms, tasks,
 };
 
 /// Generates `run` from a table. A handler takes the service, the call, and the checked input of
@@ -89,6 +94,11 @@ dispatch! {
     HostMaintenance => maintenance::host_maintenance,
     Receipts => receipts::receipts,
     CodingAgents => agents::tool::coding_agents,
+    Board => board::board,
+    Rooms => rooms::room,
+    Decide => decisions::decide,
+    Remind => reminders::remind,
+    Principles => principles::principles,
 }
 
 /// Adds what the caller should know about its arguments to the note of an answer.

@@ -208,6 +208,27 @@ pub(super) fn explain_not_found(
     if error.code == ErrorCode::NotFound { not_found(field, what, remedy) } else { error }
 }
 
+/// Returns the error for something of a team that does not exist, with where to find what does.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the tools of a team name nothing else")]
+pub(super) fn missing(thing: Thing, id: impl std::fmt::Display) -> ApiError {
+    let (field, remedy) = match thing {
+        Thing::Task => ("taskId", "list_tasks shows the existing tasks"),
+        Thing::Decision => ("id", "decide with action list shows the existing ones"),
+        Thing::Reminder => ("cancel", "remind without arguments shows yours that are to come"),
+        Thing::Lesson => ("id", "principles with action list shows the existing ones"),
+        _ => return not_found("room", &id.to_string(), "room with action list shows the rooms"),
+    };
+    not_found(field, &format!("{thing} {id}"), remedy)
+}
+
+/// Replaces the log's word that something does not exist by that of [`missing`].
+pub(super) fn explain_missing(failed: WriteError) -> ApiError {
+    match failed.rejection {
+        Some(Rejection::NotFound { id, thing: Some(thing) }) => missing(thing, id),
+        _ => failed.error,
+    }
+}
+
 /// Returns the error for something that is not in the state that was read. A stale state may lack
 /// what is new, so it cannot show that something does not exist.
 pub(super) fn not_found_as_of(

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use nexus_contract::chat::Category;
 use nexus_domain::command::Room;
 use nexus_domain::{Fault, Read, bodies, chat, conversations, documents, events, mail};
-use nexus_domain::{limits, meetings, projects, tasks};
+use nexus_domain::{decisions, limits, meetings, projects, tasks};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -53,7 +53,8 @@ const README: &str = "\
 - `direct-messages.md`, `direct-messages.json` — messages between conversations
 - `projects/ID/` — `project.json`, notes in `notes.md`, files in `files/`, listed in `files.json`
 - `documents/`, `documents.json`, `strategy.md` — the documents of the whole cluster
-- `tasks.md`, `tasks.json` — tasks
+- `tasks.md`, `tasks.json` — tasks; `board.json` — what was done with them, and the evidence
+- `decisions.json`, `principles.json`, `reminders.json`
 - `conversations.json`, `events.json` — who was there, and what happened
 
 All times are in UTC.
@@ -73,6 +74,10 @@ pub(crate) fn write(state: &impl Read, folder: &Path) -> Result<Exported, Export
     write_projects(state, &mut root, &mut done)?;
     write_documents(state, &mut root, &mut done)?;
     write_tasks(state, &mut root, &mut done)?;
+    let made = decisions::newest(state).map(|row| super::decisions::shown(state, &row?));
+    root.json("decisions.json", &made.collect::<Result<Vec<_>, _>>()?)?;
+    root.json("principles.json", &super::principles::list(state)?)?;
+    root.json("reminders.json", &super::reminders::list(state, None)?)?;
     let machines = Machines::load(state)?;
     let mut known = Vec::new();
     let mut last = String::new();
@@ -281,18 +286,23 @@ fn write_tasks(
     done: &mut Exported,
 ) -> Result<(), ExportError> {
     let (mut list, mut text) = (Vec::new(), "# Tasks\n\n".to_owned());
-    let mut before = None;
+    let (mut before, mut histories) = (None, Vec::new());
     loop {
         let page = tasks::list(state, None, before, limits::TASKS_LIST_MAX)?;
         for row in &page.tasks {
-            let mut task = super::tasks::to_task(row)
-                .map_err(|error| Fault::at(&[], format!("task {}: {error}", row.id)))?;
+            let mut task = super::tasks::to_task(state, row)?;
             task.text = tasks::text(state, row.id)?;
             let title = task.title.as_deref().unwrap_or("Without a title");
             let (status, at) = (word(&task.status), &task.updated_at);
             write!(text, "## {title} (task {}, {status}, {at})\n\n", task.id).ok();
             if let Some(what) = &task.text {
                 write!(text, "{what}\n\n").ok();
+            }
+            if let Some(work) = &task.board {
+                write!(text, "Accepted when:\n\n- {}\n\n", work.criteria.join("\n- ")).ok();
+                text.extend(work.reason.iter().map(|reason| format!("{reason}\n\n")));
+                let (steps, evidence) = super::board::view::history(state, row.id)?;
+                histories.push(json!({"task": task.id, "steps": steps, "evidence": evidence}));
             }
             before = Some(row.id);
             list.push(task);
@@ -302,6 +312,7 @@ fn write_tasks(
         }
     }
     done.tasks = count(&list);
+    root.json("board.json", &histories)?;
     root.text("tasks.md", &text)?;
     root.json("tasks.json", &list)
 }

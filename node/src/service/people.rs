@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use nexus_contract::board::Somebody;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::mail::Receipt;
 use nexus_contract::meetings::Meeting;
@@ -17,9 +18,11 @@ use nexus_contract::{ApiError, ReadMarks};
 use nexus_domain::command::tasks::TaskStatus;
 use nexus_domain::command::{Client, ConversationCommand, Status};
 use nexus_domain::conversations::{by_name, caller_row};
+use nexus_domain::mail::Subject;
 use nexus_domain::meetings::{self, Phase};
+use nexus_domain::people::name_of;
 use nexus_domain::reply::IdRange;
-use nexus_domain::{Actor, Command, Fault, Reply, limits, mail, tasks};
+use nexus_domain::{Actor, Command, Fault, Read, Reply, limits, mail, tasks};
 use nexus_raft::{Request, View};
 use serde_json::{Map, Value};
 
@@ -81,6 +84,11 @@ impl Letter {
     /// Returns whether it is for the person.
     pub(crate) fn is_received(&self) -> bool {
         matches!(self.way, Way::Received { .. })
+    }
+
+    /// Returns whether the page has a card in its place, as long as there is something to do.
+    pub(crate) fn has_card(&self) -> bool {
+        self.with == nexus_domain::chat::CLUSTER && self.is_answered
     }
 
     /// Returns whether it is for the person, who has not read it yet.
@@ -196,8 +204,7 @@ impl Service {
         Ok((letters, marks))
     }
 
-    /// Returns the active meetings whose draft waits for a person, and the pending tasks that are
-    /// for them.
+    /// Returns the active meetings whose draft waits for a person, and the tasks that do.
     ///
     /// # Errors
     /// If the local state cannot be read.
@@ -216,12 +223,13 @@ impl Service {
                 }
             }
             let pending = tasks::list(view, Some(TaskStatus::Pending), None, LOOKED_MAX)?.tasks;
-            let own = pending.into_iter().filter(|task| is_for(task, person)).collect::<Vec<_>>();
-            Ok((drafts, own))
+            let own =
+                pending.into_iter().filter(|task| task.work.is_none() && is_for(task, person));
+            let own = super::board::waiting_for(view, person)?.into_iter().chain(own);
+            let own = own.map(|task| super::tasks::to_task(view, &task));
+            Ok((drafts, own.collect::<Result<_, _>>()?))
         };
-        let (drafts, own) = self.read(look).await?.value;
-        let own = own.iter().map(super::tasks::to_task).collect::<Result<_, _>>()?;
-        Ok((drafts, own))
+        Ok(self.read(look).await?.value)
     }
 
     /// Makes a person known to the others, who can write to them from then on.
@@ -315,13 +323,18 @@ fn received(view: &View<'_>, person: &str) -> Result<Vec<Letter>, Fault> {
         }
         letters.extend(page.into_iter().map(|message| {
             let envelope = message.envelope;
+            // What these ask is answered on a card, which goes away by itself.
+            let is_card = matches!(
+                envelope.subject,
+                Some(Subject::Work(..) | Subject::Review(_) | Subject::Vote(..))
+            );
             Letter {
                 id: message_id(envelope.id),
                 with: envelope.from,
                 name: envelope.from_name,
                 at: time::text(envelope.at),
                 text: Some(message.text),
-                is_answered: envelope.answered_by.is_some(),
+                is_answered: envelope.answered_by.is_some() || is_card,
                 is_open: envelope.expects_reply && envelope.answered_by.is_none(),
                 way: Way::Received { is_unread: message.number > read_upto },
             }
@@ -331,7 +344,7 @@ fn received(view: &View<'_>, person: &str) -> Result<Vec<Letter>, Fault> {
     Ok(letters)
 }
 
-fn name_of(view: &View<'_>, id: &str) -> Result<String, Fault> {
-    let name = caller_row(view, id)?.map(|row| row.name).filter(|name| !name.is_empty());
-    Ok(name.unwrap_or_else(|| id.to_owned()))
+/// Returns somebody with their present name.
+pub(super) fn somebody(state: &impl Read, id: &str) -> Result<Somebody, Fault> {
+    Ok(Somebody { id: id.to_owned(), name: name_of(state, id)? })
 }

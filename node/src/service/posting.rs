@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use super::caller::{Caller, CallerState};
 use super::errors::WriteError;
 use super::mail::named_or_id;
-use super::{Call, Service, chat, time};
+use super::{Call, Service, chat, gates, time};
 use crate::outbox::{Address, End, OwnId, Post, QueuedMessage, Sender, WAIT_MILLIS_MAX};
 
 /// How long a message waits for those of the same sender that are about to be sent before it.
@@ -279,6 +279,9 @@ impl Service {
             None => self.send_as_given(&call, message).await,
         };
         match outcome {
+            Ok(Ok(Committed { reply: Reply::Held { gate, .. }, .. })) => {
+                Some(End::Refused { why: gates::advice(gate) })
+            }
             Ok(Ok(committed)) => Some(End::Sent { message: number_of(&committed.reply) }),
             Ok(Err(ProposeError::Rejected(rejection))) => end_of(&rejection),
             Ok(Err(_)) => None,

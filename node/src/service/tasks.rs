@@ -12,12 +12,12 @@ use nexus_contract::validate::Violation;
 use nexus_contract::{ApiError, ReadMarks};
 use nexus_domain::command::tasks::{self as command, Expected, Metadata, TaskChange, TaskCommand};
 use nexus_domain::conversations::caller_row;
-use nexus_domain::{Command, Rejection, Reply, tasks};
+use nexus_domain::{Command, Fault, Read, Rejection, Reply, tasks};
 use nexus_raft::Committed;
 use serde_json::{Map, Value};
 
 use super::errors::{self, WriteError};
-use super::{Call, Service, ToolResult, names, time};
+use super::{Call, Service, ToolResult, board, names, time};
 
 /// How many characters of the path to a metadata field an error shows. Field names there may be as
 /// long as the metadata itself.
@@ -31,6 +31,10 @@ pub(super) async fn create_task(
     call: &Call<'_>,
     input: CreateTaskInput,
 ) -> ToolResult {
+    if input.criteria.is_some() {
+        return board::create(service, call, input).await;
+    }
+    let lacks_criteria = input.is_for_the_board();
     let meeting = input.source_meeting_id;
     let metadata = checked_metadata(call, input.metadata)?;
     let command = TaskCommand::Create {
@@ -70,10 +74,11 @@ pub(super) async fn create_task(
     // Its text is left out: the caller has just written it.
     let (task, marks) = read_changed(service, call, &changed, create).await?;
     let mut message = format!("Task {} is created and pending.", changed.id);
-    if let Some(other) = changed.same_target {
-        message = format!(
-            "{message} Task {other} has the same target and is not finished: check whether it is \
-             the same work."
+    message.extend(changed.same_target.map(same_work));
+    if lacks_criteria {
+        message.push_str(
+            " It has no criteria, so it is not on the board: owner, approver, depends_on, risk, \
+             project, lease and max_tokens were ignored.",
         );
     }
     marks.stamp(&CreateTaskOutput {
@@ -84,6 +89,19 @@ pub(super) async fn create_task(
     })
 }
 
+/// Returns the sentence about another task with the same target.
+pub(super) fn same_work(other: u64) -> String {
+    format!(
+        " Task {other} has the same target and is not finished: check whether it is the same work."
+    )
+}
+
+/// Returns a task with its text.
+pub(super) fn whole(state: &impl Read, id: u64) -> Result<Option<Task>, Fault> {
+    let Some(row) = tasks::task(state, id)? else { return Ok(None) };
+    Ok(Some(Task { text: tasks::text(state, id)?, ..to_task(state, &row)? }))
+}
+
 /// `get_task`: a read.
 pub(super) async fn get_task(
     service: &Service,
@@ -91,13 +109,12 @@ pub(super) async fn get_task(
     input: GetTaskInput,
 ) -> ToolResult {
     let id = parse_task_id("taskId", &input.task_id)?;
-    let fresh = service.read(|view| Ok((tasks::task(view, id)?, tasks::text(view, id)?))).await?;
+    let fresh = service.read(|view| whole(view, id)).await?;
     let marks = service.marks(call, &fresh);
-    let (row, text) = fresh.value;
-    let row = row.ok_or_else(|| {
+    let task = fresh.value.ok_or_else(|| {
         errors::not_found_as_of(&marks, "taskId", &format!("task {}", input.task_id), REMEDY)
     })?;
-    marks.stamp(&Task { text, ..to_task(&row)? })
+    marks.stamp(&task)
 }
 
 /// `list_tasks`: a read.
@@ -110,11 +127,15 @@ pub(super) async fn list_tasks(
     let before = input.before.as_deref().map(|id| parse_task_id("before", id)).transpose()?;
     let status = input.status.map(into_status);
     let limit = usize::try_from(input.limit).unwrap_or(usize::MAX);
-    let fresh = service.read(|view| tasks::list(view, status, before, limit)).await?;
-    let list = fresh.value.tasks.iter().map(to_task).collect::<Result<Vec<_>, _>>()?;
-    let count = u32::try_from(list.len()).unwrap_or(u32::MAX);
-    let more = fresh.value.more;
-    service.marks(call, &fresh).stamp(&ListTasksOutput { count, tasks: list, more })
+    let fresh = service
+        .read(|view| {
+            let tasks::Page { tasks, more } = tasks::list(view, status, before, limit)?;
+            let count = u32::try_from(tasks.len()).unwrap_or(u32::MAX);
+            let tasks = tasks.iter().map(|row| to_task(view, row)).collect::<Result<_, _>>()?;
+            Ok(ListTasksOutput { count, tasks, more })
+        })
+        .await?;
+    service.marks(call, &fresh).stamp(&fresh.value)
 }
 
 /// `update_task`: of several calls that expect the same state, only the first succeeds.
@@ -226,6 +247,9 @@ async fn read_changed(
     };
     let look = |view: &nexus_raft::View<'_>| tasks::task(view, changed.id);
     let looked = service.read_after_write(call, &changed.committed, look).await?;
+    let to_task = |row: &tasks::Task| {
+        service.cluster.read_local(|view| to_task(view, row)).map_err(errors::read_failed)
+    };
     if looked.includes_write {
         return Ok((to_task(&looked.value.ok_or_else(not_visible)?)?, looked.marks));
     }
@@ -258,9 +282,9 @@ fn apply_change(
 }
 
 /// Converts a task for its reader.
-pub(super) fn to_task(row: &tasks::Task) -> Result<Task, ApiError> {
+pub(super) fn to_task(state: &impl Read, row: &tasks::Task) -> Result<Task, Fault> {
     let metadata = row.metadata.as_deref().map(from_metadata).transpose().map_err(|error| {
-        ApiError::internal(format!("metadata of task {} is not a JSON object: {error}", row.id))
+        Fault::at(&[], format!("metadata of task {} is not a JSON object: {error}", row.id))
     })?;
     let name = Some(&row.updated_by_name).filter(|name| !name.is_empty());
     Ok(Task {
@@ -279,11 +303,12 @@ pub(super) fn to_task(row: &tasks::Task) -> Result<Task, ApiError> {
         updated_by: row.updated_by.clone(),
         updated_by_name: name.cloned(),
         ttl: row.ttl,
+        board: row.work.as_ref().map(|work| board::view::work(state, work)).transpose()?,
     })
 }
 
 /// Parses the id of a task. Only a number in the form that was shown is valid.
-fn parse_task_id(field: &str, id: &str) -> Result<u64, ApiError> {
+pub(super) fn parse_task_id(field: &str, id: &str) -> Result<u64, ApiError> {
     let number = id.parse().ok().filter(|number: &u64| number.to_string() == id);
     number.ok_or_else(|| task_not_found(field, id))
 }
@@ -328,7 +353,7 @@ fn explain_error(
 
 /// Converts metadata for the log. Its names and texts are shown like any other text, so they must
 /// not have control characters either. Other than that, it is free-form.
-fn checked_metadata(
+pub(super) fn checked_metadata(
     call: &Call<'_>,
     given: Option<Map<String, Value>>,
 ) -> Result<Option<Metadata>, ApiError> {
@@ -400,157 +425,4 @@ fn from_status(status: command::TaskStatus) -> TaskStatus {
 }
 
 #[cfg(test)]
-mod tests {
-    use nexus_contract::ErrorCode;
-    use nexus_domain::RequestId;
-    use nexus_raft::ProposeError;
-    use serde_json::json;
-
-    use super::super::caller::CallerState;
-    use super::*;
-
-    fn known() -> tasks::Task {
-        tasks::Task {
-            id: 7,
-            status: command::TaskStatus::Pending,
-            progress: 250_000,
-            source_meeting: Some("m".into()),
-            metadata: Some("{\"target\":\"issue 7\"}".into()),
-            target: "issue 7".into(),
-            result_uri: None,
-            error_message: Some("before".into()),
-            created_at: 1_000,
-            created_by: "codex:a".into(),
-            updated_at: 2_000,
-            updated_by: "codex:a".into(),
-            updated_by_name: "codex@app".into(),
-            ttl: Some(60_000),
-            opened_tick: 5,
-            finished_tick: None,
-            title: None,
-        }
-    }
-
-    #[test]
-    fn a_task_shows_all_that_is_kept_of_it() {
-        let shown = serde_json::to_value(to_task(&known()).unwrap()).unwrap();
-        let expected = json!({
-            "id": "7", "status": "pending", "progress": 0.25, "source_meeting_id": "m",
-            "metadata": {"target": "issue 7"}, "result_uri": null, "error_message": "before",
-            "created_at": "1970-01-01T00:00:01.000Z", "created_by": "codex:a",
-            "updated_at": "1970-01-01T00:00:02.000Z", "updated_by": "codex:a",
-            "updated_by_name": "codex@app", "ttl": 60_000,
-        });
-        assert_eq!(shown, expected);
-        let broken = tasks::Task { metadata: Some("[]".into()), ..known() };
-        assert_eq!(to_task(&broken).unwrap_err().code, ErrorCode::Internal);
-    }
-
-    #[test]
-    fn a_change_that_is_not_here_yet_is_put_on_what_is_known() {
-        let request = RequestId::Client("r".into());
-        let committed = Committed { reply: Reply::Done, index: 9, applied_here: false, request };
-        let status = command::TaskStatus::Running;
-        let changed =
-            ConfirmedChange { id: 7, status, updated_at: 3_000, same_target: None, committed };
-        let by = Signature { id: "mcp-1".into(), name: String::new() };
-        let claimed = apply_change(known(), &changed, &TaskChange::default(), &by);
-        let signed = tasks::Task {
-            status,
-            updated_at: 3_000,
-            updated_by: "mcp-1".into(),
-            updated_by_name: String::new(),
-            ..known()
-        };
-        assert_eq!(claimed, signed);
-        let change = TaskChange {
-            progress: Some(1_000_000),
-            result_uri: Some("http://x".into()),
-            error_message: Some("after".into()),
-            metadata: Some(into_metadata(Map::new())),
-            ..TaskChange::default()
-        };
-        let expected = tasks::Task {
-            progress: 1_000_000,
-            result_uri: Some("http://x".into()),
-            error_message: Some("after".into()),
-            metadata: Some("{}".into()),
-            ..signed
-        };
-        assert_eq!(apply_change(known(), &changed, &change, &by), expected);
-    }
-
-    #[test]
-    fn only_a_number_as_it_is_shown_is_the_id_of_a_task() {
-        assert_eq!(parse_task_id("taskId", "7").unwrap(), 7);
-        for wrong in ["", "07", "+7", "-7", "7.0", "0x7", "a", "..", "18446744073709551616"] {
-            let error = parse_task_id("before", wrong).unwrap_err();
-            assert_eq!(error.code, ErrorCode::NotFound);
-            let text = format!("before: task {wrong} does not exist; list_tasks shows the");
-            assert!(error.message.starts_with(&text), "{}", error.message);
-        }
-    }
-
-    #[test]
-    fn metadata_with_control_characters_is_refused_by_its_field() {
-        let call = Call::new("create_task", CallerState::Anonymous);
-        for (given, says) in [
-            (json!({"target": "a\0"}), "metadata.target: has a text with the control character"),
-            (json!({"a": [1, {"b": "\u{1b}[31m"}]}), "metadata.a.b: has a text with the control"),
-            (
-                json!({"a": {"\u{1}": 1}}),
-                "metadata.a: has a name with the control character U+0001",
-            ),
-            (json!({"x\u{7f}": 1}), "metadata: has a name with the control character U+007F"),
-        ] {
-            let error = checked_metadata(&call, given.as_object().cloned()).unwrap_err();
-            let says = format!("Invalid arguments for create_task: {says}");
-            assert!(error.message.starts_with(&says), "{}", error.message);
-        }
-        for good in [json!({}), json!({"a\tb": "c\r\nd", "e": [null, true, 1.5, " ", ""]})] {
-            let taken = checked_metadata(&call, good.as_object().cloned()).unwrap().unwrap();
-            assert_eq!(from_metadata(&taken.json).unwrap(), *good.as_object().unwrap());
-        }
-    }
-
-    #[test]
-    fn what_a_task_was_taken_for_is_named() {
-        let now = "2026-01-02T03:04:05.678Z";
-        let changed = Rejection::TaskChanged {
-            task: 7,
-            status: command::TaskStatus::Running,
-            updated_at: time::millis(now).unwrap(),
-            by: "a".to_owned(),
-            by_name: String::new(),
-        };
-        for (given, field) in [
-            ((Some(TaskStatus::Pending), None), "expected_status"),
-            ((Some(TaskStatus::Pending), Some(now)), "expected_status"),
-            ((Some(TaskStatus::Running), Some("2025")), "expected_updated_at"),
-            ((None, Some("2025")), "expected_updated_at"),
-            ((Some(TaskStatus::Running), Some(now)), "taskId"),
-            ((None, None), "taskId"),
-        ] {
-            let error = WriteError::new("t", ProposeError::Rejected(changed.clone()));
-            let error = explain_error(error, "7", given);
-            assert_eq!(error.message, format!("{field}: {changed}"), "{given:?}");
-        }
-        let other = WriteError::from(ApiError::new(ErrorCode::Busy, "full"));
-        assert_eq!(explain_error(other, "7", (None, None)).message, "full");
-    }
-
-    #[test]
-    fn metadata_comes_back_as_it_was_given_with_its_target_beside() {
-        for (given, target) in [
-            (json!({}), ""),
-            (json!({"target": "issue 7", "deep": [null, {"ü": 1.5}]}), "issue 7"),
-            (json!({"target": 7}), ""),
-            (json!({"target": {"target": "x"}}), ""),
-        ] {
-            let given = given.as_object().unwrap().clone();
-            let metadata = into_metadata(given.clone());
-            assert_eq!(metadata.target, target);
-            assert_eq!(from_metadata(&metadata.json).unwrap(), given);
-        }
-    }
-}
+mod tests;

@@ -11,6 +11,7 @@ const SEEN_AT: &str = "2026-01-02T03:04:05.678Z";
 pub fn valid_calls() -> Vec<(&'static str, Value)> {
     let mut calls = communication();
     calls.extend(work());
+    calls.extend(team());
     for (tool, arguments) in &mut calls {
         let reads = crate::catalog::find(tool).is_some_and(|spec| spec.hints.read_only);
         if let (true, Some(fields)) = (reads, arguments.as_object_mut()) {
@@ -138,6 +139,33 @@ fn work() -> Vec<(&'static str, Value)> {
                 "docId": "rules", "title": "Rules", "content": "", "expectedUpdatedAt": SEEN_AT,
             }),
         ),
+    ]
+}
+
+fn team() -> Vec<(&'static str, Value)> {
+    let task = json!({
+        "title": "Mend the lid", "criteria": ["it shuts"], "owner": "codex@app",
+        "approver": "anna", "depends_on": ["6"], "risk": "high", "project": "app",
+        "lease": "10m", "max_tokens": 5_000,
+    });
+    let board = json!({
+        "action": "hand_in", "taskId": "7", "epoch": 2, "text": "It\nshuts.", "files": ["lid.rs"],
+        "diff": "-a\n+b", "output": "3 passed", "owner": "anna", "depends_on": ["6"], "at": "2h",
+        "max_tokens": 5_000,
+    });
+    let decide = json!({
+        "action": "open", "id": 3, "round": 2, "option": "tabs", "text": "what is there",
+        "question": "Which?", "options": ["tabs", "blanks"], "default": "tabs", "within": "5m",
+        "percent": 60, "room": "dev",
+    });
+    vec![
+        ("create_task", task),
+        ("board", board),
+        ("room", json!({"action": "join", "name": "dev", "wake": true})),
+        ("decide", decide),
+        ("remind", json!({"at": "20m", "text": "the\nlid", "to": "anna"})),
+        ("remind", json!({"cancel": 3})),
+        ("principles", json!({"action": "learn", "taskId": "7", "text": "Oil it", "id": 2})),
     ]
 }
 

@@ -2,6 +2,7 @@
 //! checked and the one that is listed, and survive serialization.
 
 mod meetings;
+mod team;
 mod work;
 
 use std::collections::BTreeSet;
@@ -132,6 +133,7 @@ fn results_fit_what_is_checked_and_what_is_listed() {
     conversations(&mut tried);
     mail(&mut tried);
     chat(&mut tried);
+    team::others(&mut tried);
     meetings::lists(&mut tried);
     meetings::acts(&mut tried);
     work::tasks(&mut tried);

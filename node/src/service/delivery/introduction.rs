@@ -5,7 +5,7 @@ use nexus_adapter::hook::NOTICE;
 use nexus_contract::conversations::Status;
 use nexus_domain::command::Client;
 use nexus_domain::conversations::{self, CallerRow, caller_row};
-use nexus_domain::{Fault, NodeId, mail};
+use nexus_domain::{Fault, NodeId, mail, principles};
 use nexus_raft::View;
 
 use super::news::LISTED_MAX;
@@ -57,6 +57,11 @@ pub(super) fn text(view: &View<'_>, own: &Own<'_>) -> Result<String, Fault> {
              returns what they wrote."
                 .to_owned(),
         );
+    }
+    let principles = principles::of_folder(view, own.cwd)?;
+    if !own.is_known && !principles.is_empty() {
+        lines.push("What finished tasks of this project have taught the team:".to_owned());
+        lines.extend(principles.iter().map(|text| format!("- {}", quoted(text))));
     }
     match mail::unread(view, own.id)? {
         0 => {}

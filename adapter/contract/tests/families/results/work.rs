@@ -37,6 +37,7 @@ pub(super) fn tasks(tried: &mut Tried) {
         updated_by: "mcp-x".into(),
         updated_by_name: None,
         ttl: None,
+        board: None,
     };
     let metadata = serde_json::json!({"target": "issue 7", "deep": [null, {"a": 1}]});
     let done = Task {
@@ -50,6 +51,7 @@ pub(super) fn tasks(tried: &mut Tried) {
         error_message: Some("TTL expired".into()),
         updated_by_name: Some("codex@app".into()),
         ttl: Some(60_000),
+        board: Some(super::team::work()),
         ..task.clone()
     };
     tried.fit::<CreateTask>(vec![CreateTaskOutput {
@@ -58,6 +60,7 @@ pub(super) fn tasks(tried: &mut Tried) {
         message: "Task 7 is made; task 5 has the same target.".into(),
         task: done.clone(),
     }]);
+    super::team::board(tried, &done);
     tried.fit::<GetTask>(vec![task.clone(), done.clone()]);
     tried.fit::<UpdateTask>(vec![done.clone()]);
     tried.fit::<CancelTask>(vec![done.clone()]);

@@ -1,0 +1,180 @@
+//! Decisions: a question that is settled by votes, by a person, or in the end by its default.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::board::Somebody;
+use crate::limits;
+use crate::schema::{KnownId, brief, no_description};
+use crate::tool::{Hints, Tool, ToolSpec};
+use crate::validate::Violation;
+
+/// The tool of this family.
+pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[ToolSpec::of::<Decide>];
+
+/// What to do with decisions.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Action {
+    /// List the open ones and the newest, or one.
+    #[default]
+    List,
+    /// Ask those who are present.
+    Open,
+    /// Vote.
+    Vote,
+    /// Decide without the votes. For people.
+    Settle,
+    /// Begin another round.
+    Reopen,
+}
+
+/// Arguments of `decide`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DecideInput {
+    /// What to do.
+    #[schemars(transform = no_description)]
+    pub action: Action,
+    /// The decision.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = brief, transform = no_description)]
+    pub id: Option<u64>,
+    /// The round of a vote; else the first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 100), transform = brief, transform = no_description)]
+    pub round: Option<u32>,
+    /// What is chosen, by its words or its number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::LINE_CHARS_MAX), transform = brief, transform = no_description)]
+    pub option: Option<String>,
+    /// Criterion, reason, or new evidence.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::REMARK_CHARS_MAX), transform = brief)]
+    pub text: Option<String>,
+    /// The question.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::LINE_CHARS_MAX), transform = brief, transform = no_description)]
+    pub question: Option<String>,
+    /// 2 to 10 answers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(transform = no_description)]
+    pub options: Vec<String>,
+    /// The one that holds if nobody decides; else the first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::LINE_CHARS_MAX), transform = brief, transform = no_description)]
+    pub default: Option<String>,
+    /// Default 5m.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::ID_CHARS_MAX), transform = brief)]
+    pub within: Option<String>,
+    /// Which share of those present has to agree; else 51.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 100), transform = brief, transform = no_description)]
+    pub percent: Option<u32>,
+    /// The room or meeting whose members vote; else everybody does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<KnownId>", transform = no_description)]
+    pub room: Option<String>,
+}
+
+/// Result of `decide`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DecideOutput {
+    /// The result in words.
+    pub message: String,
+    /// The decisions.
+    pub decisions: Vec<Decision>,
+}
+
+/// How far a decision is.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum State {
+    /// The members vote.
+    #[default]
+    Voting,
+    /// Their time is up, and people are asked.
+    Escalated,
+    /// It is made.
+    Decided,
+}
+
+/// A decision.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Decision {
+    /// Its number.
+    pub id: u64,
+    /// Where it was asked.
+    pub room: String,
+    /// The question.
+    pub question: String,
+    /// By what to choose.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub criterion: Option<String>,
+    /// The answers.
+    pub options: Vec<String>,
+    /// The one that holds if nobody decides.
+    pub default: String,
+    /// How far it is.
+    pub state: State,
+    /// Its round, from 1.
+    pub round: u32,
+    /// How many equal votes decide it.
+    pub needed: u64,
+    /// The votes of this round.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub votes: Vec<Vote>,
+    /// Who was asked and has not voted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<Somebody>,
+    /// When the time of the members is up, or then that of people.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<String>,
+    /// What holds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decided: Option<String>,
+    /// `quorum`, `default`, or the name of a person.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decided_by: Option<String>,
+    /// Who has reopened it, from what, and with which evidence.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reopened: Vec<String>,
+}
+
+/// A vote.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Vote {
+    /// Whose.
+    pub by: Somebody,
+    /// For what.
+    pub option: String,
+    /// The reason; may be empty.
+    pub why: String,
+}
+
+/// The tool `decide`.
+#[derive(Debug)]
+pub struct Decide;
+
+impl Tool for Decide {
+    const NAME: &'static str = "decide";
+    const TITLE: &'static str = "Decide";
+    const DESCRIPTION: &'static str = "Puts a question with options to those present, or votes. \
+        If time runs out a person is asked, then the default holds.";
+    const HINTS: Hints = Hints::REPLACES;
+    const PUBLISHES_OUTPUT: bool = false;
+    type Input = DecideInput;
+    type Output = DecideOutput;
+
+    fn check(input: &DecideInput) -> Result<(), Violation> {
+        match input.action {
+            Action::List => Ok(()),
+            Action::Open => Violation::unless(input.question.is_some(), "question"),
+            Action::Reopen => Violation::unless(input.id.is_some(), "id"),
+            Action::Vote | Action::Settle => {
+                Violation::unless(input.id.is_some(), "id")?;
+                Violation::unless(input.option.is_some(), "option")
+            }
+        }
+    }
+}

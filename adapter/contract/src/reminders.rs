@@ -1,0 +1,83 @@
+//! Reminders: a text that comes as a direct message when its time has come, once.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::board::Somebody;
+use crate::limits;
+use crate::schema::{KnownId, brief, no_description};
+use crate::tool::{Hints, Tool, ToolSpec};
+use crate::validate::Violation;
+
+/// The tool of this family.
+pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[ToolSpec::of::<Remind>];
+
+/// Arguments of `remind`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RemindInput {
+    /// 20m, 15:30, or a date.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::ID_CHARS_MAX), transform = brief)]
+    pub at: Option<String>,
+    /// Of what.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::REMARK_CHARS_MAX))]
+    #[schemars(transform = brief, transform = no_description)]
+    pub text: Option<String>,
+    /// Whom; else the caller.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<KnownId>", transform = no_description)]
+    pub to: Option<String>,
+    /// The reminder to cancel.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = brief, transform = no_description)]
+    pub cancel: Option<u64>,
+}
+
+/// Result of `remind`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RemindOutput {
+    /// The result in words.
+    pub message: String,
+    /// Those from or for the caller that are still to come, the next one first.
+    pub reminders: Vec<Reminder>,
+}
+
+/// A reminder.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Reminder {
+    /// Its number.
+    pub id: u64,
+    /// When.
+    pub at: String,
+    /// Whom it reminds.
+    pub to: Somebody,
+    /// Of what.
+    pub text: String,
+}
+
+/// The tool `remind`.
+#[derive(Debug)]
+pub struct Remind;
+
+impl Tool for Remind {
+    const NAME: &'static str = "remind";
+    const TITLE: &'static str = "Remind";
+    const DESCRIPTION: &'static str = "Wakes you, or another, with a text at a time. Without \
+        arguments, lists your reminders.";
+    const HINTS: Hints = Hints::REPLACES;
+    const PUBLISHES_OUTPUT: bool = false;
+    type Input = RemindInput;
+    type Output = RemindOutput;
+
+    fn check(input: &RemindInput) -> Result<(), Violation> {
+        if input.at.is_none() && input.text.is_none() && input.to.is_none() {
+            return Ok(());
+        }
+        if input.cancel.is_some() {
+            return Err(Violation::new("cancel", "is given with a new reminder; give it alone"));
+        }
+        Violation::unless(input.at.is_some(), "at")?;
+        Violation::unless(input.text.is_some(), "text")
+    }
+}

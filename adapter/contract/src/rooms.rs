@@ -1,0 +1,88 @@
+//! Named rooms, and the gates that keep agents from endless chatter.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::board::Somebody;
+use crate::marks::is_false;
+use crate::schema::{KnownId, no_description};
+use crate::tool::{Hints, Tool, ToolSpec};
+use crate::validate::Violation;
+
+/// The tool of this family.
+pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[ToolSpec::of::<Rooms>];
+
+/// What to do with rooms.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Action {
+    /// List them.
+    #[default]
+    List,
+    /// Join one, which is opened if it is not there.
+    Join,
+    /// Leave one.
+    Leave,
+    /// Have messages of agents held there. For people.
+    GatesOn,
+    /// Let them all through. For people.
+    GatesOff,
+}
+
+/// Arguments of `room`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RoomsInput {
+    /// What to do.
+    #[schemars(transform = no_description)]
+    pub action: Action,
+    /// The room.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<KnownId>", transform = no_description)]
+    pub name: Option<String>,
+    /// On every message, not only @you.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub wake: bool,
+}
+
+/// Result of `room`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RoomsOutput {
+    /// The result in words.
+    pub message: String,
+    /// The global chat, and the named rooms.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rooms: Vec<RoomView>,
+}
+
+/// A room.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RoomView {
+    /// Its name, which is its `meetingId`.
+    pub name: String,
+    /// Who has joined it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<Somebody>,
+    /// How many it has.
+    pub messages: u64,
+    /// Whether messages of agents can be held there.
+    pub gates: bool,
+}
+
+/// The tool `room`.
+#[derive(Debug)]
+pub struct Rooms;
+
+impl Tool for Rooms {
+    const NAME: &'static str = "room";
+    const TITLE: &'static str = "Rooms";
+    const DESCRIPTION: &'static str = "Lists or joins named rooms. Use the name as meetingId to \
+        speak and read there; @name wakes somebody.";
+    const HINTS: Hints = Hints::REPLACES;
+    const PUBLISHES_OUTPUT: bool = false;
+    type Input = RoomsInput;
+    type Output = RoomsOutput;
+
+    fn check(input: &RoomsInput) -> Result<(), Violation> {
+        Violation::unless(input.action == Action::List || input.name.is_some(), "name")
+    }
+}

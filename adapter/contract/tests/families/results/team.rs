@@ -1,0 +1,57 @@
+//! Results of the tools of a team.
+
+use nexus_contract::board::{Board, Work};
+use nexus_contract::decisions::Decide;
+use nexus_contract::principles::Principles;
+use nexus_contract::reminders::Remind;
+use nexus_contract::rooms::Rooms;
+use nexus_contract::tasks::Task;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::{TIME, Tried};
+
+fn anna() -> Value {
+    json!({"id": "person:anna", "name": "anna"})
+}
+
+/// Returns the barest result, and this one.
+fn both<T: DeserializeOwned + Default>(full: Value) -> Vec<T> {
+    vec![T::default(), serde_json::from_value(full).unwrap()]
+}
+
+pub(super) fn work() -> Work {
+    let work = json!({
+        "stage": "review", "criteria": ["it shuts"], "owner": anna(), "started_on": "desk",
+        "approver": anna(), "depends_on": ["6"], "risk": "high", "confirmed": true,
+        "project": "app", "epoch": 2, "until": TIME, "trouble": "late", "reason": "it shuts",
+        "promise": {"by": anna(), "at": TIME, "state": "kept"}, "tokens": 5, "max_tokens": 9,
+        "seconds": 60,
+    });
+    serde_json::from_value(work).unwrap()
+}
+
+pub(super) fn board(tried: &mut Tried, task: &Task) {
+    tried.fit::<Board>(both(json!({
+        "message": "done", "task": task, "tasks": [task], "digest": ["dev, anna: hello"],
+        "evidence": {"files": ["lid.rs"], "output": "3 passed", "diff": "+b"},
+        "steps": [{"at": TIME, "by": anna(), "did": "accepted", "text": ""}],
+    })));
+}
+
+pub(super) fn others(tried: &mut Tried) {
+    let room = json!({"name": "dev", "members": [anna()], "messages": 3, "gates": true});
+    tried.fit::<Rooms>(both(json!({"message": "done", "rooms": [room]})));
+    let decision = json!({
+        "id": 1, "room": "dev", "question": "Which?", "criterion": "speed", "options": ["a", "b"],
+        "default": "a", "state": "decided", "round": 2, "needed": 1, "missing": [anna()],
+        "votes": [{"by": anna(), "option": "a", "why": ""}], "until": TIME, "decided": "a",
+        "decided_by": "quorum", "reopened": ["it was slow"],
+    });
+    tried.fit::<Decide>(both(json!({"message": "done", "decisions": [decision]})));
+    let reminder = json!({"id": 1, "at": TIME, "to": anna(), "text": "the lid"});
+    tried.fit::<Remind>(both(json!({"message": "done", "reminders": [reminder]})));
+    let lesson =
+        json!({"id": 1, "text": "Oil", "project": "app", "tasks": ["7"], "rank": "lesson"});
+    tried.fit::<Principles>(both(json!({"message": "done", "lessons": [lesson]})));
+}

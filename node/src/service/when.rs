@@ -1,0 +1,100 @@
+//! Moments and lengths of time, as people and models write them.
+
+use jiff::civil::{DateTime, Time};
+use jiff::tz::TimeZone;
+use jiff::{Span, SpanRelativeTo, Timestamp};
+use nexus_contract::ApiError;
+use nexus_domain::command::board::When;
+
+use super::{Call, Service};
+
+impl Service {
+    /// Reads the field `at`. A time without a zone is this machine's.
+    pub(super) fn moment(&self, call: &Call<'_>, given: &str) -> Result<When, ApiError> {
+        moment(given, self.clock.wall_millis(), TimeZone::system()).ok_or_else(|| {
+            let right = "give 20m, 15:30, tomorrow 9:00, or 2027-01-31 09:00";
+            ApiError::invalid_arguments(call.tool, format!("at: {given:?} is no time; {right}"))
+        })
+    }
+}
+
+/// Reads a field with a length of time, in milliseconds.
+pub(super) fn length(call: &Call<'_>, field: &str, given: &str) -> Result<u64, ApiError> {
+    millis(&given.trim().to_lowercase()).ok_or_else(|| {
+        let what = format!("{field}: {given:?} is no length of time; give 90s, 20m, 2h or 1d");
+        ApiError::invalid_arguments(call.tool, what)
+    })
+}
+
+fn millis(text: &str) -> Option<u64> {
+    // With colons, it would be read as hours and minutes from now.
+    let span: Span = text.parse().ok().filter(|_| !text.contains(':'))?;
+    span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?.as_millis().try_into().ok()
+}
+
+fn moment(given: &str, now: u64, zone: TimeZone) -> Option<When> {
+    let lower = given.to_lowercase();
+    let words = lower.split_whitespace().filter(|word| !["in", "at", "on"].contains(word));
+    let text = words.collect::<Vec<_>>().join(" ");
+    if let Some(millis) = millis(&text) {
+        return Some(When { millis, is_from_now: true });
+    }
+    let now = zone.to_datetime(Timestamp::from_millisecond(now.try_into().ok()?).ok()?);
+    let local = || zone.to_timestamp(text.parse().ok().or_else(|| next(&text, now))?).ok();
+    let at: Timestamp = text.parse().ok().or_else(local)?;
+    Some(When { millis: at.as_millisecond().try_into().ok()?, is_from_now: false })
+}
+
+/// Returns when a time of day comes next, or tomorrow.
+fn next(text: &str, now: DateTime) -> Option<DateTime> {
+    let of_tomorrow = text.strip_prefix("tomorrow ");
+    let clock = Some(of_tomorrow.unwrap_or(text)).filter(|clock| clock.contains(':'))?;
+    let time: Time = format!("{clock:0>5}").parse().ok()?;
+    let is_today = of_tomorrow.is_none() && time > now.time();
+    Some(if is_today { now.date() } else { now.date().tomorrow().ok()? }.to_datetime(time))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::test_runner::{Config, RngSeed};
+
+    use super::*;
+    use crate::service::time;
+
+    fn read(given: &str) -> Option<String> {
+        let now = time::millis("2027-01-30T10:00:00Z").unwrap();
+        let when = moment(given, now, TimeZone::fixed(jiff::tz::offset(2)))?;
+        Some(time::text(when.millis + if when.is_from_now { now } else { 0 }))
+    }
+
+    #[test]
+    fn moments_are_read_as_people_mean_them() {
+        for (given, meant) in [
+            ("20m", "30T10:20"),
+            (" In 1 Hour 5 minutes\r\n", "30T11:05"),
+            ("1d", "31T10:00"),
+            ("at 15:30", "30T13:30"),
+            ("15:30:00", "30T13:30"),
+            ("9:00", "31T07:00"),
+            ("tomorrow at 15:30", "31T13:30"),
+            ("2027-01-31 09:00", "31T07:00"),
+            ("2027-01-31T09:00:00Z", "31T09:00"),
+            ("2027-01-31T09:00+01:00", "31T08:00"),
+        ] {
+            assert_eq!(read(given), Some(format!("2027-01-{meant}:00.000Z")), "{given}");
+        }
+        for given in ["", "soon", "20", "-5m", "5m ago", "25:00", "2027-02-30", "1969-01-01"] {
+            assert_eq!(read(given), None, "{given}");
+        }
+    }
+
+    proptest::proptest! {
+        #![proptest_config(Config { rng_seed: RngSeed::Fixed(13), ..Config::default() })]
+
+        #[test]
+        fn what_was_shown_is_read_again(millis in 0_u64..1 << 44) {
+            let shown = time::text(millis);
+            assert_eq!(read(&shown), Some(shown));
+        }
+    }
+}
