@@ -1,8 +1,8 @@
 //! What nexus asks of a program of coding agents, and what each of them says to that.
 //!
-//! Everything that is true of one program only stands in its driver: how it is started for a turn,
-//! how it is told something, and what its lines mean. A line that is not understood says nothing:
-//! new kinds come with every release.
+//! Everything that is true of one program only stands in its driver: how its sessions are listed
+//! and read, how it is started for a turn, how it is told something, and what its lines mean. A
+//! line that is not understood says nothing: new kinds come with every release.
 
 mod claude;
 mod codex;
@@ -21,6 +21,7 @@ use nexus_contract::agents::{AgentKind, Freedom};
 use serde_json::Value;
 
 use crate::programs::Programs;
+use crate::sessions::reader::Reader;
 pub(crate) use claude::background::Background;
 pub use said::Decision;
 pub(crate) use said::{Said, Wish};
@@ -59,6 +60,9 @@ pub(crate) enum Ask<'a> {
 
 /// A program of coding agents.
 pub(crate) trait AgentDriver: Debug + Sync {
+    /// Returns what lists and reads its sessions.
+    fn reader(&self) -> &'static dyn Reader;
+
     /// Returns the arguments with which the program is started for a turn.
     fn arguments(&self, turn: &Turn<'_>) -> Vec<OsString>;
 

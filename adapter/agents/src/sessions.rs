@@ -5,14 +5,15 @@
 //! have in databases is not read.
 
 mod beside;
-mod claude;
-mod codex;
-mod cursor;
+pub(crate) mod claude;
+pub(crate) mod codex;
+pub(crate) mod cursor;
 pub(crate) mod files;
 mod known;
 mod lines;
 mod notes;
 mod open;
+pub(crate) mod reader;
 mod scan;
 mod search;
 pub(crate) mod slug;
@@ -33,6 +34,7 @@ use std::time::SystemTime;
 
 use nexus_contract::agents::{AgentKind, Hit, Session, SessionMessage, Transcript};
 
+use crate::drivers;
 use crate::homes::Homes;
 use beside::Beside;
 use files::Found;
@@ -140,13 +142,14 @@ impl Sessions {
     /// goes on there.
     #[must_use]
     pub fn is_busy(&self, agent: AgentKind, session: &str) -> Option<bool> {
-        (agent == AgentKind::Claude).then(|| open::is_busy(&self.homes.claude, session)).flatten()
+        drivers::of(agent).reader().turns(&self.homes).remove(session)
     }
 
     /// Returns the same of all such sessions.
     #[must_use]
     pub fn turns(&self) -> BTreeMap<String, bool> {
-        open::turns(&self.homes.claude)
+        let of = |agent| drivers::of(agent).reader().turns(&self.homes);
+        AgentKind::ALL.into_iter().flat_map(of).collect()
     }
 
     /// Returns whether Claude Code says that a session waits for an answer on its screen.
@@ -295,12 +298,9 @@ impl Sessions {
         let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
         let wanted = real(folder);
         let about = |file: &Found| {
-            let noted = if file.agent == AgentKind::Cursor {
-                String::new()
-            } else {
-                let known = self.known.read(file, Depth::Head);
-                known.map(|known| known.scan.notes.folder.clone()).unwrap_or_default()
-            };
+            let is_named = drivers::of(file.agent).reader().names_folder();
+            let known = is_named.then(|| self.known.read(file, Depth::Head)).flatten();
+            let noted = known.map(|known| known.scan.notes.folder.clone()).unwrap_or_default();
             real(Path::new(&beside.folder(file, &noted))) == wanted
         };
         files.iter().filter(|file| about(file)).cloned().collect()

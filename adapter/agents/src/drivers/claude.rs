@@ -10,11 +10,17 @@ use serde_json::{Value, json};
 
 use super::said::{message_text, result, text_at, tool_label};
 use super::{AgentDriver, Decision, Said, Talk, Turn, Wish};
+use crate::sessions::claude::Written;
+use crate::sessions::reader::Reader;
 
 #[derive(Debug)]
 pub(super) struct Claude;
 
 impl AgentDriver for Claude {
+    fn reader(&self) -> &'static dyn Reader {
+        &Written
+    }
+
     fn arguments(&self, turn: &Turn<'_>) -> Vec<OsString> {
         let mode = match turn.freedom {
             Freedom::ReadOnly => "plan",

@@ -17,6 +17,8 @@ use super::codex_exec::CodexExec;
 use super::said::{count_at, short, text_at};
 use super::{AgentDriver, Ask, Decision, Said, Talk, Turn};
 use crate::programs::Programs;
+use crate::sessions::codex::Written;
+use crate::sessions::reader::Reader;
 use asks::Asks;
 use shared::{Once, Wishes, greeting};
 
@@ -27,6 +29,10 @@ const SOCKET: &str = "app-server-control/app-server-control.sock";
 pub(super) struct Codex;
 
 impl AgentDriver for Codex {
+    fn reader(&self) -> &'static dyn Reader {
+        &Written
+    }
+
     fn arguments(&self, _turn: &Turn<'_>) -> Vec<OsString> {
         vec!["app-server".into()]
     }

@@ -9,12 +9,18 @@ use serde_json::Value;
 use super::codex::{is_unknown_session, sandbox, tool};
 use super::said::text_at;
 use super::{AgentDriver, Said, Talk, Turn};
+use crate::sessions::codex::Written;
+use crate::sessions::reader::Reader;
 
 /// For versions whose server does not understand us: nobody has promised how that speaks.
 #[derive(Debug)]
 pub(super) struct CodexExec;
 
 impl AgentDriver for CodexExec {
+    fn reader(&self) -> &'static dyn Reader {
+        &Written
+    }
+
     fn arguments(&self, turn: &Turn<'_>) -> Vec<OsString> {
         let mut all = vec!["exec"];
         all.extend(turn.session.into_iter().flat_map(|id| ["resume", id]));

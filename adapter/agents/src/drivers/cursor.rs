@@ -7,6 +7,8 @@ use serde_json::Value;
 
 use super::said::{message_text, result, text_at, tool_label};
 use super::{AgentDriver, Said, Talk, Turn};
+use crate::sessions::cursor::Written;
+use crate::sessions::reader::Reader;
 
 /// Cursor's own words about a session that it does not know are not dependable: whoever goes on
 /// with one looks on the disk first.
@@ -14,6 +16,10 @@ use super::{AgentDriver, Said, Talk, Turn};
 pub(super) struct Cursor;
 
 impl AgentDriver for Cursor {
+    fn reader(&self) -> &'static dyn Reader {
+        &Written
+    }
+
     fn arguments(&self, turn: &Turn<'_>) -> Vec<OsString> {
         let mut all = vec!["-p", "--output-format", "stream-json", "--stream-partial-output"];
         // There is nothing between asking for everything and asking for nothing.

@@ -8,8 +8,9 @@ use nexus_contract::agents::AgentKind;
 
 use super::session::FOLDER;
 use super::{HandoverError, Manifest, at};
+use crate::drivers;
 use crate::homes::Homes;
-use crate::sessions::files::{codex_id, every};
+use crate::sessions::codex::codex_id;
 use crate::sessions::{Sessions, slug, source};
 
 /// Where Codex has a file to lock for each session that it has open.
@@ -85,7 +86,7 @@ impl Arrival {
         manifest: &Manifest,
         new: &Path,
     ) -> Result<Older, HandoverError> {
-        let mut here = every(homes, manifest.agent);
+        let mut here = drivers::of(manifest.agent).reader().list(homes);
         here.retain(|file| file.id == manifest.session);
         let mut went_on = Vec::new();
         for file in &here {

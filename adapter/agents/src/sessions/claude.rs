@@ -1,14 +1,62 @@
-//! The lines of Claude Code.
+//! The files and lines of Claude Code.
 
-use nexus_contract::agents::Role;
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use nexus_contract::agents::{AgentKind, Role};
 use serde::Deserialize;
 
+use super::beside::Beside;
+use super::files::{Found, entries};
 use super::notes::{Notes, Said};
+use super::reader::{Label, Reader};
 use super::text::own_words;
 use super::value::{Content, Word};
+use super::{open, slug};
+use crate::homes::Homes;
 
 /// With what Claude Code notes that its user has stopped it.
 const INTERRUPTED: &str = "[Request interrupted by user";
+
+/// What Claude Code has written down.
+pub(crate) struct Written;
+
+impl Reader for Written {
+    fn list(&self, homes: &Homes) -> Vec<Found> {
+        let (root, mut found) = (&homes.claude.join("projects"), Vec::new());
+        for project in entries(root, root).filter(|entry| entry.metadata.is_dir()) {
+            found.extend(entries(root, &project.path).filter_map(|file| {
+                // Those are of agents that a session has started itself.
+                let id = file.name.strip_suffix(".jsonl").filter(|id| !id.starts_with("agent-"))?;
+                Found::new(AgentKind::Claude, root, id, &project.name, &file)
+            }));
+        }
+        found
+    }
+
+    fn read(&self, notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
+        take(notes, object)
+    }
+
+    fn label(&self, _beside: &Beside<'_>, _file: &Found, notes: &Notes) -> Label {
+        Label::noted(notes, "Untitled session")
+    }
+
+    /// It looks for a session by the project's name, and the lines of one that was handed over name
+    /// a folder of another machine.
+    fn folder(&self, beside: &Beside<'_>, file: &Found, noted: &str) -> String {
+        if slug::project(noted) == file.project {
+            return noted.to_owned();
+        }
+        let folder = beside.project(file, || None);
+        let is_it = slug::project(&folder) == file.project && Path::new(&folder).is_dir();
+        if is_it || noted.is_empty() { folder } else { noted.to_owned() }
+    }
+
+    fn turns(&self, homes: &Homes) -> BTreeMap<String, bool> {
+        open::turns(&homes.claude)
+    }
+}
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -53,7 +101,7 @@ struct Message<'a> {
 }
 
 /// Takes notes of a line, and returns what is said in it.
-pub(super) fn take(notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
+fn take(notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
     let line: Line<'_> = serde_json::from_slice(object)?;
     if line.is_sidechain.is_yes() {
         return Ok(None);

@@ -1,17 +1,25 @@
-//! The lines of Codex.
+//! The files and lines of Codex.
 //!
 //! Its files have had three forms: messages as lines of their own (2025), as items of the model,
 //! and as finished items beside those, which then are left out.
 
 mod steps;
 
-use nexus_contract::agents::Role;
+use std::collections::BTreeMap;
+use std::io::{Read as _, Seek as _, SeekFrom};
+use std::path::Path;
+
+use nexus_contract::agents::{AgentKind, Role};
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::beside::{Beside, open};
+use super::files::{Found, entries};
 use super::notes::{Notes, Said};
+use super::reader::{Label, Reader};
 use super::text::own_words;
 use super::value::{Content, Word};
+use crate::homes::Homes;
 
 /// Under what Codex's extension for editors puts the user's own words.
 const REQUEST: &str = "## My request for Codex:";
@@ -19,6 +27,40 @@ const REQUEST: &str = "## My request for Codex:";
 const RULES: &str = "# AGENTS.md instructions for";
 /// What Codex says of those that another session has started; the case of letters varies.
 const STARTED: &str = "SubAgent";
+/// How deep Codex's files lie: in a folder for each year, month and day.
+const DATE_FOLDERS: usize = 3;
+/// How many characters a UUID has.
+const UUID_CHARS: usize = 36;
+/// How much is read of the end of Codex's list of names, in which the newest ones stand last.
+const NAMES_BYTES_MAX: u64 = 1024 * 1024;
+
+/// What Codex has written down.
+pub(crate) struct Written;
+
+impl Reader for Written {
+    fn list(&self, homes: &Homes) -> Vec<Found> {
+        let mut found = Vec::new();
+        for (name, depth) in [("sessions", DATE_FOLDERS), ("archived_sessions", 0)] {
+            let root = homes.codex.join(name);
+            list_below(&root, &root, depth, &mut found);
+        }
+        found
+    }
+
+    fn read(&self, notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
+        take(notes, object)
+    }
+
+    fn label(&self, beside: &Beside<'_>, file: &Found, notes: &Notes) -> Label {
+        let read = || names(&beside.homes.codex.join("session_index.jsonl")).unwrap_or_default();
+        let named = beside.names.get_or_init(read).get(&file.id).cloned().unwrap_or_default();
+        Label { named, ..Label::noted(notes, "Untitled thread") }
+    }
+
+    fn folder(&self, _beside: &Beside<'_>, _file: &Found, noted: &str) -> String {
+        noted.to_owned()
+    }
+}
 
 #[derive(Deserialize)]
 struct Line<'a> {
@@ -67,7 +109,7 @@ struct Finished<'a> {
 }
 
 /// Takes notes of a line, and returns what is said in it.
-pub(super) fn take(notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
+fn take(notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
     let line: Line<'_> = serde_json::from_slice(object)?;
     let value = || serde_json::from_slice::<Value>(object);
     let Some(item) = line.payload else {
@@ -148,4 +190,47 @@ fn message(role: &str, content: &Content) -> Option<Said> {
         "assistant" => Said::new(Role::Assistant, content.text.trim().to_owned()),
         _ => None,
     }
+}
+
+fn list_below(root: &Path, folder: &Path, depth: usize, found: &mut Vec<Found>) {
+    for entry in entries(root, folder) {
+        if entry.metadata.is_dir() && depth > 0 {
+            list_below(root, &entry.path, depth - 1, found);
+        } else if let Some(id) = codex_id(&entry.name) {
+            found.extend(Found::new(AgentKind::Codex, root, id, "", &entry));
+        }
+    }
+}
+
+/// Returns the UUID in the name of one of Codex's files, or else all that the name says.
+pub(crate) fn codex_id(name: &str) -> Option<&str> {
+    let name = name.strip_suffix(".zst").unwrap_or(name);
+    let stem = name.strip_suffix(".jsonl").filter(|stem| stem.starts_with("rollout-"))?;
+    let uuid = stem.len().checked_sub(UUID_CHARS).and_then(|start| stem.get(start..));
+    let is_uuid = |text: &&str| {
+        text.bytes().enumerate().all(|(at, byte)| match at {
+            8 | 13 | 18 | 23 => byte == b'-',
+            _ => byte.is_ascii_hexdigit(),
+        })
+    };
+    Some(uuid.filter(is_uuid).unwrap_or(stem))
+}
+
+/// Reads Codex's list of names: of several for one session, the last one counts.
+fn names(path: &Path) -> Option<BTreeMap<String, String>> {
+    #[derive(Deserialize)]
+    struct Name {
+        id: String,
+        thread_name: String,
+    }
+    let mut file = open(path)?;
+    let length = file.metadata().ok()?.len();
+    file.seek(SeekFrom::Start(length.saturating_sub(NAMES_BYTES_MAX))).ok()?;
+    let mut list = Vec::new();
+    file.take(NAMES_BYTES_MAX).read_to_end(&mut list).ok()?;
+    let names = list.split(|byte| *byte == b'\n').filter_map(|line| {
+        let name: Name = serde_json::from_slice(line).ok()?;
+        Some((name.id, name.thread_name))
+    });
+    Some(names.collect())
 }

@@ -9,7 +9,7 @@ use nexus_contract::agents::AgentKind;
 use serde::de::IgnoredAny;
 
 use super::notes::{Notes, Said};
-use super::{claude, codex, cursor};
+use crate::drivers;
 
 /// How long a line is at most: longer ones hold pictures or the output of tools, and are left out.
 const LINE_BYTES_MAX: u64 = 16 * 1024 * 1024;
@@ -72,14 +72,13 @@ fn next(lines: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<u64> {
 
 /// Returns what is said in a line, and where in it; `None` if there is no JSON in it.
 fn take_line(agent: AgentKind, notes: &mut Notes, line: &[u8]) -> Option<Vec<(u64, Said)>> {
-    let mut take = |object: &[u8]| match agent {
+    let reader = drivers::of(agent).reader();
+    let mut take = |object: &[u8]| {
         // Serde would take the items of a list for the fields of a line.
-        _ if object.trim_ascii_start().starts_with(b"[") => {
-            serde_json::from_slice(object).map(|IgnoredAny| None)
+        if object.trim_ascii_start().starts_with(b"[") {
+            return serde_json::from_slice(object).map(|IgnoredAny| None);
         }
-        AgentKind::Claude => claude::take(notes, object),
-        AgentKind::Codex => codex::take(notes, object),
-        AgentKind::Cursor => cursor::take(notes, object),
+        reader.read(notes, object)
     };
     if let Ok(said) = take(line) {
         return Some(said.map(|said| (0, said)).into_iter().collect());

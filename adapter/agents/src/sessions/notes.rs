@@ -5,7 +5,7 @@ use nexus_contract::agents::Role;
 
 /// What a program's lines say of their session, besides what was said in it.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Notes {
+pub(crate) struct Notes {
     /// The title that its user gave it.
     pub(super) named: String,
     /// The title that the program made up.
@@ -56,7 +56,7 @@ impl Notes {
 
 /// Something that was said.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Said {
+pub(crate) struct Said {
     pub(super) role: Role,
     /// What; empty if there are only steps, which belong to one of the agent's messages.
     pub(super) text: String,

@@ -62,11 +62,6 @@ pub(super) fn processes(home: &Path, session: &str) -> BTreeMap<i32, u64> {
         .collect()
 }
 
-/// Returns whether a session is open, and then whether a turn goes on there.
-pub(super) fn is_busy(home: &Path, session: &str) -> Option<bool> {
-    turns(home).remove(session)
-}
-
 /// Returns whether a session waits for an answer on its screen.
 pub(super) fn shows_dialog(home: &Path, session: &str) -> bool {
     running(home).iter().any(|process| process.session_id == session && process.status == "waiting")
@@ -106,6 +101,6 @@ mod tests {
         assert_eq!(of_claude(home.path()), BTreeSet::from(["a".to_owned()]));
         assert_eq!(processes(home.path(), "a"), [(i32::try_from(own).unwrap(), 0)].into());
         assert!(processes(home.path(), "b").is_empty());
-        assert_eq!((is_busy(home.path(), "a"), is_busy(home.path(), "b")), (Some(false), None));
+        assert_eq!(turns(home.path()), [("a".to_owned(), false)].into());
     }
 }
