@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use ruzstd::decoding::StreamingDecoder;
 
@@ -12,23 +13,37 @@ use super::files::is_packed;
 pub(super) const WHOLE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// How much is read at once.
 const BUFFER_BYTES: usize = 128 * 1024;
-/// How often a file is looked for under both of its names.
-const ATTEMPTS: usize = 3;
+/// How often a file is looked for again that has neither of its names, and after what pause.
+const RETRIES: usize = 3;
+const PAUSE: Duration = Duration::from_millis(50);
 
 /// Opens a file from this place on, up to another one, counted in its unpacked bytes.
 ///
 /// Codex packs and unpacks its files at any time: then they have another name, and the same lines.
 pub(super) fn open(path: &Path, from: u64, to: u64) -> io::Result<Box<dyn BufRead>> {
+    #[expect(clippy::disallowed_methods, reason = "this thread may block, and it is bounded")]
+    let pause = || std::thread::sleep(PAUSE);
+    under_either_name(path, |name| open_as(name, from, to), pause)
+}
+
+fn under_either_name<T>(
+    path: &Path,
+    open: impl Fn(&Path) -> io::Result<T>,
+    mut pause: impl FnMut(),
+) -> io::Result<T> {
     let other = other_name(path);
-    let names = [path, &other].into_iter().cycle().take(2 * ATTEMPTS);
-    let mut last = io::Error::from(ErrorKind::NotFound);
-    for name in names {
-        match open_as(name, from, to) {
-            Err(error) if error.kind() == ErrorKind::NotFound => last = error,
-            opened => return opened,
+    for attempt in 0..=RETRIES {
+        if attempt > 0 {
+            pause();
+        }
+        for name in [path, &other] {
+            match open(name) {
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                opened => return opened,
+            }
         }
     }
-    Err(last)
+    Err(ErrorKind::NotFound.into())
 }
 
 /// Opens all of a file, however long it is: to compare it, not to keep it.
@@ -77,6 +92,22 @@ mod tests {
         std::fs::remove_file(&packed).unwrap();
         std::fs::write(&plain, "lines").unwrap();
         assert_eq!(read(&packed).unwrap(), "ine");
+    }
+
+    #[test]
+    fn a_file_that_has_neither_name_is_waited_for_three_times() {
+        for (comes_in, is_found) in [(1, true), (3, true), (4, false)] {
+            let (folder, mut pauses) = (tempfile::tempdir().unwrap(), 0);
+            let pause = || {
+                pauses += 1;
+                if pauses == comes_in {
+                    std::fs::write(folder.path().join("a.jsonl.zst"), "").unwrap();
+                }
+            };
+            let found =
+                under_either_name(&folder.path().join("a.jsonl"), |it| File::open(it), pause);
+            assert_eq!((found.is_ok(), pauses), (is_found, comes_in.min(3)));
+        }
     }
 
     proptest! {
