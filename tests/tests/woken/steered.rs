@@ -135,6 +135,11 @@ async fn is_steered(program: Program) {
     if program == Program::Claude {
         let hooks = desk.http().get("/api/hook").await.unwrap();
         assert_eq!(hooks["conversations"][0]["waits"], "monitor", "{hooks}");
+        phone.writes("are you awake", "write");
+        seat.terminal.shows("waiting").await;
+        phone.opens(&format!("/agents/claude:{id}@desk"));
+        phone.shows("are you awake");
+        phone.shows("waiting");
     }
     session(sofa, "desk", false).await;
 

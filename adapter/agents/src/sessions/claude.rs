@@ -17,6 +17,8 @@ use crate::homes::Homes;
 
 /// With what Claude Code notes that its user has stopped it.
 const INTERRUPTED: &str = "[Request interrupted by user";
+/// How a line of the monitor of nexus begins in what Claude Code makes of it.
+const MAIL: &str = "<event>[nexus]";
 
 /// What Claude Code has written down.
 pub(crate) struct Written;
@@ -83,6 +85,15 @@ struct Line<'a> {
     forked_from: Option<Fork<'a>>,
     #[serde(borrow)]
     message: Option<Message<'a>>,
+    #[serde(borrow)]
+    attachment: Option<Attachment<'a>>,
+}
+
+/// What came during a turn.
+#[derive(Deserialize)]
+struct Attachment<'a> {
+    #[serde(borrow, default)]
+    prompt: Word<'a>,
 }
 
 #[derive(Deserialize)]
@@ -113,6 +124,10 @@ fn take(notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
     Ok(match (line.kind.text(), &line.message) {
         ("user", Some(message)) => user(notes, &line, &message.content),
         ("assistant", Some(message)) => assistant(notes, message),
+        ("attachment", _) => {
+            let text = line.attachment.as_ref().and_then(|came| mail(came.prompt.text()));
+            text.and_then(|text| Said::new(Role::User, text)).inspect(|_| notes.writing.clear())
+        }
         ("custom-title", _) => {
             line.custom_title.text().clone_into(&mut notes.named);
             None
@@ -132,7 +147,7 @@ fn user(notes: &mut Notes, line: &Line<'_>, content: &Content) -> Option<Said> {
     if is_added.into_iter().any(Word::is_yes) {
         return None;
     }
-    let text = own_words(&content.text);
+    let text = mail(&content.text).unwrap_or_else(|| own_words(&content.text));
     if text.starts_with(INTERRUPTED) {
         notes.is_open = false;
         return None;
@@ -143,6 +158,14 @@ fn user(notes: &mut Notes, line: &Line<'_>, content: &Content) -> Option<Said> {
     notes.writing.clear();
     notes.at(line.timestamp.text());
     Some(said)
+}
+
+/// Returns what nexus has told the agent, such as a direct message, if a text is that.
+fn mail(text: &str) -> Option<String> {
+    let events = text.strip_prefix("<task-notification>")?;
+    let event = events.get(events.find(MAIL)?..)?.strip_prefix("<event>")?;
+    let (told, _) = event.split_once("</event>")?;
+    Some(told.replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&"))
 }
 
 fn assistant(notes: &mut Notes, message: &Message<'_>) -> Option<Said> {

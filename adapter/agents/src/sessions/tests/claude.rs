@@ -181,3 +181,19 @@ fn without_a_folder_in_the_file_the_project_tells_it() {
     home.write(&format!(".claude/projects/{name}/a.jsonl"), lines(&[claude("user", "a")]), 0);
     assert_eq!(home.only().workspace, folder);
 }
+
+#[test]
+fn a_direct_message_is_shown_and_the_news_of_other_monitors_is_not() {
+    let told =
+        |text: &str| format!("<task-notification>\n<event>{text}</event>\n</task-notification>");
+    let home = Home::new();
+    let all = [
+        claude("user", told("[nexus] is a &lt; b &amp;&amp; c?")),
+        claude("assistant", "Yes."),
+        claude("user", told("the build is done")),
+        json!({"type": "attachment", "attachment": {"prompt": told("[nexus] and d?")}}),
+    ];
+    home.write(".claude/projects/-srv/m.jsonl", lines(&all), 0);
+    let read = home.read(AgentKind::Claude, "m");
+    assert_eq!(texts(&read.transcript), ["[nexus] is a < b && c?", "Yes.", "[nexus] and d?"]);
+}
