@@ -392,3 +392,19 @@ async fn away(
         false => "Codex asks at its keyboard, unless no key was pressed there for five minutes",
     })))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_has_between_one_and_two_hundred_sessions() {
+        let mut params = Params::default();
+        assert_eq!(params.limit(), 30);
+        for (given, limit) in [("0", 1), ("1", 1), ("200", 200), ("201", 200), ("99999", 200)] {
+            params.set("limit", given.to_owned()).unwrap().unwrap();
+            assert_eq!(params.limit(), limit, "{given}");
+        }
+        assert!(params.set("limit", "many".to_owned()).unwrap().is_err());
+    }
+}

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use nexus_tests::agent::{Home, SESSION};
+use nexus_tests::browser::Browser;
 use nexus_tests::command::Running;
 use nexus_tests::process::{LIMIT, Node, text};
 use nexus_tests::wait;
@@ -170,6 +171,27 @@ async fn a_copy_goes_on_when_a_lid_has_closed_without_warning() {
         if copies["copies"][0]["from"] == "desk" { Ok(()) } else { Err(copies) }
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_page_goes_on_from_a_copy_in_the_folder_that_is_named() {
+    let mut browser = match Browser::start().await {
+        Ok(browser) => browser,
+        Err(why) => return eprintln!("skipped: a copy on the page, {why}"),
+    };
+    let mut team = Team::found().await;
+    let _ended = team.desk.nexus(&["move", "5f0c", "--keep-copy", "sofa"]).await.good();
+    browser.open(&text(&team.sofa.nexus(&["open", "--as", "anna", "--json"]).await.json()["url"]));
+    team.desk.kill();
+    browser.open(&format!("{}/agents/claude:{SESSION}@desk", team.sofa.http().url()));
+    let button = "document.querySelector('button[value=move]')";
+    browser.wait_for(&format!("{button}?.innerText === 'Go on from the copy'"));
+    browser.run(&format!("{button}.form.folder.value = '~/oven'; {button}.click()"));
+    browser.wait_for("document.querySelector('#say textarea')");
+    let folder = team.sofa_home.path().join("oven");
+    assert_eq!(std::fs::read_to_string(folder.join("clock.rs")).unwrap(), "two\n");
+    assert!(!team.there().exists());
+    assert_eq!(say(&team.sofa, "go on", "sofa").await.unwrap()["workspace"], json!(folder));
 }
 
 /// Waits until the last run of a machine has said this.

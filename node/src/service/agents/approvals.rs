@@ -80,6 +80,11 @@ impl Approvals {
         self.is_away.store(is_away, Ordering::Relaxed);
     }
 
+    /// Returns whether nobody sits at a keyboard whose last key was pressed so long ago.
+    fn is_nobody_there(&self, idle_seconds: u64) -> bool {
+        idle_seconds >= AWAY_SECONDS || self.is_away.load(Ordering::Relaxed)
+    }
+
     fn change(&self, id: &str, change: impl FnOnce(&mut Dialog)) {
         if let Some(dialog) = nexus_rt::lock(&self.open).get_mut(id) {
             change(dialog);
@@ -218,7 +223,7 @@ impl Agents {
 
     /// Returns whether a dialog may wait for its hook: nobody sits there, and no server tells it.
     async fn may_hold_back(&self, call: &AskCall, idle_seconds: u64) -> bool {
-        (idle_seconds >= AWAY_SECONDS || self.approvals.is_away.load(Ordering::Relaxed))
+        self.approvals.is_nobody_there(idle_seconds)
             && !self.runs.shared(call.agent).await.contains(&call.session_id)
     }
 
@@ -308,5 +313,21 @@ pub(super) fn verdict(tool: &str, allow: bool) -> Verdict {
         true if tool == QUESTION_TOOL => Verdict::Answered,
         true => Verdict::Allow,
         false => Verdict::Deny,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn somebody_is_away_after_five_minutes_without_a_key_or_by_their_word() {
+        let approvals = Approvals::default();
+        let away = || [0, 299, 300].map(|seconds| approvals.is_nobody_there(seconds));
+        assert_eq!(away(), [false, false, true]);
+        approvals.set_away(true);
+        assert_eq!(away(), [true; 3]);
+        approvals.set_away(false);
+        assert_eq!(away(), [false, false, true]);
     }
 }
