@@ -27,7 +27,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         }
         ["place", home, parcel, folder @ ..] => {
             let folder = folder.first().map(Path::new);
-            let placed = place(Path::new(parcel), &homes(home), folder)?;
+            let aside = Path::new(home).join("set-aside");
+            let placed = place(Path::new(parcel), &homes(home), folder, &aside)?;
             println!("{}", serde_json::to_string_pretty(&placed)?);
         }
         ["changes", folder] => {

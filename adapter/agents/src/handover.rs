@@ -135,13 +135,6 @@ pub enum HandoverError {
     /// A newer nexus has made the parcel.
     #[error("the parcel has format {0}, and this nexus knows {FORMAT}: upgrade nexus here")]
     Newer(u32),
-    /// The session has more lines on this machine than in the parcel.
-    #[error(
-        "the conversation went on here: {} has lines that the parcel lacks; go on with it here, or \
-         hand it over in the other direction first",
-        .0.display()
-    )]
-    WentOn(PathBuf),
     /// A program has the session open on this machine.
     #[error("a program has session {session} open here: {how}, then try again")]
     Open {
@@ -271,26 +264,19 @@ impl Manifest {
 /// home if it was in that user's. It can be new or empty, or a repository with the same history and
 /// without changes of its own, which is brought to the same commit and the same changes.
 ///
+/// If the session has gone another way here, what it was is kept in the folder `aside`: programs
+/// write into a session even when its prompts are held back.
+///
 /// # Errors
 ///
 /// If something is in the way, or the parcel is damaged.
-pub fn place(parcel: &Path, homes: &Homes, folder: Option<&Path>) -> Result<Placed, HandoverError> {
-    place::place(parcel, homes, folder, None)
-}
-
-/// Does the same as [`place()`], also if the session has gone another way here: what it was here is
-/// kept in the folder `aside`. Programs write into a session even when its prompts are held back.
-///
-/// # Errors
-///
-/// If something else is in the way, or the parcel is damaged.
-pub fn place_over(
+pub fn place(
     parcel: &Path,
     homes: &Homes,
     folder: Option<&Path>,
     aside: &Path,
 ) -> Result<Placed, HandoverError> {
-    place::place(parcel, homes, folder, Some(aside))
+    place::place(parcel, homes, folder, aside)
 }
 
 /// Makes a folder that is gone when it is dropped.

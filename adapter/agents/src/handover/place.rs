@@ -31,7 +31,7 @@ pub(super) fn place(
     parcel: &Path,
     homes: &Homes,
     folder: Option<&Path>,
-    aside: Option<&Path>,
+    aside: &Path,
 ) -> Result<Placed, HandoverError> {
     let manifest = parcel::manifest(parcel)?;
     let root = folder.map_or_else(
@@ -55,16 +55,13 @@ pub(super) fn place(
     };
     parcel::unpack(parcel, &manifest, ready)?;
     let Older { superfluous, went_on } = files.older(homes, &manifest, &ready(&files.main.0))?;
-    if let (Some(file), None) = (went_on.first(), aside) {
-        return Err(HandoverError::WentOn(file.clone()));
-    }
     let step = match &manifest.state {
         Some(state) => step(&manifest, state, &root, scratch.path())?,
         None => Step::Done,
     };
     // Until here, nothing has changed. What can still fail comes first.
     files.make_folders()?;
-    let set_aside = aside.filter(|_| !went_on.is_empty()).map(Path::to_owned);
+    let set_aside = (!went_on.is_empty()).then(|| aside.to_owned());
     if let Some(aside) = &set_aside {
         keep(&went_on, aside)?;
     }

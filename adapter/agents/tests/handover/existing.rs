@@ -126,7 +126,8 @@ fn a_folder_can_be_handed_back() {
     let known = known_commits(&here, &offer(&machines.there, &there).unwrap().commits);
     assert_eq!(known.len(), 1);
     pack(&sessions, AgentKind::Claude, ID, &known, &machines.parcel()).unwrap();
-    let back = || place(&machines.parcel(), &machines.here, None);
+    let back =
+        || place(&machines.parcel(), &machines.here, None, &machines.here.user.join("aside"));
     let newer = fs::read(here.join("pot.txt")).unwrap();
     write(&here.join("pot.txt"), "newer\n");
     let error = back().unwrap_err().to_string();

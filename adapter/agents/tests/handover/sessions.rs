@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
 
-use nexus_agents::handover::{Manifest, pack, place};
+use nexus_agents::handover::{Manifest, Placed, pack};
 use nexus_agents::sessions::Sessions;
 use nexus_contract::agents::AgentKind;
 use serde_json::json;
@@ -121,16 +121,17 @@ fn a_conversation_that_went_on_is_kept() {
         machines.place(None)
     };
     let there = again(&first).unwrap().file;
-    again(&more("yes")).unwrap();
-    assert_eq!(fs::read_to_string(&there).unwrap(), more("yes"));
+    let kept = |placed: Placed| {
+        fs::read_to_string(placed.set_aside.unwrap().join(format!("1-{ID}.jsonl"))).unwrap()
+    };
     for other in [&first, &more("no")] {
-        let error = again(other).unwrap_err().to_string();
-        assert!(error.contains("went on here"), "{error}");
-        assert_eq!(fs::read_to_string(&there).unwrap(), more("yes"));
+        assert_eq!(again(&more("yes")).unwrap().set_aside, None);
+        assert_eq!(kept(again(other).unwrap()), more("yes"));
+        assert_eq!(&fs::read_to_string(&there).unwrap(), other);
     }
-    let elsewhere = machines.there.user.join("elsewhere");
-    let elsewhere = place(&machines.parcel(), &machines.there, Some(&elsewhere));
-    assert!(elsewhere.is_err(), "the folder does not matter");
+    write(&there, &more("perhaps"));
+    let elsewhere = machines.place(Some(&machines.there.user.join("elsewhere"))).unwrap();
+    assert_eq!(kept(elsewhere), more("perhaps"), "the folder does not matter");
 }
 
 #[test]

@@ -54,7 +54,7 @@ impl Machines {
     }
 
     pub(crate) fn place(&self, folder: Option<&Path>) -> Result<Placed, HandoverError> {
-        place(&self.parcel(), &self.there, folder)
+        place(&self.parcel(), &self.there, folder, &self.there.user.join("aside"))
     }
 
     /// Packs and places, and returns the folder there.

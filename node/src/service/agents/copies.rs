@@ -313,8 +313,7 @@ impl Agents {
             let in_home =
                 |folder: String| sessions.homes().user.join(folder.trim_start_matches("~/"));
             let folder = folder.filter(|folder| !folder.is_empty()).map(in_home);
-            handover::place_over(&parcel, sessions.homes(), folder.as_deref(), &aside)
-                .map_err(failed)
+            handover::place(&parcel, sessions.homes(), folder.as_deref(), &aside).map_err(failed)
         };
         let place = async { self.jobs.blocking("put session in place", place).await };
         let placed = Box::pin(self.runs.while_let_go(agent, id, place)).await;
