@@ -6,6 +6,7 @@
 
 mod answers;
 pub(crate) mod approvals;
+mod arrivals;
 mod asked;
 mod background;
 mod copies;
@@ -18,6 +19,7 @@ mod local;
 mod log;
 mod machines;
 mod moving;
+mod notebook;
 mod orders;
 mod parcels;
 mod question;
@@ -47,6 +49,7 @@ use crate::config;
 use crate::presence::Presence;
 use crate::service::hook::{Kind, ParsedHook};
 use approvals::Approvals;
+use arrivals::Arrivals;
 use asked::People;
 use copies::Copies;
 use door::Door;
@@ -87,6 +90,8 @@ pub(crate) struct Agents {
     terminals: Terminals,
     /// Sessions on their way to other machines.
     pub(super) parcels: Parcels,
+    /// Sessions that come from other machines.
+    arrivals: Arrivals,
     /// Copies of sessions on other machines.
     copies: Copies,
     /// Held while one is sent.
@@ -151,10 +156,11 @@ impl Agents {
             known: Mutex::default(),
             terminals: Terminals::default(),
             parcels,
+            arrivals: Arrivals::open(&data.join("coding")),
             copies: Copies::open(data.join("coding/copies")),
             copying: tokio::sync::Mutex::default(),
         });
-        agents.sessions.restore_folders(agents.copies.placed());
+        agents.sessions.restore_folders(agents.arrivals.placed());
         agents.runs.answer_with(Arc::new(People(Arc::downgrade(&agents))));
         agents
     }

@@ -129,7 +129,7 @@ fn a_conversation_that_went_on_is_kept() {
         assert_eq!(kept(again(other).unwrap()), more("yes"));
         assert_eq!(&fs::read_to_string(&there).unwrap(), other);
     }
-    write(&there, &more("perhaps"));
+    write(&there, more("perhaps"));
     let elsewhere = machines.place(Some(&machines.there.user.join("elsewhere"))).unwrap();
     assert_eq!(kept(elsewhere), more("perhaps"), "the folder does not matter");
 }

@@ -5,36 +5,37 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_adapter::hook::closed;
-use nexus_agents::handover::{self, Placed};
-use nexus_agents::sessions::NewFolder;
+use nexus_agents::handover::Placed;
 use nexus_contract::agents::{AgentKind, Session, SessionStatus};
 use nexus_contract::coding::{Access, CodingError, Reason};
 use nexus_contract::moving::{CopyList, CopyView};
-use nexus_domain::NodeId;
-use nexus_domain::command::{Client, Status};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::local::{no_session, own_part};
-use super::parcels::{Packed, failed, fetch};
+use super::notebook::Notebook;
+use super::parcels::{Packed, fetch};
 use super::question::Step;
 use super::{Agents, Asker, Question};
-use crate::config::folder::write_whole;
-use crate::presence::{Activity, HookEvent};
-use crate::service::{caller, time};
+use crate::service::time;
 
 /// How long after the end of a turn its program may still write it down.
 const SETTLE: Duration = Duration::from_secs(1);
+/// How many copies a machine sends, and how many it keeps: each has a whole folder. One more is
+/// refused.
+const COPIES_MAX: usize = 200;
+/// Where they are noted.
+pub(super) const FILE: &str = "copies.json";
 
 /// What a machine notes of copies.
 #[derive(Debug)]
 pub(super) struct Copies {
     folder: PathBuf,
-    noted: Mutex<Noted>,
+    noted: Notebook<Noted>,
 }
 
 /// Sessions, as `claude:ID`.
@@ -45,10 +46,6 @@ struct Noted {
     sent: BTreeMap<String, Sent>,
     /// Sessions of others whose copies are here.
     kept: BTreeMap<String, Kept>,
-    /// The folders of sessions that came from other machines, by their ids alone.
-    placed: BTreeMap<String, NewFolder>,
-    /// Sessions that are on their way here, with the machines that have them.
-    awaited: BTreeMap<String, NodeId>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -80,60 +77,31 @@ pub(super) fn key(agent: AgentKind, id: &str) -> String {
 impl Copies {
     /// Reads what was noted before the last stop.
     pub(super) fn open(folder: PathBuf) -> Self {
-        let read = std::fs::read(folder.join("copies.json")).ok();
-        let noted = read.and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
-        Self { folder, noted: Mutex::new(noted) }
-    }
-
-    fn change<T>(&self, change: impl FnOnce(&mut Noted) -> T) -> T {
-        let mut noted = nexus_rt::lock(&self.noted);
-        let changed = change(&mut noted);
-        let text = serde_json::to_vec(&*noted).unwrap_or_default();
-        let written = std::fs::create_dir_all(&self.folder).map_err(|error| error.to_string());
-        let write = || write_whole(&self.folder.join("copies.json"), &text, 0o600);
-        if let Err(error) = written.and_then(|()| write().map_err(|error| error.to_string())) {
-            tracing::warn!(error, "which copies there are cannot be written down");
-        }
-        changed
+        Self { noted: Notebook::open(folder.join(FILE)), folder }
     }
 
     fn file(&self, key: &str) -> PathBuf {
         self.folder.join(key.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-"))
     }
 
-    /// Returns the machine from which a session has not come yet.
-    pub(super) fn awaited(&self, agent: AgentKind, id: &str) -> Option<NodeId> {
-        nexus_rt::lock(&self.noted).awaited.get(&key(agent, id)).copied()
-    }
-
-    /// Notes that a session is on its way here.
-    pub(super) fn note_awaited(&self, agent: AgentKind, id: &str, from: NodeId) {
-        self.change(|noted| noted.awaited.insert(key(agent, id), from));
-    }
-
     /// Returns the sessions of a machine whose copies are here, as far as an id names them.
     pub(super) fn kept_for(&self, machine: &str, id: Option<&str>) -> Vec<Session> {
-        let noted = nexus_rt::lock(&self.noted);
+        let noted = self.noted.read();
         let kept = noted.kept.values().filter(|kept| kept.from == machine).filter(|kept| {
             id == Some(&kept.conversation) || kept.session.id.starts_with(own_part(id))
         });
         kept.map(|kept| Session { status: SessionStatus::Idle, ..kept.session.clone() }).collect()
     }
 
-    /// Returns the folders of sessions that came from other machines.
-    pub(super) fn placed(&self) -> BTreeMap<String, NewFolder> {
-        nexus_rt::lock(&self.noted).placed.clone()
-    }
-
     fn sent(&self, agent: AgentKind, id: &str) -> Option<Sent> {
-        nexus_rt::lock(&self.noted).sent.get(&key(agent, id)).cloned()
+        self.noted.read().sent.get(&key(agent, id)).cloned()
     }
 }
 
 impl Agents {
     /// Returns the copies that others keep for this machine, and those that it keeps.
     pub(crate) fn copies(&self) -> CopyList {
-        let (here, noted) = (self.name(), nexus_rt::lock(&self.copies.noted).clone());
+        let (here, noted) = (self.name(), self.copies.noted.read().clone());
         let view = |key: &str, title: String, from: String, on: String, at: Option<u64>| {
             let (agent, id) = key.split_once(':')?;
             let (session_id, as_of) = (id.to_owned(), at.map(time::text));
@@ -160,7 +128,7 @@ impl Agents {
     ) -> Result<(), CodingError> {
         let before = self.copies.sent(agent, id);
         let Some(on) = on.filter(|on| !on.is_empty()) else {
-            self.copies.change(|noted| noted.sent.remove(&key(agent, id)));
+            self.copies.noted.change(|noted| noted.sent.remove(&key(agent, id)));
             if let Some(before) = before {
                 let drop = Step::Drop { agent, id: id.to_owned() };
                 // One that is away keeps its copy, and is asked before it is used.
@@ -186,9 +154,16 @@ impl Agents {
         }
         let title = self.origin_of(agent, id).await?.session.title;
         let sent = Sent { title, on: member.name, by: by.to_owned(), at: None, trouble: None };
-        self.copies.change(|noted| noted.sent.insert(key(agent, id), sent));
+        self.copies.noted.change(|noted| {
+            if noted.sent.len() >= COPIES_MAX {
+                // No list shows those that have moved away, so nobody would end them.
+                noted.sent.retain(|key, _| !closed::file(&self.data, own_part(Some(key))).exists());
+            }
+            check_room(&noted.sent, &key(agent, id))
+                .map(|()| noted.sent.insert(key(agent, id), sent))
+        })?;
         self.renew(agent, id).await.inspect_err(|_| {
-            self.copies.change(|noted| match before {
+            self.copies.noted.change(|noted| match before {
                 Some(before) => noted.sent.insert(key(agent, id), before),
                 None => noted.sent.remove(&key(agent, id)),
             });
@@ -215,7 +190,7 @@ impl Agents {
             self.ask::<Value>(&by, Some(&on), Question::Move(keep)).await
         };
         let sent = sent.await;
-        self.copies.change(|noted| {
+        self.copies.noted.change(|noted| {
             if let Some(copy) = noted.sent.get_mut(&key(agent, id)) {
                 copy.trouble = sent.as_ref().err().map(ToString::to_string);
                 copy.at = if sent.is_ok() { Some(now) } else { copy.at };
@@ -254,17 +229,19 @@ impl Agents {
     ) -> Result<(), CodingError> {
         let key = key(session.agent, &session.id);
         let member = self.member(Some(from))?.ok_or_else(own_parcel)?;
+        check_room(&self.copies.noted.read().kept, &key)?;
         fetch(&self.cluster, member.id, packed, &self.copies.file(&key)).await?;
         let (conversation, from, at) =
             (packed.conversation.clone(), member.name, self.clock.wall_millis());
         self.copies
+            .noted
             .change(|noted| noted.kept.insert(key, Kept { session, conversation, from, at }));
         Ok(())
     }
 
     /// Notes the sessions as closed that were taken over while this machine was away.
     pub(super) fn mark_taken_over(&self) {
-        let copied: Vec<_> = nexus_rt::lock(&self.copies.noted).sent.keys().cloned().collect();
+        let copied: Vec<_> = self.copies.noted.read().sent.keys().cloned().collect();
         for (agent, id) in copied.iter().filter_map(|key| key.split_once(':')) {
             if let Ok(agent) = agent.parse()
                 && !closed::file(&self.data, id).exists()
@@ -277,7 +254,7 @@ impl Agents {
     /// Forgets a copy.
     pub(super) fn forget_copy(&self, agent: AgentKind, id: &str) {
         let key = key(agent, id);
-        if self.copies.change(|noted| noted.kept.remove(&key)).is_some() {
+        if self.copies.noted.change(|noted| noted.kept.remove(&key)).is_some() {
             std::fs::remove_file(self.copies.file(&key)).ok();
         }
     }
@@ -289,52 +266,10 @@ impl Agents {
         folder: Option<String>,
     ) -> Result<Placed, CodingError> {
         let file = self.copies.file(&key(agent, id));
-        let kept = nexus_rt::lock(&self.copies.noted).kept.get(&key(agent, id)).cloned();
+        let kept = self.copies.noted.read().kept.get(&key(agent, id)).cloned();
         let kept = kept.ok_or_else(|| no_session(agent, id))?;
         let placed = self.put_in_place((agent, id), file, folder, &kept.conversation).await?;
         self.forget_copy(agent, id);
-        Ok(placed)
-    }
-
-    /// Puts a parcel where its session's program finds it, and has its conversation live here.
-    pub(super) async fn put_in_place(
-        &self,
-        (agent, id): (AgentKind, &str),
-        parcel: PathBuf,
-        folder: Option<String>,
-        conversation: &str,
-    ) -> Result<Placed, CodingError> {
-        self.catch_up().await?;
-        let aside = self.copies.folder.with_file_name("set-aside");
-        let aside = aside.join(self.clock.wall_millis().to_string());
-        let sessions = Arc::clone(&self.sessions);
-        let place = move || {
-            // The node's own folder means nothing to whoever names one from elsewhere.
-            let in_home =
-                |folder: String| sessions.homes().user.join(folder.trim_start_matches("~/"));
-            let folder = folder.filter(|folder| !folder.is_empty()).map(in_home);
-            handover::place(&parcel, sessions.homes(), folder.as_deref(), &aside).map_err(failed)
-        };
-        let place = async { self.jobs.blocking("put session in place", place).await };
-        let placed = Box::pin(self.runs.while_let_go(agent, id, place)).await;
-        let placed = placed.map_err(failed).flatten()?;
-        let (key, folder) = (key(placed.agent, &placed.session), placed.folder.clone());
-        self.presence.assign(&key, conversation);
-        self.presence.record_event(HookEvent {
-            id: conversation.to_owned(),
-            client: if placed.agent == AgentKind::Claude { Client::Claude } else { Client::Codex },
-            cwd: caller::displayable_cwd(Some(folder.display().to_string())),
-            title: String::new(),
-            activity: Activity::Status(Status::Idle),
-            starts_run: true,
-        });
-        let id = id.to_owned();
-        let folder = self.look(move |all, _| all.set_folder(agent, &id, &folder)).await?;
-        self.copies.change(|noted| {
-            noted.awaited.remove(&key);
-            noted.placed.extend(folder.map(|folder| (placed.session.clone(), folder)));
-        });
-        self.mark(agent, &placed.session);
         Ok(placed)
     }
 }
@@ -342,4 +277,25 @@ impl Agents {
 /// The answer to a machine that offers its own sessions to itself.
 pub(super) fn own_parcel() -> CodingError {
     CodingError::new(Reason::Usage, "the session is on this machine already")
+}
+
+fn check_room<T>(copies: &BTreeMap<String, T>, key: &str) -> Result<(), CodingError> {
+    if copies.len() < COPIES_MAX || copies.contains_key(key) {
+        return Ok(());
+    }
+    let text =
+        format!("a machine has {COPIES_MAX} copies at most: end one that `nexus move` lists");
+    Err(CodingError::new(Reason::Busy, text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_machine_renews_its_copies_and_takes_no_other() {
+        let copies = (0..COPIES_MAX).map(|number| (number.to_string(), ())).collect();
+        assert_eq!(check_room(&copies, "7"), Ok(()));
+        assert_eq!(check_room(&copies, "new").unwrap_err().code, Reason::Busy);
+    }
 }

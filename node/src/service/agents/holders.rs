@@ -14,7 +14,7 @@ impl Agents {
         let why = match self.elsewhere(agent, session) {
             Some(machine) => format!("this session has moved to {machine}; to bring it back"),
             None => {
-                self.holder(agent, session).and_then(|_| self.copies.awaited(agent, session))?;
+                self.holder(agent, session).and_then(|_| self.arrivals.awaited(agent, session))?;
                 "this session is on its way to this machine; if it does not come".to_owned()
             }
         };

@@ -61,7 +61,7 @@ impl Agents {
                 Step::Stay { agent, id } => {
                     json(&self.catch_up().await.map(|()| self.mark(agent, &id))?)
                 }
-                Step::Awaited { agent, id } => json(&self.copies.awaited(agent, &id)),
+                Step::Awaited { agent, id } => json(&self.arrivals.awaited(agent, &id)),
                 Step::Leave { agent, id } => json(&self.leave(asker, agent, &id).await?),
                 Step::Pack { agent, id, known } => json(&self.pack(agent, id, known).await?),
                 Step::Copy { agent, id, on } => {
@@ -99,7 +99,7 @@ impl Agents {
             self.close(agent, id).await;
         }
         if self.holder(agent, id) != Some(self.cluster.node()) {
-            self.copies.note_awaited(agent, id, from);
+            self.arrivals.note_awaited(agent, id, from);
         }
         Ok(())
     }

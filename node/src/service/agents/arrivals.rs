@@ -1,0 +1,157 @@
+//! Sessions that come from other machines: which are on their way, and where they were put.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use nexus_agents::handover::{self, Placed};
+use nexus_agents::sessions::NewFolder;
+use nexus_contract::agents::AgentKind;
+use nexus_contract::coding::CodingError;
+use nexus_domain::NodeId;
+use nexus_domain::command::{Client, Status};
+use serde::{Deserialize, Serialize};
+
+use super::Agents;
+use super::copies::{self, key};
+use super::local::own_part;
+use super::notebook::Notebook;
+use super::parcels::failed;
+use crate::presence::{Activity, HookEvent};
+use crate::service::caller;
+
+/// How many sessions are noted: years of moves. Beyond that, the one that came first is forgotten.
+const ARRIVALS_MAX: usize = 2_000;
+
+/// What a machine notes of them.
+#[derive(Debug)]
+pub(super) struct Arrivals(Notebook<Noted>);
+
+/// Sessions, as `claude:ID`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Noted {
+    /// The folders of those that have come, by their ids alone.
+    placed: BTreeMap<String, NewFolder>,
+    /// Those on their way, with the machines that have them.
+    awaited: BTreeMap<String, NodeId>,
+    /// All of them, the latest one last.
+    order: VecDeque<String>,
+}
+
+impl Noted {
+    /// Makes a session the latest one, and room for it.
+    fn touch(&mut self, key: &str) {
+        self.order.retain(|other| other != key);
+        self.order.push_back(key.to_owned());
+        for old in self.order.drain(..self.order.len().saturating_sub(ARRIVALS_MAX)) {
+            self.awaited.remove(&old);
+            self.placed.remove(own_part(Some(&old)));
+        }
+    }
+}
+
+impl Arrivals {
+    /// Reads what was noted in a folder before the last stop.
+    pub(super) fn open(folder: &Path) -> Self {
+        let file = folder.join("arrivals.json");
+        // Version 0.3 has noted them with the copies.
+        let former = folder.join("copies").join(copies::FILE);
+        let is_former = !file.exists() && former.exists();
+        let notebook = Notebook::open(file);
+        if is_former {
+            notebook.change(|noted: &mut Noted| {
+                noted.clone_from(&Notebook::<Noted>::open(former).read());
+            });
+        }
+        Self(notebook)
+    }
+
+    /// Returns the machine from which a session has not come yet.
+    pub(super) fn awaited(&self, agent: AgentKind, id: &str) -> Option<NodeId> {
+        self.0.read().awaited.get(&key(agent, id)).copied()
+    }
+
+    /// Notes that a session is on its way here.
+    pub(super) fn note_awaited(&self, agent: AgentKind, id: &str, from: NodeId) {
+        self.0.change(|noted| {
+            noted.touch(&key(agent, id));
+            noted.awaited.insert(key(agent, id), from);
+        });
+    }
+
+    /// Returns the folders of the sessions that have come.
+    pub(super) fn placed(&self) -> BTreeMap<String, NewFolder> {
+        self.0.read().placed.clone()
+    }
+}
+
+impl Agents {
+    /// Puts a parcel where its session's program finds it, and has its conversation live here.
+    pub(super) async fn put_in_place(
+        &self,
+        (agent, id): (AgentKind, &str),
+        parcel: PathBuf,
+        folder: Option<String>,
+        conversation: &str,
+    ) -> Result<Placed, CodingError> {
+        self.catch_up().await?;
+        let aside = self.data.join("coding/set-aside");
+        let aside = aside.join(self.clock.wall_millis().to_string());
+        let sessions = Arc::clone(&self.sessions);
+        let place = move || {
+            // The node's own folder means nothing to whoever names one from elsewhere.
+            let in_home =
+                |folder: String| sessions.homes().user.join(folder.trim_start_matches("~/"));
+            let folder = folder.filter(|folder| !folder.is_empty()).map(in_home);
+            handover::place(&parcel, sessions.homes(), folder.as_deref(), &aside).map_err(failed)
+        };
+        let place = async { self.jobs.blocking("put session in place", place).await };
+        let placed = Box::pin(self.runs.while_let_go(agent, id, place)).await;
+        let placed = placed.map_err(failed).flatten()?;
+        let (key, folder) = (key(placed.agent, &placed.session), placed.folder.clone());
+        self.presence.assign(&key, conversation);
+        self.presence.record_event(HookEvent {
+            id: conversation.to_owned(),
+            client: if placed.agent == AgentKind::Claude { Client::Claude } else { Client::Codex },
+            cwd: caller::displayable_cwd(Some(folder.display().to_string())),
+            title: String::new(),
+            activity: Activity::Status(Status::Idle),
+            starts_run: true,
+        });
+        let id = id.to_owned();
+        let folder = self.look(move |all, _| all.set_folder(agent, &id, &folder)).await?;
+        self.arrivals.0.change(|noted| {
+            noted.touch(&key);
+            noted.awaited.remove(&key);
+            noted.placed.extend(folder.map(|folder| (placed.session.clone(), folder)));
+        });
+        self.sessions.restore_folders(self.arrivals.placed());
+        self.mark(agent, &placed.session);
+        Ok(placed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_was_noted_with_the_copies_is_kept_until_it_is_the_oldest_of_too_many() {
+        let folder = tempfile::tempdir().unwrap();
+        let former = folder.path().join("copies/copies.json");
+        std::fs::create_dir(folder.path().join("copies")).unwrap();
+        let noted = r#"{"sent": {}, "awaited": {"codex:a": 7},
+            "placed": {"a": {"stated": "/x", "folder": "/y"}}}"#;
+        std::fs::write(&former, noted).unwrap();
+        Arrivals::open(folder.path());
+        std::fs::write(&former, "{}").unwrap();
+        let arrivals = Arrivals::open(folder.path());
+        let from = arrivals.awaited(AgentKind::Codex, "a").unwrap();
+        arrivals.note_awaited(AgentKind::Codex, "a", from);
+        arrivals.0.change(|noted| (1..ARRIVALS_MAX).for_each(|id| noted.touch(&id.to_string())));
+        assert_eq!(arrivals.placed().len(), 1);
+        arrivals.note_awaited(AgentKind::Codex, "b", from);
+        assert!(arrivals.placed().is_empty() && arrivals.awaited(AgentKind::Codex, "a").is_none());
+    }
+}
