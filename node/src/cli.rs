@@ -38,6 +38,7 @@ mod sessions;
 mod status;
 mod up;
 mod upgrade;
+mod usage;
 mod version;
 
 use std::path::PathBuf;
@@ -120,6 +121,8 @@ enum Verb {
     Agents(agents::AgentsArgs),
     /// List the sessions of coding agents, or show one
     Sessions(sessions::SessionsArgs),
+    /// Show the tokens and the time that coding agents have used
+    Usage(usage::UsageArgs),
     /// Give coding agents something to do, and see how it goes
     Runs(runs::RunsArgs),
     /// Follow a session of a coding agent, and write into it
@@ -422,6 +425,7 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Chat(args) => chat::run(args, out).await,
         Verb::Agents(args) => agents::run(args, out).await,
         Verb::Sessions(args) => sessions::run(args, out).await,
+        Verb::Usage(args) => usage::run(args, out).await,
         Verb::Runs(args) => runs::run(args, out).await,
         Verb::Attach(args) => attach::run(args, out).await,
         Verb::Move(args) => moving::run(args, out).await,
@@ -471,6 +475,7 @@ impl Verb {
             Self::Chat(args) => args.json,
             Self::Agents(args) => args.json,
             Self::Sessions(args) => args.json,
+            Self::Usage(args) => args.json,
             Self::Runs(args) => args.json,
             Self::Move(args) => args.json,
             Self::Receipts(args) => args.json,

@@ -10,6 +10,7 @@ pub(crate) mod codex;
 pub(crate) mod cursor;
 pub(crate) mod files;
 mod known;
+mod ledger;
 mod lines;
 mod notes;
 mod open;
@@ -18,6 +19,7 @@ mod scan;
 mod search;
 pub(crate) mod slug;
 pub(crate) mod source;
+mod spent;
 mod talk;
 mod text;
 mod threads;
@@ -39,8 +41,11 @@ use crate::homes::Homes;
 use beside::Beside;
 use files::Found;
 use known::{Cache, Known};
+pub use ledger::Answer;
+use ledger::Ledgers;
 use scan::Depth;
 use search::Words;
+pub use spent::Abroad;
 use talk::TEXT_BYTES_MAX;
 
 /// How many messages a page has at most.
@@ -55,6 +60,7 @@ const SEARCH_BYTES_MAX: u64 = 512 * 1024 * 1024;
 pub struct Sessions {
     homes: Homes,
     known: Cache,
+    ledgers: Ledgers,
     folders: Mutex<BTreeMap<String, NewFolder>>,
 }
 
@@ -103,7 +109,12 @@ impl Sessions {
     /// Reads nothing yet.
     #[must_use]
     pub fn new(homes: Homes) -> Self {
-        Self { homes, known: Cache::default(), folders: Mutex::default() }
+        Self {
+            homes,
+            known: Cache::default(),
+            ledgers: Ledgers::default(),
+            folders: Mutex::default(),
+        }
     }
 
     /// Has a session be about another folder than its file says. What is returned outlives this
@@ -208,7 +219,8 @@ impl Sessions {
             Beside::new(&self.homes, &self.folders).session(&known.file, &known.scan, now);
         let (first, transcript) = messages(&known, page)?;
         session.truncated |= first > 0;
-        Some(Transcript { session, transcript, first, runs: Vec::new() })
+        let last_turn = self.last_turn(&known.file);
+        Some(Transcript { session, transcript, first, runs: Vec::new(), last_turn })
     }
 
     /// Returns what somebody needs who goes on with a session.
@@ -262,6 +274,18 @@ impl Sessions {
         }
         hits.truncate(limit);
         hits
+    }
+
+    /// Returns the titles of sessions, in the same order; an empty one for each that is not there.
+    #[must_use]
+    pub fn titles(&self, sessions: &[(AgentKind, String)]) -> Vec<String> {
+        let (beside, files) = (Beside::new(&self.homes, &self.folders), self.files(None));
+        let title = |(agent, id): &(AgentKind, String)| {
+            let file = files.iter().find(|file| file.agent == *agent && file.id == *id)?;
+            let known = self.known.read(file, Depth::Whole)?;
+            Some(beside.session(file, &known.scan, file.modified).title)
+        };
+        sessions.iter().map(|session| title(session).unwrap_or_default()).collect()
     }
 
     /// Returns the size of a session's file and when it was last written, without reading it.

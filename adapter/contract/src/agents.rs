@@ -199,6 +199,9 @@ pub struct Transcript {
     /// What this machine's node did in it, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub runs: Vec<Run>,
+    /// What its last turn has cost so far, whoever began it, if its program writes that down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_turn: Option<Usage>,
 }
 
 /// What a search has found in a session.
@@ -289,6 +292,17 @@ pub struct Usage {
     /// US dollars for the whole session so far, if the program names them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_cost_usd: Option<f64>,
+}
+
+impl Usage {
+    /// Adds more.
+    pub fn add(&mut self, more: Self) {
+        self.input_tokens = self.input_tokens.saturating_add(more.input_tokens);
+        self.cached_input_tokens =
+            self.cached_input_tokens.saturating_add(more.cached_input_tokens);
+        self.output_tokens = self.output_tokens.saturating_add(more.output_tokens);
+        self.session_cost_usd = more.session_cost_usd.or(self.session_cost_usd);
+    }
 }
 
 impl fmt::Display for Usage {

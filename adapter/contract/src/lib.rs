@@ -73,6 +73,7 @@ pub mod testing;
 pub mod text;
 pub mod tool;
 pub mod upgrade;
+pub mod usage;
 pub mod validate;
 
 pub use error::{ApiError, ErrorCode};

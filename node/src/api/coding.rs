@@ -27,6 +27,7 @@ use nexus_contract::coding::{
 };
 use nexus_contract::http::Done;
 use nexus_contract::moving::{CopyList, CopyRequest, MoveRequest, Moved, PATH_COPIES, PATH_MOVE};
+use nexus_contract::usage::{DAYS, PATH_SPENT, PATH_USAGE, Per, Spent, UsageReport};
 use serde_json::Value;
 
 use super::Shared;
@@ -34,6 +35,7 @@ use super::query::{Query, QueryParams, bad_query, parse_bool};
 use super::respond::{ErrorResponse, parse_body};
 use crate::config;
 use crate::service::agents::{Question, Step, Wanted};
+use crate::service::time;
 
 /// Asks all machines.
 const ALL: &str = "all";
@@ -53,6 +55,8 @@ pub(super) fn routes() -> Router<Arc<Shared>> {
         .route(PATH_SESSIONS, get(sessions))
         .route(&format!("{PATH_SESSIONS}/{{agent}}/{{id}}"), get(session))
         .route(PATH_SEARCH, get(search))
+        .route(PATH_USAGE, get(usage))
+        .route(PATH_SPENT, get(spent))
         .route(PATH_SEND, post(send))
         .route(PATH_STOP_RUN, post(stop))
         .route(PATH_INTERRUPT, post(interrupt))
@@ -110,12 +114,14 @@ pub(super) struct Params {
     since: Option<f64>,
     after: Option<u64>,
     words: String,
+    per: Per,
+    days: Option<u32>,
     by: Option<String>,
 }
 
 impl QueryParams for Params {
     const USAGE: &str = "give agent, workspace, id, limit, device, fresh, before, since, after, \
-                         words or by";
+                         words, per, days or by";
 
     fn set(&mut self, name: &str, value: String) -> Option<Result<(), ApiError>> {
         fn number<T: std::str::FromStr>(name: &str, value: &str) -> Result<Option<T>, ApiError> {
@@ -137,6 +143,10 @@ impl QueryParams for Params {
                 "since" => self.since = number(name, &value)?,
                 "after" => self.after = number(name, &value)?,
                 "words" => self.words.clone_from(&value),
+                "per" => {
+                    self.per = value.parse().map_err(|how| bad_query(format!("per: {how}")))?;
+                }
+                "days" => self.days = number(name, &value)?,
                 "by" => self.by = given(value.clone()),
                 _ => return Ok(false),
             }
@@ -237,6 +247,24 @@ async fn search(
     let (limit, by) = (params.limit(), asker(params.by));
     let agents = shared.node.service.agents();
     Ok(Json(agents.search(&by, &params.words, params.agent, limit).await))
+}
+
+async fn usage(
+    State(shared): State<Arc<Shared>>,
+    Query(params): Query<Params>,
+) -> Result<Json<UsageReport>, Refusal> {
+    let (by, days) = (asker(params.by), params.days.unwrap_or(DAYS));
+    let device = params.device.as_deref().filter(|device| *device != ALL);
+    Ok(Json(shared.node.service.agents().usage(&by, device, params.per, days).await?))
+}
+
+async fn spent(State(shared): State<Arc<Shared>>, Query(params): Query<Params>) -> Json<Spent> {
+    let agents = shared.node.service.agents();
+    let conversation = match &params.id {
+        Some(id) => agents.spent(id, params.since.map_or(0, time::from_seconds)).await,
+        None => None,
+    };
+    Json(Spent { today: agents.spent_today().await, conversation })
 }
 
 async fn send(

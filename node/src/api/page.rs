@@ -118,6 +118,7 @@ async fn section(visit: &Visit<'_>) -> Result<View, ApiError> {
     match visit.address.parts().as_slice() {
         [] => home::view(visit).await,
         ["agents"] => agents::list(visit).await,
+        ["agents", "usage"] => agents::usage(visit).await,
         ["agents", place] => agents::one(visit, place).await,
         ["agents", place, "changes"] => agents::changes(visit, place).await,
         ["conversations"] => conversations::list(visit).await,

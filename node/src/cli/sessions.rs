@@ -57,6 +57,9 @@ pub(crate) async fn run(args: SessionsArgs, out: &mut Out) -> Result<Exit, Failu
         } else {
             let first = found.transcript.len().saturating_sub(args.count);
             found.transcript.iter().skip(first).for_each(|message| show(message, &session, out));
+            if let Some(usage) = found.last_turn {
+                out.note(&format!("the last turn, {usage}"));
+            }
         }
         return Ok(Exit::Done);
     }

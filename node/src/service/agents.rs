@@ -27,6 +27,7 @@ mod steps;
 mod stream;
 mod terminals;
 pub(super) mod tool;
+mod usage;
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};

@@ -84,6 +84,24 @@ async fn claude_code_in_the_background_is_written_to_as_its_user() {
     let run = last_run(&desk).await;
     assert_eq!((&run["status"], &run["output"]), (&json!("done"), &json!("done: one")), "{run}");
     assert_ne!(run["session_id"], id);
+    assert_eq!(run["usage"]["output_tokens"], 1, "{run}");
+    // The new session repeats the first answer, and is the same conversation.
+    let used = desk.nexus(&["usage", "--json"]).await.json();
+    assert_eq!(used["rows"][0]["name"], format!("claude:{id}"), "{used}");
+    assert_eq!(used["total"]["usage"]["output_tokens"], 2, "{used}");
+    let later = format!("id=claude:{id}&since={}", run["started_at"]);
+    for (query, tokens) in [
+        (format!("id=claude:{id}"), json!(4)),
+        (later, json!(2)),
+        (format!("id=claude:{id}&since=9999999999"), json!(0)),
+        ("id=claude:none".to_owned(), json!(null)),
+    ] {
+        let spent = desk.http().get(&format!("/api/coding/spent?{query}")).await.unwrap();
+        assert_eq!(spent["conversation"], tokens, "{query}");
+        // Midnight may have come meanwhile.
+        let today = desk.nexus(&["usage", "--days", "1", "--json"]).await.json();
+        assert!(spent["today"] == 4 || today["total"] != used["total"], "{spent}");
+    }
     let read = desk.nexus(&["sessions", &id, "--json"]).await.json();
     assert_eq!(read["transcript"][2], json!({"role": "user", "text": words}), "{read}");
     for (words, freedom, why) in [("/clear", "edit", "command"), ("look", "read-only", "reading")] {

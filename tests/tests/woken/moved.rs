@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::clients;
 use crate::seat::{CLIENT, Program, Seat, step};
-use crate::steered::{WORK, machine, permits, says, session, works};
+use crate::steered::{WORK, answered, machine, permits, says, session, works};
 
 /// How the conversation leaves its machine.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -94,6 +94,19 @@ fn is_running(file: &Path) -> bool {
     lines.any(|line| line.contains(file.to_str().unwrap()))
 }
 
+/// Checks that each machine has used what its model was asked, though both files have more.
+async fn is_counted_once(node: &Node, models: [(&str, &Model); 2]) {
+    let used = node.nexus(&["usage", "--by", "machine", "--json"]).await.json();
+    for (place, (machine, model)) in models.into_iter().enumerate() {
+        let row = &used["rows"][place];
+        assert_eq!(row["name"], machine, "{used}");
+        assert_eq!(row["usage"]["input_tokens"], answered(model), "{used}");
+        assert!(row["duration_ms"].as_u64() > Some(0), "{used}");
+    }
+    let whole = node.nexus(&["usage", "--json"]).await.json();
+    assert_eq!(whole["rows"][0]["usage"], used["total"]["usage"], "{whole}");
+}
+
 async fn goes_on(program: Program, way: Way) {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
@@ -161,6 +174,7 @@ async fn goes_on(program: Program, way: Way) {
         answers(&desk, "done: back").await;
         assert!(json!(seat.model.requests()).to_string().contains("I went on"));
         assert!(here.path().join("project/returned").exists());
+        is_counted_once(&sofa, [("desk", &seat.model), ("sofa", &model_there)]).await;
     }
 }
 

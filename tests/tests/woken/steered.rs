@@ -131,6 +131,7 @@ async fn is_steered(program: Program) {
     let went_on = |request: &Value| request["answer"]["text"] == "waiting";
     assert!(!seat.model.requests().iter().any(went_on), "{seat}");
     phone.shows("done: here");
+    phone.shows("tokens: 1 in, 1 out");
     // Only its command was ended: mail still wakes it.
     if program == Program::Claude {
         let hooks = desk.http().get("/api/hook").await.unwrap();
@@ -156,6 +157,14 @@ async fn is_steered(program: Program) {
     } else {
         seat.terminal.shows("done: there").await;
     }
+    phone.opens("/agents/usage?per=machine");
+    phone.shows(&format!("desk\t{0}\t{0}\t0", answered(&seat.model)));
+    phone.shows("leader has not let you see");
+}
+
+/// Returns how often a model has answered in a conversation: each time with a token in, and one out.
+pub(crate) fn answered(model: &Model) -> usize {
+    model.requests().iter().filter(|request| request["tools"] != json!([])).count()
 }
 
 /// Writes what Claude Code may do in a home, and what it asks for.

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use nexus_contract::agents::{Phase, Run, RunEvent, RunEventKind, RunStatus, Usage};
+use nexus_contract::agents::{Phase, Run, RunEvent, RunEventKind, RunStatus};
 use tokio::sync::watch;
 
 use crate::drivers::Said;
@@ -80,7 +80,7 @@ impl Record {
             }
             Said::Asks(wish) => self.tool(Phase::Note, format!("asks for {}", wish.tool)),
             Said::Withdraws(_) | Said::Expects(_) => {}
-            Said::Used(more) => add(self.run.usage.get_or_insert_default(), more),
+            Said::Used(more) => self.run.usage.get_or_insert_default().add(more),
             Said::Trouble(text) => self.tool(Phase::Note, text),
             Said::Over(Ok(text)) => {
                 if !squeezed(&self.run.output).contains(&squeezed(&text)) {
@@ -193,13 +193,6 @@ impl Record {
         self.run.output.drain(..excess);
         self.message = self.message.map(|begin| begin.saturating_sub(excess));
     }
-}
-
-fn add(sum: &mut Usage, more: Usage) {
-    sum.input_tokens = sum.input_tokens.saturating_add(more.input_tokens);
-    sum.cached_input_tokens = sum.cached_input_tokens.saturating_add(more.cached_input_tokens);
-    sum.output_tokens = sum.output_tokens.saturating_add(more.output_tokens);
-    sum.session_cost_usd = more.session_cost_usd.or(sum.session_cost_usd);
 }
 
 /// Returns how many bytes at the begin of a text are more than is kept.

@@ -138,6 +138,9 @@ impl<'a> Typed<'a> {
             for (message, place) in found.transcript.iter().zip(found.first..) {
                 heard.add(place, message).into_iter().for_each(|said| self.tell(task, said));
             }
+            if heard.place > first && found.last_turn.is_some() {
+                self.shared.change(&task.run, |record| record.run.usage = found.last_turn);
+            }
             if is_busy {
                 worked = Instant::now();
             } else if heard.place > first && found.session.status != SessionStatus::Running {

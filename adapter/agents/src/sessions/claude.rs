@@ -1,5 +1,7 @@
 //! The files and lines of Claude Code.
 
+mod cost;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -8,6 +10,7 @@ use serde::Deserialize;
 
 use super::beside::Beside;
 use super::files::{Found, entries};
+use super::ledger::Ledger;
 use super::notes::{Notes, Said};
 use super::reader::{Label, Reader};
 use super::text::own_words;
@@ -38,6 +41,14 @@ impl Reader for Written {
 
     fn read(&self, notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
         take(notes, object)
+    }
+
+    fn count(&self, ledger: &mut Ledger, file: &Found) -> std::io::Result<()> {
+        ledger.read_on(file, cost::count)
+    }
+
+    fn parts(&self, file: &Found) -> Vec<Found> {
+        cost::parts(file)
     }
 
     fn label(&self, _beside: &Beside<'_>, _file: &Found, notes: &Notes) -> Label {

@@ -3,6 +3,7 @@
 //! Its files have had three forms: messages as lines of their own (2025), as items of the model,
 //! and as finished items beside those, which then are left out.
 
+mod cost;
 mod steps;
 
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use serde_json::Value;
 
 use super::beside::{Beside, open};
 use super::files::{Found, entries};
+use super::ledger::Ledger;
 use super::notes::{Notes, Said};
 use super::reader::{Label, Reader};
 use super::text::own_words;
@@ -49,6 +51,10 @@ impl Reader for Written {
 
     fn read(&self, notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
         take(notes, object)
+    }
+
+    fn count(&self, ledger: &mut Ledger, file: &Found) -> std::io::Result<()> {
+        ledger.read_on(file, cost::count)
     }
 
     fn label(&self, beside: &Beside<'_>, file: &Found, notes: &Notes) -> Label {

@@ -31,7 +31,7 @@ pub(crate) struct Found {
     pub(crate) modified: SystemTime,
     pub(crate) created: SystemTime,
     /// The folder out of which no link may lead.
-    root: PathBuf,
+    pub(super) root: PathBuf,
 }
 
 impl Found {
@@ -54,6 +54,12 @@ impl Found {
             created: file.metadata.created().map_or(modified, |created| created.min(modified)),
             root: root.to_owned(),
         })
+    }
+
+    /// Returns when it was last written, in milliseconds since 1970.
+    pub(super) fn modified_millis(&self) -> u64 {
+        let since = self.modified.duration_since(UNIX_EPOCH).unwrap_or_default();
+        since.as_millis().try_into().unwrap_or(u64::MAX)
     }
 
     /// Returns the same file as it is now; `None` if it is gone, or behind a link that leads out.

@@ -59,6 +59,24 @@ pub(super) fn walk(
     walked
 }
 
+/// Gives the objects of all finished lines to `take`, which says whether it could read one; returns
+/// how many bytes those lines have.
+pub(super) fn each_object(mut lines: impl BufRead, mut take: impl FnMut(&[u8]) -> bool) -> u64 {
+    let (mut line, mut end) = (Vec::new(), 0);
+    while let Ok(bytes @ 1..) = next(&mut lines, &mut line) {
+        if !take(&line) {
+            if !line.is_empty() && !line.ends_with(b"\n") {
+                break;
+            }
+            for (_, object) in objects(&line) {
+                take(object);
+            }
+        }
+        end += bytes;
+    }
+    end
+}
+
 /// Reads a line, and returns how many bytes it has; one that is too long stays empty.
 fn next(lines: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<u64> {
     line.clear();

@@ -2,9 +2,11 @@
 //! programs become one list, is the same for all.
 
 use std::collections::BTreeMap;
+use std::io;
 
 use super::beside::Beside;
 use super::files::Found;
+use super::ledger::Ledger;
 use super::notes::{Notes, Said};
 use crate::homes::Homes;
 
@@ -25,6 +27,16 @@ pub(crate) trait Reader: Sync {
     /// Returns whether lines name a folder at all: else they are not read to find it.
     fn names_folder(&self) -> bool {
         true
+    }
+
+    /// Notes what the answers have cost that were added to a file; fails if it does not say.
+    fn count(&self, _ledger: &mut Ledger, _file: &Found) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Returns the files of agents that a session has started, if no list has them.
+    fn parts(&self, _file: &Found) -> Vec<Found> {
+        Vec::new()
     }
 
     /// Returns the open sessions of which the program says whether a turn goes on there.

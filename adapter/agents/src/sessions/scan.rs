@@ -144,7 +144,7 @@ impl Scan {
 }
 
 /// Reads what stands before a place in a file.
-fn mark(file: &Found, end: u64) -> io::Result<Vec<u8>> {
+pub(super) fn mark(file: &Found, end: u64) -> io::Result<Vec<u8>> {
     let mut mark = Vec::new();
     if !is_packed(&file.path) {
         let from = end.saturating_sub(MARK_BYTES);

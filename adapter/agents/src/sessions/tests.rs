@@ -5,6 +5,7 @@ mod codex;
 mod cursor;
 mod damaged;
 mod lists;
+mod spent;
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};

@@ -4,6 +4,7 @@ mod act;
 mod approval;
 mod place;
 mod session;
+mod usage;
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
@@ -20,6 +21,7 @@ pub(super) use act::{let_in, on_list, on_place};
 pub(super) use approval::{card, settled};
 use place::Place;
 pub(super) use session::{changes, one};
+pub(super) use usage::usage;
 
 /// How many sessions the list has.
 const SESSIONS: usize = 100;
@@ -54,6 +56,7 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
             (parts::choices("Which", chosen.map_or("", AgentKind::id), &choices))
         }
         div.tiles { @for machine in &found.machines { (tile(machine)) } }
+        p { a href=(link(&["agents", "usage"])) { "Usage: tokens and time" } }
         (begin(&found))
         (who_may(&grants, &found))
         (working(&found))

@@ -1,11 +1,11 @@
 //! Sessions that come from other machines: which are on their way, and where they were put.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use nexus_agents::handover::{self, Placed};
-use nexus_agents::sessions::NewFolder;
+use nexus_agents::sessions::{Abroad, Answer, NewFolder};
 use nexus_contract::agents::AgentKind;
 use nexus_contract::coding::CodingError;
 use nexus_domain::NodeId;
@@ -22,6 +22,8 @@ use crate::service::caller;
 
 /// How many sessions are noted: years of moves. Beyond that, the one that came first is forgotten.
 const ARRIVALS_MAX: usize = 2_000;
+/// How many stays of one session on other machines are noted: the last ones.
+const STAYS_MAX: usize = 1_000;
 
 /// What a machine notes of them.
 #[derive(Debug)]
@@ -35,6 +37,8 @@ struct Noted {
     placed: BTreeMap<String, NewFolder>,
     /// Those on their way, with the machines that have them.
     awaited: BTreeMap<String, NodeId>,
+    /// When they have worked elsewhere: that is counted there.
+    abroad: Abroad,
     /// All of them, the latest one last.
     order: VecDeque<String>,
 }
@@ -46,6 +50,7 @@ impl Noted {
         self.order.push_back(key.to_owned());
         for old in self.order.drain(..self.order.len().saturating_sub(ARRIVALS_MAX)) {
             self.awaited.remove(&old);
+            self.abroad.remove(own_part(Some(&old)));
             self.placed.remove(own_part(Some(&old)));
         }
     }
@@ -80,6 +85,11 @@ impl Arrivals {
         });
     }
 
+    /// Returns when sessions have worked on other machines.
+    pub(super) fn abroad(&self) -> Abroad {
+        self.0.read().abroad.clone()
+    }
+
     /// Returns the folders of the sessions that have come.
     pub(super) fn placed(&self) -> BTreeMap<String, NewFolder> {
         self.0.read().placed.clone()
@@ -96,6 +106,7 @@ impl Agents {
         conversation: &str,
     ) -> Result<Placed, CodingError> {
         self.catch_up().await?;
+        let before = self.answers_in(agent, id).await?;
         let aside = self.data.join("coding/set-aside");
         let aside = aside.join(self.clock.wall_millis().to_string());
         let sessions = Arc::clone(&self.sessions);
@@ -119,17 +130,28 @@ impl Agents {
             activity: Activity::Status(Status::Idle),
             starts_run: true,
         });
+        let stay = stay(&before, &self.answers_in(agent, id).await?);
         let id = id.to_owned();
         let folder = self.look(move |all, _| all.set_folder(agent, &id, &folder)).await?;
         self.arrivals.0.change(|noted| {
             noted.touch(&key);
             noted.awaited.remove(&key);
+            let stays = noted.abroad.entry(placed.session.clone()).or_default();
+            stays.extend(stay);
+            stays.drain(..stays.len().saturating_sub(STAYS_MAX));
             noted.placed.extend(folder.map(|folder| (placed.session.clone(), folder)));
         });
         self.sessions.restore_folders(self.arrivals.placed());
         self.mark(agent, &placed.session);
         Ok(placed)
     }
+}
+
+/// Returns from when to when the answers were given that a session has brought along.
+fn stay(before: &[Answer], now: &[Answer]) -> Option<(u64, u64)> {
+    let known: BTreeSet<_> = before.iter().map(|answer| answer.key).collect();
+    let times = now.iter().filter(|answer| !known.contains(&answer.key)).map(|answer| answer.at);
+    times.clone().min().zip(times.max())
 }
 
 #[cfg(test)]

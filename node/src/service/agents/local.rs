@@ -96,6 +96,7 @@ impl Agents {
                 json(&Stopped { stopped: stopped || is_closed })
             }
             Question::Changes { agent, id } => json(&self.changes(agent, &id).await?),
+            Question::Usage { per, days } => json(&self.usage_here(per, days).await?),
             Question::Move(step) => self.step(asker, step).await,
         }
     }

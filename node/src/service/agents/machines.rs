@@ -116,7 +116,11 @@ impl Agents {
                 Reason::DeviceOffline
             };
             tracing::debug!(name, "no answer about agents: {text}");
-            let why = if reason == Reason::NotSupported { text } else { "try again".to_owned() };
+            let why = if reason == Reason::NotSupported {
+                format!("{text}; type `nexus upgrade` there")
+            } else {
+                "try again".to_owned()
+            };
             CodingError::new(reason, format!("{name} does not answer now: {why}"))
         })?;
         let answer: Result<Value, CodingError> =

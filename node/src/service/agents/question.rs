@@ -4,6 +4,7 @@ use data_encoding::HEXLOWER;
 use nexus_agents::handover::Offer;
 use nexus_contract::agents::{AgentKind, Session};
 use nexus_contract::coding::{Access, SendRequest};
+use nexus_contract::usage::Per;
 use nexus_domain::NodeId;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -89,6 +90,13 @@ pub(crate) enum Question {
         agent: AgentKind,
         /// The session.
         id: String,
+    },
+    /// What was used: a list of [`nexus_contract::usage::UsageRow`].
+    Usage {
+        /// What a row is about.
+        per: Per,
+        /// In how many days, today included.
+        days: u32,
     },
     /// A step by which a session moves to another machine, or a copy of it.
     Move(Step),
@@ -221,6 +229,7 @@ impl Question {
             | Self::Session { .. }
             | Self::Search { .. }
             | Self::Changes { .. }
+            | Self::Usage { .. }
             | Self::Run { .. } => Access::Read,
             Self::Send { .. }
             | Self::Stop { .. }

@@ -98,6 +98,9 @@ async fn session(
             since: found.session.updated_at,
         },
     });
+    // A run shows its own.
+    let is_run = found.runs.iter().any(|run| run.usage.is_some() && is_said(run, &found));
+    let last_turn = found.last_turn.filter(|_| before.is_none() && live.is_none() && !is_run);
     let title = found.session.title.clone();
     let service = &visit.node().service;
     let mut asked = service.approvals(visit.person)?;
@@ -117,6 +120,7 @@ async fn session(
                 (said(message, place, found.session.agent))
             }
             @if before.is_none() { @for run in &found.runs { (shown(run, &found, place)) } }
+            @if let Some(usage) = last_turn { p.quiet { (usage) } }
         }
         @for approval in &asked { (super::card(approval)) }
         @if before.is_none() { (composer(&found.session, live.is_some(), place)) }

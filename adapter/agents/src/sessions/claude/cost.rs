@@ -1,0 +1,93 @@
+//! What Claude Code writes down of its tokens: each line of an answer repeats its id and its count.
+
+use std::path::Path;
+
+use nexus_contract::agents::Usage;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::super::files::{Found, entries, within};
+use super::super::ledger::{Ledger, millis};
+use super::super::value::{Content, Word};
+
+/// The model of what Claude Code says by itself, such as an error.
+const NO_MODEL: &str = "<synthetic>";
+/// How many folders deep the files of started agents are looked for.
+const PART_FOLDERS: usize = 2;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Line<'a> {
+    #[serde(borrow, default, rename = "type")]
+    kind: Word<'a>,
+    #[serde(borrow, default)]
+    timestamp: Word<'a>,
+    #[serde(borrow, default)]
+    is_meta: Word<'a>,
+    #[serde(borrow, default)]
+    is_compact_summary: Word<'a>,
+    #[serde(borrow)]
+    message: Option<Message<'a>>,
+}
+
+#[derive(Deserialize)]
+struct Message<'a> {
+    #[serde(borrow, default)]
+    id: Word<'a>,
+    #[serde(borrow, default)]
+    model: Word<'a>,
+    #[serde(default)]
+    content: Content,
+    #[serde(default)]
+    usage: Value,
+}
+
+/// Notes what a line says of tokens and time.
+pub(super) fn count(ledger: &mut Ledger, object: &[u8]) -> serde_json::Result<()> {
+    let line: Line<'_> = serde_json::from_slice(object)?;
+    let Some((message, at)) = line.message.zip(millis(line.timestamp.text())) else {
+        return Ok(());
+    };
+    match line.kind.text() {
+        "user" if message.content.answers_tool => {}
+        "user" if line.is_meta.is_yes() || line.is_compact_summary.is_yes() => {
+            ledger.waits_since = Some(at);
+        }
+        "user" => ledger.begin_turn(at),
+        "assistant" if message.model.text() != NO_MODEL => {
+            let id = Some(message.id.text()).filter(|id| !id.is_empty());
+            ledger.note(id.unwrap_or(line.timestamp.text()), at, usage(&message.usage));
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+/// Returns the files of the agents that a session has started, under its own id.
+pub(super) fn parts(file: &Found) -> Vec<Found> {
+    let folder = file.path.with_extension("").join("subagents");
+    let is_there = folder.exists() && within(&file.root, &folder).is_some();
+    if is_there { parts_below(file, &folder, PART_FOLDERS) } else { Vec::new() }
+}
+
+fn parts_below(file: &Found, folder: &Path, depth: usize) -> Vec<Found> {
+    let mut found = Vec::new();
+    for entry in entries(&file.root, folder) {
+        if entry.metadata.is_dir() && depth > 0 {
+            found.extend(parts_below(file, &entry.path, depth - 1));
+        } else if entry.name.ends_with(".jsonl") {
+            found.extend(Found::new(file.agent, &file.root, &file.id, &file.project, &entry));
+        }
+    }
+    found
+}
+
+fn usage(counts: &Value) -> Option<Usage> {
+    let count = |name| counts.get(name).and_then(Value::as_u64);
+    let cached_input_tokens = count("cache_read_input_tokens").unwrap_or(0);
+    let input_tokens = count("input_tokens")?
+        .saturating_add(count("cache_creation_input_tokens").unwrap_or(0))
+        .saturating_add(cached_input_tokens);
+    let output_tokens = count("output_tokens")?;
+    Some(Usage { input_tokens, cached_input_tokens, output_tokens, session_cost_usd: None })
+}

@@ -1,0 +1,109 @@
+//! What sessions have cost. An answer counts once, for the session that had it first, however many
+//! copies have it, too; and what a session's own agents use counts for it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use nexus_contract::agents::{AgentKind, Usage};
+use nexus_contract::usage::Cost;
+
+use super::Sessions;
+use super::files::Found;
+use super::ledger::{Answer, Ledger};
+use super::source::WHOLE_BYTES_MAX;
+use super::threads::on_threads;
+use crate::drivers;
+
+/// Through how many agents that have started each other their session is looked for.
+const STARTERS_MAX: usize = 8;
+/// By how much the time of a file may be behind that of its last line: some disks count seconds.
+const COARSE_MILLIS: u64 = 2_000;
+
+/// From when to when sessions have worked on other machines, by their ids.
+pub type Abroad = BTreeMap<String, Vec<(u64, u64)>>;
+
+/// A file that was read.
+struct Counted {
+    file: Found,
+    ledger: Arc<Ledger>,
+    /// Whether it is of an agent that a session has started, whose time is within that session's.
+    is_part: bool,
+}
+
+impl Sessions {
+    /// Returns the answers since a time by their sessions, without those given `abroad`. Files that
+    /// were not written since then are not read.
+    #[must_use]
+    pub fn spent(
+        &self,
+        from_millis: u64,
+        abroad: &Abroad,
+    ) -> BTreeMap<(AgentKind, String), Vec<Answer>> {
+        let counted = self.count_since(from_millis);
+        let starters: BTreeMap<_, _> = counted
+            .iter()
+            .filter_map(|it| Some((&it.file.id, it.ledger.part_of.as_ref()?)))
+            .collect();
+        let mut seen = BTreeSet::new();
+        for Counted { file, ledger, .. } in &counted {
+            for (from, to) in abroad.get(&file.id).into_iter().flatten() {
+                let there = ledger.answers.iter().filter(|it| (from..=to).contains(&&it.at));
+                seen.extend(there.map(|answer| answer.key));
+            }
+        }
+        let mut spent = BTreeMap::<_, Vec<_>>::new();
+        for Counted { file, ledger, is_part } in &counted {
+            let payers = std::iter::successors(Some(&file.id), |id| starters.get(id).copied());
+            let payer = payers.take(STARTERS_MAX).last().unwrap_or(&file.id);
+            let new =
+                ledger.answers.iter().filter(|it| seen.insert(it.key) && it.at >= from_millis);
+            spent.entry((file.agent, payer.clone())).or_default().extend(new.map(|answer| {
+                let duration_ms = answer.cost.duration_ms.filter(|_| !is_part);
+                Answer { cost: Cost { duration_ms, ..answer.cost }, ..*answer }
+            }));
+        }
+        spent.retain(|_, answers| !answers.is_empty());
+        spent
+    }
+
+    /// Returns all answers in the files of one session.
+    #[must_use]
+    pub fn answers(&self, agent: AgentKind, id: &str) -> Vec<Answer> {
+        let Some(file) = self.file(agent, id) else { return Vec::new() };
+        let files = drivers::of(agent).reader().parts(&file).into_iter().chain([file]);
+        files.flat_map(|file| self.ledgers.read(&file).answers.clone()).collect()
+    }
+
+    /// Returns the tokens of the last turn in a file, unless that is too long to wait for.
+    pub(super) fn last_turn(&self, file: &Found) -> Option<Usage> {
+        let ledger = (file.size <= WHOLE_BYTES_MAX).then(|| self.ledgers.read(file))?;
+        let mut cost = Cost::default();
+        let own = ledger.answers.iter().rev().take_while(|answer| answer.at >= ledger.turn_at);
+        own.for_each(|answer| cost.add(answer.cost));
+        cost.usage.filter(|_| !cost.incomplete)
+    }
+
+    /// Reads the files that were written since a time, and returns the oldest ones first.
+    fn count_since(&self, from_millis: u64) -> Vec<Counted> {
+        let mut files = Vec::new();
+        for file in self.files(None) {
+            let parts = drivers::of(file.agent).reader().parts(&file);
+            files.extend(parts.into_iter().map(|part| (part, true)).chain([(file, false)]));
+        }
+        let (new, mut old): (Vec<_>, Vec<_>) = files.into_iter().partition(|(file, _)| {
+            file.modified_millis() >= from_millis.saturating_sub(COARSE_MILLIS)
+        });
+        let count = |(file, is_part): &(Found, bool)| {
+            let ledger = self.ledgers.read(file);
+            Counted { is_part: *is_part || ledger.part_of.is_some(), file: file.clone(), ledger }
+        };
+        let mut counted = on_threads(&new, count);
+        // What a copy repeats may have the time of copying.
+        let parents: BTreeSet<_> =
+            counted.iter().filter_map(|it| it.ledger.parent.clone()).collect();
+        old.retain(|(file, _)| parents.contains(&file.id));
+        counted.extend(on_threads(&old, count));
+        counted.sort_by_key(|it| (it.ledger.parent.is_some(), it.file.created, it.file.modified));
+        counted
+    }
+}

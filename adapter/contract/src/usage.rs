@@ -1,0 +1,161 @@
+//! What coding agents have used, as their programs write it down. What they do not write down is
+//! unknown, never estimated.
+
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::agents::Usage;
+use crate::coding::AgentMachine;
+use crate::marks::is_false;
+
+/// `GET` the [`UsageReport`] of all machines, or of `device=`, with `per=` and `days=`.
+pub const PATH_USAGE: &str = "/api/coding/usage";
+/// `GET` what this machine has [`Spent`], and the conversation `id=` from `since=` on.
+pub const PATH_SPENT: &str = "/api/coding/spent";
+/// How many days a report has if nobody says, today included.
+pub const DAYS: u32 = 7;
+/// How many it has at most.
+pub const DAYS_MAX: u32 = 366;
+
+/// What a row of a report is about.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Per {
+    /// A conversation, on whichever machines it has worked.
+    #[default]
+    Conversation,
+    /// A machine.
+    Machine,
+    /// A day, as each machine's own clock has it.
+    Day,
+}
+
+impl Per {
+    /// All of them.
+    pub const ALL: [Self; 3] = [Self::Conversation, Self::Machine, Self::Day];
+
+    /// Returns its word.
+    #[must_use]
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Conversation => "conversation",
+            Self::Machine => "machine",
+            Self::Day => "day",
+        }
+    }
+}
+
+impl FromStr for Per {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let found = Self::ALL.into_iter().find(|per| per.word().eq_ignore_ascii_case(text));
+        found.ok_or("give conversation, machine or day")
+    }
+}
+
+/// Tokens and time.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub struct Cost {
+    /// The tokens, if any are written down.
+    pub usage: Option<Usage>,
+    /// How long the turns took, with their tools and questions, if that is written down.
+    pub duration_ms: Option<u64>,
+    /// Whether there was work whose tokens are not written down.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub incomplete: bool,
+}
+
+impl Cost {
+    /// What [`Self::cells`] are called.
+    pub const HEADINGS: [&str; 4] = ["In", "Out", "From cache", "Time"];
+
+    /// Adds more.
+    pub fn add(&mut self, more: Self) {
+        if let Some(usage) = more.usage {
+            self.usage.get_or_insert_default().add(usage);
+        }
+        if let Some(millis) = more.duration_ms {
+            self.duration_ms = Some(self.duration_ms.unwrap_or(0).saturating_add(millis));
+        }
+        self.incomplete |= more.incomplete;
+    }
+
+    /// Returns the tokens in and out, without those that were read from a cache.
+    #[must_use]
+    pub fn tokens(&self) -> Option<u64> {
+        self.usage.map(|usage| uncached(usage).saturating_add(usage.output_tokens))
+    }
+
+    /// Returns it for a table.
+    #[must_use]
+    pub fn cells(&self) -> [String; 4] {
+        let unknown = || "unknown".to_owned();
+        let least = if self.incomplete { "at least " } else { "" };
+        let count = |of: fn(Usage) -> u64| {
+            self.usage.map_or_else(unknown, |usage| format!("{least}{}", of(usage)))
+        };
+        let seconds = self.duration_ms.map(|millis| millis / 1_000);
+        let time =
+            seconds.map(|all| format!("{}:{:02}:{:02}", all / 3_600, all / 60 % 60, all % 60));
+        [
+            count(uncached),
+            count(|usage| usage.output_tokens),
+            count(|usage| usage.cached_input_tokens),
+            time.unwrap_or_else(unknown),
+        ]
+    }
+}
+
+/// What a conversation, a machine or a day has cost.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct UsageRow {
+    /// The id of the conversation, the name of the machine, or the date; `others` for all the
+    /// conversations for which there is no room.
+    pub name: String,
+    /// The title of a conversation.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub title: String,
+    /// What it has cost.
+    #[serde(flatten)]
+    pub cost: Cost,
+}
+
+/// What was used on the machines that let somebody see it.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct UsageReport {
+    /// The latest day first; else what has cost most.
+    pub rows: Vec<UsageRow>,
+    /// Their sum.
+    pub total: Cost,
+    /// The machines that were asked. What one with trouble has used is in no row.
+    pub machines: Vec<AgentMachine>,
+}
+
+/// Tokens in and out, without those that were read from a cache.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Spent {
+    /// On this machine, since its midnight.
+    pub today: u64,
+    /// By the conversation that was named, if that is written down.
+    pub conversation: Option<u64>,
+}
+
+fn uncached(usage: Usage) -> u64 {
+    usage.input_tokens.saturating_sub(usage.cached_input_tokens)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_not_written_down_is_shown_as_unknown() {
+        let mut cost = Cost { incomplete: true, ..Cost::default() };
+        assert_eq!(cost.cells(), ["unknown"; 4]);
+        let usage = Usage { input_tokens: 9, cached_input_tokens: 7, ..Usage::default() };
+        cost.add(Cost { usage: Some(usage), duration_ms: Some(3_723_000), incomplete: false });
+        assert_eq!(cost.cells(), ["at least 2", "at least 0", "at least 7", "1:02:03"]);
+    }
+}

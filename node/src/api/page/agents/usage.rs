@@ -1,0 +1,73 @@
+//! The tokens and the time that the agents of all machines have used.
+
+use maud::html;
+use nexus_contract::ApiError;
+use nexus_contract::usage::{Cost, DAYS, Per};
+
+use super::super::address::{filtered, link};
+use super::super::frame::View;
+use super::super::parts;
+use super::super::visit::Visit;
+use crate::service::agents::Follows;
+
+/// The days that are offered.
+const SPANS: [(&str, &str); 3] = [("1", "Today"), ("7", "7 days"), ("30", "30 days")];
+
+/// `/agents/usage`
+pub(in super::super) async fn usage(visit: &Visit<'_>) -> Result<View, ApiError> {
+    visit.follow(Follows::Runs);
+    let per: Per = visit.address.get("per").and_then(|per| per.parse().ok()).unwrap_or_default();
+    let days = visit.address.get("days").and_then(|days| days.parse().ok()).unwrap_or(DAYS);
+    let report = visit.node().service.agents().usage(visit.person, None, per, days).await?;
+    let days = days.to_string();
+    let to = |per: Per, days: &str| {
+        filtered(&["agents", "usage"], &[("per", per.word()), ("days", days)])
+    };
+    let rows = Per::ALL.map(|per| (per.word(), to(per, &days), heading(per)));
+    let spans = SPANS.map(|(days, label)| (days, to(per, days), label));
+    let body = html! {
+        div.head {
+            h1 { "Usage" }
+            (parts::choices("A row for each", per.word(), &rows))
+            (parts::choices("Which days", &days, &spans))
+        }
+        p.quiet { "Tokens and time, as Claude Code and Codex write them down." }
+        @if report.rows.is_empty() {
+            p.empty { "No work of agents is written down for these days." }
+        } @else {
+            div.wide tabindex="0" {
+                table {
+                    thead {
+                        tr { th { (heading(per)) } @for name in Cost::HEADINGS { th { (name) } } }
+                    }
+                    tbody {
+                        @for row in &report.rows {
+                            @let name = if row.title.is_empty() { &row.name } else { &row.title };
+                            tr {
+                                th scope="row" title=(row.name) { bdi { (name) } }
+                                @for cell in row.cost.cells() { td { (cell) } }
+                            }
+                        }
+                        tr #total {
+                            th scope="row" { "Total" }
+                            @for cell in report.total.cells() { td { b { (cell) } } }
+                        }
+                    }
+                }
+            }
+        }
+        @for trouble in report.machines.iter().filter_map(|machine| machine.trouble.as_ref()) {
+            p.quiet { "Not counted: " (trouble) "." }
+        }
+        p { a href=(link(&["agents"])) { "All agents" } }
+    };
+    Ok(View::new("Usage", body))
+}
+
+fn heading(per: Per) -> &'static str {
+    match per {
+        Per::Conversation => "Conversation",
+        Per::Machine => "Machine",
+        Per::Day => "Day",
+    }
+}
