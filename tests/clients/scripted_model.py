@@ -23,9 +23,10 @@ Any step may also have
   "until": "REGEX"         take the step again and again, until the newest tool result matches
 
 Served: POST /v1/messages (whole and streamed), POST /v1/messages/count_tokens, POST /v1/responses
-(streamed). A request without tools, such as one for a title, takes no step. Each request is one
-line of --log: {"at", "path", "step", "answer", "result", "mismatch"?, "tools", "instructions",
-"input"}, where "result" is the newest tool result as the client passed it on.
+and POST /v2/chat/completions (streamed; below another path, so that each is tested alone). A
+request without tools, such as one for a title, takes no step. Each request is one line of --log:
+{"at", "path", "key", "step", "answer", "result", "mismatch"?, "tools", "instructions", "input"},
+where "result" is the newest tool result as the client passed it on.
 
   scripted_model.py --steps STEPS.json [--log LOG.jsonl] [--port 0] [--seconds 900]
 
@@ -64,6 +65,8 @@ def newest_result(request):
     newest = None
     for message in request.get("messages") or []:
         content = message.get("content")
+        if message.get("role") == "tool":
+            newest = text_of(content)
         for block in content if isinstance(content, list) else []:
             if block.get("type") == "tool_result":
                 newest = text_of(block.get("content"))
@@ -160,10 +163,11 @@ class Script:
         line = {
             "at": time.time(),
             "path": path,
+            "key": request.get("key"),
             "step": number,
             "answer": step,
             "result": result,
-            "tools": [tool.get("name") for tool in request.get("tools") or []],
+            "tools": [it.get("function", it).get("name") for it in request.get("tools") or []],
             "instructions": request.get("system") or request.get("instructions"),
             "input": request.get("messages") or request.get("input"),
         }
@@ -286,8 +290,26 @@ def openai_events(request, step):
     yield {"type": "response.completed", "response": done}
 
 
+def chat_chunks(step):
+    """The chunks of a stream of chat completions: texts and arguments come in two pieces."""
+    calls = calls_of(step)
+    deltas = [{"role": "assistant", "reasoning_content": "let me think"}]
+    for index, call in enumerate(calls):
+        name = "__".join(filter(None, [call.get("namespace"), call["tool"]]))
+        arguments = json.dumps(call.get("input", {}))
+        first = {"id": Ids.make("call"), "function": {"name": name, "arguments": arguments[:1]}}
+        for part in (first, {"function": {"arguments": arguments[1:]}}):
+            deltas.append({"tool_calls": [dict(part, index=index)]})
+    if not calls:
+        deltas += [{"content": step["text"][:1]}, {"content": step["text"][1:]}]
+    for delta in deltas:
+        yield {"choices": [{"delta": delta, "finish_reason": None}], "usage": None}
+    yield {"choices": [{"delta": {}, "finish_reason": "tool_calls" if calls else "stop"}]}
+    yield {"choices": [], "usage": {"prompt_tokens": 1, "completion_tokens": 1}}
+
+
 class Handler(BaseHTTPRequestHandler):
-    """Both APIs."""
+    """All three APIs."""
 
     protocol_version = "HTTP/1.1"
     script = None
@@ -310,7 +332,8 @@ class Handler(BaseHTTPRequestHandler):
         self.send_header("Connection", "close")
         self.end_headers()
         for event in events:
-            frame = "event: %s\ndata: %s\n\n" % (event["type"], json.dumps(event))
+            kind = "event: %s\n" % event["type"] if "type" in event else ""
+            frame = "%sdata: %s\n\n" % (kind, json.dumps(event))
             self.wfile.write(frame.encode())
         self.close_connection = True
 
@@ -331,15 +354,18 @@ class Handler(BaseHTTPRequestHandler):
         if path.endswith("/messages/count_tokens"):
             self.reply(200, {"input_tokens": 1})
             return
-        if not path.endswith(("/messages", "/responses")):
+        if not path.endswith(("/messages", "/responses", "/v2/chat/completions")):
             self.reply(200, {})
             return
-        step = self.script.answer(path, request)
+        step = self.script.answer(path, dict(request, key=self.headers.get("Authorization")))
         if "error" in step:
             error = {"type": "invalid_request_error", "message": "the script refuses this"}
             self.reply(step["error"], {"type": "error", "error": error})
         elif path.endswith("/responses"):
             self.stream(openai_events(request, step))
+        elif path.endswith("/completions"):
+            self.stream(chat_chunks(step))
+            self.wfile.write(b"data: [DONE]\n\n")
         elif request.get("stream"):
             self.stream(anthropic_events(anthropic_message(request, step)))
         else:

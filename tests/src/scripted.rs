@@ -394,6 +394,11 @@ impl Model {
         said.lines().find_map(|line| line.strip_prefix("mismatch: ")).map(str::to_owned)
     }
 
+    /// Returns where it listens.
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
     /// Returns the process id of the model's program.
     pub fn pid(&self) -> u32 {
         self.program.pid()

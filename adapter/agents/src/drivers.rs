@@ -23,6 +23,7 @@ use serde_json::Value;
 use crate::programs::Programs;
 use crate::sessions::reader::Reader;
 pub(crate) use claude::background::Background;
+pub(crate) use codex::provider;
 pub use said::Decision;
 pub(crate) use said::{Said, Wish};
 

@@ -12,10 +12,12 @@
 //! 5. [`handover`]: a session and its folder, moved to another machine.
 //! 6. [`changes`]: what has changed in a folder since its last commit.
 //! 7. [`terminals`]: the programs that have a session open in front of somebody.
-//! 8. `drivers`: how each program is spoken to.
+//! 8. [`endpoints`]: other models, which work in Codex.
+//! 9. `drivers`: how each program is spoken to.
 
 pub mod changes;
 mod drivers;
+pub mod endpoints;
 mod git;
 pub mod handover;
 pub mod homes;

@@ -168,6 +168,7 @@ impl Runs {
         let run = Run {
             id: id.clone(),
             agent: order.agent,
+            endpoint: order.endpoint.as_ref().map(|endpoint| endpoint.view.name.clone()),
             session_id: session.clone(),
             asked_session_id: session,
             workspace: folder.to_string_lossy().into_owned(),

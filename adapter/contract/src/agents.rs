@@ -99,6 +99,9 @@ pub struct Agent {
 pub struct Session {
     /// Whose it is.
     pub agent: AgentKind,
+    /// The endpoint that is its model, if it is not the program's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<String>,
     /// The id under which the program knows it.
     pub id: String,
     /// Its title, or the beginning of the first thing that its user said.
@@ -238,6 +241,9 @@ pub struct Run {
     pub id: String,
     /// Who works.
     pub agent: AgentKind,
+    /// The endpoint that is its model, if it is not the program's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<String>,
     /// The session in which it works, as soon as the program has said which one that is.
     pub session_id: String,
     /// The session that was asked for; empty for a new one.

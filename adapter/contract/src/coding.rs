@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use crate::agents::{Agent, AgentKind, Freedom, Hit, Run, RunEvent, Session};
+use crate::endpoints::EndpointView;
 use crate::http::Body;
 use crate::marks::is_false;
 use crate::{ApiError, ErrorCode, limits, schema};
@@ -132,6 +133,9 @@ impl From<CodingError> for ApiError {
 pub struct AgentsView {
     /// The programs.
     pub agents: Vec<Agent>,
+    /// The models that were added to it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub endpoints: Vec<EndpointView>,
     /// The newest runs, newest first; of a long output only the end.
     pub runs: Vec<Run>,
     /// The machine, if it is another one.
@@ -168,6 +172,9 @@ pub struct AgentMachine {
     pub is_this: bool,
     /// What it has; nothing if it has never said.
     pub agents: Vec<Agent>,
+    /// The models that were added to it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub endpoints: Vec<EndpointView>,
     /// The newest runs there.
     pub runs: Vec<Run>,
     /// Why it said nothing now.
@@ -184,7 +191,7 @@ pub struct AgentMachine {
 /// A message for an agent.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SendRequest {
-    /// Which agent: `claude`, `codex` or `cursor`.
+    /// Which agent: `claude`, `codex`, `cursor`, or an endpoint of that machine.
     pub agent: String,
     /// The message.
     pub text: String,

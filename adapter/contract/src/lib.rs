@@ -49,6 +49,7 @@ pub mod coding;
 pub mod conversations;
 mod conversion;
 pub mod documents;
+pub mod endpoints;
 pub mod error;
 pub mod events;
 pub mod hook;

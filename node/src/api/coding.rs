@@ -10,7 +10,7 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
+use axum::routing::{delete, get, post};
 use axum::{Json, Router};
 use futures::stream;
 use nexus_contract::ApiError;
@@ -25,6 +25,7 @@ use nexus_contract::coding::{
     PATH_SESSIONS, PATH_STOP_RUN, Reason, SearchResult, SendRequest, SessionList, StopRequest,
     Stopped,
 };
+use nexus_contract::endpoints::{EndpointView, PATH_ENDPOINTS};
 use nexus_contract::http::Done;
 use nexus_contract::moving::{CopyList, CopyRequest, MoveRequest, Moved, PATH_COPIES, PATH_MOVE};
 use nexus_contract::usage::{DAYS, PATH_SPENT, PATH_USAGE, Per, Spent, UsageReport};
@@ -68,6 +69,8 @@ pub(super) fn routes() -> Router<Arc<Shared>> {
         .route(PATH_GRANTS, get(grants).post(grant))
         .route(PATH_APPROVALS, get(approvals).post(answer))
         .route(PATH_AWAY, post(away))
+        .route(PATH_ENDPOINTS, post(add_endpoint))
+        .route(&format!("{PATH_ENDPOINTS}/{{name}}"), delete(remove_endpoint))
 }
 
 /// A refusal, with the codes of nanoMuse, or one that all paths have.
@@ -419,6 +422,22 @@ async fn away(
         true => "Codex asks on the pages first, until `nexus agents back`; a key shows its dialog",
         false => "Codex asks at its keyboard, unless no key was pressed there for five minutes",
     })))
+}
+
+async fn add_endpoint(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<EndpointView>, Refusal> {
+    Ok(Json(shared.node.service.agents().add_endpoint(parse_body(body)?).await?))
+}
+
+async fn remove_endpoint(
+    State(shared): State<Arc<Shared>>,
+    path: Result<Path<String>, PathRejection>,
+) -> Result<Json<Done>, Refusal> {
+    let name = super::respond::path_segment(path, "name")?;
+    shared.node.service.agents().remove_endpoint(&name)?;
+    Ok(Json(Done::new(format!("{name} is removed; its sessions can still be read"))))
 }
 
 #[cfg(test)]

@@ -1,5 +1,8 @@
 //! `nexus agents`: the coding agents of all machines, and who may see and steer those of this one.
 
+mod endpoints;
+
+use nexus_contract::agents::RunStatus;
 use nexus_contract::approvals::{
     AnswerRequest, ApprovalList, ApprovalView, AwayRequest, PATH_APPROVALS, PATH_AWAY,
 };
@@ -25,6 +28,7 @@ Examples:
   nexus agents deny laptop              take it back
   nexus agents answer 3f2a yes          allow what an agent asks; `nexus agents` shows that
   nexus agents search \"rounding mode\"   look in what was said, on all machines
+  nexus agents add qwen --url http://localhost:11434/v1 --model qwen3
 
 See also: nexus sessions, nexus runs, nexus attach";
 
@@ -55,6 +59,10 @@ enum AgentsVerb {
     Away(Local),
     /// Say that you are back
     Back(Local),
+    /// Make an agent of a model behind an OpenAI-compatible URL: it works in Codex
+    Add(endpoints::AddArgs),
+    /// Forget such an agent, and its key
+    Remove(endpoints::RemoveArgs),
 }
 
 #[derive(Debug, clap::Args)]
@@ -122,6 +130,8 @@ pub(crate) async fn run(args: AgentsArgs, out: &mut Out) -> Result<Exit, Failure
         Some(AgentsVerb::Deny(deny)) => grant(&deny.machine, &deny.who, None, out).await,
         Some(AgentsVerb::Answer(given)) => answer(given, out).await,
         Some(AgentsVerb::Search(search)) => look_for(&search, out).await,
+        Some(AgentsVerb::Add(args)) => endpoints::add(args, out).await,
+        Some(AgentsVerb::Remove(args)) => endpoints::remove(args, out).await,
         Some(AgentsVerb::Away(local)) => away(&local, true, out).await,
         Some(AgentsVerb::Back(local)) => away(&local, false, out).await,
     }
@@ -145,6 +155,11 @@ async fn show(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
             let version = if agent.cli.is_some() { &agent.version } else { "sessions only" };
             let running = agent.running.to_string();
             vec![place.name.clone(), agent.name.clone(), version.to_owned(), running]
+        }));
+        rows.extend(place.endpoints.iter().map(|endpoint| {
+            let own = place.runs.iter().filter(|run| run.endpoint.as_ref() == Some(&endpoint.name));
+            let running = own.filter(|run| run.status == RunStatus::Running).count().to_string();
+            vec![place.name.clone(), endpoint.name.clone(), endpoint.to_string(), running]
         }));
         if rows.len() == before {
             rows.push(vec![place.name.clone(), "-".to_owned(), String::new(), String::new()]);

@@ -47,7 +47,13 @@ impl MachineArgs {
         let path = self.path(PATH_CODING, &[("device", name)]);
         let view: AgentsView = self.local.node()?.get(&path).await?;
         let (name, agents, runs) = (name.clone(), view.agents, view.runs);
-        Ok(vec![AgentMachine { name, agents, runs, ..AgentMachine::default() }])
+        Ok(vec![AgentMachine {
+            name,
+            agents,
+            endpoints: view.endpoints,
+            runs,
+            ..AgentMachine::default()
+        }])
     }
 
     /// Finds a run by its id or the beginning of it; returns its id and the machine.

@@ -1,8 +1,6 @@
 //! `nexus runs`: gives coding agents something to do, on any machine, and shows how it goes.
 
-use nexus_contract::agents::{
-    AgentKind, Freedom, Phase, Run, RunEvent, RunEventKind, RunStatus, Session,
-};
+use nexus_contract::agents::{Freedom, Phase, Run, RunEvent, RunEventKind, RunStatus, Session};
 use nexus_contract::coding::{
     AgentMachine, Followed, InterruptRequest, PATH_INTERRUPT, PATH_RUNS, PATH_SEND, PATH_STOP_RUN,
     SendRequest, StopRequest, Stopped,
@@ -52,8 +50,8 @@ enum RunsVerb {
 
 #[derive(Debug, clap::Args)]
 struct StartArgs {
-    /// claude, codex or cursor
-    agent: AgentKind,
+    /// claude, codex, cursor, or a name from `nexus agents add`
+    agent: String,
     /// What is to be done; else it is read from standard input
     text: Vec<String>,
     /// The folder, on the machine that works [default: this one; with --on, the home there]
@@ -120,7 +118,8 @@ async fn list(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
     let row = |(run, machine): (Run, String)| {
         let at = local_time(crate::service::time::from_seconds(run.started_at));
         let text: String = run.text.chars().take(60).collect();
-        let (agent, status) = (run.agent.id().to_owned(), run.status.word().to_owned());
+        let agent = run.endpoint.unwrap_or_else(|| run.agent.id().to_owned());
+        let status = run.status.word().to_owned();
         vec![run.id, agent, machine, status, at, text.replace('\n', " ")]
     };
     if runs.is_empty() {
@@ -145,7 +144,7 @@ async fn begin(args: StartArgs, out: &mut Out) -> Result<Exit, Failure> {
         }
     };
     let request = SendRequest {
-        agent: args.agent.id().to_owned(),
+        agent: args.agent,
         text: super::send::text(args.text)?,
         workspace,
         device: args.machine.on.clone(),
@@ -166,7 +165,8 @@ async fn begin(args: StartArgs, out: &mut Out) -> Result<Exit, Failure> {
         }
         return Ok(Exit::Done);
     }
-    out.note(&format!("{} works as {} in {}", run.agent, run.id, run.workspace));
+    let agent = run.endpoint.as_deref().unwrap_or(run.agent.name());
+    out.note(&format!("{agent} works as {} in {}", run.id, run.workspace));
     follow(&args.machine, &run.id, args.machine.on.as_deref().unwrap_or_default(), out).await
 }
 

@@ -111,7 +111,7 @@ fn row(session: &Session) -> Vec<String> {
     };
     vec![
         session.id.clone(),
-        session.agent.id().to_owned(),
+        session.endpoint.as_deref().unwrap_or(session.agent.id()).to_owned(),
         session.device.clone().unwrap_or_else(|| "this one".to_owned()),
         match &session.moved_to {
             Some(machine) => format!("moved to {machine}"),

@@ -11,6 +11,7 @@ mod asked;
 mod background;
 mod copies;
 pub(crate) mod door;
+mod endpoints;
 mod follow;
 mod grants;
 mod holders;
@@ -29,10 +30,11 @@ mod terminals;
 pub(super) mod tool;
 mod usage;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
+use nexus_agents::endpoints::Endpoint;
 use nexus_agents::programs::Programs;
 use nexus_agents::runs::Runs;
 use nexus_agents::sessions::Sessions;
@@ -58,6 +60,7 @@ pub(crate) use follow::Follows;
 use lending::Lent;
 pub(super) use machines::Asked;
 use machines::Known;
+use notebook::Notebook;
 use orders::{Begun, Sent};
 use parcels::Parcels;
 pub(crate) use question::{Question, Step, Wanted};
@@ -74,6 +77,8 @@ pub(crate) struct Agents {
     presence: Arc<Presence>,
     sessions: Arc<Sessions>,
     programs: Arc<Programs>,
+    /// The models that were added, by their names.
+    endpoints: Notebook<BTreeMap<String, Endpoint>>,
     runs: Runs,
     /// The latest orders, each with its run.
     begun: tokio::sync::Mutex<VecDeque<Begun>>,
@@ -148,6 +153,7 @@ impl Agents {
             presence,
             sessions,
             programs,
+            endpoints: Notebook::open(data.join("coding/endpoints.json")),
             runs,
             begun: tokio::sync::Mutex::default(),
             sent: watch::Sender::default(),

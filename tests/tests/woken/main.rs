@@ -10,6 +10,7 @@
     reason = "all of this file is a test"
 )]
 
+mod added;
 mod asked;
 mod away;
 mod background;

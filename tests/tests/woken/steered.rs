@@ -162,7 +162,7 @@ async fn is_steered(program: Program) {
     phone.shows("leader has not let you see");
 }
 
-/// Returns how often a model has answered in a conversation: each time with a token in, and one out.
+/// Returns how often a model has answered in a conversation: each time with a token in and one out.
 pub(crate) fn answered(model: &Model) -> usize {
     model.requests().iter().filter(|request| request["tools"] != json!([])).count()
 }

@@ -4,6 +4,7 @@
 //! and ends one without losing what was written.
 
 mod asks;
+pub(crate) mod provider;
 mod shared;
 
 use std::collections::BTreeMap;

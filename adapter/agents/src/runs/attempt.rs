@@ -15,7 +15,8 @@ use super::process::{Ended, Launch, live};
 use super::record::Outcome;
 use super::shared;
 use super::typed::Typed;
-use crate::drivers::{self, AgentDriver, Said, Talk};
+use crate::drivers::{self, AgentDriver, Said, Talk, provider};
+use crate::endpoints::relay::Relay;
 
 /// How much of a program's output that is no JSON is kept.
 const PRINTED_CHARACTERS_MAX: usize = 300;
@@ -87,7 +88,11 @@ impl Work<'_> {
             return self.share(server, driver, session, text).await;
         }
         let first = self.start(driver, session, text).await;
-        match driver.otherwise().filter(|_| !first.understood()) {
+        // A version that old may pass over an endpoint, and ask its own model.
+        match driver
+            .otherwise()
+            .filter(|_| !first.understood() && self.task.order.endpoint.is_none())
+        {
             Some(other) => self.start(other, session, text).await,
             None => first,
         }
@@ -127,9 +132,19 @@ impl Work<'_> {
         let turn = self.turn(session, text, false);
         let arguments = driver.arguments(&turn);
         let (mut ear, input) = Ear::new(shared, task, driver.talk(&turn));
-        let launch = Launch { run: &task.run, arguments, folder, program, environment, input };
+        let mut launch = Launch { run: &task.run, arguments, folder, program, environment, input };
         let others = Others { stop: &task.stop, words: &mut self.words };
-        let ended = live(launch, others, (&shared.limits, until), &mut ear).await;
+        let limits = (&shared.limits, until);
+        let life = async {
+            let Some(endpoint) = &task.order.endpoint else {
+                return live(launch, others, limits, &mut ear).await;
+            };
+            let relay = Relay::open(endpoint).await?;
+            launch.arguments.splice(..0, provider::arguments(endpoint, relay.port));
+            launch.environment.extend(relay.environment());
+            relay.during(Box::pin(live(launch, others, limits, &mut ear))).await
+        };
+        let ended = life.await;
         let ended = ended.map_err(|error| format!("{agent} cannot be started: {error}"));
         Attempt { driver, heard: ear.heard, ended }
     }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use nexus_contract::agents::{AgentKind, Freedom, SessionMessage};
 
+use crate::endpoints::Endpoint;
 use crate::programs::Programs;
 
 const TEXT_CHARACTERS_MAX: usize = 20_000;
@@ -14,6 +15,8 @@ const SESSION_CHARACTERS_MAX: usize = 120;
 pub struct Order {
     /// For whom.
     pub agent: AgentKind,
+    /// The model with which Codex works, if it is not its own.
+    pub endpoint: Option<Box<Endpoint>>,
     /// The message.
     pub text: String,
     /// The session in which the agent goes on; none for a new one.

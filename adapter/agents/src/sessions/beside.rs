@@ -52,6 +52,7 @@ impl<'a> Beside<'a> {
         let mut titles = titles.into_iter().map(|title| one_line(title, TITLE_CHARS));
         Session {
             agent: file.agent,
+            endpoint: notes.endpoint.clone(),
             id: file.id.clone(),
             title: titles.find(|title| !title.is_empty()).unwrap_or_default(),
             workspace: self.folder(file, &notes.folder),

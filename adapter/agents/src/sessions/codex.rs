@@ -21,6 +21,7 @@ use super::notes::{Notes, Said};
 use super::reader::{Label, Reader};
 use super::text::own_words;
 use super::value::{Content, Word};
+use crate::drivers::provider;
 use crate::homes::Homes;
 
 /// Under what Codex's extension for editors puts the user's own words.
@@ -178,6 +179,8 @@ fn begin(notes: &mut Notes, line: &Value) {
     let source = Some(text("/payload/originator")).filter(|source| !source.is_empty());
     source.unwrap_or(text("/payload/source")).clone_into(&mut notes.source);
     notes.parent = Some(text("/payload/forked_from_id").to_owned()).filter(|id| !id.is_empty());
+    notes.endpoint =
+        text("/payload/model_provider").strip_prefix(provider::PREFIX).map(str::to_owned);
     notes.has_items = text("/payload/history_mode") == "paginated";
     let is_part = |source: &str| source.eq_ignore_ascii_case(STARTED);
     let kinds = line.pointer("/payload/source").and_then(Value::as_object);

@@ -16,6 +16,8 @@ pub(crate) struct Notes {
     pub(super) created_at: Option<f64>,
     /// From where it was begun.
     pub(super) source: String,
+    /// The endpoint with which it was begun.
+    pub(super) endpoint: Option<String>,
     /// The session of which it is a copy.
     pub(super) parent: Option<String>,
     /// Whether another session has started it: then it is only a part of that.

@@ -135,6 +135,7 @@ pub(crate) fn order(agent: AgentKind, text: &str) -> Order {
         freedom: Freedom::Edit,
         by: "a test".to_owned(),
         prior: None,
+        endpoint: None,
     }
 }
 

@@ -6,6 +6,8 @@ mod place;
 mod session;
 mod usage;
 
+use std::collections::BTreeSet;
+
 use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::agents::{Agent, AgentKind, Run, RunStatus, Session, SessionStatus};
@@ -114,6 +116,11 @@ fn tile(machine: &AgentMachine) -> Markup {
                 @for agent in machine.agents.iter().filter(|agent| agent.installed) {
                     li { (agent.name) " " span.quiet { (state(agent)) } }
                 }
+                @for endpoint in &machine.endpoints {
+                    li title=(endpoint) {
+                        (endpoint.name) " " span.quiet { (endpoint.model) ", in Codex" }
+                    }
+                }
             }
         }
     }
@@ -149,7 +156,7 @@ fn working(found: &SessionList) -> Markup {
                     li id=(run.id) {
                         a.title href=(Place::of_run(run, machine)) { bdi { (run.text) } }
                         div.quiet {
-                            (run.agent) " on " (machine)
+                            (run.endpoint.as_deref().unwrap_or(run.agent.name())) " on " (machine)
                             @if let Some(step) = run.steps.last() { " · " bdi { (step) } }
                         }
                     }
@@ -187,7 +194,8 @@ fn line(session: &Session, here: &str) -> Markup {
     html! {
         div.quiet {
             (status(session.status)) " "
-            (session.agent) " on " (session.device.as_deref().unwrap_or(here))
+            (session.endpoint.as_deref().unwrap_or(session.agent.name()))
+            " on " (session.device.as_deref().unwrap_or(here))
             @if !session.workspace.is_empty() { ", in " code { (session.workspace) } }
             " · " (moment(session.updated_at))
             @if let Some(machine) = &session.moved_to { " · moved to " (machine) }
@@ -227,16 +235,7 @@ fn begin(found: &SessionList) -> Markup {
             details #new {
                 summary { "New session" }
                 form.say method="post" action="/agents" {
-                    fieldset {
-                        legend { "Agent" }
-                        @for (place, agent) in AgentKind::ALL.into_iter().enumerate() {
-                            label.box {
-                                input type="radio" name="agent" value=(agent.id())
-                                    checked[place == 0];
-                                " " (agent) " "
-                            }
-                        }
-                    }
+                    (choice(&found.machines))
                     label {
                         span { "Machine" }
                         input name="machine" value=[(machines.len() == 1).then_some(first)]
@@ -263,6 +262,24 @@ fn begin(found: &SessionList) -> Markup {
                     }
                     (parts::text_field("text", "What is to be done", ""))
                     div.row { button.main name="do" value="start" { "Start" } }
+                }
+            }
+        }
+    }
+}
+
+/// Lets somebody choose a program, or a model that a machine has added.
+fn choice(machines: &[AgentMachine]) -> Markup {
+    let added = machines.iter().flat_map(|machine| &machine.endpoints);
+    let added: BTreeSet<_> = added.map(|it| (it.name.as_str(), it.name.as_str())).collect();
+    let all = AgentKind::ALL.into_iter().map(|agent| (agent.id(), agent.name())).chain(added);
+    html! {
+        fieldset {
+            legend { "Agent" }
+            @for (place, (id, name)) in all.enumerate() {
+                label.box {
+                    input type="radio" name="agent" value=(id) checked[place == 0];
+                    " " (name) " "
                 }
             }
         }

@@ -49,7 +49,9 @@ impl Agents {
         match question {
             Question::Overview { fresh } => {
                 let runs = self.runs.list(RUNS).into_iter().map(shortened).collect();
-                json(&AgentsView { agents: self.programs.agents(fresh).await, runs, device: None })
+                let (agents, endpoints) =
+                    (self.programs.agents(fresh).await, self.endpoint_views());
+                json(&AgentsView { agents, endpoints, runs, device: None })
             }
             Question::Sessions(wanted) => json(&self.list(wanted).await?),
             Question::Session { agent, id, before, limit, since } => {
@@ -225,10 +227,7 @@ impl Agents {
         asker: Asker<'_>,
         request: SendRequest,
     ) -> Result<Run, CodingError> {
-        let agent: AgentKind = request
-            .agent
-            .parse()
-            .map_err(|text: String| CodingError::new(Reason::UnknownAgent, text))?;
+        let (agent, endpoint) = self.called(&request.agent)?;
         let session_id = request.session_id.filter(|id| !id.is_empty());
         // An agent that reads only must not have another one do more.
         if let Some(session) = session_id.as_ref().filter(|_| request.now && asker.is_person())
@@ -242,6 +241,7 @@ impl Agents {
         };
         let order = Order {
             agent,
+            endpoint: self.endpoint_for(endpoint, prior.as_ref().map(|prior| &prior.session))?,
             text: request.text,
             session_id: session_id.map(|id| self.successor(agent, &id).unwrap_or(id)),
             workspace: request.workspace.filter(|folder| !folder.is_empty()).map(PathBuf::from),

@@ -230,6 +230,7 @@ impl Agents {
             name: member.name.clone(),
             is_this: is_own,
             agents: said.view.agents,
+            endpoints: said.view.endpoints,
             runs: said.view.runs,
             as_of: (trouble.is_some() && said.at > 0).then(|| time::text(said.at)),
             is_refused: trouble.as_ref().is_some_and(|error| error.code == Reason::NotAllowed),

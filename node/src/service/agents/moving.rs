@@ -7,7 +7,7 @@
 
 use nexus_agents::handover::Placed;
 use nexus_contract::agents::{AgentKind, Run, Transcript};
-use nexus_contract::coding::{CodingError, Reason, SendRequest};
+use nexus_contract::coding::{AgentsView, CodingError, Reason, SendRequest};
 use nexus_contract::moving::{CopyList, CopyView, MoveRequest, Moved};
 use nexus_domain::command::agents::AgentCommand;
 use nexus_domain::{Command, NodeId};
@@ -16,6 +16,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
 use super::Question;
+use super::endpoints::missing;
 use super::parcels::Packed;
 use super::question::Step;
 use super::steps::{Left, Work};
@@ -113,7 +114,7 @@ impl Move<'_> {
                     self.give_back(holder).await?;
                     return Ok(self.moved(found.session.workspace));
                 }
-                Ok(_found) => None,
+                Ok(found) => self.check_endpoint(found.session.endpoint).await.map(|()| None)?,
                 Err(error) if error.code == Reason::DeviceOffline => Some(self.copy(&error).await?),
                 Err(error) => return Err(error),
             };
@@ -134,6 +135,18 @@ impl Move<'_> {
             // Another move may be bringing it: only the one that has changed the log undoes that.
             Err(error) if holder == to.id => Err(error),
             Err(error) => Err(self.undo(&error, work).await),
+        }
+    }
+
+    /// Checks that the session can go on there with the model that it has: no key goes along.
+    async fn check_endpoint(&self, endpoint: Option<String>) -> Result<(), CodingError> {
+        let Some(name) = endpoint else { return Ok(()) };
+        let (to, question) = (&self.to.name, Question::Overview { fresh: false });
+        let view: AgentsView = self.service.agents.ask(self.by, Some(to), question).await?;
+        if view.endpoints.iter().any(|it| it.name == name) {
+            Ok(())
+        } else {
+            Err(missing(&name, to))
         }
     }
 

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard};
 
+use nexus_contract::coding::{CodingError, Reason};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -35,6 +36,19 @@ impl<T: Clone + Default + Serialize + DeserializeOwned> Notebook<T> {
             tracing::warn!(error, file = %self.file.display(), "cannot be written down");
         }
         changed
+    }
+
+    /// Changes the value only if the change has no objection, and can be written.
+    pub(super) fn try_change(
+        &self,
+        change: impl FnOnce(&mut T) -> Result<(), CodingError>,
+    ) -> Result<(), CodingError> {
+        let mut noted = self.read();
+        let mut new = noted.clone();
+        change(&mut new)?;
+        self.write(&new).map_err(|why| CodingError::new(Reason::Failed, why))?;
+        *noted = new;
+        Ok(())
     }
 
     fn write(&self, noted: &T) -> Result<(), String> {

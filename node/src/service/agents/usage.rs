@@ -1,4 +1,4 @@
-//! Tokens and time of the agents, from their programs' own files, which are read when somebody asks.
+//! Tokens and time of the agents, from their programs' own files, read when somebody asks.
 //!
 //! Each machine counts what was used on it, so a session that has moved is not counted twice.
 

@@ -25,6 +25,7 @@ fn record() -> Record {
         seq: 0,
         freedom: nexus_contract::agents::Freedom::Edit,
         usage: None,
+        endpoint: None,
     })
 }
 

@@ -13,7 +13,7 @@ use super::super::value::{Content, Word};
 /// The model of what Claude Code says by itself, such as an error.
 const NO_MODEL: &str = "<synthetic>";
 /// How many folders deep the files of started agents are looked for.
-const PART_FOLDERS: usize = 2;
+const PART_FOLDERS: usize = 3;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -65,7 +65,7 @@ pub(super) fn count(ledger: &mut Ledger, object: &[u8]) -> serde_json::Result<()
 
 /// Returns the files of the agents that a session has started, under its own id.
 pub(super) fn parts(file: &Found) -> Vec<Found> {
-    let folder = file.path.with_extension("").join("subagents");
+    let folder = file.path.with_extension("");
     let is_there = folder.exists() && within(&file.root, &folder).is_some();
     if is_there { parts_below(file, &folder, PART_FOLDERS) } else { Vec::new() }
 }
@@ -75,7 +75,7 @@ fn parts_below(file: &Found, folder: &Path, depth: usize) -> Vec<Found> {
     for entry in entries(&file.root, folder) {
         if entry.metadata.is_dir() && depth > 0 {
             found.extend(parts_below(file, &entry.path, depth - 1));
-        } else if entry.name.ends_with(".jsonl") {
+        } else if entry.name.starts_with("agent-") && entry.name.ends_with(".jsonl") {
             found.extend(Found::new(file.agent, &file.root, &file.id, &file.project, &entry));
         }
     }

@@ -43,7 +43,9 @@ pub(super) fn count(ledger: &mut Ledger, object: &[u8]) -> serde_json::Result<()
         ("session_meta", _) => {
             // A copy repeats those of the sessions that it is of, the first one last.
             if ledger.scope.is_empty() {
-                let starter = said.source.pointer("/subagent/thread_spawn/parent_thread_id");
+                let mut kinds = said.source.as_object().into_iter().flatten();
+                let starter =
+                    kinds.find_map(|(_, it)| it.pointer("/thread_spawn/parent_thread_id"));
                 ledger.part_of = starter.and_then(Value::as_str).map(str::to_owned);
                 let parent = Some(said.forked_from_id.text()).filter(|id| !id.is_empty());
                 ledger.parent = parent.map(str::to_owned);

@@ -40,7 +40,7 @@ fn an_answer_of_claude_code_counts_once_in_all_its_lines_and_copies() {
     let both = first.clone() + &lines(&[at(30, claude("user", "b")), answer(34, "m2", 7)]);
     home.write(".claude/projects/-srv/a.jsonl", &first, 50);
     let part = lines(&[at(1, claude("user", "look")), answer(2, "m3", 1)]);
-    home.write(".claude/projects/-srv/a/subagents/agent-1.jsonl", part, 50);
+    home.write(".claude/projects/-srv/a/started/agent-1.jsonl", part, 50);
     let (own, copy) = ("a 220 6 2000 0:00:03", "copy 110 7 1000 0:00:04");
     home.write(".claude/projects/-srv/copy.jsonl", &both[..both.len() - 9], 0);
     assert_eq!(spent(&home, 0, &none), [own]);
@@ -85,7 +85,7 @@ fn totals_of_codex_count_once_though_they_are_repeated_and_copied() {
     write("b", json!({"forked_from_id": "rollout-a"}), &copied, 0);
     assert_eq!(spent(&home, 0, &none), ["rollout-a 12 2 8 0:00:03", "rollout-b 6 1 4 0:00:02"]);
     let record = at(42, codex("token_usage_record", &json!({"turn_id": "t3", "usage": usage(5)})));
-    let started = json!({"subagent": {"thread_spawn": {"parent_thread_id": "rollout-b"}}});
+    let started = json!({"started": {"thread_spawn": {"parent_thread_id": "rollout-b"}}});
     write(
         "c",
         json!({"source": started}),

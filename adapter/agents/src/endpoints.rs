@@ -1,0 +1,153 @@
+//! Other models, which work in Codex (decisions 136 and 137).
+//!
+//! Codex never speaks with an endpoint itself, and is not given its key.
+//!
+//! 1. `call`: one request to an endpoint, with its deadlines, and why it failed.
+//! 2. `chat`: from the Responses API, which alone Codex speaks, to chat completions and back.
+//! 3. `relay`: what Codex takes for the model during a run.
+
+mod call;
+mod chat;
+pub(crate) mod relay;
+
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use nexus_contract::agents::AgentKind;
+use nexus_contract::endpoints::{Api, EndpointRequest, EndpointView, Key};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use call::{Call, Trouble};
+
+/// How long an endpoint may be silent: a model without a graphics card reads for minutes.
+const PATIENCE_SECONDS: u32 = 300;
+/// The most: a run ends after an hour of silence, without knowing why.
+const PATIENCE_SECONDS_MAX: u32 = 3_000;
+/// How many times as long a whole answer may take.
+const WHOLE: u32 = 6;
+/// How long the first word may take when an endpoint is added; the model may have to be loaded.
+pub const PROBE_LIMIT: Duration = Duration::from_secs(120);
+const NAME_BYTES_MAX: usize = 32;
+/// For the URL and the model, which are shown in lists.
+const WORD_BYTES_MAX: usize = 200;
+/// Servers take no longer header.
+const KEY_BYTES_MAX: usize = 8_000;
+
+/// A model that has answered.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Endpoint {
+    /// What may be shown of it.
+    #[serde(flatten)]
+    pub view: EndpointView,
+    key: Option<Key>,
+    pub(crate) context_tokens: Option<u32>,
+    patience_seconds: u32,
+}
+
+/// Why an endpoint is not added. It has nothing of the key.
+#[derive(Debug, thiserror::Error)]
+pub enum EndpointError {
+    /// Something is wrong in what was given.
+    #[error("{0}")]
+    Check(&'static str),
+    /// The model does not answer.
+    #[error("{0}")]
+    Probe(String),
+}
+
+impl Endpoint {
+    /// Checks what was given, and has the model say a word to find out how it is spoken to.
+    ///
+    /// # Errors
+    /// What is wrong, or what the endpoint did instead.
+    pub async fn probe(request: EndpointRequest) -> Result<Self, EndpointError> {
+        // Many servers know both, but only plain functions as tools: `chat` makes such of all.
+        let apis = request.api.map_or(vec![Api::Chat, Api::Responses], |api| vec![api]);
+        let mut endpoint = Self::checked(request).map_err(EndpointError::Check)?;
+        let input = json!([{"role": "user", "content": "Say ok."}]);
+        let hello =
+            json!({"model": endpoint.view.model, "input": input, "stream": true, "store": false});
+        let mut causes = Vec::new();
+        for api in apis {
+            endpoint.view.api = api;
+            let first = async { Call::begin(&endpoint, &hello).await?.next().await };
+            let first = tokio::time::timeout(PROBE_LIMIT, first).await;
+            let trouble = match first.unwrap_or(Err(Trouble::Silent(PROBE_LIMIT))) {
+                Ok(Some(_)) => return Ok(endpoint),
+                Ok(None) => Trouble::BrokenOff,
+                Err(trouble) => trouble,
+            };
+            causes.push(format!("{} {}", endpoint.address(), endpoint.cause(&trouble)));
+            if matches!(trouble, Trouble::Silent(_) | Trouble::Unreachable(_) | Trouble::Start(_)) {
+                break;
+            }
+        }
+        Err(EndpointError::Probe(causes.join("; ")))
+    }
+
+    /// Returns how long a whole answer may take.
+    pub(crate) fn answer_limit(&self) -> Duration {
+        self.patience() * WHOLE
+    }
+
+    fn patience(&self) -> Duration {
+        Duration::from_secs(self.patience_seconds.into())
+    }
+
+    fn address(&self) -> String {
+        format!("{}{}", self.view.url, self.view.api.path())
+    }
+
+    /// Says in a line what went wrong. Endpoints repeat a key that they refuse.
+    fn cause(&self, trouble: &Trouble) -> String {
+        const CHARACTERS: usize = 250;
+        let mut text = trouble.to_string();
+        if let Some(Key(key)) = &self.key {
+            text = text.replace(key, "[key]");
+        }
+        text.trim().replace(char::is_control, " ").chars().take(CHARACTERS).collect()
+    }
+
+    fn checked(request: EndpointRequest) -> Result<Self, &'static str> {
+        let EndpointRequest { name, url, model, key, context_tokens, .. } = request;
+        let is_word = |text: &str, bytes_max| {
+            (1..=bytes_max).contains(&text.len()) && text.bytes().all(|it| it.is_ascii_graphic())
+        };
+        let is_plain = name.starts_with(|first: char| first.is_ascii_alphanumeric())
+            && name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_".contains(&it));
+        if !is_plain || name.len() > NAME_BYTES_MAX {
+            return Err("the name is none: give up to 32 letters and digits, with - or _ between");
+        }
+        if name.parse::<AgentKind>().is_ok() {
+            return Err("the name is that of a program: give another one");
+        }
+        let url = url.trim_end_matches('/');
+        let url = url.trim_end_matches(Api::Chat.path()).trim_end_matches(Api::Responses.path());
+        let is_web = url.starts_with("http://") || url.starts_with("https://");
+        if !is_web || !is_word(url, WORD_BYTES_MAX) {
+            return Err("the URL is none: give one like http://localhost:11434/v1");
+        }
+        if url.contains(['@', '?', '#']) {
+            return Err("the URL is shown to others: leave out its login or query, and give a key");
+        }
+        if !is_word(&model, WORD_BYTES_MAX) {
+            return Err("the model is none: give its name at the endpoint, without spaces");
+        }
+        if key.as_ref().is_some_and(|key| !is_word(&key.0, KEY_BYTES_MAX)) {
+            return Err("the key is empty, or more than one word: give the key alone");
+        }
+        let patience_seconds = request.patience_seconds.unwrap_or(PATIENCE_SECONDS);
+        if !(1..=PATIENCE_SECONDS_MAX).contains(&patience_seconds) {
+            return Err("the patience is out of range: give 1 to 3000 seconds");
+        }
+        if context_tokens == Some(0) {
+            return Err("the context is 0: give how many tokens the model takes in");
+        }
+        let api = request.api.unwrap_or(Api::Chat);
+        let view = EndpointView { name: name.to_lowercase(), url: url.to_owned(), model, api };
+        Ok(Self { view, key, context_tokens, patience_seconds })
+    }
+}

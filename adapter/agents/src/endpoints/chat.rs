@@ -1,0 +1,301 @@
+//! A request of the Responses API as one for chat completions, and their chunks as its events.
+//!
+//! All tools become plain functions; those that the endpoint would have to run itself are left out.
+
+use std::collections::BTreeMap;
+use std::mem;
+
+use serde_json::{Value, json};
+
+use super::call::Trouble;
+
+/// How many tools a model may call at once: more is nonsense.
+const CALLS_MAX: usize = 128;
+
+/// An answer, as far as it has come.
+pub(super) struct Reply<'a> {
+    tools: BTreeMap<String, Tool<'a>>,
+    id: String,
+    thought: String,
+    text: String,
+    calls: Vec<Called>,
+    usage: Option<Value>,
+    /// Why it has ended.
+    finish: String,
+}
+
+/// A tool of Codex.
+struct Tool<'a> {
+    namespace: &'a str,
+    about: &'a Value,
+}
+
+impl Tool<'_> {
+    /// Returns whether it takes a text instead of arguments.
+    fn takes_text(&self) -> bool {
+        text(self.about, "/type") == "custom"
+    }
+}
+
+#[derive(Default)]
+struct Called {
+    index: Option<u64>,
+    id: String,
+    name: String,
+    arguments: String,
+}
+
+#[derive(Default, serde::Serialize)]
+struct Message<'a> {
+    role: &'a str,
+    content: Value,
+    /// Models that think want it back while they use tools.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    reasoning_content: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    tool_calls: Vec<Value>,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    tool_call_id: &'a str,
+}
+
+/// Translates a request.
+pub(super) fn request(asked: &Value) -> Value {
+    let function = |(name, tool): (String, Tool<'_>)| {
+        let input =
+            json!({"type": "string", "description": text(tool.about, "/format/definition")});
+        let parameters = match tool.takes_text() {
+            true => {
+                json!({"type": "object", "properties": {"input": input}, "required": ["input"]})
+            }
+            false => json!(tool.about.get("parameters")),
+        };
+        let description = text(tool.about, "/description");
+        let about = json!({"name": name, "description": description, "parameters": parameters});
+        json!({"type": "function", "function": about})
+    };
+    let functions: Vec<_> = tools(asked).into_iter().map(function).collect();
+    let mut request = json!({
+        "model": asked.get("model"), "messages": messages(asked),
+        "stream": true, "stream_options": {"include_usage": true},
+    });
+    if let Some(fields) = request.as_object_mut().filter(|_| !functions.is_empty()) {
+        fields.insert("tools".to_owned(), json!(functions));
+    }
+    request
+}
+
+impl<'a> Reply<'a> {
+    pub(super) fn to(asked: &'a Value) -> Self {
+        let id = format!("{:x}", u128::from_ne_bytes(nexus_rt::unique_bytes()));
+        let (thought, text, calls, usage, finish) = Default::default();
+        Self { tools: tools(asked), id, thought, text, calls, usage, finish }
+    }
+
+    /// Takes in a chunk, and returns the events that it stands for.
+    pub(super) fn hear(&mut self, chunk: &Value) -> Result<Vec<Value>, Trouble> {
+        self.usage = usage(chunk).or(self.usage.take());
+        if self.finish.is_empty() {
+            text(chunk, "/choices/0/finish_reason").clone_into(&mut self.finish);
+        }
+        self.thought.push_str(text(chunk, "/choices/0/delta/reasoning_content"));
+        for part in list(chunk, "/choices/0/delta/tool_calls") {
+            self.hear_call(part)?;
+        }
+        let (words, mut events) = (text(chunk, "/choices/0/delta/content"), Vec::new());
+        if !words.is_empty() {
+            if self.text.is_empty() {
+                events.extend(self.take_thought().map(done));
+                events.push(json!({"type": "response.output_item.added", "item": self.message()}));
+            }
+            self.text.push_str(words);
+            events.push(json!({"type": "response.output_text.delta", "delta": words}));
+        }
+        Ok(events)
+    }
+
+    /// Returns the last events. No tool is called by an answer that is not whole.
+    pub(super) fn end(mut self) -> Result<Vec<Value>, Trouble> {
+        match self.finish.as_str() {
+            "" => return Err(Trouble::BrokenOff),
+            why @ ("length" | "content_filter") => {
+                return Err(Trouble::Reported(format!("the answer was cut off ({why})")));
+            }
+            _ => {}
+        }
+        let mut items = Vec::from_iter((!self.text.is_empty()).then(|| self.message()));
+        items.extend(self.take_thought());
+        for (place, call) in self.calls.iter().enumerate() {
+            items.push(self.call(place, call)?);
+        }
+        let response = json!({"id": format!("resp_{}", self.id), "usage": self.usage});
+        let last = json!({"type": "response.completed", "response": response});
+        Ok(items.into_iter().map(done).chain([last]).collect())
+    }
+
+    fn hear_call(&mut self, part: &Value) -> Result<(), Trouble> {
+        // Some number their calls, and others only name them.
+        let (index, id) = (part.get("index").and_then(Value::as_u64), text(part, "/id"));
+        let is_it = |call: &Called| call.index == index && (id.is_empty() || call.id == id);
+        if !self.calls.iter().any(is_it) && self.calls.len() < CALLS_MAX {
+            self.calls.push(Called { index, id: id.to_owned(), ..Called::default() });
+        }
+        let too_many = || Trouble::Nonsense(format!("more than {CALLS_MAX} calls of tools"));
+        let call = self.calls.iter_mut().rfind(|call| is_it(call)).ok_or_else(too_many)?;
+        if call.name.is_empty() {
+            text(part, "/function/name").clone_into(&mut call.name);
+        }
+        call.arguments.push_str(text(part, "/function/arguments"));
+        Ok(())
+    }
+
+    fn call(&self, place: usize, call: &Called) -> Result<Value, Trouble> {
+        let arguments = if call.arguments.is_empty() { "{}" } else { &call.arguments };
+        let read: Value = serde_json::from_str(arguments).map_err(|_where| {
+            Trouble::Nonsense(format!("the arguments for {} are no JSON", call.name))
+        })?;
+        // Of one that it does not know, Codex tells the model.
+        let tool = self.tools.get(&call.name);
+        let name = tool.map_or(call.name.as_str(), |tool| text(tool.about, "/name"));
+        let namespace = tool.map(|tool| tool.namespace).filter(|name| !name.is_empty());
+        let id = if call.id.is_empty() { &format!("call_{}{place}", self.id) } else { &call.id };
+        let (kind, field, value) = match tool.is_some_and(Tool::takes_text) {
+            true => ("custom_tool_call", "input", text(&read, "/input")),
+            false => ("function_call", "arguments", arguments),
+        };
+        Ok(json!({"type": kind, "call_id": id, "name": name, "namespace": namespace, field: value}))
+    }
+
+    fn message(&self) -> Value {
+        let id = format!("msg_{}", self.id);
+        let content = json!([{"type": "output_text", "text": self.text}]);
+        json!({"type": "message", "id": id, "role": "assistant", "content": content})
+    }
+
+    fn take_thought(&mut self) -> Option<Value> {
+        let thought = Some(mem::take(&mut self.thought)).filter(|thought| !thought.is_empty())?;
+        let content = json!([{"type": "reasoning_text", "text": thought}]);
+        Some(json!({"type": "reasoning", "summary": [], "content": content}))
+    }
+}
+
+/// Returns a text at a place in a value; an empty one if there is none.
+pub(super) fn text<'a>(value: &'a Value, pointer: &str) -> &'a str {
+    value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
+}
+
+fn list<'a>(value: &'a Value, pointer: &str) -> &'a [Value] {
+    value.pointer(pointer).and_then(Value::as_array).map_or(&[], Vec::as_slice)
+}
+
+fn done(item: Value) -> Value {
+    json!({"type": "response.output_item.done", "item": item})
+}
+
+fn usage(chunk: &Value) -> Option<Value> {
+    let count = |pointer| chunk.pointer(pointer).and_then(Value::as_u64);
+    let (input, output) = (count("/usage/prompt_tokens")?, count("/usage/completion_tokens")?);
+    let cached = count("/usage/prompt_tokens_details/cached_tokens").unwrap_or(0);
+    Some(json!({
+        "input_tokens": input, "input_tokens_details": {"cached_tokens": cached},
+        "output_tokens": output, "total_tokens": input.saturating_add(output),
+    }))
+}
+
+/// Returns the tools of a request by the names that the model is given.
+fn tools(asked: &Value) -> BTreeMap<String, Tool<'_>> {
+    let all = list(asked, "/tools").iter().flat_map(|outer| {
+        let namespace = text(outer, "/name");
+        let within = list(outer, "/tools").iter().map(move |about| Tool { namespace, about });
+        within.chain([Tool { namespace: "", about: outer }])
+    });
+    let own = all.filter(|tool| matches!(text(tool.about, "/type"), "function" | "custom"));
+    own.map(|tool| (flat(tool.namespace, text(tool.about, "/name")), tool)).collect()
+}
+
+fn flat(namespace: &str, name: &str) -> String {
+    if namespace.is_empty() { name.to_owned() } else { format!("{namespace}__{name}") }
+}
+
+/// Many models take one system message only, at the beginning, and results only next to their call.
+fn messages(asked: &Value) -> Vec<Message<'_>> {
+    let mut system = text(asked, "/instructions").to_owned();
+    let mut all: Vec<Message<'_>> = Vec::new();
+    for item in list(asked, "/input") {
+        match (text(item, "/type"), text(item, "/role")) {
+            (_, "system" | "developer") if all.is_empty() => {
+                system = format!("{system}\n\n{}", words(item, "/content"));
+            }
+            (_, "system" | "developer" | "user") => {
+                all.push(user(words(item, "/content"), pictures(item, "/content")));
+            }
+            (_, "assistant") | ("reasoning" | "function_call" | "custom_tool_call", _) => {
+                let begun = all.pop_if(|last| last.role == "assistant");
+                let new =
+                    || Message { role: "assistant", content: json!(""), ..Message::default() };
+                all.push(with_own(begun.unwrap_or_else(new), item));
+            }
+            ("function_call_output" | "custom_tool_call_output", _) => {
+                let (content, tool_call_id) =
+                    (json!(words(item, "/output")), text(item, "/call_id"));
+                let place = all.iter().rposition(|it| it.role != "user").map_or(0, |last| last + 1);
+                all.insert(
+                    place,
+                    Message { role: "tool", content, tool_call_id, ..Message::default() },
+                );
+                let shown = Some(pictures(item, "/output")).filter(|shown| !shown.is_empty());
+                all.extend(shown.map(|shown| user("The tool shows this.".to_owned(), shown)));
+            }
+            _ => {}
+        }
+    }
+    if !system.is_empty() {
+        all.insert(
+            0,
+            Message { role: "system", content: json!(system.trim()), ..Message::default() },
+        );
+    }
+    all
+}
+
+/// Adds what the model has thought, said or called to its message.
+fn with_own<'a>(mut message: Message<'a>, item: &Value) -> Message<'a> {
+    let call = |arguments: &str| {
+        let name = flat(text(item, "/namespace"), text(item, "/name"));
+        let function = json!({"name": name, "arguments": arguments});
+        json!({"type": "function", "id": item.get("call_id"), "function": function})
+    };
+    match text(item, "/type") {
+        "reasoning" => message.reasoning_content.push_str(&words(item, "/content")),
+        "function_call" => message.tool_calls.push(call(text(item, "/arguments"))),
+        "custom_tool_call" => {
+            message.tool_calls.push(call(&json!({"input": item.get("input")}).to_string()));
+        }
+        _ => {
+            message.content =
+                json!([text(&message.content, ""), &words(item, "/content")].concat());
+        }
+    }
+    message
+}
+
+fn user(words: String, mut pictures: Vec<Value>) -> Message<'static> {
+    let content = if pictures.is_empty() {
+        Value::String(words)
+    } else {
+        pictures.insert(0, json!({"type": "text", "text": words}));
+        Value::Array(pictures)
+    };
+    Message { role: "user", content, ..Message::default() }
+}
+
+/// Returns what is a text, or the texts of a list of parts.
+fn words(item: &Value, pointer: &str) -> String {
+    let parts = list(item, pointer).iter().map(|part| text(part, "/text"));
+    let texts = parts.chain([text(item, pointer)]).filter(|text| !text.is_empty());
+    texts.collect::<Vec<_>>().join("\n")
+}
+
+fn pictures(item: &Value, pointer: &str) -> Vec<Value> {
+    let addresses = list(item, pointer).iter().filter_map(|part| part.get("image_url"));
+    addresses.map(|url| json!({"type": "image_url", "image_url": {"url": url}})).collect()
+}

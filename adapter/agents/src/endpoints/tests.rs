@@ -1,0 +1,130 @@
+//! Endpoints that behave and misbehave, played by a socket of the test.
+
+use serde_json::Value;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+
+use super::relay::Relay;
+use super::*;
+
+fn given(url: &str) -> EndpointRequest {
+    let (name, url, model) = ("Own".to_owned(), url.to_owned(), "m".to_owned());
+    let key = Some(Key("sesame".to_owned()));
+    EndpointRequest { name, url, model, key, patience_seconds: Some(2), ..Default::default() }
+}
+
+/// Returns what Codex gets from an endpoint that says `first`, and then `again` without an end.
+async fn relayed(first: &str, again: Option<&str>, token: Option<&str>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/v1", listener.local_addr().unwrap());
+    let endpoint = Endpoint::checked(given(&url)).unwrap();
+    let relay = Relay::open(&endpoint).await.unwrap();
+    let model = async {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        stream.read_u8().await.unwrap();
+        stream.write_all(first.as_bytes()).await.unwrap();
+        let mut pace = tokio::time::interval(Duration::from_millis(100));
+        while let Some(again) = again
+            && stream.write_all(again.as_bytes()).await.is_ok()
+        {
+            pace.tick().await;
+        }
+        stream.shutdown().await.ok();
+        std::future::pending().await
+    };
+    let codex = async {
+        let mut stream = TcpStream::connect(("127.0.0.1", relay.port)).await.unwrap();
+        let (token, mut answer) = (token.unwrap_or(&relay.token), String::new());
+        let head = format!("POST /responses HTTP/1.1\r\nauthorization: Bearer {token}\r\n");
+        stream.write_all(format!("{head}content-length: 2\r\n\r\n{{}}").as_bytes()).await.unwrap();
+        stream.read_to_string(&mut answer).await.unwrap();
+        answer
+    };
+    tokio::select! { answer = relay.during(codex) => answer, never = model => never }
+}
+
+#[tokio::test]
+async fn whatever_an_endpoint_does_its_answer_ends_with_the_cause() {
+    let ok = |body: &str| format!("HTTP/1.1 200 OK\r\n\r\n{body}");
+    let word = "data: {\"choices\": [{\"delta\": {\"content\": \"a\"}}]}\n\n";
+    let refused = "HTTP/1.1 401 No\r\n\r\n{\"error\": {\"message\": \"not sesame\"}}";
+    let cases = [
+        (String::new(), None, "cannot be reached"),
+        (String::new(), Some(""), "has said nothing for 2 s"),
+        (ok(word), Some(": alive\n\n"), "has said nothing for 2 s"),
+        (ok(""), Some(word), "is too slow"),
+        (ok(word), None, "has broken off"),
+        (ok("<html>log in"), None, "sends what is no answer of a model: <html>log in"),
+        (ok("data: {\"error\": \"full\"}\n\n"), None, "reports an error: full"),
+        (refused.to_owned(), None, "answers with status 401 (is the key right?): not [key]"),
+    ];
+    let all = cases.iter().map(|(first, again, _)| relayed(first, *again, None));
+    for (answer, (_, _, cause)) in futures::future::join_all(all).await.iter().zip(&cases) {
+        assert!(answer.contains(&format!("the endpoint of own {cause}")), "{cause}: {answer}");
+    }
+    assert!(relayed("", None, Some("another")).await.starts_with("HTTP/1.1 400"));
+}
+
+#[test]
+fn what_cannot_be_an_endpoint_is_refused() {
+    let good = || given("https://example.org/v1/chat/completions/");
+    let endpoint = Endpoint::checked(good()).unwrap();
+    assert_eq!(endpoint.view.url, "https://example.org/v1");
+    assert!(!format!("{endpoint:?}").contains("sesame"));
+    let names =
+        ["", "Codex", "a.b", "-a"].map(|name| EndpointRequest { name: name.into(), ..good() });
+    let urls = ["file:///a", "http://", "http://a b", "http://a:b@c", "http://a?key=b"].map(given);
+    let keys = ["", "a\nb"].map(|key| EndpointRequest { key: Some(Key(key.into())), ..good() });
+    for wrong in names.into_iter().chain(urls).chain(keys) {
+        assert!(Endpoint::checked(wrong.clone()).is_err(), "{wrong:?}");
+    }
+}
+
+#[test]
+fn calls_in_pieces_reach_their_tools_and_come_back_as_they_were_made() {
+    let mut asked = json!({"instructions": "a", "tools": [
+        {"type": "namespace", "name": "mcp", "tools": [{"type": "function", "name": "peers"}]},
+        {"type": "custom", "name": "patch"}, {"type": "web_search"},
+    ]});
+    let part = |index: u8, id: &str, name: &str, arguments: &str| {
+        let call =
+            json!({"index": index, "id": id, "function": {"name": name, "arguments": arguments}});
+        json!({"choices": [{"delta": {"tool_calls": [call]}}]})
+    };
+    let chunks = [
+        json!({"choices": [{"delta": {"reasoning_content": "hm"}, "finish_reason": "tool_calls"}]}),
+        part(0, "c0", "patch", "{\"input\":"),
+        part(1, "c1", "mcp__peers", ""),
+        part(0, "", "", "\"+a\"}"),
+    ];
+    let events = |chunks: &[Value]| {
+        let mut reply = chat::Reply::to(&asked);
+        chunks.iter().for_each(|chunk| drop(reply.hear(chunk).unwrap()));
+        reply.end()
+    };
+    assert!(matches!(events(&chunks[..3]), Err(Trouble::Nonsense(_))));
+    let events = events(&chunks).unwrap();
+    assert_eq!(events[1]["item"]["input"], "+a");
+    assert_eq!(events[2]["item"]["namespace"], "mcp");
+    assert_eq!(events[3]["response"]["usage"], Value::Null);
+    asked["input"] = json!([
+        {"role": "developer", "content": "b"},
+        events[0]["item"], events[1]["item"], events[2]["item"],
+        {"role": "developer", "content": [{"text": "news"}]},
+        {"type": "custom_tool_call_output", "call_id": "c0", "output": "done"},
+    ]);
+    let request = chat::request(&asked);
+    let call = |id, name, with| {
+        let function = json!({"name": name, "arguments": with});
+        json!({"type": "function", "id": id, "function": function})
+    };
+    let calls = [call("c0", "patch", "{\"input\":\"+a\"}"), call("c1", "mcp__peers", "{}")];
+    let messages = json!([
+        {"role": "system", "content": "a\n\nb"},
+        {"role": "assistant", "content": "", "reasoning_content": "hm", "tool_calls": calls},
+        {"role": "tool", "content": "done", "tool_call_id": "c0"},
+        {"role": "user", "content": "news"},
+    ]);
+    assert_eq!(request["messages"], messages);
+    assert_eq!(request["tools"].as_array().unwrap().len(), 2);
+}

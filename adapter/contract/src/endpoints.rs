@@ -1,0 +1,100 @@
+//! Endpoints: models that were added to a machine under a name, and work in its Codex.
+
+use std::fmt;
+use std::sync::LazyLock;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use crate::http::Body;
+use crate::schema;
+
+/// `POST` an [`EndpointRequest`]; returns the [`EndpointView`] once the model has answered.
+/// `DELETE` one at `/api/coding/endpoints/{name}`. Both are about this machine alone.
+pub const PATH_ENDPOINTS: &str = "/api/coding/endpoints";
+
+/// How an endpoint is spoken to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Api {
+    /// Chat completions.
+    Chat,
+    /// The Responses API.
+    Responses,
+}
+
+impl Api {
+    /// Returns its path below the URL of an endpoint.
+    #[must_use]
+    pub fn path(self) -> &'static str {
+        match self {
+            Self::Chat => "/chat/completions",
+            Self::Responses => "/responses",
+        }
+    }
+}
+
+/// The key of an endpoint. It is not printed with what holds it.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Key(pub String);
+
+impl fmt::Debug for Key {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("Key(..)")
+    }
+}
+
+/// Adds an endpoint, or replaces the one of this name.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct EndpointRequest {
+    /// What the agent is called.
+    pub name: String,
+    /// What stands before `/chat/completions` or `/responses`.
+    pub url: String,
+    /// What the model is called there.
+    pub model: String,
+    /// Sent as a bearer token.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub key: Option<Key>,
+    /// Without it, the first one that answers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub api: Option<Api>,
+    /// How many tokens the model takes in: a session is compacted before it has more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub context_tokens: Option<u32>,
+    /// How long it may be silent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub patience_seconds: Option<u32>,
+}
+
+impl Body for EndpointRequest {
+    const EXAMPLE: &'static str =
+        "{\"name\": \"qwen\", \"url\": \"http://localhost:11434/v1\", \"model\": \"qwen3\"}";
+
+    fn schema() -> &'static Map<String, Value> {
+        static SCHEMA: LazyLock<Map<String, Value>> =
+            LazyLock::new(schema::input::<EndpointRequest>);
+        &SCHEMA
+    }
+}
+
+/// What is shown of an endpoint.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EndpointView {
+    /// What the agent is called.
+    pub name: String,
+    /// Where the model is.
+    pub url: String,
+    /// What it is called there.
+    pub model: String,
+    /// How it is spoken to.
+    pub api: Api,
+}
+
+impl fmt::Display for EndpointView {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} at {}{}", self.model, self.url, self.api.path())
+    }
+}
