@@ -5,18 +5,21 @@
 //! have in databases is not read.
 
 mod beside;
-mod claude;
-mod codex;
-mod cursor;
+pub(crate) mod claude;
+pub(crate) mod codex;
+pub(crate) mod cursor;
 pub(crate) mod files;
 mod known;
+mod ledger;
 mod lines;
 mod notes;
 mod open;
+pub(crate) mod reader;
 mod scan;
 mod search;
 pub(crate) mod slug;
 pub(crate) mod source;
+mod spent;
 mod talk;
 mod text;
 mod threads;
@@ -33,12 +36,16 @@ use std::time::SystemTime;
 
 use nexus_contract::agents::{AgentKind, Hit, Session, SessionMessage, Transcript};
 
+use crate::drivers;
 use crate::homes::Homes;
 use beside::Beside;
 use files::Found;
 use known::{Cache, Known};
+pub use ledger::Answer;
+use ledger::Ledgers;
 use scan::Depth;
 use search::Words;
+pub use spent::Abroad;
 use talk::TEXT_BYTES_MAX;
 
 /// How many messages a page has at most.
@@ -53,6 +60,7 @@ const SEARCH_BYTES_MAX: u64 = 512 * 1024 * 1024;
 pub struct Sessions {
     homes: Homes,
     known: Cache,
+    ledgers: Ledgers,
     folders: Mutex<BTreeMap<String, NewFolder>>,
 }
 
@@ -101,7 +109,12 @@ impl Sessions {
     /// Reads nothing yet.
     #[must_use]
     pub fn new(homes: Homes) -> Self {
-        Self { homes, known: Cache::default(), folders: Mutex::default() }
+        Self {
+            homes,
+            known: Cache::default(),
+            ledgers: Ledgers::default(),
+            folders: Mutex::default(),
+        }
     }
 
     /// Has a session be about another folder than its file says. What is returned outlives this
@@ -140,13 +153,14 @@ impl Sessions {
     /// goes on there.
     #[must_use]
     pub fn is_busy(&self, agent: AgentKind, session: &str) -> Option<bool> {
-        (agent == AgentKind::Claude).then(|| open::is_busy(&self.homes.claude, session)).flatten()
+        drivers::of(agent).reader().turns(&self.homes).remove(session)
     }
 
     /// Returns the same of all such sessions.
     #[must_use]
     pub fn turns(&self) -> BTreeMap<String, bool> {
-        open::turns(&self.homes.claude)
+        let of = |agent| drivers::of(agent).reader().turns(&self.homes);
+        AgentKind::ALL.into_iter().flat_map(of).collect()
     }
 
     /// Returns whether Claude Code says that a session waits for an answer on its screen.
@@ -205,7 +219,8 @@ impl Sessions {
             Beside::new(&self.homes, &self.folders).session(&known.file, &known.scan, now);
         let (first, transcript) = messages(&known, page)?;
         session.truncated |= first > 0;
-        Some(Transcript { session, transcript, first, runs: Vec::new() })
+        let last_turn = self.last_turn(&known.file);
+        Some(Transcript { session, transcript, first, runs: Vec::new(), last_turn })
     }
 
     /// Returns what somebody needs who goes on with a session.
@@ -261,6 +276,18 @@ impl Sessions {
         hits
     }
 
+    /// Returns the titles of sessions, in the same order; an empty one for each that is not there.
+    #[must_use]
+    pub fn titles(&self, sessions: &[(AgentKind, String)]) -> Vec<String> {
+        let (beside, files) = (Beside::new(&self.homes, &self.folders), self.files(None));
+        let title = |(agent, id): &(AgentKind, String)| {
+            let file = files.iter().find(|file| file.agent == *agent && file.id == *id)?;
+            let known = self.known.read(file, Depth::Whole)?;
+            Some(beside.session(file, &known.scan, file.modified).title)
+        };
+        sessions.iter().map(|session| title(session).unwrap_or_default()).collect()
+    }
+
     /// Returns the size of a session's file and when it was last written, without reading it.
     #[must_use]
     pub fn changed(&self, agent: AgentKind, id: &str) -> Option<(u64, SystemTime)> {
@@ -295,12 +322,9 @@ impl Sessions {
         let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
         let wanted = real(folder);
         let about = |file: &Found| {
-            let noted = if file.agent == AgentKind::Cursor {
-                String::new()
-            } else {
-                let known = self.known.read(file, Depth::Head);
-                known.map(|known| known.scan.notes.folder.clone()).unwrap_or_default()
-            };
+            let is_named = drivers::of(file.agent).reader().names_folder();
+            let known = is_named.then(|| self.known.read(file, Depth::Head)).flatten();
+            let noted = known.map(|known| known.scan.notes.folder.clone()).unwrap_or_default();
             real(Path::new(&beside.folder(file, &noted))) == wanted
         };
         files.iter().filter(|file| about(file)).cloned().collect()

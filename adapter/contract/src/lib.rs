@@ -51,6 +51,7 @@ pub mod conversations;
 mod conversion;
 pub mod decisions;
 pub mod documents;
+pub mod endpoints;
 pub mod error;
 pub mod events;
 pub mod hook;
@@ -78,6 +79,7 @@ pub mod testing;
 pub mod text;
 pub mod tool;
 pub mod upgrade;
+pub mod usage;
 pub mod validate;
 pub mod workshops;
 

@@ -10,7 +10,7 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
+use axum::routing::{delete, get, post};
 use axum::{Json, Router};
 use futures::stream;
 use nexus_contract::ApiError;
@@ -25,8 +25,10 @@ use nexus_contract::coding::{
     PATH_SESSIONS, PATH_STOP_RUN, Reason, SearchResult, SendRequest, SessionList, StopRequest,
     Stopped,
 };
+use nexus_contract::endpoints::{EndpointView, PATH_ENDPOINTS};
 use nexus_contract::http::Done;
 use nexus_contract::moving::{CopyList, CopyRequest, MoveRequest, Moved, PATH_COPIES, PATH_MOVE};
+use nexus_contract::usage::{DAYS, PATH_SPENT, PATH_USAGE, Per, Spent, UsageReport};
 use serde_json::Value;
 
 use super::Shared;
@@ -34,6 +36,7 @@ use super::query::{Query, QueryParams, bad_query, parse_bool};
 use super::respond::{ErrorResponse, parse_body};
 use crate::config;
 use crate::service::agents::{Question, Step, Wanted};
+use crate::service::time;
 
 /// Asks all machines.
 const ALL: &str = "all";
@@ -53,6 +56,8 @@ pub(super) fn routes() -> Router<Arc<Shared>> {
         .route(PATH_SESSIONS, get(sessions))
         .route(&format!("{PATH_SESSIONS}/{{agent}}/{{id}}"), get(session))
         .route(PATH_SEARCH, get(search))
+        .route(PATH_USAGE, get(usage))
+        .route(PATH_SPENT, get(spent))
         .route(PATH_SEND, post(send))
         .route(PATH_STOP_RUN, post(stop))
         .route(PATH_INTERRUPT, post(interrupt))
@@ -64,6 +69,8 @@ pub(super) fn routes() -> Router<Arc<Shared>> {
         .route(PATH_GRANTS, get(grants).post(grant))
         .route(PATH_APPROVALS, get(approvals).post(answer))
         .route(PATH_AWAY, post(away))
+        .route(PATH_ENDPOINTS, post(add_endpoint))
+        .route(&format!("{PATH_ENDPOINTS}/{{name}}"), delete(remove_endpoint))
 }
 
 /// A refusal, with the codes of nanoMuse, or one that all paths have.
@@ -110,12 +117,14 @@ pub(super) struct Params {
     since: Option<f64>,
     after: Option<u64>,
     words: String,
+    per: Per,
+    days: Option<u32>,
     by: Option<String>,
 }
 
 impl QueryParams for Params {
     const USAGE: &str = "give agent, workspace, id, limit, device, fresh, before, since, after, \
-                         words or by";
+                         words, per, days or by";
 
     fn set(&mut self, name: &str, value: String) -> Option<Result<(), ApiError>> {
         fn number<T: std::str::FromStr>(name: &str, value: &str) -> Result<Option<T>, ApiError> {
@@ -137,6 +146,10 @@ impl QueryParams for Params {
                 "since" => self.since = number(name, &value)?,
                 "after" => self.after = number(name, &value)?,
                 "words" => self.words.clone_from(&value),
+                "per" => {
+                    self.per = value.parse().map_err(|how| bad_query(format!("per: {how}")))?;
+                }
+                "days" => self.days = number(name, &value)?,
                 "by" => self.by = given(value.clone()),
                 _ => return Ok(false),
             }
@@ -237,6 +250,24 @@ async fn search(
     let (limit, by) = (params.limit(), asker(params.by));
     let agents = shared.node.service.agents();
     Ok(Json(agents.search(&by, &params.words, params.agent, limit).await))
+}
+
+async fn usage(
+    State(shared): State<Arc<Shared>>,
+    Query(params): Query<Params>,
+) -> Result<Json<UsageReport>, Refusal> {
+    let (by, days) = (asker(params.by), params.days.unwrap_or(DAYS));
+    let device = params.device.as_deref().filter(|device| *device != ALL);
+    Ok(Json(shared.node.service.agents().usage(&by, device, params.per, days).await?))
+}
+
+async fn spent(State(shared): State<Arc<Shared>>, Query(params): Query<Params>) -> Json<Spent> {
+    let agents = shared.node.service.agents();
+    let conversation = match &params.id {
+        Some(id) => agents.spent(id, params.since.map_or(0, time::from_seconds)).await,
+        None => None,
+    };
+    Json(Spent { today: agents.spent_today().await, conversation })
 }
 
 async fn send(
@@ -391,4 +422,36 @@ async fn away(
         true => "Codex asks on the pages first, until `nexus agents back`; a key shows its dialog",
         false => "Codex asks at its keyboard, unless no key was pressed there for five minutes",
     })))
+}
+
+async fn add_endpoint(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<EndpointView>, Refusal> {
+    Ok(Json(shared.node.service.agents().add_endpoint(parse_body(body)?).await?))
+}
+
+async fn remove_endpoint(
+    State(shared): State<Arc<Shared>>,
+    path: Result<Path<String>, PathRejection>,
+) -> Result<Json<Done>, Refusal> {
+    let name = super::respond::path_segment(path, "name")?;
+    shared.node.service.agents().remove_endpoint(&name)?;
+    Ok(Json(Done::new(format!("{name} is removed; its sessions can still be read"))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_has_between_one_and_two_hundred_sessions() {
+        let mut params = Params::default();
+        assert_eq!(params.limit(), 30);
+        for (given, limit) in [("0", 1), ("1", 1), ("200", 200), ("201", 200), ("99999", 200)] {
+            params.set("limit", given.to_owned()).unwrap().unwrap();
+            assert_eq!(params.limit(), limit, "{given}");
+        }
+        assert!(params.set("limit", "many".to_owned()).unwrap().is_err());
+    }
 }

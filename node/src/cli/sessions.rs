@@ -57,6 +57,9 @@ pub(crate) async fn run(args: SessionsArgs, out: &mut Out) -> Result<Exit, Failu
         } else {
             let first = found.transcript.len().saturating_sub(args.count);
             found.transcript.iter().skip(first).for_each(|message| show(message, &session, out));
+            if let Some(usage) = found.last_turn {
+                out.note(&format!("the last turn, {usage}"));
+            }
         }
         return Ok(Exit::Done);
     }
@@ -108,7 +111,7 @@ fn row(session: &Session) -> Vec<String> {
     };
     vec![
         session.id.clone(),
-        session.agent.id().to_owned(),
+        session.endpoint.as_deref().unwrap_or(session.agent.id()).to_owned(),
         session.device.clone().unwrap_or_else(|| "this one".to_owned()),
         match &session.moved_to {
             Some(machine) => format!("moved to {machine}"),

@@ -6,10 +6,12 @@
 
 mod answers;
 pub(crate) mod approvals;
+mod arrivals;
 mod asked;
 mod background;
 mod copies;
 pub(crate) mod door;
+mod endpoints;
 mod follow;
 mod grants;
 mod holders;
@@ -18,6 +20,7 @@ mod local;
 mod log;
 mod machines;
 mod moving;
+mod notebook;
 mod orders;
 mod parcels;
 mod question;
@@ -25,11 +28,13 @@ mod steps;
 mod stream;
 mod terminals;
 pub(super) mod tool;
+mod usage;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
+use nexus_agents::endpoints::Endpoint;
 use nexus_agents::programs::Programs;
 use nexus_agents::runs::Runs;
 use nexus_agents::sessions::Sessions;
@@ -47,6 +52,7 @@ use crate::config;
 use crate::presence::Presence;
 use crate::service::hook::{Kind, ParsedHook};
 use approvals::Approvals;
+use arrivals::Arrivals;
 use asked::People;
 use copies::Copies;
 use door::Door;
@@ -54,6 +60,7 @@ pub(crate) use follow::Follows;
 use lending::Lent;
 pub(super) use machines::Asked;
 use machines::Known;
+use notebook::Notebook;
 use orders::{Begun, Sent};
 use parcels::Parcels;
 pub(crate) use question::{Question, Step, Wanted};
@@ -70,6 +77,8 @@ pub(crate) struct Agents {
     presence: Arc<Presence>,
     sessions: Arc<Sessions>,
     programs: Arc<Programs>,
+    /// The models that were added, by their names.
+    endpoints: Notebook<BTreeMap<String, Endpoint>>,
     runs: Runs,
     /// The latest orders, each with its run.
     begun: tokio::sync::Mutex<VecDeque<Begun>>,
@@ -87,6 +96,8 @@ pub(crate) struct Agents {
     terminals: Terminals,
     /// Sessions on their way to other machines.
     pub(super) parcels: Parcels,
+    /// Sessions that come from other machines.
+    arrivals: Arrivals,
     /// Copies of sessions on other machines.
     copies: Copies,
     /// Held while one is sent.
@@ -142,6 +153,7 @@ impl Agents {
             presence,
             sessions,
             programs,
+            endpoints: Notebook::open(data.join("coding/endpoints.json")),
             runs,
             begun: tokio::sync::Mutex::default(),
             sent: watch::Sender::default(),
@@ -151,10 +163,11 @@ impl Agents {
             known: Mutex::default(),
             terminals: Terminals::default(),
             parcels,
+            arrivals: Arrivals::open(&data.join("coding")),
             copies: Copies::open(data.join("coding/copies")),
             copying: tokio::sync::Mutex::default(),
         });
-        agents.sessions.restore_folders(agents.copies.placed());
+        agents.sessions.restore_folders(agents.arrivals.placed());
         agents.runs.answer_with(Arc::new(People(Arc::downgrade(&agents))));
         agents
     }

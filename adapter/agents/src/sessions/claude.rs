@@ -1,14 +1,75 @@
-//! The lines of Claude Code.
+//! The files and lines of Claude Code.
 
-use nexus_contract::agents::Role;
+mod cost;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use nexus_contract::agents::{AgentKind, Role};
 use serde::Deserialize;
 
+use super::beside::Beside;
+use super::files::{Found, entries};
+use super::ledger::Ledger;
 use super::notes::{Notes, Said};
+use super::reader::{Label, Reader};
 use super::text::own_words;
 use super::value::{Content, Word};
+use super::{open, slug};
+use crate::homes::Homes;
 
 /// With what Claude Code notes that its user has stopped it.
 const INTERRUPTED: &str = "[Request interrupted by user";
+/// How a line of the monitor of nexus begins in what Claude Code makes of it.
+const MAIL: &str = "<event>[nexus]";
+
+/// What Claude Code has written down.
+pub(crate) struct Written;
+
+impl Reader for Written {
+    fn list(&self, homes: &Homes) -> Vec<Found> {
+        let (root, mut found) = (&homes.claude.join("projects"), Vec::new());
+        for project in entries(root, root).filter(|entry| entry.metadata.is_dir()) {
+            found.extend(entries(root, &project.path).filter_map(|file| {
+                // Those are of agents that a session has started itself.
+                let id = file.name.strip_suffix(".jsonl").filter(|id| !id.starts_with("agent-"))?;
+                Found::new(AgentKind::Claude, root, id, &project.name, &file)
+            }));
+        }
+        found
+    }
+
+    fn read(&self, notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
+        take(notes, object)
+    }
+
+    fn count(&self, ledger: &mut Ledger, file: &Found) -> std::io::Result<()> {
+        ledger.read_on(file, cost::count)
+    }
+
+    fn parts(&self, file: &Found) -> Vec<Found> {
+        cost::parts(file)
+    }
+
+    fn label(&self, _beside: &Beside<'_>, _file: &Found, notes: &Notes) -> Label {
+        Label::noted(notes, "Untitled session")
+    }
+
+    /// It looks for a session by the project's name, and the lines of one that was handed over name
+    /// a folder of another machine.
+    fn folder(&self, beside: &Beside<'_>, file: &Found, noted: &str) -> String {
+        if slug::project(noted) == file.project {
+            return noted.to_owned();
+        }
+        let folder = beside.project(file, || None);
+        let is_it = slug::project(&folder) == file.project && Path::new(&folder).is_dir();
+        if is_it || noted.is_empty() { folder } else { noted.to_owned() }
+    }
+
+    fn turns(&self, homes: &Homes) -> BTreeMap<String, bool> {
+        open::turns(&homes.claude)
+    }
+}
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -35,6 +96,15 @@ struct Line<'a> {
     forked_from: Option<Fork<'a>>,
     #[serde(borrow)]
     message: Option<Message<'a>>,
+    #[serde(borrow)]
+    attachment: Option<Attachment<'a>>,
+}
+
+/// What came during a turn.
+#[derive(Deserialize)]
+struct Attachment<'a> {
+    #[serde(borrow, default)]
+    prompt: Word<'a>,
 }
 
 #[derive(Deserialize)]
@@ -53,7 +123,7 @@ struct Message<'a> {
 }
 
 /// Takes notes of a line, and returns what is said in it.
-pub(super) fn take(notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
+fn take(notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
     let line: Line<'_> = serde_json::from_slice(object)?;
     if line.is_sidechain.is_yes() {
         return Ok(None);
@@ -65,6 +135,10 @@ pub(super) fn take(notes: &mut Notes, object: &[u8]) -> serde_json::Result<Optio
     Ok(match (line.kind.text(), &line.message) {
         ("user", Some(message)) => user(notes, &line, &message.content),
         ("assistant", Some(message)) => assistant(notes, message),
+        ("attachment", _) => {
+            let text = line.attachment.as_ref().and_then(|came| mail(came.prompt.text()));
+            text.and_then(|text| Said::new(Role::User, text)).inspect(|_| notes.writing.clear())
+        }
         ("custom-title", _) => {
             line.custom_title.text().clone_into(&mut notes.named);
             None
@@ -84,7 +158,7 @@ fn user(notes: &mut Notes, line: &Line<'_>, content: &Content) -> Option<Said> {
     if is_added.into_iter().any(Word::is_yes) {
         return None;
     }
-    let text = own_words(&content.text);
+    let text = mail(&content.text).unwrap_or_else(|| own_words(&content.text));
     if text.starts_with(INTERRUPTED) {
         notes.is_open = false;
         return None;
@@ -95,6 +169,14 @@ fn user(notes: &mut Notes, line: &Line<'_>, content: &Content) -> Option<Said> {
     notes.writing.clear();
     notes.at(line.timestamp.text());
     Some(said)
+}
+
+/// Returns what nexus has told the agent, such as a direct message, if a text is that.
+fn mail(text: &str) -> Option<String> {
+    let events = text.strip_prefix("<task-notification>")?;
+    let event = events.get(events.find(MAIL)?..)?.strip_prefix("<event>")?;
+    let (told, _) = event.split_once("</event>")?;
+    Some(told.replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&"))
 }
 
 fn assistant(notes: &mut Notes, message: &Message<'_>) -> Option<Said> {

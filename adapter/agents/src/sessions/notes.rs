@@ -5,7 +5,7 @@ use nexus_contract::agents::Role;
 
 /// What a program's lines say of their session, besides what was said in it.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Notes {
+pub(crate) struct Notes {
     /// The title that its user gave it.
     pub(super) named: String,
     /// The title that the program made up.
@@ -16,6 +16,8 @@ pub(super) struct Notes {
     pub(super) created_at: Option<f64>,
     /// From where it was begun.
     pub(super) source: String,
+    /// The endpoint with which it was begun.
+    pub(super) endpoint: Option<String>,
     /// The session of which it is a copy.
     pub(super) parent: Option<String>,
     /// Whether another session has started it: then it is only a part of that.
@@ -56,7 +58,7 @@ impl Notes {
 
 /// Something that was said.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Said {
+pub(crate) struct Said {
     pub(super) role: Role,
     /// What; empty if there are only steps, which belong to one of the agent's messages.
     pub(super) text: String,

@@ -116,7 +116,11 @@ impl Agents {
                 Reason::DeviceOffline
             };
             tracing::debug!(name, "no answer about agents: {text}");
-            let why = if reason == Reason::NotSupported { text } else { "try again".to_owned() };
+            let why = if reason == Reason::NotSupported {
+                format!("{text}; type `nexus upgrade` there")
+            } else {
+                "try again".to_owned()
+            };
             CodingError::new(reason, format!("{name} does not answer now: {why}"))
         })?;
         let answer: Result<Value, CodingError> =
@@ -226,6 +230,7 @@ impl Agents {
             name: member.name.clone(),
             is_this: is_own,
             agents: said.view.agents,
+            endpoints: said.view.endpoints,
             runs: said.view.runs,
             as_of: (trouble.is_some() && said.at > 0).then(|| time::text(said.at)),
             is_refused: trouble.as_ref().is_some_and(|error| error.code == Reason::NotAllowed),
