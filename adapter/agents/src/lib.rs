@@ -10,7 +10,8 @@
 //! 3. [`programs`]: which of them are installed, and how many run.
 //! 4. [`runs`]: a message given to one of them, and what comes of it.
 //! 5. [`handover`]: a session and its folder, moved to another machine.
-//! 6. [`changes`]: what has changed in a folder since its last commit.
+//! 6. [`changes`]: what has changed in a folder since its last commit; [`worktrees`]: a folder for
+//!    a task.
 //! 7. [`terminals`]: the programs that have a session open in front of somebody.
 //! 8. [`endpoints`]: other models, which work in Codex.
 //! 9. `drivers`: how each program is spoken to.
@@ -25,5 +26,6 @@ pub mod programs;
 pub mod runs;
 pub mod sessions;
 pub mod terminals;
+pub mod worktrees;
 
 pub use git::GitError;
