@@ -7,7 +7,7 @@ const NAME: &str = "use-nexus";
 const DESCRIPTION: &str = "How to work with other conversations through nexus.";
 
 /// The advice, line by line. A line is left out if the client does not see its tool.
-const ADVICE: [(&str, &str); 9] = [
+const ADVICE: [(&str, &str); 11] = [
     (
         "send_message",
         "Use send_message to tell everyone what they should know: decisions, results, and what \
@@ -34,6 +34,12 @@ const ADVICE: [(&str, &str); 9] = [
         "Use list_tasks to find work. Claim a task with update_task and expected_status before you \
         begin; if somebody else has it, take another one.",
     ),
+    (
+        "board",
+        "A task with criteria is on the board: when it is yours, do it, and hand it in with what \
+        shows that it is done. As an approver, check the evidence against each criterion.",
+    ),
+    ("decide", "When talk goes in circles or a message is held, put the question to decide."),
     (
         "get_global_doc",
         "Put what must last into a document (sync_global_doc). The strategy says what the team is \

@@ -95,7 +95,10 @@ function show(next, version) {
   const wasAtEnd = page.scrollHeight - page.clientHeight - page.scrollTop < 80;
   const log = () => document.querySelector("[role=log]")?.lastElementChild?.id;
   const last = log();
+  const card = document.activeElement?.closest(".board li");
   updateChildren(live, next);
+  // A card that has changed its column is a new element.
+  if (card && !card.isConnected) document.querySelector(`#${card.id} .title`)?.focus();
   live.dataset.version = version;
   if (wasAtEnd && log() !== last) page.scrollTop = page.scrollHeight;
   name();
@@ -217,7 +220,50 @@ function newId() {
   return `page-${[...bytes].map((byte) => byte.toString(16).padStart(2, "0")).join("")}`;
 }
 
+// Returns what leads a card of the board to a column, if anything does.
+function way(card, column) {
+  return card?.querySelector(`[data-to=${column?.dataset.column}]`);
+}
+
+// Lets cards be dragged to the columns that take them.
+function letDrag() {
+  let card = null;
+  const mark = () => {
+    for (const column of live.querySelectorAll("[data-column]")) column.classList.toggle("takes", !!way(card, column));
+  };
+  const target = (event) => way(card, event.target.closest?.("[data-column]"));
+  document.addEventListener("dragstart", (event) => {
+    card = event.target.closest?.(".board li");
+    if (card) event.dataTransfer.setData("text/plain", card.querySelector(".title").href);
+    mark();
+  });
+  document.addEventListener("dragover", (event) => target(event) && event.preventDefault());
+  document.addEventListener("drop", (event) => {
+    if (card) event.preventDefault();
+    target(event)?.click();
+  });
+  document.addEventListener("dragend", () => {
+    card = null;
+    mark();
+  });
+}
+
+// Arrow keys go from card to card; with Shift, they move one to the next column that takes it.
+function steer(event) {
+  const card = event.target.closest?.(".board li");
+  if (!card || !event.key.startsWith("Arrow") || event.altKey || event.ctrlKey || event.metaKey) return;
+  event.preventDefault();
+  const next = /Right|Down/.test(event.key) ? "nextElementSibling" : "previousElementSibling";
+  if (/Up|Down/.test(event.key)) return card[next]?.querySelector(".title").focus();
+  for (let column = card.closest("[data-column]")[next]; column; column = column[next]) {
+    const found = event.shiftKey ? way(card, column) : column.querySelector(".title");
+    if (found) return event.shiftKey ? found.click() : found.focus();
+  }
+}
+
 if (live) {
+  letDrag();
+  document.addEventListener("keydown", steer);
   document.addEventListener("submit", (event) => {
     if (event.target.method !== "post") return;
     event.preventDefault();

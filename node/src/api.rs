@@ -28,6 +28,7 @@ mod respond;
 pub(crate) mod socket;
 mod spool;
 mod tools;
+mod workshops;
 
 use std::any::Any;
 use std::sync::Arc;
@@ -50,6 +51,7 @@ use nexus_contract::http::{
 };
 use nexus_contract::limits::{BODY_BYTES_MAX, CALL_BYTES_MAX};
 use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, PATH_RESTART};
+use nexus_contract::workshops::PATH_WORKSHOPS;
 use nexus_contract::{ApiError, ErrorCode};
 use tower_http::catch_panic::CatchPanicLayer;
 
@@ -127,6 +129,7 @@ pub(crate) fn router(shared: Arc<Shared>) -> Router {
         .route(PATH_QUOTA, get(quota::view).put(quota::set))
         .route(PATH_BROWSERS, get(browsers::list).post(browsers::make))
         .route(&format!("{PATH_BROWSERS}/{{id}}"), delete(browsers::shut_out))
+        .route(PATH_WORKSHOPS, get(workshops::list).post(workshops::set))
         .route(PATH_BACKUP, get(backup::get))
         .route(PATH_LAN, delete(invites::close_lan))
         .route(PATH_STOP, post(health::stop))
@@ -250,6 +253,7 @@ fn known_path(uri: &Uri) -> &'static str {
         PATH_PROGRAM,
         PATH_BROWSERS,
         PATH_CODING,
+        PATH_WORKSHOPS,
     ]
     .into_iter()
     .find(|known| path == *known || path.strip_prefix(known).is_some_and(|r| r.starts_with('/')))

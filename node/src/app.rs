@@ -206,6 +206,9 @@ impl App {
         jobs.spawn("delivery", Arc::clone(&node.delivery).run(jobs.token()));
         jobs.spawn("outbox", node.service.clone().send_queued(jobs.token()));
         jobs.spawn("lent access", node.service.clone().take_back(jobs.token()));
+        // It ends before the runs do, so that it does not take them for stopped by a person.
+        let data = config.folder.path().to_owned();
+        jobs.spawn("board", node.service.clone().follow_board(data, node.stopping.clone()));
         jobs.spawn("seeds", lan::check_seeds(config.seeds.clone(), jobs.token()));
         jobs.spawn("name", Arc::clone(&node).follow_name(jobs.token()));
         jobs.spawn("first read", Arc::clone(&node).first_read(jobs.token()));

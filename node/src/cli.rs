@@ -10,6 +10,7 @@ mod bench;
 mod call;
 mod chat;
 mod completions;
+mod decide;
 mod detach;
 mod doctor;
 mod down;
@@ -26,16 +27,20 @@ mod node;
 mod open;
 mod peers;
 mod person;
+mod principles;
 mod progress;
 mod quota;
 mod receipts;
 mod refound;
+mod remind;
 mod restart;
+mod room;
 mod runs;
 mod send;
 mod service;
 mod sessions;
 mod status;
+mod task;
 mod up;
 mod upgrade;
 mod usage;
@@ -117,6 +122,16 @@ enum Verb {
     Inbox(inbox::InboxArgs),
     /// Show what was said to everybody, or say something there
     Chat(chat::ChatArgs),
+    /// Write tasks, see the board, and accept what was done
+    Task(task::TaskArgs),
+    /// List and join rooms, and turn their gates on or off
+    Room(room::RoomArgs),
+    /// Put a question to a vote, or settle one
+    Decide(decide::DecideArgs),
+    /// Have yourself or somebody else reminded
+    Remind(remind::RemindArgs),
+    /// Show what finished tasks have taught
+    Principles(principles::PrinciplesArgs),
     /// Show the coding agents of all machines, and say who may steer those of this one
     Agents(agents::AgentsArgs),
     /// List the sessions of coding agents, or show one
@@ -423,6 +438,11 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Send(args) => send::run(args, out).await,
         Verb::Inbox(args) => inbox::run(args, out).await,
         Verb::Chat(args) => chat::run(args, out).await,
+        Verb::Task(args) => task::run(args, out).await,
+        Verb::Room(args) => room::run(args, out).await,
+        Verb::Decide(args) => decide::run(args, out).await,
+        Verb::Remind(args) => remind::run(args, out).await,
+        Verb::Principles(args) => principles::run(args, out).await,
         Verb::Agents(args) => agents::run(args, out).await,
         Verb::Sessions(args) => sessions::run(args, out).await,
         Verb::Usage(args) => usage::run(args, out).await,
@@ -473,6 +493,11 @@ impl Verb {
             Self::Send(args) => args.json,
             Self::Inbox(args) => args.json,
             Self::Chat(args) => args.json,
+            Self::Task(args) => args.voice.json,
+            Self::Room(args) => args.voice.json,
+            Self::Decide(args) => args.voice.json,
+            Self::Remind(args) => args.voice.json,
+            Self::Principles(args) => args.voice.json,
             Self::Agents(args) => args.json,
             Self::Sessions(args) => args.json,
             Self::Usage(args) => args.json,

@@ -70,6 +70,15 @@ impl Out {
         writeln!(stdout, "{text}").and_then(|()| stdout.flush()).ok();
     }
 
+    /// Writes the contents of a file: as they are for a program, and harmless for a terminal.
+    pub(crate) fn contents(&mut self, text: &str) {
+        if std::io::IsTerminal::is_terminal(&std::io::stdout()) {
+            return self.line(text);
+        }
+        // If the reader has gone, there is nobody to tell.
+        std::io::stdout().write_all(text.as_bytes()).ok();
+    }
+
     /// Writes a picture of blocks, black on white whatever the terminal's colours.
     pub(crate) fn picture(&mut self, lines: &str) {
         let style = AnsiColor::Black.on(AnsiColor::BrightWhite);

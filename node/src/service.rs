@@ -46,7 +46,7 @@ pub(crate) mod upgrade;
 pub(crate) mod uploads;
 pub(crate) mod verdict;
 pub(crate) mod versions;
-mod when;
+pub(crate) mod when;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,6 +77,8 @@ pub(crate) struct Service {
     presence: Arc<Presence>,
     /// The people who have pages open.
     people: Arc<people::People>,
+    /// Which conversations have used a tool lately.
+    progress: Arc<board::progress::Progress>,
     clock: Arc<dyn Clock>,
     /// The messages that wait for a majority.
     outbox: Outbox,
@@ -198,6 +200,7 @@ impl Service {
             recent: Arc::default(),
             presence,
             people: Arc::default(),
+            progress: Arc::default(),
             clock,
             outbox,
             agents,

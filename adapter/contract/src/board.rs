@@ -263,6 +263,9 @@ pub struct BoardOutput {
     /// The first 50 of each stage, and the 10 that were finished last.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tasks: Vec<Task>,
+    /// Whether there are more than these.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub more: bool,
     /// What was said in rooms while the caller was at work.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub digest: Vec<String>,
@@ -277,7 +280,7 @@ impl Tool for Board {
     const TITLE: &'static str = "Task Board";
     const DESCRIPTION: &'static str = "Works on tasks with criteria. hand_in needs files, diff or \
         output; the approver accepts or returns it. Using tools renews your lease.";
-    const HINTS: Hints = Hints::REPLACES;
+    const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = BoardInput;
     type Output = BoardOutput;

@@ -161,7 +161,7 @@ impl Tool for Decide {
     const TITLE: &'static str = "Decide";
     const DESCRIPTION: &'static str = "Puts a question with options to those present, or votes. \
         If time runs out a person is asked, then the default holds.";
-    const HINTS: Hints = Hints::REPLACES;
+    const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = DecideInput;
     type Output = DecideOutput;

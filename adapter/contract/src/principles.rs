@@ -94,7 +94,7 @@ impl Tool for Principles {
     const TITLE: &'static str = "Principles";
     const DESCRIPTION: &'static str = "Notes a lesson of an accepted task. Seen in two, it is \
         shown to new conversations.";
-    const HINTS: Hints = Hints::REPLACES;
+    const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = PrinciplesInput;
     type Output = PrinciplesOutput;

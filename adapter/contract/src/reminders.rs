@@ -65,7 +65,7 @@ impl Tool for Remind {
     const TITLE: &'static str = "Remind";
     const DESCRIPTION: &'static str = "Wakes you, or another, with a text at a time. Without \
         arguments, lists your reminders.";
-    const HINTS: Hints = Hints::REPLACES;
+    const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = RemindInput;
     type Output = RemindOutput;

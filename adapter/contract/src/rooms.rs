@@ -77,7 +77,7 @@ impl Tool for Rooms {
     const TITLE: &'static str = "Rooms";
     const DESCRIPTION: &'static str = "Lists or joins named rooms. Use the name as meetingId to \
         speak and read there; @name wakes somebody.";
-    const HINTS: Hints = Hints::REPLACES;
+    const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = RoomsInput;
     type Output = RoomsOutput;

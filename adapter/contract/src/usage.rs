@@ -29,11 +29,13 @@ pub enum Per {
     Machine,
     /// A day, as each machine's own clock has it.
     Day,
+    /// A task of the board that was worked on in these days, with all that it has cost.
+    Task,
 }
 
 impl Per {
     /// All of them.
-    pub const ALL: [Self; 3] = [Self::Conversation, Self::Machine, Self::Day];
+    pub const ALL: [Self; 4] = [Self::Conversation, Self::Task, Self::Machine, Self::Day];
 
     /// Returns its word.
     #[must_use]
@@ -42,6 +44,7 @@ impl Per {
             Self::Conversation => "conversation",
             Self::Machine => "machine",
             Self::Day => "day",
+            Self::Task => "task",
         }
     }
 }
@@ -51,7 +54,7 @@ impl FromStr for Per {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let found = Self::ALL.into_iter().find(|per| per.word().eq_ignore_ascii_case(text));
-        found.ok_or("give conversation, machine or day")
+        found.ok_or("give conversation, task, machine or day")
     }
 }
 
@@ -60,6 +63,9 @@ impl FromStr for Per {
 pub struct Cost {
     /// The tokens, if any are written down.
     pub usage: Option<Usage>,
+    /// Of a task instead: the sum of those in and out, without those from a cache.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sum: Option<u64>,
     /// How long the turns took, with their tools and questions, if that is written down.
     pub duration_ms: Option<u64>,
     /// Whether there was work whose tokens are not written down.
@@ -68,8 +74,11 @@ pub struct Cost {
 }
 
 impl Cost {
-    /// What [`Self::cells`] are called.
-    pub const HEADINGS: [&str; 4] = ["In", "Out", "From cache", "Time"];
+    /// Returns what [`Self::cells`] are called.
+    #[must_use]
+    pub fn headings(per: Per) -> &'static [&'static str] {
+        if per == Per::Task { &["Tokens", "Time"] } else { &["In", "Out", "From cache", "Time"] }
+    }
 
     /// Adds more.
     pub fn add(&mut self, more: Self) {
@@ -79,18 +88,19 @@ impl Cost {
         if let Some(millis) = more.duration_ms {
             self.duration_ms = Some(self.duration_ms.unwrap_or(0).saturating_add(millis));
         }
+        self.sum = self.sum.into_iter().chain(more.sum).reduce(u64::saturating_add);
         self.incomplete |= more.incomplete;
     }
 
     /// Returns the tokens in and out, without those that were read from a cache.
     #[must_use]
     pub fn tokens(&self) -> Option<u64> {
-        self.usage.map(|usage| uncached(usage).saturating_add(usage.output_tokens))
+        self.usage.map(|usage| uncached(usage).saturating_add(usage.output_tokens)).or(self.sum)
     }
 
     /// Returns it for a table.
     #[must_use]
-    pub fn cells(&self) -> [String; 4] {
+    pub fn cells(&self, per: Per) -> Vec<String> {
         let unknown = || "unknown".to_owned();
         let least = if self.incomplete { "at least " } else { "" };
         let count = |of: fn(Usage) -> u64| {
@@ -99,7 +109,11 @@ impl Cost {
         let seconds = self.duration_ms.map(|millis| millis / 1_000);
         let time =
             seconds.map(|all| format!("{}:{:02}:{:02}", all / 3_600, all / 60 % 60, all % 60));
-        [
+        if per == Per::Task {
+            let sum = self.sum.map(|sum| format!("{least}{sum}"));
+            return [sum, time].map(|cell| cell.unwrap_or_else(unknown)).into();
+        }
+        vec![
             count(uncached),
             count(|usage| usage.output_tokens),
             count(|usage| usage.cached_input_tokens),
@@ -153,9 +167,9 @@ mod tests {
     #[test]
     fn what_is_not_written_down_is_shown_as_unknown() {
         let mut cost = Cost { incomplete: true, ..Cost::default() };
-        assert_eq!(cost.cells(), ["unknown"; 4]);
+        assert_eq!(cost.cells(Per::Day), ["unknown"; 4]);
         let usage = Usage { input_tokens: 9, cached_input_tokens: 7, ..Usage::default() };
-        cost.add(Cost { usage: Some(usage), duration_ms: Some(3_723_000), incomplete: false });
-        assert_eq!(cost.cells(), ["at least 2", "at least 0", "at least 7", "1:02:03"]);
+        cost.add(Cost { usage: Some(usage), duration_ms: Some(3_723_000), ..Cost::default() });
+        assert_eq!(cost.cells(Per::Day), ["at least 2", "at least 0", "at least 7", "1:02:03"]);
     }
 }

@@ -146,11 +146,11 @@ const TABLE: [(&str, &str, [bool; 3], bool); 43] = {
         ("host_maintenance", "Maintain Chat", REPLACES, false),
         ("receipts", "List Receipts", READS, false),
         ("coding_agents", "Coding Agents", REPLACES, false),
-        ("board", "Task Board", REPLACES, false),
-        ("room", "Rooms", REPLACES, false),
-        ("decide", "Decide", REPLACES, false),
-        ("remind", "Remind", REPLACES, false),
-        ("principles", "Principles", REPLACES, false),
+        ("board", "Task Board", ADDS, false),
+        ("room", "Rooms", ADDS, false),
+        ("decide", "Decide", ADDS, false),
+        ("remind", "Remind", ADDS, false),
+        ("principles", "Principles", ADDS, false),
     ]
 };
 
@@ -168,8 +168,8 @@ fn the_contract_is_the_table() {
     assert_eq!(whole, TABLE);
     let count = |is: fn(&[bool; 3]) -> bool| whole.iter().filter(|(_, _, h, _)| is(h)).count();
     assert_eq!(count(|hints| hints[0]), 12, "tools that only read");
-    assert_eq!(count(|hints| !hints[0] && !hints[1]), 9, "tools that only add");
-    assert_eq!(count(|hints| hints[1]), 22, "tools that replace or remove");
+    assert_eq!(count(|hints| !hints[0] && !hints[1]), 14, "tools that only add");
+    assert_eq!(count(|hints| hints[1]), 17, "tools that replace or remove");
     assert_eq!(whole.iter().filter(|(_, _, _, listed)| *listed).count(), 13);
 }
 

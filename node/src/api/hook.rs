@@ -29,6 +29,7 @@ pub(super) async fn receive(
     let name = event.name();
     let agents = shared.node.service.agents();
     agents.hear(&event);
+    shared.node.service.note_progress(&event);
     let remark = agents.approvals.take_untold(&event);
     let mut answer = match agents.gate(&event) {
         Some(answer) => answer,

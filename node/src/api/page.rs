@@ -8,9 +8,11 @@
 mod act;
 mod address;
 mod agents;
+mod board;
 pub(super) mod browsers;
 mod chat;
 mod conversations;
+mod decisions;
 mod documents;
 mod events;
 mod files;
@@ -23,6 +25,7 @@ mod meetings;
 mod parts;
 mod phone;
 mod picture;
+mod principles;
 mod projects;
 mod tasks;
 mod visit;
@@ -47,13 +50,14 @@ use frame::View;
 use visit::Visit;
 
 /// The sections, in the order in which people need them: the first part of the path, and the title.
-const SECTIONS: [(&str, &str); 10] = [
+const SECTIONS: [(&str, &str); 11] = [
     ("", "Needs you"),
     ("agents", "Agents"),
     ("conversations", "Conversations"),
     ("chat", "Chat"),
     ("meetings", "Meetings"),
     ("tasks", "Tasks"),
+    ("decisions", "Decisions"),
     ("documents", "Documents"),
     ("projects", "Projects"),
     ("machines", "Machines"),
@@ -123,7 +127,9 @@ async fn section(visit: &Visit<'_>) -> Result<View, ApiError> {
         ["agents", place, "changes"] => agents::changes(visit, place).await,
         ["conversations"] => conversations::list(visit).await,
         ["conversations", id] => conversations::one(visit, id).await,
-        ["chat"] => chat::view(visit).await,
+        ["chat"] => chat::view(visit, nexus_contract::chat::GLOBAL).await,
+        ["chat", room] => chat::view(visit, room).await,
+        ["decisions"] => decisions::list(visit).await,
         ["meetings"] => meetings::list(visit).await,
         ["meetings", id] => meetings::one(visit, id).await,
         ["tasks"] => tasks::list(visit).await,

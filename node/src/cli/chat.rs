@@ -20,8 +20,8 @@ Examples:
 pub(crate) struct ChatArgs {
     /// What to say; without it, the latest messages are shown. `-` reads it from standard input
     words: Vec<String>,
-    /// A meeting, instead of the chat of all
-    #[arg(long, value_name = "ID")]
+    /// A meeting or room, instead of the chat of all
+    #[arg(long, visible_alias = "room", value_name = "ID")]
     meeting: Option<String>,
     /// How many messages to show
     #[arg(long, short = 'n', default_value_t = 20)]

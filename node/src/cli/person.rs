@@ -5,12 +5,19 @@ use nexus_contract::http::ToolCall;
 use nexus_contract::{ApiError, ErrorCode, Tool};
 use serde_json::{Map, Value};
 
-use super::{Failure, Local, call};
+use super::{Exit, Failure, Local, call};
 use crate::config;
 use crate::config::value;
+use crate::out::Out;
 
 /// What the tools name for a model, and what a person types instead.
-const INSTEAD: [(&str, &str); 4] = [
+const INSTEAD: [(&str, &str); 10] = [
+    ("list_tasks shows", "`nexus task` shows"),
+    ("taskId: task", "task"),
+    ("room with action list", "`nexus room`"),
+    ("decide with action list", "`nexus decide`"),
+    ("remind without arguments", "`nexus remind`"),
+    ("principles with action list", "`nexus principles`"),
     ("peers shows", "`nexus peers` shows"),
     ("read returns the ids of messages sent to you", "`nexus inbox` shows the ids of new messages"),
     ("list_meetings shows", "`nexus call list_meetings` shows"),
@@ -52,6 +59,43 @@ impl PersonArgs {
         let result = call::send(&local.node()?, call).await.map_err(for_people)?;
         let output = serde_json::from_value(Value::Object(result.clone())).map_err(unreadable)?;
         Ok((output, result))
+    }
+}
+
+/// Who speaks to which node, for verbs with verbs of their own: it may stand before or after those.
+#[derive(Debug, clap::Args)]
+#[command(mut_args = everywhere)]
+pub(crate) struct Voice {
+    #[command(flatten)]
+    pub(super) person: PersonArgs,
+    #[command(flatten)]
+    pub(super) local: Local,
+    /// Print the answer as JSON
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+fn everywhere(arg: clap::Arg) -> clap::Arg {
+    let is_shared = matches!(arg.get_long(), Some("as" | "data" | "endpoint" | "json"));
+    arg.global(is_shared)
+}
+
+impl Voice {
+    /// Calls a tool, and prints its answer: as JSON, or with `show`.
+    pub(super) async fn call<T: Tool>(
+        &self,
+        input: &T::Input,
+        out: &mut Out,
+        show: impl FnOnce(T::Output, &mut Out),
+    ) -> Result<Exit, Failure> {
+        let (output, result) = self.person.call::<T>(&self.local, input).await?;
+        if out.is_json() {
+            out.value(&result);
+        } else {
+            show(output, out);
+            call::show_marks(&result, out);
+        }
+        Ok(Exit::Done)
     }
 }
 

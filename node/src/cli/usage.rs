@@ -25,7 +25,7 @@ const LIMIT: Duration = Duration::from_secs(120);
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct UsageArgs {
-    /// A row for each conversation, machine or day
+    /// A row for each conversation, task, machine or day
     #[arg(long, value_name = "WHAT", default_value = "conversation")]
     by: Per,
     /// How many days, today included
@@ -48,17 +48,21 @@ pub(crate) async fn run(args: UsageArgs, out: &mut Out) -> Result<Exit, Failure>
         out.value(&report);
         return Ok(Exit::Done);
     }
-    let line = |name: &str, cells: [String; 4], title: &str| -> Vec<String> {
-        let title = (args.by == Per::Conversation).then(|| title.to_owned());
+    let line = |name: &str, cells: Vec<String>, title: &str| -> Vec<String> {
+        let title = matches!(args.by, Per::Conversation | Per::Task).then(|| title.to_owned());
         [name.to_owned()].into_iter().chain(cells).chain(title).collect()
     };
     if report.rows.is_empty() {
         out.line("no work of agents is written down for these days");
     } else {
-        let head =
-            line(&args.by.word().to_uppercase(), Cost::HEADINGS.map(str::to_uppercase), "TITLE");
-        let rows = report.rows.iter().map(|row| line(&row.name, row.cost.cells(), &row.title));
-        let rows = rows.chain([line("total", report.total.cells(), "")]).collect();
+        let head = line(
+            &args.by.word().to_uppercase(),
+            Cost::headings(args.by).iter().map(|name| name.to_uppercase()).collect(),
+            "TITLE",
+        );
+        let rows =
+            report.rows.iter().map(|row| line(&row.name, row.cost.cells(args.by), &row.title));
+        let rows = rows.chain([line("total", report.total.cells(args.by), "")]).collect();
         out.table(&head.iter().map(String::as_str).collect::<Vec<_>>(), rows);
     }
     super::agents::troubles(&report.machines, out);

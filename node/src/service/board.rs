@@ -1,6 +1,11 @@
 //! The board: its tool, and what this machine does for the tasks that are worked on here.
 
+mod assignments;
+pub(super) mod progress;
+mod started;
 pub(super) mod view;
+mod workshops;
+mod worktrees;
 
 use nexus_contract::ApiError;
 use nexus_contract::board::{Action, BoardInput, BoardOutput, Risk};
@@ -79,6 +84,9 @@ pub(super) async fn board(service: &Service, call: &Call<'_>, input: BoardInput)
     let command =
         what.map(|what| Command::Board(BoardCommand::Move { task: id, epoch, text, what }));
     let ends_focus = matches!(action, Action::HandIn | Action::Release);
+    if ends_focus {
+        service.tell_cost(id).await;
+    }
     service
         .write_and_read(call, command, |view, reply| {
             if action == Action::HandIn
@@ -137,7 +145,7 @@ fn list(state: &impl Read) -> Result<BoardOutput, Fault> {
     }
     let more = if has_more { " There are more: list_tasks shows all." } else { "" };
     let message = format!("Tasks shown: {}.{more}", tasks.len());
-    Ok(BoardOutput { message, tasks, ..BoardOutput::default() })
+    Ok(BoardOutput { message, tasks, more: has_more, ..BoardOutput::default() })
 }
 
 fn needs(given: &[String]) -> Result<Vec<u64>, ApiError> {

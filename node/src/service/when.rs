@@ -8,6 +8,14 @@ use nexus_domain::command::board::When;
 
 use super::{Call, Service};
 
+/// Words before a time that say nothing.
+pub(crate) const FILLERS: [&str; 3] = ["in", "at", "on"];
+
+/// Returns whether a text is a moment.
+pub(crate) fn is_moment(text: &str) -> bool {
+    moment(text, 0, TimeZone::UTC).is_some()
+}
+
 impl Service {
     /// Reads the field `at`. A time without a zone is this machine's.
     pub(super) fn moment(&self, call: &Call<'_>, given: &str) -> Result<When, ApiError> {
@@ -34,7 +42,7 @@ fn millis(text: &str) -> Option<u64> {
 
 fn moment(given: &str, now: u64, zone: TimeZone) -> Option<When> {
     let lower = given.to_lowercase();
-    let words = lower.split_whitespace().filter(|word| !["in", "at", "on"].contains(word));
+    let words = lower.split_whitespace().filter(|word| !FILLERS.contains(word));
     let text = words.collect::<Vec<_>>().join(" ");
     if let Some(millis) = millis(&text) {
         return Some(When { millis, is_from_now: true });

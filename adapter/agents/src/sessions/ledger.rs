@@ -69,7 +69,7 @@ impl Ledger {
         id.hash(&mut hasher);
         let key = hasher.finish();
         let duration_ms = self.waits_since.replace(at).map(|since| at.saturating_sub(since));
-        let mut cost = Cost { usage, duration_ms, incomplete: usage.is_none() };
+        let mut cost = Cost { usage, sum: None, duration_ms, incomplete: usage.is_none() };
         if let Some(begun) = self.answers.pop_back_if(|last| last.key == key) {
             cost.add(Cost { duration_ms: begun.cost.duration_ms, ..Cost::default() });
         }

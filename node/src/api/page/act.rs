@@ -9,18 +9,13 @@ use nexus_contract::meetings::{
     LeaveMeeting, MeetingInput, Mode, Opinion, ReopenMeeting, Stance, StanceInput, StartMeeting,
     StartMeetingInput,
 };
-use nexus_contract::tasks::{
-    CancelTask, CancelTaskInput, CreateTask, CreateTaskInput, TaskStatus, UpdateTask,
-    UpdateTaskInput,
-};
+use nexus_contract::tasks::{CancelTask, CancelTaskInput, TaskStatus, UpdateTask, UpdateTaskInput};
 use nexus_contract::{ApiError, ErrorCode, limits};
-use serde_json::Map;
 
 use super::address::{Form, link};
 use super::frame::View;
 use super::visit::Visit;
-use super::{agents, conversations, machines, phone, writing};
-use crate::service::people::ASSIGNEE;
+use super::{agents, board, chat, conversations, decisions, machines, phone, principles, writing};
 use crate::service::{cluster, invites};
 
 /// What comes after an action.
@@ -39,10 +34,18 @@ pub(super) async fn act(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiEr
     match visit.address.parts().as_slice() {
         [] if what == "read" => read_upto(visit, form).await?,
         ["conversations", id] => write_to(visit, form, id).await?,
+        ["chat"] if what == "open" => return chat::open(visit, form).await,
+        ["chat"] if what.starts_with("gates") => chat::act(visit, form, GLOBAL).await?,
         ["chat"] => say(visit, form, GLOBAL).await?,
+        ["chat", room] if what == "say" => say(visit, form, room).await?,
+        ["chat", room] => chat::act(visit, form, room).await?,
+        ["meetings", id] if what.starts_with("gates") => chat::act(visit, form, id).await?,
+        ["decisions"] if form.is_on("lesson") => principles::act(visit, form).await?,
+        ["decisions"] => decisions::act(visit, form).await?,
+        ["tasks", id] if form.is_on("epoch") => board::act(visit, form, id).await?,
         ["meetings"] => return start_meeting(visit, form).await,
         ["meetings", id] => in_meeting(visit, form, id).await?,
-        ["tasks"] => create_task(visit, form).await?,
+        ["tasks"] => board::create(visit, form).await?,
         ["tasks", id] => change_task(visit, form, id).await?,
         ["documents"] if what == "strategy" => return writing::save_strategy(visit, form).await,
         ["documents"] => return writing::create(visit, form).await,
@@ -53,7 +56,11 @@ pub(super) async fn act(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiEr
         ["agents", place] => return agents::on_place(visit, form, place).await,
         _ => return Err(unknown(what)),
     }
-    let to = if form.is_on("stays") { "/".to_owned() } else { visit.address.path() };
+    let to = match form.get("stays") {
+        "" => visit.address.path(),
+        "board" => link(&["tasks"]),
+        _ => link(&[]),
+    };
     Ok(Outcome::Go(to))
 }
 
@@ -161,15 +168,6 @@ async fn in_meeting(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiE
         }
         _ => Err(unknown(what)),
     }
-}
-
-async fn create_task(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
-    let assignee = form.given("assignee").map(|name| name.trim().to_owned());
-    let metadata = assignee.map(|name| Map::from_iter([(ASSIGNEE.to_owned(), name.into())]));
-    let title = Some(form.get("title").trim().to_owned());
-    let input =
-        CreateTaskInput { title, text: form.given("text"), metadata, ..CreateTaskInput::default() };
-    visit.call::<CreateTask>(form.request("create"), &input).await.map(drop)
 }
 
 async fn change_task(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {

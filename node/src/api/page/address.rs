@@ -1,9 +1,12 @@
 //! The addresses of pages, and what forms send to them.
 
 use std::collections::BTreeMap;
+use std::str::FromStr;
 
 use axum::http::Uri;
+use nexus_contract::{ApiError, ErrorCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use serde::de::DeserializeOwned;
 
 /// What stands in a part of a path as it is. Ids have a colon, which links should show.
 const PLAIN: &AsciiSet =
@@ -83,6 +86,25 @@ impl Form {
     /// Returns the request id of one of the calls that it leads to.
     pub(super) fn request(&self, call: &str) -> Option<String> {
         self.given("request").map(|id| format!("{id}-{call}"))
+    }
+
+    /// Returns the lines of a field that are not blank.
+    pub(super) fn lines(&self, name: &str) -> Vec<String> {
+        let lines = self.get(name).lines().map(str::trim);
+        lines.filter(|line| !line.is_empty()).map(str::to_owned).collect()
+    }
+
+    /// Returns a field that is a number, unless it is blank.
+    pub(super) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, ApiError> {
+        let wrong =
+            |_words| ApiError::new(ErrorCode::BadRequest, format!("{name}: give a whole number"));
+        self.given(name).map(|given| given.trim().parse().map_err(wrong)).transpose()
+    }
+
+    /// Returns the button that was pressed, as the action of a tool.
+    pub(super) fn action<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
+        serde_json::from_value(self.get("do").into())
+            .map_err(|_other| super::act::unknown(self.get("do")))
     }
 
     /// Returns whether a box is ticked.

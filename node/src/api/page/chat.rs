@@ -1,32 +1,112 @@
-//! The chat of everybody, and how messages of a room are shown.
+//! The chat of everybody and named rooms, their gates, and how messages of a room are shown.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::chat::{
     Category, GLOBAL, Message, ReadMessages, ReadMessagesInput, ReadMessagesOutput,
 };
+use nexus_contract::rooms::{Action, Rooms, RoomsInput};
+use nexus_domain::rooms::gates::Gate;
 
-use super::address::filtered;
+use super::act::Outcome;
+use super::address::{Form, filtered, link};
 use super::frame::View;
 use super::parts;
 use super::visit::Visit;
+use crate::service::time;
 
 /// How many messages a page has.
 const PAGE: u32 = 100;
 
-/// `/chat`
-pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
-    let found = room(visit, GLOBAL).await?;
+/// `/chat` and `/chat/{room}`
+pub(super) async fn view(visit: &Visit<'_>, name: &str) -> Result<View, ApiError> {
+    let all = RoomsInput::default();
+    let (found, rooms) = tokio::join!(room(visit, name), visit.ask::<Rooms>(&all));
+    let (found, rooms) = (found?, rooms?.rooms);
+    let path = |name: &str| if name == GLOBAL { link(&["chat"]) } else { link(&["chat", name]) };
+    let choices: Vec<_> = rooms
+        .iter()
+        .map(|room| (room.name.as_str(), path(&room.name), room.name.as_str()))
+        .collect();
+    let here = rooms.iter().find(|room| room.name == name);
+    let members = here.map(|room| room.members.as_slice()).unwrap_or_default();
+    let named = Some(name).filter(|name| *name != GLOBAL);
+    let (title, to) = (named.unwrap_or("Chat"), path(name));
+    let label = format!("Message to {}", named.unwrap_or("everybody"));
     let body = html! {
-        h1 { "Chat" }
-        p.quiet { "Everybody on all machines reads along." }
-        (messages(visit, &found, None))
-        form.say #say method="post" action="/chat" {
-            (parts::text_field("text", "Message to everybody", ""))
+        div.head {
+            h1 { (title) }
+            @if rooms.len() > 1 { (parts::choices("Rooms", name, &choices)) }
+        }
+        p.quiet {
+            @if named.is_none() { "Everybody on all machines reads along. " }
+            @for member in members { (parts::somebody(member)) " · " }
+            "@name wakes somebody."
+        }
+        (messages(visit, &found, named))
+        form.say #say method="post" action=(to) {
+            (parts::text_field("text", &label, ""))
             div.row { button.main name="do" value="say" { "Post" } }
         }
+        (gates(visit, name)?)
+        @if members.iter().any(|member| member.id == visit.person) {
+            (parts::button(&to, "leave", "Leave this room"))
+        } @else if named.is_some() {
+            (parts::button(&to, "join", "Join this room"))
+        } @else {
+            details #new {
+                summary { "New room" }
+                form.say method="post" action="/chat" {
+                    (parts::line_field("name", "Its name, such as backend", true))
+                    div.row { button name="do" value="open" { "Open" } }
+                }
+            }
+        }
     };
-    Ok(View::new("Chat", body))
+    Ok(View::new(title, body))
+}
+
+/// Shows the gates of a room, and what they hold.
+pub(super) fn gates(visit: &Visit<'_>, room: &str) -> Result<Markup, ApiError> {
+    let service = &visit.node().service;
+    let (gates, tally, to) = (service.gates(room)?, service.tally(), visit.address.path());
+    Ok(html! {
+        details #gates {
+            summary {
+                @if gates.are_on { "Gates are on" } @else { "Gates are off" }
+                @if !gates.held.is_empty() { ", and hold " (gates.held.len()) }
+            }
+            p.quiet {
+                "They hold what agents say too often, twice, without having read, or for too long "
+                "without a person. Held so far, in all rooms:"
+                @for gate in Gate::ALL {
+                    " · " (gate.word()) " " (tally.get(gate.counter()).unwrap_or(&0))
+                }
+            }
+            @for (from, held) in &gates.held {
+                div.card {
+                    (visit.who(from)) " " (parts::moment(&time::text(held.at))) " "
+                    (parts::mark("fair", held.gate.word())) (parts::said(&held.text))
+                }
+            }
+            @if gates.are_on { (parts::button(&to, "gates_off", "Turn them off")) }
+            @else { (parts::button(&to, "gates_on", "Turn them on")) }
+        }
+    })
+}
+
+/// Opens a room, and leads there.
+pub(super) async fn open(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
+    let name = form.get("name").trim().trim_start_matches('#').to_lowercase();
+    let input = RoomsInput { action: Action::Join, name: Some(name.clone()), wake: false };
+    visit.call::<Rooms>(form.request("open"), &input).await?;
+    Ok(Outcome::Go(link(&["chat", &name])))
+}
+
+/// Joins or leaves a room, or switches its gates.
+pub(super) async fn act(visit: &Visit<'_>, form: &Form, room: &str) -> Result<(), ApiError> {
+    let input = RoomsInput { action: form.action()?, name: Some(room.to_owned()), wake: false };
+    visit.call::<Rooms>(form.request("room"), &input).await.map(drop)
 }
 
 /// Loads a page of a room's messages: the newest, or those before the one that the address names.

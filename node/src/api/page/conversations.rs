@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use super::address::{filtered, link};
 use super::frame::View;
-use super::parts;
 use super::visit::Visit;
+use super::{board, parts};
 use crate::service::people::{Letter, Way};
 
 /// Returns who is there, the person left out; also who went offline in the last day, if asked for.
@@ -36,6 +36,7 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let found = present(visit, offline_too).await?;
     let (people, agents): (Vec<_>, Vec<_>) =
         found.iter().partition(|peer| peer.client == Program::Person);
+    let focus = board::focus(visit).await?;
     let section = ["conversations"];
     let choices = [
         ("", link(&section), "Present"),
@@ -47,6 +48,7 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
             (parts::choices("Which", if offline_too { "all" } else { "" }, &choices))
         }
         @if agents.is_empty() { p.empty { "No conversation is there." } } @else { (table(&agents)) }
+        (focus)
         @if !people.is_empty() { h2 { "People" } (table(&people)) }
     };
     Ok(View::new("Conversations", body))
@@ -150,7 +152,7 @@ pub(super) fn letter(letter: &Letter, answers: bool, stays: bool) -> Markup {
                 Some(text) => (parts::said(text)),
                 None => p.quiet { "Its text was deleted a day after it was read." },
             }
-            @if letter.is_received() {
+            @if letter.is_received() && letter.with != nexus_domain::chat::CLUSTER {
                 details open[answers] {
                     summary { "Answer" }
                     form.say method="post" action=(link(&["conversations", &letter.with])) {

@@ -6,13 +6,14 @@ use nexus_contract::approvals::ApprovalView;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::{Access, GrantQuestion};
 use nexus_contract::conversations::{Profile, Program, Status};
+use nexus_contract::decisions::Decision;
 use nexus_contract::meetings::Meeting;
 use nexus_contract::tasks::Task;
 
 use super::address::link;
 use super::frame::View;
 use super::visit::Visit;
-use super::{agents, conversations, machines, meetings, parts, tasks};
+use super::{agents, board, conversations, decisions, machines, meetings, parts};
 use crate::service::people::Letter;
 
 /// How many letters have an open field for the answer: more would hide the others.
@@ -27,6 +28,7 @@ pub(super) struct Needs {
     letters: Vec<Letter>,
     drafts: Vec<Meeting>,
     tasks: Vec<Task>,
+    decisions: Vec<Decision>,
     /// Who wants to see or steer the coding agents of this machine.
     guests: Vec<GrantQuestion>,
     /// What coding agents ask.
@@ -39,17 +41,22 @@ impl Needs {
         let service = &visit.node().service;
         let (letters, others) =
             tokio::join!(conversations::letters(visit), service.waits_for(visit.person));
-        let letters = letters.unwrap_or_default().into_iter().filter(Letter::is_unread).collect();
+        let letters = letters
+            .unwrap_or_default()
+            .into_iter()
+            .filter(|letter| letter.is_unread() && !letter.has_card())
+            .collect();
         let (drafts, tasks) = others.unwrap_or_default();
         let guests = service.agents().door.questions();
         let approvals = service.approvals(visit.person).unwrap_or_default();
-        Self { letters, drafts, tasks, guests, approvals }
+        let decisions = service.decisions_for(visit.person);
+        Self { letters, drafts, tasks, decisions, guests, approvals }
     }
 
     /// Returns how many things wait.
     pub(super) fn count(&self) -> usize {
         let asked = [self.letters.len(), self.drafts.len(), self.tasks.len(), self.guests.len()];
-        asked.iter().sum::<usize>().saturating_add(self.approvals.len())
+        asked.iter().chain(&[self.approvals.len(), self.decisions.len()]).sum()
     }
 }
 
@@ -106,9 +113,10 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         @if !needs.tasks.is_empty() {
             section #to-do aria-labelledby="tasks" {
                 h2 #tasks { "Tasks for you" }
-                (tasks::cards(&needs.tasks, true))
+                (board::cards(visit, &needs.tasks, "yes"))
             }
         }
+        (decisions::waiting(visit, &needs.decisions))
         (settled)
         section #here aria-labelledby="there" {
             h2 #there { "Who is there" }

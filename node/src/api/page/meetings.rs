@@ -80,6 +80,9 @@ fn status_mark(meeting: &Meeting) -> Markup {
 
 /// `/meetings/{id}`
 pub(super) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
+    if nexus_domain::rooms::is_named(id) {
+        return chat::view(visit, id).await;
+    }
     let (meeting, marks) = visit.node().service.meeting(id).await?;
     visit.note_stale(marks.as_of.filter(|_| marks.stale == Some(true)));
     let messages = chat::room(visit, id).await?;
@@ -109,6 +112,7 @@ pub(super) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
             }
         }
         @if is_active && is_member { (guests(visit, &meeting, &to).await?) }
+        @if is_active { (chat::gates(visit, id)?) }
         (rest(&meeting, &to, is_member))
     };
     Ok(View::new(meeting.topic.clone(), body))

@@ -1,6 +1,7 @@
 //! Parts that many pages have: times, names, texts of people and conversations, fields.
 
 use maud::{Markup, html};
+use nexus_contract::board::Somebody;
 use nexus_contract::conversations::Status;
 
 use super::address::link;
@@ -42,6 +43,16 @@ pub(super) fn who(id: &str, name: &str) -> Markup {
             span.who { bdi { (shown) } }
         }
     }
+}
+
+/// Shows somebody whom the board or a decision names.
+pub(super) fn somebody(one: &Somebody) -> Markup {
+    who(&one.id, &one.name)
+}
+
+/// Shows a field for several lines that may stay empty.
+pub(super) fn lines_field(name: &str, label: &str) -> Markup {
+    html! { label { span { (label) } textarea name=(name) rows="3" dir="auto" {} } }
 }
 
 /// Shows a text as it was written, with its addresses as links. Of a long one, the rest is folded.

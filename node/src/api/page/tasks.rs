@@ -1,4 +1,4 @@
-//! Tasks: as a board or a list, and one with what can be done with it.
+//! Tasks: their lists, and one without criteria. The others are shown by [`super::board`].
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
@@ -8,11 +8,9 @@ use serde_json::Value;
 use super::address::{filtered, link};
 use super::frame::View;
 use super::visit::Visit;
-use super::{conversations, parts};
+use super::{board, conversations, parts};
 use crate::service::people::ASSIGNEE;
 
-/// How many tasks a column of the board has.
-const COLUMN: u32 = 50;
 /// How many tasks a list has.
 const PAGE: u32 = 200;
 
@@ -25,7 +23,7 @@ const STATES: [(&str, TaskStatus, &str); 5] = [
     ("cancelled", TaskStatus::Cancelled, "Cancelled"),
 ];
 
-fn assignee(task: &Task) -> Option<&str> {
+pub(super) fn assignee(task: &Task) -> Option<&str> {
     task.metadata.as_ref()?.get(ASSIGNEE).and_then(Value::as_str)
 }
 
@@ -39,42 +37,16 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let chosen = STATES.iter().find(|(word, _, _)| *word == wanted);
     let shown = match chosen {
         Some((word, status, _)) => column(visit, word, *status).await?,
-        None => board(visit).await?,
+        None => board::columns(visit).await?,
     };
     let names = conversations::present(visit, false).await?;
     let names: Vec<&str> = names.iter().map(|peer| peer.name.as_str()).collect();
     let body = html! {
         div.head { h1 { "Tasks" } (parts::choices("Which", wanted, &choices)) }
+        (board::new_task(&names))
         (shown)
-        details #new {
-            summary { "New task" }
-            form.say method="post" action="/tasks" {
-                (parts::line_field("title", "What is to be done", true))
-                label { span { "Details" } textarea name="text" rows="3" dir="auto" {} }
-                (parts::name_field("assignee", "For whom (empty: for anybody)", &names))
-                div.row { button.main name="do" value="create" { "Create" } }
-            }
-        }
     };
     Ok(View::new("Tasks", body))
-}
-
-async fn board(visit: &Visit<'_>) -> Result<Markup, ApiError> {
-    let mut columns = Vec::new();
-    for (word, status, title) in STATES.iter().take(3) {
-        let input = ListTasksInput { status: Some(*status), limit: COLUMN, before: None };
-        let found = visit.ask::<ListTasks>(&input).await?;
-        columns.push(html! {
-            section aria-label=(title) {
-                h2 { (title) " " span.quiet { (found.count) @if found.more { "+" } } }
-                (cards(&found.tasks, false))
-                @if found.more {
-                    p { a href=(filtered(&["tasks"], &[("status", word)])) { "All" } }
-                }
-            }
-        });
-    }
-    Ok(html! { div.board { @for column in columns { (column) } } })
 }
 
 async fn column(visit: &Visit<'_>, word: &str, status: TaskStatus) -> Result<Markup, ApiError> {
@@ -83,7 +55,7 @@ async fn column(visit: &Visit<'_>, word: &str, status: TaskStatus) -> Result<Mar
     let found = visit.ask::<ListTasks>(&input).await?;
     let last = found.tasks.last().filter(|_| found.more);
     Ok(html! {
-        (cards(&found.tasks, false))
+        (board::cards(visit, &found.tasks, "board"))
         @if let Some(last) = last {
             @let older = [("status", word), ("before", &last.id)];
             p { a href=(filtered(&["tasks"], &older)) { "Older tasks" } }
@@ -91,41 +63,13 @@ async fn column(visit: &Visit<'_>, word: &str, status: TaskStatus) -> Result<Mar
     })
 }
 
-/// Shows tasks as cards, with a button to take one on if that is what they are shown for.
-pub(super) fn cards(tasks: &[Task], offers: bool) -> Markup {
-    html! {
-        @if tasks.is_empty() { p.empty { "None." } }
-        ul.cards {
-            @for task in tasks {
-                li id=(format!("task-{}", task.id)) {
-                    a.title href=(link(&["tasks", &task.id])) { bdi { (title(task)) } }
-                    @if task.status == TaskStatus::Running {
-                        progress max="1000000" value=(task.progress.millionths()) {}
-                    }
-                    div.quiet {
-                        @if let Some(who) = assignee(task) { "for " bdi { (who) } " · " }
-                        (changed_by(task))
-                        " " (parts::moment(&task.updated_at))
-                    }
-                    @if offers {
-                        form method="post" action=(link(&["tasks", &task.id])) {
-                            input type="hidden" name="stays" value="yes";
-                            button name="do" value="claim" { "Take it on" }
-                        }
-                    }
-                }
-            }
-        }
-    }
-}
-
 /// Shows who changed a task last.
-fn changed_by(task: &Task) -> Markup {
+pub(super) fn changed_by(task: &Task) -> Markup {
     parts::who(&task.updated_by, task.updated_by_name.as_deref().unwrap_or_default())
 }
 
 /// Returns a task's title, or else its number.
-fn title(task: &Task) -> String {
+pub(super) fn title(task: &Task) -> String {
     let target = || task.metadata.as_ref()?.get("target")?.as_str().map(str::to_owned);
     task.title.clone().or_else(target).unwrap_or_else(|| format!("Task {}", task.id))
 }
@@ -133,6 +77,9 @@ fn title(task: &Task) -> String {
 /// `/tasks/{id}`
 pub(super) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
     let task = visit.ask::<GetTask>(&GetTaskInput { task_id: id.to_owned() }).await?;
+    if task.board.is_some() {
+        return board::one(visit, id).await;
+    }
     let state = STATES.iter().find(|(_, status, _)| *status == task.status);
     let (word, class) = (state.map_or("", |(_, _, title)| title), class(task.status));
     let to = link(&["tasks", id]);

@@ -74,6 +74,15 @@ impl Agents {
         })
     }
 
+    /// Checks that an agent of this name can be started here.
+    pub(crate) fn check_installed(&self, name: &str) -> Result<(), CodingError> {
+        let (agent, _) = self.called(name)?;
+        let missing = || {
+            CodingError::new(Reason::NotInstalled, nexus_agents::runs::RunError::NoProgram(agent))
+        };
+        self.programs.cli(agent).map(drop).ok_or_else(missing)
+    }
+
     /// Returns the endpoint of a run. A session keeps its own: its history goes to no other model.
     pub(super) fn endpoint_for(
         &self,

@@ -61,6 +61,9 @@ impl Agents {
             let text = format!("days is {days}: give 1 to {DAYS_MAX}");
             return Err(CodingError::new(Reason::Usage, text));
         }
+        if per == Per::Task {
+            return self.usage_of_tasks(days, machine);
+        }
         let names = machine.map_or_else(|| self.members(), |name| vec![name.to_owned()]);
         let asked = names.iter().map(|name| {
             self.put::<Vec<UsageRow>>(
@@ -90,6 +93,20 @@ impl Agents {
         Ok(UsageReport { rows: merged(rows, per), total, machines })
     }
 
+    /// Returns what tasks have cost. The log has that, so no machine is asked.
+    fn usage_of_tasks(&self, days: u32, machine: Option<&str>) -> Result<UsageReport, CodingError> {
+        if machine.is_some() {
+            let text = "a task may be worked on on several machines: name none";
+            return Err(CodingError::new(Reason::Usage, text));
+        }
+        let from = first_midnight(self.clock.wall_millis(), days, &TimeZone::system()).unwrap_or(0);
+        let found = self.cluster.read_local(|view| crate::service::board::view::costs(view, from));
+        let mut rows =
+            merged(found.map_err(|error| CodingError::new(Reason::Failed, error))?, Per::Task);
+        shorten(&mut rows);
+        Ok(UsageReport { total: sum(rows.iter().map(|row| row.cost)), rows, machines: Vec::new() })
+    }
+
     /// Returns what was used on this machine.
     pub(super) async fn usage_here(
         &self,
@@ -106,7 +123,7 @@ impl Agents {
             let rows = answers.map(|((agent, id), answer)| {
                 let name = match per {
                     Per::Conversation => presence.speaks_for(&key(*agent, id)),
-                    Per::Machine => here.clone(),
+                    Per::Machine | Per::Task => here.clone(),
                     Per::Day => day(answer.at, &zone).unwrap_or(Date::MAX).to_string(),
                 };
                 UsageRow { name, title: String::new(), cost: answer.cost }
@@ -157,7 +174,9 @@ fn merged(rows: impl IntoIterator<Item = UsageRow>, per: Per) -> Vec<UsageRow> {
     let mut rows: Vec<_> = named.into_iter().map(|(name, row)| UsageRow { name, ..row }).collect();
     match per {
         Per::Day => rows.reverse(),
-        Per::Conversation | Per::Machine => rows.sort_by_key(|row| Reverse(row.cost.tokens())),
+        Per::Conversation | Per::Machine | Per::Task => {
+            rows.sort_by_key(|row| Reverse(row.cost.tokens()))
+        }
     }
     rows
 }

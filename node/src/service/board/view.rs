@@ -2,6 +2,7 @@
 
 use nexus_contract::board::{Evidence, Promise, Risk, Stage, Step, Work};
 use nexus_contract::tasks::Task;
+use nexus_contract::usage::{Cost, UsageRow};
 use nexus_domain::board::{self, Did, Standing};
 use nexus_domain::command::Room;
 use nexus_domain::reply::IdRange;
@@ -117,6 +118,21 @@ pub(super) fn digest(state: &impl Read, reader: &str, task: u64) -> Result<Vec<S
     }
     let more = has_more.then(|| "(earlier ones: read_messages)".to_owned());
     Ok(more.into_iter().chain(said.into_iter().map(|(_, line)| line)).collect())
+}
+
+/// Returns what the tasks have cost that were worked on since a time.
+pub(in crate::service) fn costs(state: &impl Read, from: u64) -> Result<Vec<UsageRow>, Fault> {
+    let mut rows = Vec::new();
+    let stages = super::LISTED.into_iter().chain([board::Stage::Cancelled]);
+    for task in stages.flat_map(|stage| board::in_stage(state, stage)) {
+        let tasks::Task { id, title, work, updated_at, .. } = task?;
+        let Some(work) = work.filter(|work| work.epoch > 0 && updated_at >= from) else { continue };
+        let (sum, duration_ms) =
+            (work.tokens(), Some(work.worked_ticks).filter(|ticks| *ticks > 0));
+        let cost = Cost { usage: None, sum, duration_ms, incomplete: sum.is_none() };
+        rows.push(UsageRow { name: id.to_string(), title: title.unwrap_or_default(), cost });
+    }
+    Ok(rows)
 }
 
 fn promise(state: &impl Read, row: &board::Promise) -> Result<Promise, Fault> {

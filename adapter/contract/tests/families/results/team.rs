@@ -34,7 +34,7 @@ pub(super) fn work() -> Work {
 pub(super) fn board(tried: &mut Tried, task: &Task) {
     tried.fit::<Board>(both(json!({
         "message": "done", "task": task, "tasks": [task], "digest": ["dev, anna: hello"],
-        "evidence": {"files": ["lid.rs"], "output": "3 passed", "diff": "+b"},
+        "evidence": {"files": ["lid.rs"], "output": "3 passed", "diff": "+b"}, "more": true,
         "steps": [{"at": TIME, "by": anna(), "did": "accepted", "text": ""}],
     })));
 }

@@ -38,19 +38,22 @@ pub(in super::super) async fn usage(visit: &Visit<'_>) -> Result<View, ApiError>
             div.wide tabindex="0" {
                 table {
                     thead {
-                        tr { th { (heading(per)) } @for name in Cost::HEADINGS { th { (name) } } }
+                        tr {
+                            th { (heading(per)) }
+                            @for name in Cost::headings(per) { th { (name) } }
+                        }
                     }
                     tbody {
                         @for row in &report.rows {
                             @let name = if row.title.is_empty() { &row.name } else { &row.title };
                             tr {
                                 th scope="row" title=(row.name) { bdi { (name) } }
-                                @for cell in row.cost.cells() { td { (cell) } }
+                                @for cell in row.cost.cells(per) { td { (cell) } }
                             }
                         }
                         tr #total {
                             th scope="row" { "Total" }
-                            @for cell in report.total.cells() { td { b { (cell) } } }
+                            @for cell in report.total.cells(per) { td { b { (cell) } } }
                         }
                     }
                 }
@@ -69,5 +72,6 @@ fn heading(per: Per) -> &'static str {
         Per::Conversation => "Conversation",
         Per::Machine => "Machine",
         Per::Day => "Day",
+        Per::Task => "Task",
     }
 }
