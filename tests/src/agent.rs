@@ -13,8 +13,8 @@ use crate::process::Setup;
 pub const SESSION: &str = "5f0c1d2e-0000-4000-8000-0000000000a1";
 
 /// Says its first word at once, and the rest when the file `go` is there, if it is told to wait.
-/// Told `clock`, it says the time until then. What was said goes into the session's file, as the
-/// real program does it.
+/// Told `clock`, it says the time until then; given a task, it notes that in `done.txt` and waits.
+/// What was said goes into the session's file, as the real program does it.
 const AGENT: &str = r#"#!/bin/sh
 home=$(dirname "$0")/..
 if [ "$1" = --version ]; then echo "2.1.0 (Claude Code)"; exit; fi
@@ -33,6 +33,11 @@ echo "{\"type\":\"system\",\"subtype\":\"init\",$same,\"model\":\"m\"}"
 echo "{\"type\":\"stream_event\",\"event\":{$delta},\"parent_tool_use_id\":null,$same}"
 case "$told" in
   wait*) while [ ! -e "$home/go" ]; do sleep 0.05; done ;;
+  Task*)
+    echo "${told%%:*}" >> done.txt
+    told=worked
+    while [ ! -e "$home/go" ] && [ -d "$home" ]; do sleep 0.05; done
+    ;;
   clock*)
     while [ ! -e "$home/go" ]; do
       now=$(echo "$delta" | sed "s/Look/ @$(date +%s%3N)/")
@@ -60,6 +65,28 @@ echo "{\"type\":\"assistant\",$said,\"parent_tool_use_id\":null,$same}"
 result="\"subtype\":\"success\",\"is_error\":false,\"result\":\"Looking at: $told\""
 echo "{\"type\":\"result\",$result,$same}"
 "#;
+
+/// Makes a git repository with one commit.
+///
+/// # Panics
+/// When git fails.
+pub async fn repository(folder: &Path) {
+    std::fs::create_dir_all(folder).expect("a home can be written");
+    git(folder, &["init", "--quiet"]).await;
+    git(folder, &["commit", "--allow-empty", "-m", "first"]).await;
+}
+
+/// Runs git in a folder, and returns what it prints.
+///
+/// # Panics
+/// When it fails.
+pub async fn git(folder: &Path, arguments: &[&str]) -> String {
+    let mut git = std::process::Command::new("git");
+    git.current_dir(folder)
+        .args(["-c", "user.name=test", "-c", "user.email=test@localhost"])
+        .args(arguments);
+    command::run(git).await.good().stdout
+}
 
 /// The home, which goes with this value.
 #[derive(Debug)]

@@ -72,6 +72,27 @@ async fn fill(node: &Node) -> String {
     meeting
 }
 
+/// Adds a room with a held message, a decision, and tasks with evidence and a lesson.
+async fn fill_team(node: &Node) {
+    let (one, two) = (codex("one"), codex("two"));
+    call(node, &one, "room", json!({"action": "join", "name": "dev"})).await;
+    let said = json!({"message": STRANGE, "meetingId": "dev"});
+    call(node, &one, "send_message", said.clone()).await;
+    node.http().call_as(&one, "send_message", said, None).await.unwrap_err();
+    let asked =
+        json!({"action": "open", "room": "dev", "question": STRANGE, "options": [STRANGE, "b"]});
+    call(node, &one, "decide", asked).await;
+    for id in ["2", "3"] {
+        let task = json!({"title": STRANGE, "criteria": [STRANGE], "owner": two.id()});
+        call(node, &one, "create_task", task).await;
+        let done = json!({"action": "hand_in", "taskId": id, "diff": STRANGE, "files": [STRANGE]});
+        call(node, &two, "board", done).await;
+    }
+    call(node, &one, "board", json!({"action": "accept", "taskId": "3", "text": STRANGE})).await;
+    let lesson = json!({"action": "learn", "taskId": "3", "text": STRANGE});
+    call(node, &two, "principles", lesson).await;
+}
+
 /// Returns the program that finds what people who cannot see a page would miss.
 fn axe() -> Result<String, String> {
     let folder: PathBuf = command::installed("NEXUS_TEST_SDKS", "sdks")?;
@@ -87,6 +108,7 @@ async fn every_page_is_clean_in_every_size_and_colour() {
     };
     let node = Node::found("desk").await;
     let meeting = fill(&node).await;
+    fill_team(&node).await;
     browser.open(&link(&node, "anna").await);
     let one = |path: &str, id: &str| format!("/{path}/{id}");
     let pages = [
@@ -99,6 +121,9 @@ async fn every_page_is_clean_in_every_size_and_colour() {
         "/tasks".to_owned(),
         "/tasks?status=pending".to_owned(),
         one("tasks", "1"),
+        one("tasks", "2"),
+        one("chat", "dev"),
+        "/decisions".to_owned(),
         "/documents".to_owned(),
         one("documents", "doc"),
         "/projects?q=shop".to_owned(),

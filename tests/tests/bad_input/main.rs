@@ -23,6 +23,7 @@ mod starts;
 mod table;
 mod talk;
 mod tasks;
+mod team;
 
 use std::collections::BTreeSet;
 
@@ -34,7 +35,8 @@ use nexus_tests::wait;
 use serde_json::json;
 
 /// The tools that the tables hold, by family.
-const FAMILIES: [&[&str]; 8] = [
+const FAMILIES: [&[&str]; 9] = [
+    team::TOOLS,
     agents::TOOLS,
     talk::TOOLS,
     mail::TOOLS,

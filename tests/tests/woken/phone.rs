@@ -46,6 +46,13 @@ impl Phone {
         self.browser.run(&format!("{element}.click()"));
     }
 
+    /// Types into a field.
+    pub(crate) fn fills(&mut self, selector: &str, words: &str) {
+        let field = format!("document.querySelector({})", json!(selector));
+        self.browser.wait_for(&format!("{field}?.value === ''"));
+        self.browser.run(&format!("{field}.value = {}", json!(words)));
+    }
+
     /// Writes the next message of a session, and sends it with one of the buttons.
     pub(crate) fn writes(&mut self, words: &str, button: &str) {
         let button = format!("#say button[value={button}]");

@@ -1,0 +1,65 @@
+//! Agents that a machine starts for tasks. The agent is a script; `woken/board.rs` has the real
+//! ones.
+
+use nexus_tests::agent::{Home, git, repository};
+use nexus_tests::process::{LIMIT, Node, text};
+use nexus_tests::wait;
+use serde_json::json;
+
+use crate::{Agent, anna, for_teams, has, is_in};
+
+/// Waits until an agent is at work on a task, and returns its run.
+async fn at_work(node: &Node, task: &str) -> String {
+    wait::until("a run", LIMIT, async || {
+        let run = node.http().get("/api/coding").await.unwrap()["runs"][0].clone();
+        let is_it =
+            run["status"] == "running" && text(&run["text"]).starts_with(&format!("Task {task},"));
+        let has_begun =
+            is_it && std::path::Path::new(&text(&run["workspace"])).join("done.txt").exists();
+        if has_begun { Ok(text(&run["id"])) } else { Err(run) }
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_machine_starts_as_many_as_it_offers_and_goes_on_after_a_restart() {
+    let home = Home::new();
+    let shop = home.path().join("shop");
+    let mut node = Node::with("desk", home.setup());
+    node.start(&[]).await;
+    for_teams(&node).await;
+    let offer = ["task", "offer", shop.to_str().unwrap()];
+    has(&node.nexus(&offer).await.stderr, "is in no git repository");
+    repository(&shop).await;
+    anna(&node, &offer).await;
+    let unasked = json!({"title": "Of an agent", "criteria": ["x"]});
+    Agent(&node, "one").call("create_task", unasked).await;
+    for title in ["Stopped", "Cancelled", "Finished"] {
+        anna(&node, &["task", "add", title, "-a", "it shuts"]).await;
+    }
+    let run = at_work(&node, "2").await;
+    is_in(&node, "3", "ready").await;
+    anna(&node, &["runs", "stop", &run]).await;
+    is_in(&node, "2", "escalated").await;
+    at_work(&node, "3").await;
+    anna(&node, &["task", "cancel", "3", "nobody needs it"]).await;
+    at_work(&node, "4").await;
+    node.terminate().await;
+    std::fs::write(home.go(), "").unwrap();
+    node.start(&[]).await;
+    let shown = is_in(&node, "4", "review").await;
+    assert_eq!(shown["task"]["board"]["epoch"], 1);
+    has(&text(&shown["evidence"]["diff"]), "+Task 4, epoch 1");
+    anna(&node, &["task", "accept", "4"]).await;
+    wait::until("only the worktree of the open task", LIMIT, async || {
+        let left = git(&shop, &["worktree", "list"]).await;
+        (left.lines().count() == 2).then_some(()).ok_or(left)
+    })
+    .await;
+    assert_eq!(git(&shop, &["branch", "--list", "nexus/*"]).await.lines().count(), 3);
+    assert!(!shop.join("done.txt").exists());
+    // What an agent has written gets none until a person says so.
+    is_in(&node, "1", "ready").await;
+    anna(&node, &["task", "confirm", "1"]).await;
+    is_in(&node, "1", "review").await;
+}
