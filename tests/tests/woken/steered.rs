@@ -158,7 +158,7 @@ async fn is_steered(program: Program) {
         seat.terminal.shows("done: there").await;
     }
     phone.opens("/agents/usage?per=machine");
-    phone.shows(&format!("desk\t{0}\t{0}\t0", answered(&seat.model)));
+    phone.shows(&format!("desk\n{0}\n{0}\n0", answered(&seat.model)));
     phone.shows("leader has not let you see");
 }
 

@@ -1,6 +1,6 @@
 //! The tokens and the time that the agents of all machines have used.
 
-use maud::html;
+use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::usage::{Cost, DAYS, Per};
 
@@ -45,12 +45,12 @@ pub(in super::super) async fn usage(visit: &Visit<'_>) -> Result<View, ApiError>
                             @let name = if row.title.is_empty() { &row.name } else { &row.title };
                             tr {
                                 th scope="row" title=(row.name) { bdi { (name) } }
-                                @for cell in row.cost.cells() { td { (cell) } }
+                                (cells(&row.cost))
                             }
                         }
                         tr #total {
                             th scope="row" { "Total" }
-                            @for cell in report.total.cells() { td { b { (cell) } } }
+                            (cells(&report.total))
                         }
                     }
                 }
@@ -62,6 +62,15 @@ pub(in super::super) async fn usage(visit: &Visit<'_>) -> Result<View, ApiError>
         p { a href=(link(&["agents"])) { "All agents" } }
     };
     Ok(View::new("Usage", body))
+}
+
+/// A phone shows no head of a table, so each cell has its own.
+fn cells(cost: &Cost) -> Markup {
+    html! {
+        @for (head, cell) in Cost::HEADINGS.iter().zip(cost.cells()) {
+            td data-head=(head) { (cell) }
+        }
+    }
 }
 
 fn heading(per: Per) -> &'static str {
