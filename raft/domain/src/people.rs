@@ -36,12 +36,11 @@ pub(crate) fn called(state: &impl Read, name: &str) -> Result<Option<CallerRow>,
         return caller_row(state, name);
     }
     let small = name.to_ascii_lowercase();
-    for name in [name, &small] {
-        if let Some(found) = by_name(state, name)? {
-            return Ok(Some(found));
-        }
+    // People first: else a conversation could take the name of one, and be asked in their place.
+    if let Some(person) = caller_row(state, &format!("{PERSON}{small}"))? {
+        return Ok(Some(person));
     }
-    caller_row(state, &format!("{PERSON}{small}"))
+    by_name(state, name)?.map_or_else(|| by_name(state, &small), |found| Ok(Some(found)))
 }
 
 /// Returns the id of whom a field names, or its refusal.

@@ -111,10 +111,18 @@ fn learn(
             Rejection::invalid("taskId", "must be a task that was accepted on the board").into()
         );
     };
+    let by = &context.caller()?.id;
+    let took_part = [work.owner.as_ref(), work.approver.as_ref(), Some(&found.created_by)];
+    if !people::is_person(by) && !took_part.contains(&Some(by)) {
+        let what = "caller: had no part in this task; name one that you wrote, did or accepted";
+        return Err(Rejection::forbidden(what).into());
+    }
     let known = all.iter().find(|it| it.project == work.project && words(&it.text).eq(words(text)));
     let Some(mut lesson) = known.cloned() else {
         if all.len() >= team::LESSONS_MAX {
-            let oldest = all.iter().rfind(|lesson| lesson.rank != Rank::Principle);
+            // What a person has taken back goes last, since it can be learnt again then.
+            let oldest_of = |rank| all.iter().rfind(|lesson| lesson.rank == rank);
+            let oldest = oldest_of(Rank::Lesson).or_else(|| oldest_of(Rank::Retired));
             let full = || Rejection::full("principles: there are 1,000; have some retired");
             LESSONS.delete(context.state, oldest.ok_or_else(full)?.id)?;
         }

@@ -214,7 +214,8 @@ pub(crate) const REMINDERS: Table<u64, Reminder> = Table::new(0x6d);
 /// Lessons and principles by number.
 pub(crate) const LESSONS: Table<u64, Lesson> = Table::new(0x6e);
 
-/// Tasks of the board by stage: the stage's number, the task's.
+/// Tasks of the board by stage: the stage's number, the task's. Ready ones that need no free hand
+/// are also under 255.
 pub(crate) const STAGES: Table<(u8, u64), ()> = Table::new(0x70);
 /// Tasks in progress: who works on it, the task.
 pub(crate) const AT_WORK: Table<(String, u64), ()> = Table::new(0x71);

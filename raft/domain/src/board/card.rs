@@ -124,19 +124,20 @@ impl Card {
     }
 
     /// Puts one that nobody works on where the tasks on which it depends let it be.
-    pub(super) fn line_up(&mut self, context: &Context<'_, impl Store>) -> Result<(), Fault> {
+    pub(super) fn line_up(&mut self, context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
         self.enter(Stage::Ready, context.now.tick);
-        for needed in &self.work.needs {
-            match stage_of(context.state, *needed)? {
+        for needed in self.work.needs.clone() {
+            match stage_of(context.state, needed)? {
                 None | Some(Stage::Done) => {}
                 Some(Stage::Cancelled) => {
-                    self.work.stage = Stage::Escalated;
-                    self.work.trouble =
-                        Some(format!("it depends on task {needed}, which is cancelled"));
-                    break;
+                    let why = format!("it depends on task {needed}, which is cancelled");
+                    return self.set_aside(context, &why);
                 }
                 Some(_) => self.work.stage = Stage::Waiting,
             }
+        }
+        if self.work.stage == Stage::Ready && !self.work.former.is_empty() {
+            self.wait(context.now.tick);
         }
         Ok(())
     }
@@ -144,7 +145,8 @@ impl Card {
     /// Lines it up, and lets it begin at once if it is ready and has an owner.
     pub(super) fn launch(&mut self, context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
         self.line_up(context)?;
-        match self.work.owner.clone().filter(|_| self.work.stage == Stage::Ready) {
+        let may_begin = self.work.stage == Stage::Ready && self.work.started.is_none();
+        match self.work.owner.clone().filter(|_| may_begin) {
             Some(owner) => self.give(context, &owner),
             None => Ok(()),
         }
@@ -156,11 +158,16 @@ impl Card {
         context: &mut Context<'_, impl Store>,
         why: &str,
     ) -> Result<(), Fault> {
+        self.set_aside(context, why)?;
+        letters::troubled(context, self, why)
+    }
+
+    /// Does the same without a letter.
+    fn set_aside(&mut self, context: &mut Context<'_, impl Store>, why: &str) -> Result<(), Fault> {
         self.enter(Stage::Escalated, context.now.tick);
         self.work.trouble = Some(why.into());
         tally::count(context.state, "tasks_escalated")?;
-        self.note(context, Did::Escalated, why, None)?;
-        letters::troubled(context, self, why)
+        self.note(context, Did::Escalated, why, None)
     }
 
     /// Counts how it has ended for its owner.
@@ -180,19 +187,26 @@ impl Card {
         promises::settle(context, &mut self)?;
         self.write(context)?;
         if self.task.status.is_finished() != self.work.stage.status().is_finished() {
-            for id in dependents(context.state, self.task.id)? {
-                let mut other = Self { by: chat::CLUSTER.into(), ..Self::load(context, id)? };
-                if matches!(other.work.stage, Stage::Waiting | Stage::Ready) {
-                    other.line_up(context)?;
-                    other.write(context)?;
+            self.line_up_dependents(context)?;
+        }
+        Ok(Reply::Moved { stage: self.work.stage, epoch: self.work.epoch })
+    }
+
+    fn line_up_dependents(&self, context: &mut Context<'_, impl Store>) -> Result<(), Stop> {
+        let mut letters_left = 0..team::ALERTED_MAX;
+        for id in dependents(context.state, self.task.id)? {
+            let mut other = Self { by: chat::CLUSTER.into(), ..Self::load(context, id)? };
+            if matches!(other.work.stage, Stage::Waiting | Stage::Ready) {
+                other.line_up(context)?;
+                other.write(context)?;
+                if let Some(why) = &other.work.trouble
+                    && letters_left.next().is_some()
+                {
+                    letters::troubled(context, &other, why)?;
                 }
             }
         }
-        let before = self.task.work.as_ref().map(|work| work.stage);
-        if before != Some(self.work.stage) && self.work.stage != Stage::InProgress {
-            handing::look_again(context)?;
-        }
-        Ok(Reply::Moved { stage: self.work.stage, epoch: self.work.epoch })
+        Ok(())
     }
 
     fn write(&self, context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
@@ -200,6 +214,8 @@ impl Card {
         tasks::set_status(&mut after, self.work.stage.status(), context.now);
         if self.work.stage == Stage::Done {
             after.progress = PROGRESS_MAX;
+        } else if self.task.status.is_finished() && !after.status.is_finished() {
+            after.progress = 0;
         }
         after.updated_at = tasks::later(&self.task, context.now);
         after.updated_by.clone_from(&self.by);
@@ -216,7 +232,14 @@ impl Card {
             // Its focus may have ended.
             context.events.push(Event::Inbox { conversation: owner });
         }
-        tasks::save(context, Some(&self.task), &after)
+        tasks::save(context, Some(&self.task), &after)?;
+        match (self.task.work.as_ref().map(|work| work.stage), self.work.stage) {
+            (before, now) if before == Some(now) => Ok(()),
+            (Some(Stage::InProgress), _) => handing::look_again(context),
+            // No hand has become free, so older tasks have nothing to gain.
+            (_, Stage::Ready) => handing::look_from(context, self.task.id),
+            _ => Ok(()),
+        }
     }
 }
 
@@ -229,6 +252,9 @@ pub(super) fn stage_of(state: &impl Read, id: u64) -> Result<Option<Stage>, Faul
 pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
     let Some(work) = &task.work else { return Vec::new() };
     let mut keys = Vec::from([tables::STAGES.key((work.stage.number(), task.id))]);
+    keys.extend(
+        handing::is_pressing(work).then(|| tables::STAGES.key((handing::PRESSING, task.id))),
+    );
     keys.extend(work.workers().iter().map(|worker| tables::AT_WORK.key((worker, task.id))));
     keys.extend(work.needs.iter().map(|needed| tables::DEPENDENTS.key((*needed, task.id))));
     keys

@@ -9,34 +9,9 @@ use crate::rejection::Rejection;
 use crate::texts;
 
 /// Words of which a mere acknowledgement is made.
-const NODS: [&str; 26] = [
-    "a",
-    "ack",
-    "all",
-    "completed",
-    "do",
-    "done",
-    "finished",
-    "good",
-    "got",
-    "i",
-    "is",
-    "it",
-    "later",
-    "n",
-    "none",
-    "ok",
-    "okay",
-    "on",
-    "soon",
-    "sure",
-    "tbd",
-    "todo",
-    "will",
-    "wip",
-    "working",
-    "yes",
-];
+const NODS: &str = "a ack all complete completed do done finished good got i is it later n none \
+                    now ok okay on soon sure task tbd thanks the todo understood will wip working \
+                    yes";
 /// How somebody begins who has not done it yet.
 const INTENTIONS: [&str; 7] =
     ["will ", "i will ", "i'll ", "i’ll ", "we will ", "i am going to ", "i'm going to "];
@@ -60,16 +35,20 @@ pub(super) fn check(evidence: &Evidence) -> Result<(), Rejection> {
 
 /// Returns whether any of it is more than a nod or an intention.
 pub(super) fn shows_something(evidence: &Evidence) -> bool {
-    let mut parts = evidence.files.iter().chain([&evidence.diff, &evidence.output]);
-    parts.any(|part| !is_empty_talk(part))
+    let parts = evidence.files.iter().chain([&evidence.diff, &evidence.output]);
+    parts.flat_map(|part| part.lines()).any(|line| !is_empty_talk(line))
 }
 
 fn is_empty_talk(text: &str) -> bool {
     let text: String = text.trim().to_ascii_lowercase();
-    let is_gap = |letter: char| texts::is_blank(letter) || letter.is_ascii_punctuation();
-    let is_nod =
-        |words: &str| words.split(is_gap).all(|word| word.is_empty() || NODS.contains(&word));
+    let is_emoji =
+        |letter| matches!(letter, '\u{2600}'..='\u{27bf}' | '\u{fe0f}' | '\u{1f300}'..='\u{1faff}');
+    let is_gap =
+        |letter: char| is_emoji(letter) || texts::is_blank(letter) || letter.is_ascii_punctuation();
+    let is_nod = |words: &str| {
+        words.split(is_gap).all(|word| word.is_empty() || NODS.split(' ').any(|nod| nod == word))
+    };
     let is_intention =
         |begins: &&str| text.split_once(begins).is_some_and(|(before, _)| is_nod(before));
-    is_nod(&text) || (!text.contains('\n') && INTENTIONS.iter().any(is_intention))
+    is_nod(&text) || INTENTIONS.iter().any(is_intention)
 }

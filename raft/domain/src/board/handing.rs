@@ -11,12 +11,13 @@ use core::cmp::Reverse;
 
 use super::card::Card;
 use super::rows::machine;
-use super::{Did, History, Stage, Started, Workshop, load, workshops};
+use super::{Did, History, Stage, Started, Work, Workshop, load, workshops};
+use crate::command::board::Offer;
 use crate::command::presence::NodeState;
 use crate::command::{DueKind, Status};
 use crate::context::{Context, Stop};
 use crate::conversations::{self, CallerRow, node_state};
-use crate::due::Due;
+use crate::due::{self, Due};
 use crate::entry::NodeId;
 use crate::limits::team;
 use crate::reply::Reply;
@@ -27,6 +28,10 @@ use crate::{FIFTH_VERSION, cluster, people, tables, tally};
 /// one task, and gets no other.
 pub const WORKTREES: &str = "task-worktrees";
 
+/// Under which number the index of stages has the tasks for which [`is_pressing`] holds. While all
+/// hands are full, only these are looked at, however many are ready.
+pub(super) const PRESSING: u8 = u8::MAX;
+
 /// Returns whether a path leads through a folder with the name of a project; any does if that is
 /// empty.
 #[must_use]
@@ -36,30 +41,75 @@ pub fn is_in_project(path: &str, project: &str) -> bool {
 
 /// Has the ready tasks handed out, if there are any.
 pub(crate) fn look_again(context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
-    if context.version < FIFTH_VERSION || tables::STAGES.count(context.state, ready(0), 1)? == 0 {
-        return Ok(());
-    }
-    context.arm(&timer(0))
+    look_from(context, 0)
 }
 
-/// Looks again if a conversation has begun to wait for messages.
+/// Does the same from one task on.
+pub(super) fn look_from(context: &mut Context<'_, impl Store>, first: u64) -> Result<(), Fault> {
+    if context.version < FIFTH_VERSION
+        || next(context.state, Stage::Ready.number(), first)?.is_none()
+    {
+        return Ok(());
+    }
+    let range = tables::DUE.beginning::<(u64, u8)>((0, due::number(DueKind::HandOut)));
+    let set = tables::DUE.keys(context.state, range, Direction::Forward).next().transpose()?;
+    match set {
+        Some((.., from)) if from <= first => return Ok(()),
+        Some((.., from)) => due::disarm(context.state, &timer(from))?,
+        None => {}
+    }
+    context.arm(&timer(first))
+}
+
+/// Returns whether a task is ready, and is somebody's already or was let go.
+pub(super) fn is_pressing(work: &Work) -> bool {
+    let is_placed = work.owner.is_some() || work.started.is_some();
+    work.stage == Stage::Ready && (is_placed || !work.former.is_empty())
+}
+
+/// Has a task worked on again by whoever did it. Returns `false`, and changes nothing, if that
+/// needs an agent for which its machine has no room now.
+pub(super) fn resume(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+) -> Result<bool, Fault> {
+    if let Some(Started { node, project }) = &card.work.started {
+        let workshop = tables::WORKSHOPS.get(context.state, *node)?.unwrap_or_default();
+        let Some(offer) = workshop.offer_for(project) else {
+            card.escalate(context, "its machine starts no agents for it any more")?;
+            return Ok(true);
+        };
+        if workshop.rests || !has_room(offer, load(context.state, &machine(*node))?) {
+            return Ok(false);
+        }
+    }
+    card.begin(context).map(|()| true)
+}
+
+/// Looks again if a conversation has begun to wait for messages, or does so in another place.
 pub(crate) fn note_status(
     context: &mut Context<'_, impl Store>,
     before: &CallerRow,
     after: &CallerRow,
 ) -> Result<(), Fault> {
-    if is_idle(after) && !is_idle(before) { look_again(context) } else { Ok(()) }
+    let is_new = !is_idle(before) || (before.home, &before.cwd) != (after.home, &after.cwd);
+    if is_idle(after) && is_new { look_again(context) } else { Ok(()) }
 }
 
-/// Returns the timer that hands out tasks from this one on. It is due at once, and setting it twice
-/// sets one.
+/// Returns the timer that hands out tasks from this one on. It is due at once.
 fn timer(first: u64) -> Due {
     Due { due: 0, kind: DueKind::HandOut, id: "board".into(), generation: first }
 }
 
-fn ready(first: u64) -> KeyRange {
-    let stage = Stage::Ready.number();
-    KeyRange { start: tables::STAGES.key((stage, first)), ..tables::STAGES.beginning::<u8>(stage) }
+/// Returns the oldest task under a number in the index of stages, from this one on.
+fn next(state: &impl Read, stage: u8, first: u64) -> Result<Option<u64>, Fault> {
+    let start = tables::STAGES.key((stage, first));
+    let range = KeyRange { start, ..tables::STAGES.beginning::<u8>(stage) };
+    tables::STAGES.keys(state, range, Direction::Forward).next().map(|key| Ok(key?.1)).transpose()
+}
+
+fn has_room(offer: &Offer, load: usize) -> bool {
+    u32::try_from(load).is_ok_and(|load| load < offer.most)
 }
 
 fn is_idle(row: &CallerRow) -> bool {
@@ -70,17 +120,22 @@ fn is_idle(row: &CallerRow) -> bool {
 
 /// Hands out some tasks, oldest first, and sets the timer again if more are ready.
 pub(crate) fn hand_out(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop> {
-    let keys = tables::STAGES.keys(context.state, ready(due.generation), Direction::Forward);
-    let keys: Vec<_> = keys.take(team::WALK_MAX.saturating_add(1)).collect::<Result<_, _>>()?;
     let mut hands = Hands::load(context.state)?;
-    let mut handed: usize = 0;
-    for (looked, (_, id)) in keys.into_iter().enumerate() {
+    let (mut first, mut handed) = (due.generation, 0_usize);
+    for looked in 0..=team::WALK_MAX {
+        let among = if hands.is_any_free() { Stage::Ready.number() } else { PRESSING };
+        let Some(id) = next(context.state, among, first)? else { break };
         if looked >= team::WALK_MAX || handed >= team::HANDED_MAX {
-            context.arm(&timer(id))?;
+            look_from(context, id)?;
             break;
         }
+        first = id.saturating_add(1);
         let mut card = Card::load(context, id)?;
-        if let Some(owner) = hands.conversation_for(context.state, &card)? {
+        if card.work.started.is_some() {
+            if !resume(context, &mut card)? {
+                continue;
+            }
+        } else if let Some(owner) = hands.conversation_for(context.state, &card)? {
             card.give(context, &owner)?;
         } else if let Some(started) = hands.machine_for(&card) {
             let place = cluster::display_name(context.state, started.node)?;
@@ -90,7 +145,9 @@ pub(crate) fn hand_out(context: &mut Context<'_, impl Store>, due: &Due) -> Resu
         } else {
             continue;
         }
-        tally::count(context.state, "tasks_handed_out")?;
+        if card.work.stage == Stage::InProgress {
+            tally::count(context.state, "tasks_handed_out")?;
+        }
         card.save(context)?;
         handed = handed.saturating_add(1);
         hands = Hands::load(context.state)?;
@@ -130,6 +187,13 @@ impl Hands {
         Ok(Self { conversations, machines })
     }
 
+    fn is_any_free(&self) -> bool {
+        let starts = |(_, workshop, load): &(NodeId, Workshop, usize)| {
+            workshop.offers.iter().any(|offer| has_room(offer, *load))
+        };
+        self.conversations.iter().any(|(_, load)| *load == 0) || self.machines.iter().any(starts)
+    }
+
     /// Returns who gets a task. One that somebody has let go does not wait for a free hand.
     fn conversation_for(&self, state: &impl Read, card: &Card) -> Result<Option<String>, Fault> {
         let Card { task, work, .. } = card;
@@ -161,8 +225,7 @@ impl Hands {
         let fitting = self.machines.iter().filter(|_| work.is_vouched).filter_map(
             |(node, workshop, load)| {
                 let offer = workshop.offer_for(&work.project)?;
-                let has_room = u32::try_from(*load).is_ok_and(|load| load < offer.most);
-                has_room
+                has_room(offer, *load)
                     .then(|| (work.former.contains(&machine(*node)), *load, *node, &offer.project))
             },
         );

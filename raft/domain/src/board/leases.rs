@@ -46,13 +46,12 @@ pub(super) fn release(
         let last = if why.is_empty() { "it was given back" } else { why };
         return card.escalate(context, &format!("two have not finished it: {last}"));
     }
+    if let Some(why) = over_limit(&card.work) {
+        return card.escalate(context, &why);
+    }
     card.work.former = card.work.workers();
     (card.work.owner, card.work.started) = (None, None);
-    card.line_up(context)?;
-    if card.work.stage == Stage::Ready {
-        card.wait(context.now.tick);
-    }
-    Ok(())
+    card.line_up(context)
 }
 
 /// Says that a task has cost more than it may, if it has.

@@ -43,6 +43,10 @@ pub(super) fn make(
     }
     let date = calendar::text(at);
     let (standing, alarm_at) = if by == card.by {
+        // A stranger's date would stand in the way of the owner's.
+        if card.work.owner.as_ref().is_some_and(|owner| *owner != by) && asked(card).is_err() {
+            card.check_in_charge()?;
+        }
         card.note(context, Did::Promised, &format!("for {date}"), None)?;
         (Standing::Confirmed, at.saturating_sub(left / 4))
     } else {

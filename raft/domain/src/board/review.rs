@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::card::Card;
-use super::{Did, Stage, delivery, evidence, leases, letters};
+use super::{Did, Stage, delivery, evidence, handing, leases, letters};
 use crate::command::board::Evidence;
 use crate::context::{Context, Stop};
 use crate::limits::team;
@@ -29,7 +29,10 @@ pub(super) fn hand_in(
         card.note(context, Did::Refused, why, None)?;
         if card.work.started.is_some() {
             // Its turn is over, so it needs another one.
-            card.begin(context)?;
+            match leases::over_limit(&card.work) {
+                Some(why) => card.escalate(context, &why)?,
+                None => card.begin(context)?,
+            }
         }
         return Ok(());
     }
@@ -146,8 +149,11 @@ fn rework(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), 
         card.score(context.state, false)?;
         return card.escalate(context, "it was returned three times");
     }
-    match leases::over_limit(&card.work) {
-        Some(why) => card.escalate(context, &why),
-        None => card.begin(context),
+    if let Some(why) = leases::over_limit(&card.work) {
+        return card.escalate(context, &why);
     }
+    if !handing::resume(context, card)? {
+        card.enter(Stage::Ready, context.now.tick);
+    }
+    Ok(())
 }

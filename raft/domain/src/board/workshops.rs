@@ -96,8 +96,12 @@ pub(super) fn rest(context: &mut Context<'_, impl Store>, rests: bool) -> Result
 }
 
 /// Forgets what a removed member did; the leases of its tasks end by themselves.
-pub(crate) fn forget_member(state: &mut impl Store, node: NodeId) -> Result<(), Fault> {
-    WORKSHOPS.discard(state, node)
+pub(crate) fn forget_member(
+    context: &mut Context<'_, impl Store>,
+    node: NodeId,
+) -> Result<(), Fault> {
+    WORKSHOPS.discard(context.state, node)?;
+    handing::look_again(context)
 }
 
 fn own(context: &Context<'_, impl Store>) -> Result<Workshop, Fault> {

@@ -47,7 +47,7 @@ pub(super) fn forget(context: &mut Context<'_, impl Store>, node: NodeId) -> Res
     requests::retire(context.state, node)?;
     conversations::nodes::forget_node(context, node)?;
     agents::forget_member(context, node)?;
-    board::forget_member(context.state, node)?;
+    board::forget_member(context, node)?;
     let (due, id) = (context.now.tick, Walk::of(node).name());
     context.arm(&Due { due, kind: DueKind::Removal, id, generation: 1 })?;
     context.events.push(Event::Members { node });

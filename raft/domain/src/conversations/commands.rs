@@ -81,6 +81,7 @@ fn register(context: &mut Context<'_, impl Store>, arrival: &Arrival<'_>) -> Res
         None => (new(context, id, arrival)?, context.node),
     };
     save(context.state, context.caller, &after)?;
+    context.caller.map_or(Ok(()), |before| board::note_status(context, before, &after))?;
     if from != after.home {
         mail::follow_reader(context, &after, from)?;
         if context.caller.is_some_and(|before| is_told(before, context.now)) {

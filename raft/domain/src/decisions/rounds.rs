@@ -1,9 +1,9 @@
 //! A round of a decision: who is asked, their votes, and its end.
 
-use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 use super::{Decision, Phase, Vote, existing, save};
 use crate::chat::{self, Post};
@@ -16,6 +16,7 @@ use crate::limits::team;
 use crate::mail::{self, Subject};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
+use crate::rooms::gates;
 use crate::store::{Direction, Read, Store};
 use crate::tables::{self, OPEN_DECISIONS};
 use crate::{calendar, meetings, people, tally};
@@ -27,6 +28,9 @@ pub(super) fn begin(
 ) -> Result<(), Stop> {
     check_room(context.state, &decision.by)?;
     decision.voters = present(context.state, &decision.motion.room, &decision.by)?;
+    if !people::is_person(&decision.by) {
+        gates::pass_motion(context, &decision.motion.room)?;
+    }
     decision.round = decision.round.saturating_add(1);
     decision.votes.clear();
     enter(context, decision, Phase::Voting);
@@ -41,7 +45,8 @@ pub(super) fn begin(
     }
     announce(context, decision, &text, Category::Update)?;
     let how = format!(
-        "{text}\n\nThe tool decide takes action vote, with id {id}, round {round} and option, until {}.",
+        "{text}\n\nThe tool decide takes action vote, with id {id}, round {round} and option, \
+         until {}.",
         end(decision)
     );
     for voter in decision.voters.iter().filter(|voter| **voter != decision.by) {
@@ -156,22 +161,26 @@ pub(crate) fn expire(context: &mut Context<'_, impl Store>, due: &Due) -> Result
     Ok(Reply::fired(1))
 }
 
-/// Gives people four lines, and as much time as the members had.
+/// Gives people four lines, and as much time as the members had: of many, whoever has asked and
+/// those who were active last.
 fn escalate(context: &mut Context<'_, impl Store>, decision: &mut Decision) -> Result<(), Stop> {
     enter(context, decision, Phase::Escalated);
     tally::count(context.state, "decisions_escalated")?;
     let Decision { id, round, motion, .. } = &*decision;
     let counted = |option: &String| format!("{option} ({})", decision.votes_for(option));
     let text = format!(
-        "Decision {id} needs a person: {}\nVotes: {}\nDefault: {}\nIt holds unless somebody decides by {}.",
+        "Decision {id} needs a person: {}\nVotes: {}\nDefault: {}\nIt holds unless somebody \
+         decides by {}.",
         motion.question,
         motion.options.iter().map(counted).collect::<Vec<_>>().join(" | "),
         motion.default,
         end(decision),
     );
     let range = tables::CALLERS.beginning_as(people::PERSON);
-    let all = tables::CALLERS.keys(context.state, range, Direction::Forward).take(team::VOTERS_MAX);
-    for person in all.collect::<Result<BTreeSet<_>, _>>()? {
+    let all = tables::CALLERS.rows(context.state, range, Direction::Forward).take(team::WALK_MAX);
+    let mut all: Vec<_> = all.collect::<Result<_, _>>()?;
+    all.sort_by_key(|(id, row)| (*id != decision.by, Reverse(row.last_active_tick)));
+    for (person, _) in all.into_iter().take(team::ALERTED_MAX) {
         mail::tell(context, &person, &Subject::Vote(*id, *round), &text, true)?;
     }
     Ok(())

@@ -60,7 +60,7 @@ const _: () = assert!(CHAT_SWEPT_MAX + 8 <= FIRE_ROWS_MAX);
 const _: () = assert!(SWEPT_BYTES_MAX > ENTRY_BYTES_MAX);
 const _: () = assert!(EVENTS_SWEPT_MAX * 2 + 8 <= FIRE_ROWS_MAX);
 const _: () = assert!(CLOSED_ROWS_MAX + 8 <= FIRE_ROWS_MAX);
-const _: () = assert!(NOTICES_MAX + 1 + WATCHES_MAX * 2 + 8 <= CLOSED_ROWS_MAX);
+const _: () = assert!(NOTICES_MAX + 1 + WATCHES_MAX * 2 + 10 <= CLOSED_ROWS_MAX);
 // A removal closes all approvals, each with a timer, and changes a row of each machine and invite.
 const _: () = assert!(APPROVALS_MAX * 2 + MEMBERS_MAX + INVITES_MAX + 60 <= COMMAND_ROWS_MAX);
 // A task's texts fit an entry, with some room for the rest.
@@ -69,6 +69,33 @@ const _: () = assert!(
         + TASK_TARGET_BYTES_MAX
         + TASK_URI_BYTES_MAX
         + TASK_ERROR_BYTES_MAX
+        + 2_048
+        <= ENTRY_BYTES_MAX
+);
+// A letter of the cluster has four rows, and changes three of its inbox and three of that one's
+// node. A task of the board that is handed out changes its row, five of indexes, and two each for
+// its timer, its alarm and two steps; it may send two letters. One that depends on another changes
+// its row, two of an index, two for a step, and its timer.
+const _: () = {
+    let (letter, card, dependent) = (10, 14, 7);
+    assert!(team::HANDED_MAX * (card + 2 * letter) + 12 <= FIRE_ROWS_MAX);
+    assert!(team::ALERTED_MAX * letter + 12 <= FIRE_ROWS_MAX);
+    assert!(team::DEPENDENTS_MAX * dependent + team::ALERTED_MAX * letter + 60 <= COMMAND_ROWS_MAX);
+    assert!(team::NEEDS_MAX * 2 + card + 3 * letter + 60 <= COMMAND_ROWS_MAX);
+    assert!(team::VOTERS_MAX * letter + 60 <= COMMAND_ROWS_MAX);
+    assert!(team::MENTIONS_MAX * letter + 60 <= COMMAND_ROWS_MAX);
+};
+// A task is deleted with all its steps.
+const _: () = assert!(team::STEPS_MAX + team::NEEDS_MAX as u64 + 12 <= FIRE_ROWS_MAX as u64);
+// The name of a room is the id of a meeting, and that fits the answer of a gate.
+const _: () = assert!(NAME_CHARS_MAX <= MEETING_ID_BYTES_MAX);
+const _: () = assert!(MEETING_ID_BYTES_MAX + 48 <= OUTCOME_BYTES_MAX);
+// The largest evidence fits an entry, if it is ASCII apart from its diff.
+const _: () = assert!(
+    team::DIFF_BYTES_MAX
+        + team::FILES_MAX * (team::LINE_CHARS_MAX + 3)
+        + team::OUTPUT_CHARS_MAX
+        + team::NOTE_CHARS_MAX * 4
         + 2_048
         <= ENTRY_BYTES_MAX
 );

@@ -36,7 +36,9 @@ pub const DEPENDENTS_MAX: usize = 100;
 /// How many tasks one entry looks through, for a cycle or to hand them out.
 pub const WALK_MAX: usize = 1_000;
 /// How many tasks one entry hands out; the next one goes on.
-pub const HANDED_MAX: usize = 16;
+pub const HANDED_MAX: usize = 7;
+/// How many are told in one entry that a person is needed; pages show it to the others.
+pub const ALERTED_MAX: usize = 24;
 /// How many tasks somebody may claim, and how many agents a machine starts at a time.
 pub const AT_WORK_MAX: usize = 4;
 /// In how many folders a machine starts agents.
@@ -67,11 +69,14 @@ pub const VOTERS_MAX: usize = 64;
 pub const OPEN_DECISIONS_MAX: usize = 100;
 /// How many of those one conversation has opened: each wakes everybody.
 pub const OWN_DECISIONS_MAX: usize = 3;
+/// How many votes agents begin in a room until a person speaks, or they have let it be for ten
+/// minutes: each is posted there, past the gates.
+pub const MOTIONS_MAX: u32 = 6;
 /// How many decisions are kept; a new one pushes out an old one.
 pub const DECISIONS_MAX: u64 = 10_000;
 /// How often a decision is reopened.
 pub const DECISION_ROUNDS_MAX: usize = 10;
-/// How long a vote or a lease takes.
+/// How long a vote takes.
 pub const TIME_BOX_TICKS_MAX: u64 = 30 * 24 * 60 * MINUTE_TICKS;
 /// How many reminders are to come; all are read at once.
 pub const REMINDERS_MAX: usize = 1_000;

@@ -14,6 +14,7 @@ use crate::command::Room;
 use crate::context::{Context, Stop};
 use crate::event::Event;
 use crate::limits::team;
+use crate::rejection::Rejection;
 use crate::reply::{IdRange, Reply};
 use crate::store::{Direction, Fault, Read, Store};
 use crate::{FIFTH_VERSION, conversations, events, meetings, people, tables, tally};
@@ -73,7 +74,7 @@ pub(crate) struct Round {
     person_tick: Option<u64>,
     /// How many messages have passed the gates since.
     #[n(2)]
-    pub(crate) messages: u32,
+    messages: u32,
     /// From whom.
     #[n(3)]
     speakers: Vec<String>,
@@ -86,6 +87,12 @@ pub(crate) struct Round {
     /// When an agent mentioned somebody last.
     #[n(6)]
     pub(super) call_tick: u64,
+    /// How many votes agents have begun.
+    #[n(7)]
+    motions: u32,
+    /// When the last of those.
+    #[n(8)]
+    motion_tick: u64,
 }
 
 /// What the gates of a room know of a speaker.
@@ -216,10 +223,13 @@ pub(crate) fn pass(
         tables::ROUNDS.put(context.state, key, &round)?;
         return Ok(None);
     }
+    let mut voice = tables::VOICES.get(context.state, (key, from))?.unwrap_or_default();
     if !is_gated(context.state, room, &round)? {
+        if voice.held.take().is_some() {
+            tables::VOICES.put(context.state, (key, from), &voice)?;
+        }
         return Ok(None);
     }
-    let mut voice = tables::VOICES.get(context.state, (key, from))?.unwrap_or_default();
     let read = chat::cursor(context.state, room, from)?.map_or(0, |cursor| cursor.taken);
     let latest = id.saturating_sub(1);
     let unread = IdRange { after: read.max(voice.shown).max(voice.last), upto: latest };
@@ -246,6 +256,22 @@ pub(crate) fn pass(
     Ok(gate.map(|gate| Reply::Held { gate, room: room.clone(), unread }))
 }
 
+/// Counts a vote that an agent begins, or refuses it. Each wakes the whole room, so agents that
+/// settle them at once could go on talking that way.
+pub(crate) fn pass_motion(context: &mut Context<'_, impl Store>, room: &Room) -> Result<(), Stop> {
+    let (mut round, tick) = (round(context.state, room)?, context.now.tick);
+    if tick.saturating_sub(round.motion_tick) >= team::PRESENT_TICKS {
+        round.motions = 0;
+    }
+    if round.motions >= team::MOTIONS_MAX {
+        let what = "decisions: agents have asked 6 times in a row here; go on with your work until \
+                    a person speaks, or for ten minutes";
+        return Err(Rejection::full(what).into());
+    }
+    (round.motions, round.motion_tick) = (round.motions.saturating_add(1), tick);
+    Ok(tables::ROUNDS.put(context.state, room_key(room), &round)?)
+}
+
 fn is_repeated(state: &impl Read, room: &Room, ids: [u64; 2], text: &str) -> Result<bool, Fault> {
     for id in ids {
         if chat::message(state, room, id)?.is_some_and(|said| said.text.trim() == text.trim()) {
@@ -267,13 +293,21 @@ impl Voice {
 }
 
 impl Round {
+    /// Returns whether it has kept its bounds; for the invariants.
+    pub(crate) fn is_bounded(&self) -> bool {
+        self.earlier.iter().chain([&self.messages]).all(|count| *count <= team::ROUND_MAX)
+            && u32::try_from(self.speakers.len()).is_ok_and(|count| count <= self.messages)
+            && self.earlier.len() <= team::ROUNDS_KEPT
+            && self.motions <= team::MOTIONS_MAX
+    }
+
     /// Begins a new one: a person has spoken.
     fn begin(&mut self, tick: u64) {
         if self.messages > 0 {
             self.earlier.push(self.messages);
             self.earlier.drain(..self.earlier.len().saturating_sub(team::ROUNDS_KEPT));
         }
-        (self.person_tick, self.messages, self.calls) = (Some(tick), 0, 0);
+        (self.person_tick, self.messages, self.calls, self.motions) = (Some(tick), 0, 0, 0);
         self.speakers.clear();
     }
 
