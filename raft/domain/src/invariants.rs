@@ -5,10 +5,12 @@
 //! by the digests.
 
 mod agents;
+mod board;
 mod inboxes;
 mod meetings;
 mod projects;
 mod tasks;
+mod team;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -42,6 +44,8 @@ pub fn check(state: &impl Read) -> Result<Vec<String>, Fault> {
     projects::check(state, &mut found)?;
     meetings::check(state, &mut found)?;
     tasks::check(state, &mut found)?;
+    board::check(state, &mut found)?;
+    team::check(state, &mut found)?;
     inboxes::check(state, &mut found)?;
     agents::check(state, &mut found)?;
     Ok(found)

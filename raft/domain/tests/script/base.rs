@@ -8,7 +8,7 @@ use nexus_domain::command::{
 };
 use nexus_domain::{MemoryStore, due};
 
-use super::{Result, agents, found, key, meetings, position, projects, text, work};
+use super::{Result, agents, found, key, meetings, position, projects, team, text, work};
 
 /// Parses a command of the state machine; `None` if the word is not one.
 pub(super) fn command(
@@ -26,6 +26,9 @@ pub(super) fn command(
         return Ok(Some(Command::Conversation(command)));
     }
     if let Some(command) = projects::command(name, args)? {
+        return Ok(Some(command));
+    }
+    if let Some(command) = team::command(state, name, args)? {
         return Ok(Some(command));
     }
     if let Some(command) = work::command(name, args)? {
@@ -59,6 +62,9 @@ fn due_kind(word: Option<&str>) -> DueKind {
         Some("events") => DueKind::Events,
         Some("node-down") => DueKind::NodeDown,
         Some("approval") => DueKind::Approval,
+        Some("hand-out") => DueKind::HandOut,
+        Some("decision") => DueKind::Decision,
+        Some("alarm") => DueKind::Alarm,
         _ => DueKind::Requests,
     }
 }

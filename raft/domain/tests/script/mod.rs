@@ -6,6 +6,8 @@ mod meetings;
 mod project_queries;
 mod projects;
 mod queries;
+mod team;
+mod team_queries;
 mod work;
 
 use std::error::Error;
@@ -32,6 +34,11 @@ const HINTS_MAX: usize = 3;
 /// tick after which it is too late), `index=`. Time only moves with `pass`. Messages go to the
 /// global chat unless `in=` names a meeting. After each command the invariants must hold, and a
 /// refusal must not have changed the content.
+///
+/// A script that begins with `team` has state version 5, the person pia, and the conversations ada,
+/// bob and cy in `/shop`. There `as=` takes names too, each answer follows its command's word, and
+/// in the place of hints (unless `hints` asks for them) come the first lines of the cluster's
+/// letters.
 #[derive(Debug)]
 pub(crate) struct Runner {
     store: MemoryStore,
@@ -40,6 +47,8 @@ pub(crate) struct Runner {
     at: u64,
     counter: u64,
     repeating: bool,
+    is_team: bool,
+    shows_hints: bool,
 }
 
 impl Default for Runner {
@@ -51,6 +60,8 @@ impl Default for Runner {
             at: 1_000_000,
             counter: 0,
             repeating: false,
+            is_team: false,
+            shows_hints: true,
         }
     }
 }
@@ -64,9 +75,11 @@ impl goldenscript::Runner for Runner {
         _context: &goldenscript::Context,
     ) -> Result<String> {
         let mut args = command.consume_args();
-        if let Some(output) = queries::run(&self.store, &command.name, &mut args)? {
-            args.reject_next()?;
-            return Ok(output);
+        for query in [team_queries::run, queries::run] {
+            if let Some(output) = query(&self.store, &command.name, &mut args)? {
+                args.reject_next()?;
+                return Ok(output);
+            }
         }
         let output = match command.name.as_str() {
             "pass" => {
@@ -84,6 +97,13 @@ impl goldenscript::Runner for Runner {
             "cluster-2" => self.upgraded(2)?,
             "cluster-3" => self.upgraded(3)?,
             "cluster-4" => self.upgraded(4)?,
+            "team" => self.team()?,
+            "hints" => {
+                self.shows_hints = true;
+                String::new()
+            }
+            "talk" => self.talk(&mut args)?,
+            "finish" => self.finish(position(&mut args, "task")?)?,
             "times" => self.times(&mut args)?,
             "fire-due" => self.fire_due()?,
             name => {
@@ -92,6 +112,9 @@ impl goldenscript::Runner for Runner {
             }
         };
         args.reject_next()?;
+        if self.is_team && !output.is_empty() && command.name != "fire-due" {
+            return Ok(format!("{}: {output}", command.name));
+        }
         Ok(output)
     }
 }
@@ -112,11 +135,16 @@ impl Runner {
         for command in
             [format!("started 2 22 boot=2 supports={version}")].into_iter().chain(upgrades)
         {
-            let parsed = parse(&command)?;
-            let entry = self.entry(&parsed.name, &mut parsed.consume_args())?;
-            output.push_str(&self.apply(&entry)?);
+            output.push_str(&self.line(&command)?);
         }
         Ok(output)
+    }
+
+    /// Applies a command that is generated here.
+    fn line(&mut self, line: &str) -> Result<String> {
+        let parsed = parse(line)?;
+        let entry = self.entry(&parsed.name, &mut parsed.consume_args())?;
+        self.apply(&entry)
     }
 
     /// Repeats a command; shows the last answer.
@@ -157,7 +185,10 @@ impl Runner {
 
     /// Parses a command with the keys that every command has.
     fn entry(&mut self, name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Entry> {
-        let speaker = args.take_key("as").map(str::to_string);
+        let mut speaker = args.take_key("as").map(str::to_string);
+        if self.is_team {
+            speaker = speaker.map(|name| team::id_of(&self.store, &name)).transpose()?;
+        }
         let Some(command) = base::command(&self.store, name, args)? else {
             return Err(format!("{name} is no command").into());
         };
@@ -217,6 +248,7 @@ impl Runner {
         // Request records are swept besides, and the digests are nobody's rows.
         let rows = changes.keys().filter(|key| matches!(key.first(), Some(0x08 | 0x10..)));
         check_bounds(entry, rows.count(), &outcome);
+        let last_letter = team_queries::last_letter(&self.store)?;
         self.store.absorb(changes);
         if !self.repeating {
             let found = invariants::check(&self.store)?;
@@ -238,6 +270,8 @@ impl Runner {
                 write!(output, "{}: {refusal}", refusal.code())?;
             }
         }
+        output.push_str(&team_queries::letters_after(&self.store, last_letter)?);
+        events.retain(|_| self.shows_hints);
         for event in events.iter().take(HINTS_MAX) {
             write!(output, "\n  hint {event:?}")?;
         }

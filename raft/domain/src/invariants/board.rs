@@ -1,0 +1,135 @@
+//! What must hold for the tasks of the board, their indexes, and the machines that work on them.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::{rows, timers};
+use crate::board::{self, Stage, Standing, Work};
+use crate::command::DueKind;
+use crate::limits::team;
+use crate::store::{Direction, Fault, Read};
+use crate::{people, tables};
+
+pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    let (mut all, mut wanted) = (BTreeMap::new(), BTreeSet::new());
+    for row in rows!(tables::TASKS, state) {
+        let (id, task) = row?;
+        wanted.extend(board::index_keys(&task));
+        let Some(work) = task.work else { continue };
+        if task.status != work.stage.status() || task.ttl.is_some() {
+            found.push(format!("task {id}: {:?} with the status {:?}", work.stage, task.status));
+        }
+        let gone = work.steps.saturating_sub(team::STEPS_MAX);
+        wanted.extend((gone..=work.steps).skip(1).map(|step| tables::STEPS.key((id, step))));
+        all.insert(id, work);
+    }
+    for range in
+        [tables::STAGES.all(), tables::AT_WORK.all(), tables::DEPENDENTS.all(), tables::STEPS.all()]
+    {
+        for row in state.scan(range, Direction::Forward) {
+            let (key, _) = row?;
+            if !wanted.remove(&key) {
+                found.push(format!("board: the row {key:02x?} belongs to no task"));
+            }
+        }
+    }
+    found.extend(wanted.iter().map(|key| format!("board: the row {key:02x?} is missing")));
+    for (id, work) in &all {
+        found.extend(broken_rules(work).map(|rule| format!("task {id}: {rule}: {work:?}")));
+    }
+    dependencies(&all, found);
+    hands(state, found)
+}
+
+fn broken_rules(work: &Work) -> impl Iterator<Item = &'static str> {
+    let is_finished = work.stage.status().is_finished();
+    let judges = [&work.approver, &work.reviewer];
+    let is_timed = work.until_tick.is_some();
+    let fits_stage = match work.stage {
+        Stage::Unconfirmed => work.is_risky && work.epoch == 0 && !is_timed,
+        Stage::Ready => work.started.is_some() || is_timed != work.former.is_empty(),
+        Stage::InProgress => {
+            let is_of_person = work.owner.as_deref().is_some_and(people::is_person);
+            work.epoch > 0 && !work.workers().is_empty() && (is_timed || is_of_person)
+        }
+        Stage::Review => {
+            is_timed == work.reviewer.as_ref().is_some_and(|id| !people::is_person(id))
+        }
+        Stage::Escalated => work.trouble.is_some() && !is_timed,
+        Stage::Waiting | Stage::Done | Stage::Cancelled => !is_timed,
+    };
+    let promise_ends = work.promise.as_ref().is_none_or(|promise| match promise.standing {
+        Standing::Asked | Standing::Confirmed => {
+            !is_finished && (promise.alarm_at.is_some() || work.stage == Stage::Review)
+        }
+        Standing::Broken => promise.nags <= team::NAGS_MAX,
+        Standing::Kept | Standing::Void => promise.alarm_at.is_none(),
+    });
+    let needs_person = work.started.is_some() || (work.is_risky && work.epoch > 0);
+    let is_bounded = (1..=team::CRITERIA_MAX).contains(&work.criteria.len())
+        && work.needs.len() <= team::NEEDS_MAX
+        && work.refusals <= team::STRIKES_MAX;
+    let rules = [
+        (work.owner.is_none() || !judges.contains(&&work.owner), "its owner judges it"),
+        (fits_stage, "its timer or owner does not fit its stage"),
+        (is_finished == work.reason.is_some(), "only a finished one has a reason"),
+        (promise_ends, "its promise does not end"),
+        (work.is_vouched || !needs_person, "it began without a person"),
+        (is_bounded, "it is out of bounds"),
+    ];
+    rules.into_iter().filter(|(holds, _)| !holds).map(|(_, rule)| rule)
+}
+
+fn dependencies(all: &BTreeMap<u64, Work>, found: &mut Vec<String>) {
+    let mut dependents: BTreeMap<u64, usize> = BTreeMap::new();
+    for (id, work) in all {
+        let waits =
+            work.needs.iter().filter_map(|id| all.get(id)).any(|it| it.stage != Stage::Done);
+        let is_early = work.stage == Stage::Ready && work.started.is_none() && waits;
+        if is_early || (work.stage == Stage::Waiting && !waits) {
+            found.push(format!("task {id}: {:?} with {:?} before it", work.stage, work.needs));
+        }
+        for needed in &work.needs {
+            let count = dependents.entry(*needed).or_default();
+            *count = count.saturating_add(1);
+        }
+    }
+    if dependents.values().any(|count| *count > team::DEPENDENTS_MAX) {
+        found.push("board: too many depend on one task".into());
+    }
+    // Taking away those on which none depends leaves only cycles.
+    let mut free: Vec<_> = all.keys().filter(|id| !dependents.contains_key(id)).collect();
+    while let Some(id) = free.pop() {
+        for needed in all.get(id).into_iter().flat_map(|work| &work.needs) {
+            let count = dependents.entry(*needed).or_default();
+            *count = count.saturating_sub(1);
+            free.extend((*count == 0).then_some(needed));
+        }
+    }
+    if let Some((id, _)) = dependents.iter().find(|(_, count)| **count > 0) {
+        found.push(format!("task {id}: a cycle depends on it"));
+    }
+}
+
+fn hands(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    if timers(state, DueKind::HandOut)?.len() > 1 {
+        found.push("board: several timers hand out tasks".into());
+    }
+    for row in rows!(tables::HISTORIES, state) {
+        let (id, _) = row?;
+        if !tables::CALLERS.has(state, &id)? {
+            found.push(format!("history of {id}: there is no such conversation"));
+        }
+    }
+    for (node, workshop) in board::workshops(state)? {
+        let has_cause =
+            workshop.tokens_a_day.is_some() || !(workshop.rests || workshop.offers.is_empty());
+        let is_bounded = workshop.offers.len() <= team::OFFERS_MAX;
+        if !has_cause || !is_bounded || !tables::MEMBERS.has(state, node)? {
+            found.push(format!("node {node}: should not have {workshop:?}"));
+        }
+    }
+    Ok(())
+}

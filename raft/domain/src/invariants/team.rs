@@ -1,0 +1,131 @@
+//! What must hold for gates, decisions, alarms and principles.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::{is_past, rows, timers};
+use crate::alarms::{self, Alarm};
+use crate::command::DueKind;
+use crate::decisions::{self, Decision, Phase};
+use crate::limits::team;
+use crate::principles::{self, Rank};
+use crate::store::{Direction, Fault, KeyRange, Read};
+use crate::{FIFTH_VERSION, reminders, system, tables};
+
+pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    let all = KeyRange { start: tables::TALLY.all().start, ..tables::ALARM_TICK.all() };
+    if system::state_version(state)? < FIFTH_VERSION
+        && state.scan(all, Direction::Forward).next().is_some()
+    {
+        found.push("team: has rows before its state version".into());
+    }
+    gates(state, found)?;
+    decisions(state, found)?;
+    alarms(state, found)?;
+    lessons(state, found)
+}
+
+fn gates(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    for row in rows!(tables::ROUNDS, state) {
+        let ((_, room), round) = row?;
+        if !round.is_bounded() || !(room.is_empty() || tables::MEETINGS.has(state, &room)?) {
+            found.push(format!("room {room:?}: should not have {round:?}"));
+        }
+    }
+    for row in rows!(tables::VOICES, state) {
+        let (((_, room), speaker), _) = row?;
+        let is_owned = if room.is_empty() {
+            tables::CALLERS.has(state, &speaker)?
+        } else {
+            tables::MEETINGS.has(state, &room)? || is_past(state, &room)?
+        };
+        if !is_owned {
+            found.push(format!("voice of {speaker} in {room:?}: nothing removes it"));
+        }
+    }
+    Ok(())
+}
+
+fn decisions(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    let (mut open, mut wanted) = (BTreeMap::new(), BTreeSet::new());
+    for decision in decisions::newest(state) {
+        let decision = decision?;
+        if !follows_votes(&decision) {
+            found.push(format!("decision {}: does not fit its votes: {decision:?}", decision.id));
+        }
+        wanted.insert(decision.timer());
+        if !matches!(decision.phase, Phase::Decided { .. }) {
+            open.insert(decision.id, decision.by);
+        }
+    }
+    let indexed: BTreeMap<_, _> = rows!(tables::OPEN_DECISIONS, state).collect::<Result<_, _>>()?;
+    if open != indexed || open.len() > team::OPEN_DECISIONS_MAX {
+        found.push(format!("decisions: {open:?} are open, the index has {indexed:?}"));
+    }
+    let standing = timers(state, DueKind::Decision)?;
+    if !wanted.iter().eq(&standing) {
+        found.push(format!("decisions: want the timers {wanted:?}, have {standing:?}"));
+    }
+    Ok(())
+}
+
+fn follows_votes(decision: &Decision) -> bool {
+    let Decision { motion, voters, votes, reopenings, .. } = decision;
+    let valid =
+        votes.iter().filter(|it| voters.contains(&it.by) && motion.options.contains(&it.option));
+    let winner = motion.options.iter().find(|it| decision.votes_for(it) >= decision.needed());
+    let is_right = match &decision.phase {
+        Phase::Decided { option, by } if by == "quorum" => winner == Some(option),
+        Phase::Decided { option, .. } => winner.is_none() && motion.options.contains(option),
+        Phase::Voting | Phase::Escalated => winner.is_none(),
+    };
+    is_right
+        && valid.map(|vote| &vote.by).collect::<BTreeSet<_>>().len() == votes.len()
+        && voters.len() <= team::VOTERS_MAX
+        && reopenings.len() <= team::DECISION_ROUNDS_MAX
+        && u32::try_from(reopenings.len()).ok() == decision.round.checked_sub(1)
+}
+
+fn alarms(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    let mut wanted = BTreeSet::new();
+    for reminder in reminders::list(state)? {
+        wanted.insert((reminder.at, Alarm::Reminder.number(), reminder.id));
+        if wanted.len() > team::REMINDERS_MAX || !tables::CALLERS.has(state, &reminder.to)? {
+            found.push(format!("reminder {}: is one too many, or for nobody", reminder.id));
+        }
+    }
+    for row in rows!(tables::TASKS, state) {
+        let (id, task) = row?;
+        let at = task.work.and_then(|work| work.promise?.alarm_at);
+        wanted.extend(at.map(|at| (at, Alarm::Promise.number(), id)));
+    }
+    let set = tables::ALARMS.keys(state, tables::ALARMS.all(), Direction::Forward);
+    let set: BTreeSet<_> = set.collect::<Result<_, _>>()?;
+    if wanted != set {
+        found.push(format!("alarms: want {wanted:?}, have {set:?}"));
+    }
+    let timer = tables::ALARM_TICK.get(state, ())?.map(alarms::timer);
+    let standing = timers(state, DueKind::Alarm)?;
+    if timer.is_none() != set.is_empty() || standing != timer.as_slice() {
+        found.push(format!("alarms: {} want the timer {timer:?}, have {standing:?}", set.len()));
+    }
+    Ok(())
+}
+
+fn lessons(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    let all = principles::list(state)?;
+    let mut held: BTreeMap<&str, usize> = BTreeMap::new();
+    for lesson in &all {
+        let count = held.entry(&lesson.project).or_default();
+        *count = count.saturating_add(usize::from(lesson.rank == Rank::Principle));
+        if !(1..=team::SOURCES_MAX).contains(&lesson.tasks.len()) {
+            found.push(format!("lesson {}: comes from {:?}", lesson.id, lesson.tasks));
+        }
+    }
+    if all.len() > team::LESSONS_MAX || held.values().any(|count| *count > team::PRINCIPLES_MAX) {
+        found.push(format!("lessons: {} are kept, with the principles {held:?}", all.len()));
+    }
+    Ok(())
+}

@@ -1,0 +1,206 @@
+//! The language of the scripts: rooms, the board, decisions, reminders and principles.
+//!
+//! Lists are written as `"one|two"`, moments as `after=` (from now) or `at=`, in milliseconds.
+
+use goldenscript::ArgumentConsumer;
+use nexus_domain::command::board::{Evidence, Move, Offer, Plan, Sighting, When};
+use nexus_domain::command::decisions::Motion;
+use nexus_domain::command::meetings::Mode;
+use nexus_domain::command::{
+    BoardCommand, Command, DecisionCommand, PrincipleCommand, ReminderCommand, RoomCommand,
+};
+use nexus_domain::{MemoryStore, conversations};
+
+use super::{Result, Runner, key, meetings, position, text};
+
+impl Runner {
+    /// Creates the team with which its scripts begin.
+    pub(super) fn team(&mut self) -> Result<String> {
+        self.upgraded(5)?;
+        for (program, name) in
+            [("person", "pia"), ("claude", "ada"), ("claude", "bob"), ("claude", "cy")]
+        {
+            let client = if program == "person" { "other" } else { program };
+            self.line(&format!("register {client} cwd='/shop' as='{program}:{name}'"))?;
+            self.line(&format!("profile name={name} as='{program}:{name}'"))?;
+        }
+        (self.is_team, self.shows_hints) = (true, false);
+        Ok(String::new())
+    }
+
+    /// Lets each in turn read the room dev and say something new, `rounds=` times; shows what
+    /// passed (`+`), and the gates that held the rest.
+    pub(super) fn talk(&mut self, args: &mut ArgumentConsumer<'_>) -> Result<String> {
+        let rounds = key(args, "rounds")?.unwrap_or(1);
+        let speakers: Vec<_> = std::iter::from_fn(|| args.next_pos()).collect();
+        let mut shown = Vec::new();
+        for name in speakers.repeat(rounds) {
+            self.line(&format!("take in=dev limit=500 as='{name}'"))?;
+            let answer = self.line(&format!("send word{} in=dev as='{name}'", self.index))?;
+            let held = answer.strip_prefix("Held { gate: ").and_then(|rest| rest.split(',').next());
+            let word = if answer.starts_with("Posted") { "+" } else { held.unwrap_or(&answer) };
+            shown.push(word.to_string());
+        }
+        Ok(shown.join(" ") + "\n")
+    }
+
+    /// Lets ada do a ready task, and pia accept it.
+    pub(super) fn finish(&mut self, task: u64) -> Result<String> {
+        self.line(&format!("claim {task} as=ada"))?;
+        self.line(&format!("hand-in {task} files=a.rs as=ada"))?;
+        self.line(&format!("accept {task} as=pia"))
+    }
+}
+
+/// Returns the id of whoever has a name, or else the word itself.
+pub(super) fn id_of(state: &MemoryStore, word: &str) -> Result<String> {
+    Ok(conversations::by_name(state, word)?.map_or_else(|| word.into(), |row| row.id))
+}
+
+/// Parses a command; `None` if the word is not one of these.
+pub(super) fn command(
+    state: &MemoryStore,
+    name: &str,
+    args: &mut ArgumentConsumer<'_>,
+) -> Result<Option<Command>> {
+    Ok(Some(match name {
+        "enter" => Command::Room(RoomCommand::Enter {
+            name: words(args),
+            topic: given(args, "topic", ""),
+            mode: if args.take_key("mode") == Some("active") { Mode::Active } else { Mode::Async },
+        }),
+        "gates" => Command::Room(RoomCommand::Gates {
+            room: meetings::room(state, args)?,
+            on: words(args) == "on",
+        }),
+        "decide" => Command::Decision(DecisionCommand::Open(Motion {
+            room: meetings::room(state, args)?,
+            question: words(args),
+            options: list(args, "options", "red|blue"),
+            default: given(args, "default", ""),
+            ticks: key(args, "within")?.unwrap_or(60_000),
+            percent: key(args, "percent")?.unwrap_or(51),
+            criterion: given(args, "criterion", ""),
+        })),
+        "vote" => Command::Decision(DecisionCommand::Vote {
+            decision: position(args, "decision")?,
+            round: key(args, "round")?.unwrap_or(1),
+            option: words(args),
+            why: words(args),
+        }),
+        "settle" => Command::Decision(DecisionCommand::Settle {
+            decision: position(args, "decision")?,
+            option: words(args),
+        }),
+        "reconsider" => Command::Decision(DecisionCommand::Reopen {
+            decision: position(args, "decision")?,
+            evidence: words(args),
+        }),
+        "remind" => Command::Reminder(ReminderCommand::Set {
+            to: args.take_key("to").map(text),
+            text: words(args),
+            at: when(args)?.ok_or("a moment must be given")?,
+        }),
+        "unremind" => Command::Reminder(ReminderCommand::Cancel(position(args, "reminder")?)),
+        "learn" => Command::Principle(PrincipleCommand::Learn {
+            task: position(args, "task")?,
+            text: words(args),
+        }),
+        "pin" => Command::Principle(PrincipleCommand::Pin(position(args, "lesson")?)),
+        "retire" => Command::Principle(PrincipleCommand::Retire(position(args, "lesson")?)),
+        _ => return Ok(board(name, args)?.map(Command::Board)),
+    }))
+}
+
+fn board(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<BoardCommand>> {
+    Ok(Some(match name {
+        "plan" => BoardCommand::Create(Box::new(Plan {
+            title: words(args),
+            text: args.take_key("text").map(text),
+            criteria: list(args, "criteria", "it works"),
+            owner: args.take_key("owner").map(text),
+            approver: args.take_key("approver").map(text),
+            needs: needs(args)?,
+            is_risky: key(args, "risky")?.unwrap_or(false),
+            project: given(args, "project", ""),
+            room: args.take_key("in").map(text),
+            lease_ticks: key(args, "lease")?,
+            tokens_max: key(args, "tokens")?,
+            metadata: None,
+        })),
+        "saw" => BoardCommand::Saw {
+            task: position(args, "task")?,
+            epoch: key(args, "epoch")?.unwrap_or(1),
+            tokens: key(args, "tokens")?,
+            what: match words(args).as_str() {
+                "progress" => Sighting::Progress,
+                "cost" => Sighting::Cost,
+                "began" => Sighting::Began(words(args)),
+                "ended" => Sighting::Ended { text: words(args), evidence: evidence(args) },
+                word => Sighting::Failed { why: words(args), was_stopped: word == "stopped" },
+            },
+        },
+        "offer" => BoardCommand::Offer(Offer {
+            project: words(args),
+            folder: given(args, "folder", "/shop"),
+            agent: given(args, "agent", "codex"),
+            most: key(args, "most")?.unwrap_or(1),
+            is_free: false,
+        }),
+        "day-limit" => BoardCommand::Limit(key(args, "tokens")?),
+        "rest" => BoardCommand::Rest(words(args) == "on"),
+        _ => {
+            let Some(what) = step(name, args)? else { return Ok(None) };
+            let (task, epoch) = (position(args, "task")?, key(args, "epoch")?);
+            BoardCommand::Move { task, epoch, text: words(args), what }
+        }
+    }))
+}
+
+fn step(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<Move>> {
+    Ok(Some(match name {
+        "confirm" => Move::Confirm,
+        "claim" => Move::Claim,
+        "renew" => Move::Renew,
+        "release" => Move::Release,
+        "hand-in" => Move::HandIn(evidence(args)),
+        "accept" => Move::Accept,
+        "return" => Move::Return,
+        "assign" => Move::Assign {
+            owner: args.take_key("owner").map(text),
+            tokens_max: key(args, "tokens")?,
+        },
+        "depend" => Move::Depend(needs(args)?),
+        "call-off" => Move::Cancel,
+        "redo" => Move::Reopen,
+        "promise" => Move::Promise { by: args.take_key("by").map(text), at: when(args)? },
+        "decline" => Move::Decline,
+        _ => return Ok(None),
+    }))
+}
+
+fn words(args: &mut ArgumentConsumer<'_>) -> String {
+    text(args.next_pos().unwrap_or_default())
+}
+
+fn given(args: &mut ArgumentConsumer<'_>, name: &str, default: &str) -> String {
+    text(args.take_key(name).unwrap_or(default))
+}
+
+fn list(args: &mut ArgumentConsumer<'_>, name: &str, default: &str) -> Vec<String> {
+    given(args, name, default).split_terminator('|').map(String::from).collect()
+}
+
+fn needs(args: &mut ArgumentConsumer<'_>) -> Result<Vec<u64>> {
+    list(args, "needs", "").iter().map(|task| Ok(task.parse()?)).collect()
+}
+
+fn evidence(args: &mut ArgumentConsumer<'_>) -> Evidence {
+    let (diff, output) = (given(args, "diff", ""), given(args, "output", ""));
+    Evidence { files: list(args, "files", ""), diff, output }
+}
+
+fn when(args: &mut ArgumentConsumer<'_>) -> Result<Option<When>> {
+    let after = key(args, "after")?;
+    Ok(after.or(key(args, "at")?).map(|millis| When { millis, is_from_now: after.is_some() }))
+}
