@@ -78,10 +78,15 @@ fn number(command: &Command) -> usize {
         Command::Meeting(command) => logs::meetings::number(command),
         Command::Revise(_) => COMMANDS - 1,
         Command::Agents(command) => COMMANDS - 5 - logs::fourth::number(command),
+        Command::Room(command) => COMMANDS + logs::fifth::room(command),
+        Command::Board(command) => COMMANDS + logs::fifth::board(command),
+        Command::Decision(command) => COMMANDS + logs::fifth::decision(command),
+        Command::Reminder(command) => COMMANDS + logs::fifth::reminder(command),
+        Command::Principle(command) => COMMANDS + logs::fifth::principle(command),
     }
 }
 
-/// How many commands there are.
+/// How many commands there are up to state version 4.
 const COMMANDS: usize = 47 + logs::meetings::COMMANDS + logs::fourth::COMMANDS;
 
 fn hex(bytes: &[u8]) -> String {
@@ -131,15 +136,20 @@ fn every_command_keeps_its_bytes() {
             assert_eq!(codec::decode_entry(entry.index, &bytes).as_ref(), Ok(entry));
         }
     }
-    assert_eq!(covered.len(), COMMANDS, "a command is missing in the logs: {covered:?}");
+    assert_eq!(
+        covered.len(),
+        COMMANDS + logs::fifth::COMMANDS,
+        "a command is missing in the logs: {covered:?}"
+    );
 }
 
 #[test]
 fn every_row_keeps_its_bytes() {
     let tables: BTreeSet<_> = logs::all().iter().flat_map(rows_keep_their_bytes).collect();
     let first = [
-        0x01, 0x02, 0x03, 0x04, 0x05, 0x06, 0x07, 0x08, 0x0e, 0x10, 0x11, 0x12, 0x13, 0x14, 0x18,
-        0x19, 0x1a, 0x1b, 0x1c, 0x1d, 0x1e, 0x1f, 0x20, 0x21, 0x22, 0x23, 0x24, 0x28, 0x29, 0x2a,
+        0x01, 0x02, 0x03, 0x04, 0x05, 0x06, 0x07, 0x08, 0x0e, 0x0f, 0x10, 0x11, 0x12, 0x13, 0x14,
+        0x18, 0x19, 0x1a, 0x1b, 0x1c, 0x1d, 0x1e, 0x1f, 0x20, 0x21, 0x22, 0x23, 0x24, 0x28, 0x29,
+        0x2a,
     ];
     let all: BTreeSet<_> = first
         .into_iter()
@@ -148,8 +158,10 @@ fn every_row_keeps_its_bytes() {
         .chain(0x50..0x55)
         .chain(0x56..0x5d)
         .chain(0x60..0x63)
+        .chain(0x68..0x6f)
+        .chain(0x70..0x78)
         .collect();
-    assert_eq!(tables, all, "every table but the marks (0f) is filled");
+    assert_eq!(tables, all, "every table is filled");
 }
 
 /// Compares the answers to a log and the resulting rows with their golden files; returns which
@@ -265,6 +277,7 @@ fn refusals() -> Vec<Rejection> {
 fn every_answer_keeps_its_bytes() {
     answers_keep_their_bytes("v1/values.hex", &replies(), &refusals());
     answers_keep_their_bytes("v2/values.hex", &second_replies(), &second_refusals());
+    answers_keep_their_bytes("v5/values.hex", &logs::fifth::replies(), &logs::fifth::refusals());
 }
 
 fn answers_keep_their_bytes(file: &str, replies: &[Reply], refusals: &[Rejection]) {

@@ -28,12 +28,13 @@ pub(crate) fn number(command: &AgentCommand) -> usize {
 /// Returns the log.
 pub(crate) fn log() -> Vec<Entry> {
     base::entries(
-        (2u64..).zip([begin(), permissions(), approvals(), runs(), moves()].concat()),
+        (2u64..).zip([begin(4), permissions(), approvals(), runs(), moves()].concat()),
         u64::MAX,
     )
 }
 
-fn begin() -> Vec<Said> {
+/// Founds a cluster of state version 4, with the person anna.
+pub(super) fn begin(supports: u32) -> Vec<Said> {
     let found = ClusterCommand::Found {
         cluster: "c0ffee".into(),
         authority: vec![0xca; 40],
@@ -46,7 +47,7 @@ fn begin() -> Vec<Said> {
     let system = |command| ("", Command::System(command));
     vec![
         ("", Command::Cluster(found)),
-        system(SystemCommand::Started { boot, nonce, supports: 4, software }),
+        system(SystemCommand::Started { boot, nonce, supports, software }),
         system(SystemCommand::Upgrade { to: 2 }),
         system(SystemCommand::Upgrade { to: 3 }),
         system(SystemCommand::Upgrade { to: 4 }),

@@ -1,0 +1,304 @@
+//! A log of state version 5: rooms, the board, decisions, reminders and principles. The letters of
+//! the cluster are among its rows, so their words are pinned too.
+
+use nexus_domain::board::Stage;
+use nexus_domain::command::board::{Evidence, Move, Offer, Plan, Sighting, When};
+use nexus_domain::command::decisions::Motion;
+use nexus_domain::command::meetings::Mode;
+use nexus_domain::command::tasks::Metadata;
+use nexus_domain::command::{
+    BoardCommand, Category, ChatCommand, Client, Command, ConversationCommand, DecisionCommand,
+    DueKind, PrincipleCommand, ReminderCommand, Room, RoomCommand, SystemCommand,
+};
+use nexus_domain::rejection::Thing;
+use nexus_domain::reply::IdRange;
+use nexus_domain::rooms::gates::Gate;
+use nexus_domain::{Entry, MemoryStore, Rejection, Reply, due, testing};
+
+use super::{Said, base, fourth};
+
+/// How many commands of teams there are, each move and sighting counted.
+pub(crate) const COMMANDS: usize = 33;
+
+const ANNA: &str = "person:anna";
+const ADA: &str = "claude:ada";
+
+/// Returns a number for each command, as do the next four.
+pub(crate) fn room(command: &RoomCommand) -> usize {
+    match command {
+        RoomCommand::Enter { .. } => 0,
+        RoomCommand::Gates { .. } => 1,
+    }
+}
+
+pub(crate) fn decision(command: &DecisionCommand) -> usize {
+    match command {
+        DecisionCommand::Open(_) => 2,
+        DecisionCommand::Vote { .. } => 3,
+        DecisionCommand::Settle { .. } => 4,
+        DecisionCommand::Reopen { .. } => 5,
+    }
+}
+
+pub(crate) fn reminder(command: &ReminderCommand) -> usize {
+    match command {
+        ReminderCommand::Set { .. } => 6,
+        ReminderCommand::Cancel(_) => 7,
+    }
+}
+
+pub(crate) fn principle(command: &PrincipleCommand) -> usize {
+    match command {
+        PrincipleCommand::Learn { .. } => 8,
+        PrincipleCommand::Pin(_) => 9,
+        PrincipleCommand::Retire(_) => 10,
+    }
+}
+
+pub(crate) fn board(command: &BoardCommand) -> usize {
+    match command {
+        BoardCommand::Create(_) => 11,
+        BoardCommand::Offer(_) => 12,
+        BoardCommand::Limit(_) => 13,
+        BoardCommand::Rest(_) => 14,
+        BoardCommand::Saw { what, .. } => match what {
+            Sighting::Progress => 15,
+            Sighting::Cost => 16,
+            Sighting::Began(_) => 17,
+            Sighting::Ended { .. } => 18,
+            Sighting::Failed { .. } => 19,
+        },
+        BoardCommand::Move { what, .. } => match what {
+            Move::Confirm => 20,
+            Move::Claim => 21,
+            Move::Renew => 22,
+            Move::Release => 23,
+            Move::HandIn(_) => 24,
+            Move::Accept => 25,
+            Move::Return => 26,
+            Move::Assign { .. } => 27,
+            Move::Depend(_) => 28,
+            Move::Cancel => 29,
+            Move::Reopen => 30,
+            Move::Promise { .. } => 31,
+            Move::Decline => 32,
+        },
+    }
+}
+
+/// Returns the replies that came with this version, with each gate and stage.
+pub(crate) fn replies() -> Vec<Reply> {
+    let unread = IdRange { after: 3, upto: 300 };
+    let stages = [
+        Stage::Unconfirmed,
+        Stage::Waiting,
+        Stage::Ready,
+        Stage::InProgress,
+        Stage::Review,
+        Stage::Escalated,
+        Stage::Done,
+        Stage::Cancelled,
+    ];
+    let mut all = vec![Reply::Numbered { id: 300 }];
+    all.extend(Gate::ALL.map(|gate| Reply::Held { gate, room: dev(), unread }));
+    all.extend(stages.map(|stage| Reply::Moved { stage, epoch: 300 }));
+    all
+}
+
+/// Returns the refusals that did.
+pub(crate) fn refusals() -> [Rejection; 3] {
+    [Thing::Decision, Thing::Reminder, Thing::Lesson]
+        .map(|thing| Rejection::NotFound { id: "x".into(), thing: Some(thing) })
+}
+
+/// Returns the log. It ends with the timers of its first minute, each at its time.
+pub(crate) fn log() -> Vec<Entry> {
+    let said =
+        [fourth::begin(5), rooms(), by_hand(), by_machine(), open_tasks(), decisions(), notes()];
+    let mut entries = base::entries((2u64..).zip(said.concat()), u64::MAX);
+    let mut store = MemoryStore::default();
+    for batch in testing::batches(&entries, 0) {
+        testing::apply_batch(&mut store, batch).unwrap();
+    }
+    while let Some(first) = due::first(&store).unwrap().filter(|first| first.due < 60_000) {
+        let due::Due { due, kind, id, generation } = first;
+        let fire = Command::System(SystemCommand::Fire { due, kind, id, generation });
+        let index = entries.last().unwrap().index + 1;
+        let mut entry = base::entries([(index, ("", fire))].into_iter(), u64::MAX).remove(0);
+        let later = due.saturating_sub(entry.stamp.tick);
+        entry.stamp.tick += later;
+        entry.stamp.at += later;
+        testing::apply_batch(&mut store, std::slice::from_ref(&entry)).unwrap().remove(0).unwrap();
+        entries.push(entry);
+    }
+    entries
+}
+
+fn dev() -> Room {
+    Room::Meeting("dev".into())
+}
+
+fn after(millis: u64) -> When {
+    When { millis, is_from_now: true }
+}
+
+fn evidence() -> Evidence {
+    Evidence { files: vec!["cart.rs".into()], diff: "+sum".into(), output: "2 passed".into() }
+}
+
+fn plan(plan: Plan) -> Said {
+    let plan = Plan { title: "Cart".into(), criteria: vec!["it sums".into()], ..plan };
+    (ANNA, Command::Board(BoardCommand::Create(Box::new(plan))))
+}
+
+fn step(by: &'static str, task: u64, what: Move) -> Said {
+    let epoch = (what == Move::Renew).then_some(1);
+    (by, Command::Board(BoardCommand::Move { task, epoch, text: "for a reason".into(), what }))
+}
+
+fn rooms() -> Vec<Said> {
+    let register = ConversationCommand::Register {
+        client: Client::Claude,
+        cwd: "/shop".into(),
+        incarnation: 7,
+    };
+    let enter = RoomCommand::Enter { name: "dev".into(), topic: "Shop".into(), mode: Mode::Async };
+    let send = |text: &str| {
+        Command::Chat(ChatCommand::Send {
+            room: dev(),
+            text: text.into(),
+            category: Category::None,
+        })
+    };
+    vec![
+        ("", Command::System(SystemCommand::Upgrade { to: 5 })),
+        (ADA, Command::Conversation(register)),
+        (ADA, Command::Room(enter)),
+        (ANNA, Command::Room(RoomCommand::Gates { room: Room::Global, on: true })),
+        (ADA, send("hello")),
+        (ANNA, send("@claude@shop go")),
+        (ADA, send("@anna yes")),
+        (ADA, send("@anna yes")),
+        (ADA, send("@anna yes")),
+    ]
+}
+
+fn by_hand() -> Vec<Said> {
+    vec![
+        plan(Plan {
+            text: Some("Keep it small.".into()),
+            owner: Some(ADA.into()),
+            approver: Some("anna".into()),
+            is_risky: true,
+            project: "shop".into(),
+            room: Some("dev".into()),
+            lease_ticks: Some(70_000),
+            tokens_max: Some(300),
+            metadata: Some(Metadata { json: "{}".into(), target: "t".into() }),
+            ..Plan::default()
+        }),
+        step(ANNA, 1, Move::Confirm),
+        step(ADA, 1, Move::Renew),
+        step(ANNA, 1, Move::Promise { by: Some(ADA.into()), at: Some(after(9_000)) }),
+        step(ADA, 1, Move::Promise { by: None, at: None }),
+        step(ADA, 1, Move::Release),
+        step(ADA, 1, Move::Claim),
+        step(ADA, 1, Move::HandIn(Evidence::default())),
+        step(ADA, 1, Move::HandIn(evidence())),
+        step(ANNA, 1, Move::Return),
+        step(ADA, 1, Move::HandIn(evidence())),
+        step(ANNA, 1, Move::Accept),
+    ]
+}
+
+fn by_machine() -> Vec<Said> {
+    let (project, folder, agent) = ("shop".into(), "/shop".into(), "codex".into());
+    let offer = Offer { project, folder, agent, most: 2, is_free: true };
+    let fire =
+        SystemCommand::Fire { due: 0, kind: DueKind::HandOut, id: "board".into(), generation: 0 };
+    let saw = |epoch, what| {
+        ("", Command::Board(BoardCommand::Saw { task: 2, epoch, tokens: Some(70), what }))
+    };
+    vec![
+        plan(Plan { needs: vec![1], approver: Some(ADA.into()), ..Plan::default() }),
+        (ANNA, Command::Board(BoardCommand::Offer(offer))),
+        ("", Command::System(fire)),
+        saw(1, Sighting::Began("codex:new".into())),
+        saw(1, Sighting::Progress),
+        saw(1, Sighting::Cost),
+        saw(1, Sighting::Ended { text: "Here.".into(), evidence: evidence() }),
+        step(ADA, 2, Move::Accept),
+        step(ANNA, 2, Move::Reopen),
+        saw(2, Sighting::Failed { why: "stopped".into(), was_stopped: true }),
+        (ANNA, Command::Board(BoardCommand::Limit(Some(70_000)))),
+        ("", Command::Board(BoardCommand::Rest(true))),
+    ]
+}
+
+fn open_tasks() -> Vec<Said> {
+    vec![
+        plan(Plan::default()),
+        step(ANNA, 3, Move::Assign { owner: Some(ADA.into()), tokens_max: Some(300) }),
+        step(ADA, 3, Move::Promise { by: None, at: Some(after(9_000)) }),
+        plan(Plan::default()),
+        step(ANNA, 4, Move::Depend(vec![3])),
+        step(ANNA, 4, Move::Promise { by: Some(ADA.into()), at: Some(after(9_000)) }),
+        step(ADA, 4, Move::Decline),
+        plan(Plan::default()),
+        step(ANNA, 5, Move::Cancel),
+        plan(Plan { owner: Some(ADA.into()), lease_ticks: Some(40_000), ..Plan::default() }),
+    ]
+}
+
+fn decisions() -> Vec<Said> {
+    let open = |ticks| {
+        DecisionCommand::Open(Motion {
+            room: dev(),
+            question: "Colour?".into(),
+            options: vec!["red".into(), "blue".into()],
+            default: "blue".into(),
+            ticks,
+            percent: 51,
+            criterion: "contrast".into(),
+        })
+    };
+    let said = [
+        (ANNA, open(70_000)),
+        (ANNA, DecisionCommand::Settle { decision: 1, option: "red".into() }),
+        (ANNA, DecisionCommand::Reopen { decision: 1, evidence: "it fades".into() }),
+        (
+            ADA,
+            DecisionCommand::Vote { decision: 1, round: 2, option: "2".into(), why: "calm".into() },
+        ),
+        (ADA, open(40_000)),
+        (ADA, open(70_000)),
+    ];
+    said.map(|(by, command)| (by, Command::Decision(command))).into()
+}
+
+fn notes() -> Vec<Said> {
+    let remind = |at| {
+        (
+            ANNA,
+            Command::Reminder(ReminderCommand::Set {
+                to: Some(ADA.into()),
+                text: "tea".into(),
+                at,
+            }),
+        )
+    };
+    let learn = |text: &str| {
+        (ADA, Command::Principle(PrincipleCommand::Learn { task: 1, text: text.into() }))
+    };
+    vec![
+        remind(after(5_000)),
+        remind(after(6_000)),
+        remind(When { millis: 1_800_000_000_000, is_from_now: false }),
+        (ADA, Command::Reminder(ReminderCommand::Cancel(2))),
+        learn("Test first."),
+        learn("Test last."),
+        learn("Ask."),
+        (ANNA, Command::Principle(PrincipleCommand::Pin(1))),
+        (ANNA, Command::Principle(PrincipleCommand::Retire(2))),
+    ]
+}
