@@ -5,6 +5,8 @@
 
 #![expect(clippy::unwrap_used, reason = "a test stops where it fails, helpers included")]
 
+#[path = "families/board.rs"]
+mod board;
 #[path = "families/cluster.rs"]
 mod cluster;
 #[path = "families/mail.rs"]
@@ -13,5 +15,7 @@ mod mail;
 mod meetings;
 #[path = "families/projects.rs"]
 mod projects;
+#[path = "families/rooms.rs"]
+mod rooms;
 #[path = "families/work.rs"]
 mod work;

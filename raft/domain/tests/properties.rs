@@ -4,11 +4,12 @@
 
 mod common;
 
-use nexus_domain::command::DueKind;
+use nexus_domain::command::{BoardCommand, DueKind, Origin};
 use nexus_domain::testing::{self, Random, Sequence};
 use nexus_domain::{
-    ClusterCommand, Command, Direction, Entry, KeyRange, MemoryStore, Read, Rejection, Reply,
-    RequestId, SystemCommand, codec, digest, invariants,
+    Actor, ClusterCommand, Command, Direction, Entry, KeyRange, MemoryStore, Overlay, Read,
+    Rejection, Reply, RequestId, SystemCommand, apply, board, cluster, codec, conversations,
+    digest, due, invariants,
 };
 use proptest::prelude::*;
 
@@ -19,7 +20,7 @@ const CASES: u32 = 24;
 const SEEDS: std::ops::Range<u64> = 7..11;
 
 /// The commands that must be done in them.
-const DONE: [&str; 62] = [
+const DONE: [&str; 79] = [
     "started",
     "clock_step",
     "fire",
@@ -82,6 +83,23 @@ const DONE: [&str; 62] = [
     "run_began",
     "run_ended",
     "session_move",
+    "room_enter",
+    "room_gates",
+    "board_create",
+    "board_move",
+    "board_saw",
+    "board_offer",
+    "board_limit",
+    "board_rest",
+    "decision_open",
+    "decision_vote",
+    "decision_settle",
+    "decision_reopen",
+    "reminder_set",
+    "reminder_cancel",
+    "principle_learn",
+    "principle_pin",
+    "principle_retire",
 ];
 
 /// The codes of refusals that must occur in them.
@@ -98,7 +116,7 @@ const REFUSED: [&str; 9] = [
 ];
 
 /// The timers that must find something to do in them.
-const FIRED: [DueKind; 18] = [
+const FIRED: [DueKind; 21] = [
     DueKind::Invite,
     DueKind::Requests,
     DueKind::Removal,
@@ -117,6 +135,9 @@ const FIRED: [DueKind; 18] = [
     DueKind::Events,
     DueKind::NodeDown,
     DueKind::Approval,
+    DueKind::HandOut,
+    DueKind::Decision,
+    DueKind::Alarm,
 ];
 
 /// A failure prints its seeds, which repeat it; a file of seeds would go stale.
@@ -140,6 +161,48 @@ fn one(store: &mut MemoryStore, entry: &Entry) -> (Result<Reply, Rejection>, boo
     let before = digest::read(store).unwrap().content;
     let mut outcomes = testing::apply_batch(store, std::slice::from_ref(entry)).unwrap();
     (outcomes.pop().unwrap(), digest::read(store).unwrap().content == before)
+}
+
+/// Returns an entry like another one, with a command that gets as far as its family.
+fn following(last: &Entry, node: u64, actor: Actor, command: Command) -> Entry {
+    let mut entry = last.clone();
+    (entry.index, entry.stamp.node) = (last.index + 1, node);
+    let proposal = &mut entry.proposal;
+    proposal.request = RequestId::Client(format!("after-{}", last.index));
+    (proposal.version, proposal.not_after) = (command.needs(), u64::MAX);
+    (proposal.actor, proposal.command) = (actor, command);
+    entry
+}
+
+/// Whatever lets a task find somebody sets the timer: without one, a look finds nothing.
+#[test]
+fn no_task_is_overlooked() {
+    let mut looks = 0;
+    for seed in (1..20).step_by(2) {
+        let mut sequence = Sequence::new(seed);
+        for _ in 0..1_500 {
+            let last = sequence.next().unwrap();
+            let mut state = Overlay::new(sequence.state());
+            let is_set = due::first(&state).unwrap().is_some_and(|first| first.due == 0);
+            if is_set || board::in_stage(&state, board::Stage::Ready).next().is_none() {
+                continue;
+            }
+            // This changes nothing, but sets the timer.
+            let node = cluster::members(&state).unwrap()[0].id;
+            let rests = board::workshops(&state).unwrap().get(&node).is_some_and(|it| it.rests);
+            let rest =
+                following(&last, node, Actor::Node, Command::Board(BoardCommand::Rest(rests)));
+            apply(&mut state, &rest, &mut Vec::new()).unwrap().unwrap();
+            let due::Due { due, kind, id, generation } = due::first(&state).unwrap().unwrap();
+            let fire = Command::System(SystemCommand::Fire { due, kind, id, generation });
+            let fired =
+                apply(&mut state, &following(&rest, node, Actor::Node, fire), &mut Vec::new());
+            assert_eq!(fired.unwrap(), Ok(Reply::Fired { changed: 0 }), "seed {seed}: {last:?}");
+            looks += 1;
+        }
+        assert_eq!(invariants::check(sequence.state()).unwrap(), [""; 0], "seed {seed}");
+    }
+    assert!(looks > 1_000, "only {looks} looks");
 }
 
 #[test]
@@ -246,6 +309,29 @@ proptest! {
             }
         }
         prop_assert!(repeated > 50, "only {repeated} were repeated");
+    }
+
+    #[test]
+    fn anything_from_a_teammate_is_answered(
+        seed: u64, commands in proptest::collection::vec(common::team::command(), 60),
+    ) {
+        // The logs of odd seeds begin with the newest state version.
+        let mut entries = testing::entries(seed | 1, 200);
+        let (mut store, _) = run(&entries, seed);
+        let (mut entry, mut random) = (entries.pop().unwrap(), Random::new(seed));
+        let callers = conversations::list(&store, 100).unwrap();
+        for command in commands {
+            let caller = random.one(&callers).unwrap();
+            let is_called = command.origin() == Origin::Caller;
+            let actor = if is_called { Actor::Caller(caller.id.clone()) } else { Actor::Node };
+            entry = following(&entry, caller.home, actor, command);
+            let (outcome, same) = one(&mut store, &entry);
+            prop_assert!(outcome.is_ok() || same, "{entry:?} gave {outcome:?}");
+            let kept = outcome.as_ref().map_or_else(codec::encode_value, codec::encode_value);
+            prop_assert!(kept.len() <= nexus_domain::limits::OUTCOME_BYTES_MAX, "{outcome:?}");
+            let found = invariants::check(&store).unwrap();
+            prop_assert!(found.is_empty(), "after {entry:?}: {found:#?}");
+        }
     }
 
     #[test]

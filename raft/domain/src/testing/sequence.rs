@@ -3,6 +3,7 @@
 mod agents;
 mod meetings;
 mod projects;
+mod team;
 mod work;
 
 use alloc::format;
@@ -177,6 +178,9 @@ impl Sequence {
             let member = self.some_member();
             let command = self.fire();
             return self.make(member, Actor::Node, command);
+        }
+        if let Some(proposal) = self.teamwork() {
+            return proposal;
         }
         let going_on = match self.random.below(100) {
             // The same call again, with or without other contents.

@@ -3,6 +3,7 @@
 mod agents;
 mod meetings;
 mod projects;
+pub(crate) mod team;
 mod work;
 
 use nexus_domain::command::{
@@ -57,13 +58,16 @@ fn system() -> BoxedStrategy<SystemCommand> {
         Just(DueKind::Events),
         Just(DueKind::NodeDown),
         Just(DueKind::Approval),
+        Just(DueKind::HandOut),
+        Just(DueKind::Decision),
+        Just(DueKind::Alarm),
     ];
     prop_oneof![
         (number(), number(), any::<u32>(), text()).prop_map(|(boot, nonce, supports, software)| {
             SystemCommand::Started { boot, nonce, supports, software }
         }),
         number().prop_map(|at| SystemCommand::ClockStep { at }),
-        (0..5u32).prop_map(|to| SystemCommand::Upgrade { to }),
+        (0..6u32).prop_map(|to| SystemCommand::Upgrade { to }),
         (number(), kind, text(), number()).prop_map(|(due, kind, id, generation)| {
             SystemCommand::Fire { due, kind, id, generation }
         }),
@@ -161,6 +165,7 @@ pub(crate) fn command() -> BoxedStrategy<Command> {
         work::mail().prop_map(Command::Mail),
         projects::revise().prop_map(Command::Revise),
         agents::agents().prop_map(Command::Agents),
+        team::command(),
     ]
     .boxed()
 }

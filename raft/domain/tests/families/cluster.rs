@@ -64,6 +64,19 @@ impl Cluster {
         cluster
     }
 
+    /// Creates one of state version 5, with the person pia.
+    pub(crate) fn of_team() -> Self {
+        let mut cluster = Self::new();
+        let started =
+            SystemCommand::Started { boot: 0, nonce: 0, supports: 5, software: "".into() };
+        cluster.run("", Command::System(started));
+        for to in 2..=5 {
+            cluster.run("", Command::System(SystemCommand::Upgrade { to }));
+        }
+        cluster.register("person:pia", Client::Other, 1);
+        cluster
+    }
+
     /// Makes an entry; without an actor it comes from the node itself.
     fn entry(&mut self, actor: &str, command: Command) -> Entry {
         self.index += 1;

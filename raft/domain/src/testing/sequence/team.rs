@@ -1,0 +1,221 @@
+//! What a team does in a seed's log: mostly what brings a task or decision a step further, and now
+//! and then anything, by anybody.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::vec::Vec;
+use alloc::{format, vec};
+
+use super::Sequence;
+use crate::board::{Stage, Work};
+use crate::command::board::{Evidence, Move, Offer, Plan, Sighting, When};
+use crate::command::decisions::Motion;
+use crate::command::meetings::Mode;
+use crate::command::{
+    BoardCommand, Category, ChatCommand, Client, Command, DecisionCommand, PrincipleCommand,
+    ReminderCommand, Room, RoomCommand,
+};
+use crate::entry::{Actor, NodeId, Proposal};
+use crate::{FIFTH_VERSION, conversations, decisions, system, tables, tasks};
+
+const PERSON: &str = "person:0";
+
+impl Sequence {
+    /// Makes about every fourth proposal, once the state version allows it.
+    pub(super) fn teamwork(&mut self) -> Option<(NodeId, Proposal)> {
+        if system::state_version(&self.state).ok()? < FIFTH_VERSION || !self.random.chance(25) {
+            return None;
+        }
+        let mut by = self.teammate();
+        let command = match self.random.below(20) {
+            0..=2 => self.room_command(),
+            3..=5 => Command::Decision(self.decision_command(&mut by)),
+            6 => Command::Reminder(self.reminder_command()),
+            7 => Command::Board(self.workshop_command()),
+            8..=9 => Command::Board(self.plan()),
+            _ => {
+                let newest = tasks::list(&self.state, None, None, 12).ok()?.tasks.into_iter();
+                let cards: Vec<_> = newest.filter_map(|task| Some((task.id, task.work?))).collect();
+                match self.random.one(&cards) {
+                    None => Command::Board(self.plan()),
+                    Some((
+                        task,
+                        work @ Work { started: Some(started), stage: Stage::InProgress, .. },
+                    )) => {
+                        let saw = Command::Board(self.sighting(*task, work.epoch));
+                        return Some(self.make(self.place(started.node)?, Actor::Node, saw));
+                    }
+                    Some((task, work)) => self.task_command(*task, work, &mut by),
+                }
+            }
+        };
+        if matches!(command, Command::Board(BoardCommand::Rest(_))) {
+            let place = self.some_member();
+            return Some(self.make(place, Actor::Node, command));
+        }
+        let home = conversations::caller_row(&self.state, &by).ok()?.map_or(0, |row| row.home);
+        if !tables::MEMBERS.has(&self.state, home).ok()? {
+            let register = self.register(if by == PERSON { Client::Other } else { Client::Claude });
+            let place = self.some_member();
+            return Some(self.make(place, Actor::Caller(by), register));
+        }
+        Some(self.speak(by, command))
+    }
+
+    fn teammate(&mut self) -> String {
+        if self.random.chance(40) {
+            PERSON.into()
+        } else {
+            format!("claude:{}", self.random.below(3))
+        }
+    }
+
+    fn maybe_teammate(&mut self) -> Option<String> {
+        self.random.chance(30).then(|| self.teammate())
+    }
+
+    /// Returns one of the last numbers that a counter has given.
+    fn lately(&mut self, counter: &str) -> u64 {
+        let last = tables::TALLY.get(&self.state, counter).ok().flatten().unwrap_or_default();
+        last.saturating_sub(self.random.below(2))
+    }
+
+    fn team_room(&mut self) -> Room {
+        if self.random.chance(40) { Room::Global } else { Room::Meeting("dev".into()) }
+    }
+
+    fn soon(&mut self) -> When {
+        When { millis: self.random.below(9_000_000), is_from_now: self.random.chance(90) }
+    }
+
+    fn room_command(&mut self) -> Command {
+        let room = self.team_room();
+        match self.random.below(8) {
+            0..=1 => Command::Room(RoomCommand::Enter {
+                name: "dev".into(),
+                topic: String::new(),
+                mode: Mode::Async,
+            }),
+            2 => Command::Room(RoomCommand::Gates { room, on: self.random.chance(50) }),
+            _ => {
+                let text = format!("@0 and @name{}", self.random.below(5));
+                Command::Chat(ChatCommand::Send { room, text, category: Category::None })
+            }
+        }
+    }
+
+    fn decision_command(&mut self, by: &mut String) -> DecisionCommand {
+        let decision = self.lately("decisions_opened");
+        let option = format!("{}", self.random.below(3));
+        let known = decisions::decision(&self.state, decision).ok().flatten();
+        match (self.random.below(8), known) {
+            (0, _) | (_, None) => DecisionCommand::Open(Motion {
+                room: self.team_room(),
+                question: "Which?".into(),
+                options: vec!["this".into(), "that".into()],
+                default: String::new(),
+                ticks: self.random.below(9_000_000),
+                percent: if self.random.chance(50) { 10 } else { 51 },
+                criterion: String::new(),
+            }),
+            (1, _) => DecisionCommand::Settle { decision, option },
+            (2, _) => DecisionCommand::Reopen { decision, evidence: option },
+            (_, Some(known)) => {
+                *by = self.random.one(&known.voters).unwrap_or(by).clone();
+                let round = known.round.saturating_sub(self.random.chance(10).into());
+                DecisionCommand::Vote { decision, round, option, why: String::new() }
+            }
+        }
+    }
+
+    fn reminder_command(&mut self) -> ReminderCommand {
+        if self.random.chance(40) {
+            return ReminderCommand::Cancel(self.lately("reminders_set"));
+        }
+        ReminderCommand::Set { to: self.maybe_teammate(), text: "tea".into(), at: self.soon() }
+    }
+
+    fn workshop_command(&mut self) -> BoardCommand {
+        match self.random.below(6) {
+            0 => BoardCommand::Limit(self.random.chance(30).then_some(1_000)),
+            1 => BoardCommand::Rest(self.random.chance(30)),
+            number => BoardCommand::Offer(Offer {
+                project: "shop".into(),
+                folder: "/shop".into(),
+                agent: "codex".into(),
+                most: u32::try_from(number.saturating_sub(2)).unwrap_or_default(),
+                is_free: false,
+            }),
+        }
+    }
+
+    fn needs(&mut self) -> Vec<u64> {
+        let last = tables::TASK_TOTALS.get(&self.state, ()).ok().flatten().unwrap_or_default().last;
+        (0..self.random.below(2)).map(|_| last.saturating_sub(self.random.below(4))).collect()
+    }
+
+    fn plan(&mut self) -> BoardCommand {
+        BoardCommand::Create(Box::new(Plan {
+            title: "Build it".into(),
+            criteria: vec!["it works".into()],
+            owner: self.maybe_teammate(),
+            approver: self.maybe_teammate(),
+            needs: self.needs(),
+            is_risky: self.random.chance(15),
+            lease_ticks: self.random.chance(30).then_some(60_000),
+            tokens_max: self.random.chance(20).then_some(100),
+            ..Plan::default()
+        }))
+    }
+
+    fn evidence(&mut self) -> Evidence {
+        let output = if self.random.chance(70) { "3 passed" } else { "will do" };
+        Evidence { output: output.into(), ..Evidence::default() }
+    }
+
+    fn sighting(&mut self, task: u64, epoch: u64) -> BoardCommand {
+        let what = match self.random.below(8) {
+            0 => Sighting::Progress,
+            1 => Sighting::Cost,
+            2 => Sighting::Began(format!("claude:{}", self.random.below(6))),
+            3 => Sighting::Failed { why: "it broke".into(), was_stopped: self.random.chance(30) },
+            _ => Sighting::Ended { text: "Here.".into(), evidence: self.evidence() },
+        };
+        BoardCommand::Saw { task, epoch, tokens: Some(self.random.below(150)), what }
+    }
+
+    fn task_command(&mut self, task: u64, work: &Work, by: &mut String) -> Command {
+        let asked = if work.stage == Stage::InProgress { &work.owner } else { &work.reviewer };
+        if let Some(asked) = asked
+            && self.random.chance(80)
+        {
+            by.clone_from(asked);
+        }
+        let what = match (self.random.below(24), work.stage) {
+            (0, _) => Move::Renew,
+            (1, _) => Move::Release,
+            (2, _) => Move::Cancel,
+            (3, _) => Move::Decline,
+            (4..=5, _) => Move::Promise { by: self.maybe_teammate(), at: Some(self.soon()) },
+            (6, _) | (_, Stage::Waiting) => Move::Depend(self.needs()),
+            (7, _) | (_, Stage::Escalated) => {
+                Move::Assign { owner: self.maybe_teammate(), tokens_max: None }
+            }
+            (8, _) | (_, Stage::Unconfirmed) => Move::Confirm,
+            (_, Stage::Ready) => Move::Claim,
+            (_, Stage::InProgress) => Move::HandIn(self.evidence()),
+            (9..=13, Stage::Review) => Move::Return,
+            (_, Stage::Review) => Move::Accept,
+            (9..=11, _) => Move::Reopen,
+            (number, Stage::Done | Stage::Cancelled) => {
+                return Command::Principle(match number {
+                    12..=14 => PrincipleCommand::Pin(self.lately("lessons_learnt")),
+                    15..=17 => PrincipleCommand::Retire(self.lately("lessons_learnt")),
+                    _ => PrincipleCommand::Learn { task, text: format!("rule {number}") },
+                });
+            }
+        };
+        let epoch = Some(work.epoch.saturating_sub(self.random.chance(5).into()));
+        Command::Board(BoardCommand::Move { task, epoch, text: "for good reasons".into(), what })
+    }
+}

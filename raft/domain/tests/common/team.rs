@@ -1,0 +1,168 @@
+//! Generators of commands about rooms, the board, decisions, reminders and principles.
+
+use nexus_domain::command::board::{Evidence, Move, Offer, Plan, Sighting, When};
+use nexus_domain::command::decisions::Motion;
+use nexus_domain::command::meetings::Mode;
+use nexus_domain::command::{
+    BoardCommand, Command, DecisionCommand, PrincipleCommand, ReminderCommand, Room, RoomCommand,
+};
+use proptest::collection::vec;
+use proptest::prelude::*;
+
+/// Generates any of them.
+pub(crate) fn command() -> BoxedStrategy<Command> {
+    let rooms = prop_oneof![
+        (text(), text()).prop_map(|(name, topic)| RoomCommand::Enter {
+            name,
+            topic,
+            mode: Mode::Async
+        }),
+        (room(), any::<bool>()).prop_map(|(room, on)| RoomCommand::Gates { room, on }),
+    ];
+    let reminders = prop_oneof![
+        (maybe(text()), text(), when()).prop_map(|(to, text, at)| ReminderCommand::Set {
+            to,
+            text,
+            at
+        }),
+        number().prop_map(ReminderCommand::Cancel),
+    ];
+    let principles = prop_oneof![
+        (number(), text()).prop_map(|(task, text)| PrincipleCommand::Learn { task, text }),
+        number().prop_map(PrincipleCommand::Pin),
+        number().prop_map(PrincipleCommand::Retire),
+    ];
+    prop_oneof![
+        1 => rooms.prop_map(Command::Room),
+        5 => board().prop_map(Command::Board),
+        2 => decision().prop_map(Command::Decision),
+        1 => reminders.prop_map(Command::Reminder),
+        1 => principles.prop_map(Command::Principle),
+    ]
+    .boxed()
+}
+
+/// Mostly a harmless one: with so many fields, the first check would refuse nearly all else.
+fn text() -> BoxedStrategy<String> {
+    prop_oneof![2 => "dev|this|that|claude:[0-2]|for good reasons", 1 => super::text()].boxed()
+}
+
+fn number() -> BoxedStrategy<u64> {
+    prop_oneof![3 => 1..8u64, 1 => Just(60_000), 2 => super::number()].boxed()
+}
+
+fn maybe<T: std::fmt::Debug + 'static>(some: BoxedStrategy<T>) -> BoxedStrategy<Option<T>> {
+    proptest::option::weighted(0.2, some).boxed()
+}
+
+fn small() -> BoxedStrategy<u32> {
+    prop_oneof![3 => 0..3u32, 1 => any::<u32>()].boxed()
+}
+
+fn room() -> BoxedStrategy<Room> {
+    prop_oneof![Just(Room::Global), text().prop_map(Room::Meeting)].boxed()
+}
+
+fn when() -> BoxedStrategy<When> {
+    (number(), any::<bool>()).prop_map(|(millis, is_from_now)| When { millis, is_from_now }).boxed()
+}
+
+fn evidence() -> BoxedStrategy<Evidence> {
+    (vec(text(), 0..3), text(), text())
+        .prop_map(|(files, diff, output)| Evidence { files, diff, output })
+        .boxed()
+}
+
+fn plan() -> BoxedStrategy<Plan> {
+    let words = (text(), maybe(text()), vec(text(), 0..4), text());
+    let names = (maybe(text()), maybe(text()), maybe(text()));
+    let numbers = (vec(number(), 0..2), any::<bool>(), maybe(number()), maybe(number()));
+    (words, names, numbers)
+        .prop_map(|(words, (owner, approver, room), numbers)| {
+            let (title, text, criteria, project) = words;
+            let (needs, is_risky, lease_ticks, tokens_max) = numbers;
+            Plan {
+                title,
+                text,
+                criteria,
+                owner,
+                approver,
+                needs,
+                is_risky,
+                project,
+                room,
+                lease_ticks,
+                tokens_max,
+                metadata: None,
+            }
+        })
+        .boxed()
+}
+
+fn step() -> BoxedStrategy<Move> {
+    prop_oneof![
+        Just(Move::Confirm),
+        Just(Move::Claim),
+        Just(Move::Renew),
+        Just(Move::Release),
+        evidence().prop_map(Move::HandIn),
+        Just(Move::Accept),
+        Just(Move::Return),
+        (maybe(text()), maybe(number()))
+            .prop_map(|(owner, tokens_max)| Move::Assign { owner, tokens_max }),
+        vec(number(), 0..3).prop_map(Move::Depend),
+        Just(Move::Cancel),
+        Just(Move::Reopen),
+        (maybe(text()), proptest::option::of(when())).prop_map(|(by, at)| Move::Promise { by, at }),
+        Just(Move::Decline),
+    ]
+    .boxed()
+}
+
+fn board() -> BoxedStrategy<BoardCommand> {
+    let sighting = prop_oneof![
+        Just(Sighting::Progress),
+        Just(Sighting::Cost),
+        text().prop_map(Sighting::Began),
+        (text(), evidence()).prop_map(|(text, evidence)| Sighting::Ended { text, evidence }),
+        (text(), any::<bool>())
+            .prop_map(|(why, was_stopped)| Sighting::Failed { why, was_stopped }),
+    ];
+    let moves = (number(), maybe(number()), text(), step())
+        .prop_map(|(task, epoch, text, what)| BoardCommand::Move { task, epoch, text, what });
+    let saw = (number(), 0..3u64, maybe(number()), sighting)
+        .prop_map(|(task, epoch, tokens, what)| BoardCommand::Saw { task, epoch, tokens, what });
+    let offer = (text(), text(), text(), small(), any::<bool>()).prop_map(
+        |(project, folder, agent, most, is_free)| Offer { project, folder, agent, most, is_free },
+    );
+    prop_oneof![
+        3 => plan().prop_map(|plan| BoardCommand::Create(Box::new(plan))),
+        8 => moves,
+        2 => saw,
+        1 => offer.prop_map(BoardCommand::Offer),
+        1 => maybe(number()).prop_map(BoardCommand::Limit),
+        1 => any::<bool>().prop_map(BoardCommand::Rest),
+    ]
+    .boxed()
+}
+
+fn decision() -> BoxedStrategy<DecisionCommand> {
+    let motion =
+        (room(), text(), vec(text(), 1..4), maybe(text()), maybe(number()), small(), text());
+    let motion =
+        motion.prop_map(|(room, question, options, default, ticks, percent, criterion)| {
+            let (default, ticks) = (default.unwrap_or_default(), ticks.unwrap_or(1_000));
+            Motion { room, question, options, default, ticks, percent, criterion }
+        });
+    prop_oneof![
+        motion.prop_map(DecisionCommand::Open),
+        (number(), small(), text(), text()).prop_map(|(decision, round, option, why)| {
+            DecisionCommand::Vote { decision, round, option, why }
+        }),
+        (number(), text())
+            .prop_map(|(decision, option)| DecisionCommand::Settle { decision, option }),
+        (number(), text())
+            .prop_map(|(decision, evidence)| DecisionCommand::Reopen { decision, evidence }),
+    ]
+    .boxed()
+}

@@ -1,0 +1,112 @@
+//! What the board costs with many tasks.
+
+use nexus_domain::board::{self, Stage};
+use nexus_domain::command::board::{Evidence, Move, Plan, When};
+use nexus_domain::command::{
+    BoardCommand, Change, Client, Command, ConversationCommand, DueKind, Status,
+};
+use nexus_domain::{due, limits};
+
+use super::cluster::{Cluster, Cost};
+
+const PIA: &str = "person:pia";
+const ADA: &str = "claude:ada";
+
+fn plan(project: &str, needs: &[u64]) -> Command {
+    let (title, criteria) = ("Build it".into(), vec!["it works".into()]);
+    let plan =
+        Plan { title, criteria, project: project.into(), needs: needs.into(), ..Plan::default() };
+    Command::Board(BoardCommand::Create(Box::new(plan)))
+}
+
+fn step(task: u64, what: Move) -> Command {
+    Command::Board(BoardCommand::Move { task, epoch: None, text: "for good reasons".into(), what })
+}
+
+fn listen() -> Command {
+    let changes = vec![Change { id: ADA.into(), status: Status::Listening, title: String::new() }];
+    Command::Conversation(ConversationCommand::Transition { changes })
+}
+
+/// Returns the cost of a command, and of each entry that hands out tasks after it.
+fn with_handing(cluster: &mut Cluster, actor: &str, command: Command) -> Vec<Cost> {
+    let mut costs = vec![cluster.cost(actor, command)];
+    while due::first(&cluster.store).unwrap().is_some_and(|due| due.kind == DueKind::HandOut) {
+        let fire = cluster.first_due().unwrap();
+        costs.push(cluster.cost("", fire));
+    }
+    costs
+}
+
+fn filled(count: usize, project: &str) -> Cluster {
+    let mut cluster = Cluster::of_team();
+    cluster.register(ADA, Client::Claude, 1);
+    for _ in 0..count {
+        cluster.run(PIA, plan(project, &[]));
+    }
+    cluster
+}
+
+/// Returns the costs of commands and queries on a board with so many ready tasks.
+fn board_cost(count: usize) -> Vec<Cost> {
+    let mut cluster = filled(count, "");
+    let evidence = Evidence { files: vec!["a.rs".into()], ..Evidence::default() };
+    let at = Some(When { millis: 60_000, is_from_now: true });
+    let commands = [
+        (PIA, plan("", &[])),
+        (PIA, plan("", &[1])),
+        ("", listen()),
+        (ADA, step(1, Move::Renew)),
+        (ADA, step(1, Move::Promise { by: None, at })),
+        (ADA, step(1, Move::HandIn(evidence))),
+        (PIA, step(1, Move::Accept)),
+        (ADA, step(9, Move::Claim)),
+        (ADA, step(9, Move::Release)),
+        (PIA, step(7, Move::Depend(vec![8]))),
+        (PIA, step(8, Move::Cancel)),
+    ];
+    let mut costs: Vec<_> = commands
+        .into_iter()
+        .flat_map(|(by, command)| with_handing(&mut cluster, by, command))
+        .collect();
+    let column = |stage| {
+        cluster.look(|state| board::in_stage(state, stage).take(20).try_for_each(|it| it.map(drop)))
+    };
+    let looks = [
+        column(Stage::Ready),
+        column(Stage::InProgress),
+        column(Stage::Done),
+        cluster.look(|state| board::delivery(state, 1)),
+        cluster.look(|state| board::is_in_focus(state, ADA)),
+    ];
+    costs.extend(looks.map(|read| Cost { read, changed: 0 }));
+    costs
+}
+
+#[test]
+fn the_board_costs_the_same_among_many() {
+    let (few, many) = (board_cost(100), board_cost(10_000));
+    assert_eq!(few, many);
+    assert!(few.iter().all(|cost| cost.read < 80 && cost.changed < 40), "{few:?}");
+}
+
+#[test]
+fn tasks_that_fit_nobody_are_looked_through_in_steps_and_not_for_each_new_one() {
+    let mut cluster = filled(2_500, "bank");
+    let costs = with_handing(&mut cluster, "", listen());
+    assert_eq!(costs.len(), 4);
+    assert!(costs.iter().all(|cost| cost.read < 2 * limits::team::WALK_MAX + 80), "{costs:?}");
+    let costs = with_handing(&mut cluster, PIA, plan("", &[]));
+    assert!(costs.iter().all(|cost| cost.read < 80), "{costs:?}");
+    assert!(board::is_in_focus(&cluster.store, ADA).unwrap());
+}
+
+#[test]
+fn the_search_for_a_cycle_is_bounded() {
+    let mut cluster = filled(2, "");
+    for last in 2..1_004 {
+        cluster.run(PIA, plan("", &[last]));
+    }
+    let refusal = cluster.refused(PIA, step(2, Move::Depend(vec![1])));
+    assert!(refusal.contains("over 1,000 tasks wait"), "{refusal}");
+}

@@ -1,0 +1,123 @@
+//! What gates and mentions promise for any talk. The seeds are fixed, so a failure repeats.
+
+use nexus_domain::command::meetings::Mode;
+use nexus_domain::command::{
+    Category, ChatCommand, Client, Command, ConversationCommand, Room, RoomCommand,
+};
+use nexus_domain::rooms::gates::{self, Gate};
+use nexus_domain::testing::Random;
+use nexus_domain::{Reply, chat, mail};
+
+use super::cluster::Cluster;
+
+const PIA: &str = "person:pia";
+
+fn send(room: &Room, text: &str) -> Command {
+    let (room, text) = (room.clone(), text.into());
+    Command::Chat(ChatCommand::Send { room, text, category: Category::None })
+}
+
+/// Returns the cap by the textbook: the mean and twice the deviation, rounded up.
+fn cap_in_floats(rounds: &[u32]) -> f64 {
+    if rounds.len() < 3 {
+        return 6.0;
+    }
+    let (count, all) = (rounds.len() as f64, rounds.iter().copied().map(f64::from));
+    let mean = all.clone().sum::<f64>() / count;
+    let variance = all.map(|round| (round - mean).powi(2)).sum::<f64>() / count;
+    // A whole number may come out a little above itself.
+    (mean + 2.0 * variance.sqrt() - 1e-9).ceil().clamp(6.0, 12.0)
+}
+
+#[test]
+fn the_cap_is_what_floats_would_give() {
+    for seed in 0..20_000 {
+        let mut random = Random::new(seed);
+        let (most, count) =
+            (random.below(12) + 1, random.below(if seed % 2 == 0 { 8 } else { 101 }));
+        let rounds: Vec<_> =
+            (0..count).map(|_| u32::try_from(random.below(most) + 1).unwrap()).collect();
+        assert_eq!(
+            f64::from(gates::cap(&rounds)),
+            cap_in_floats(&rounds),
+            "seed {seed}: {rounds:?}"
+        );
+    }
+}
+
+#[test]
+fn fifty_agents_that_answer_everything_stay_within_the_cap() {
+    let (room, mut met, mut longest) = (Room::Meeting("dev".into()), Vec::new(), 0);
+    for seed in 0..8 {
+        let (mut cluster, mut random) = (Cluster::of_team(), Random::new(seed));
+        for agent in (0..50).map(|number| format!("claude:{number}")) {
+            cluster.register(&agent, Client::Claude, 1);
+            let enter =
+                RoomCommand::Enter { name: "dev".into(), topic: "".into(), mode: Mode::Active };
+            cluster.run(&agent, Command::Room(enter));
+        }
+        let (mut rounds, mut word, mut present_until) = (Vec::new(), 0, 0);
+        let passed = |cluster: &Cluster, word| {
+            u32::try_from(chat::last_id(&cluster.store, &room).unwrap() - word).unwrap()
+        };
+        for _ in 0..1_500 {
+            cluster.tick += if random.below(200) == 0 { 600_000 } else { random.below(200) };
+            if random.chance(seed) {
+                rounds.extend(Some(passed(&cluster, word)).filter(|count| *count > 0));
+                rounds.drain(..rounds.len().saturating_sub(100));
+                cluster.run(PIA, send(&room, "go on"));
+                word = chat::last_id(&cluster.store, &room).unwrap();
+                present_until = cluster.tick + 600_000;
+            }
+            // One of them is much faster than the others.
+            let agent = format!("claude:{}", random.below(60).saturating_sub(10));
+            if random.chance(60) {
+                cluster.run(
+                    &agent,
+                    Command::Chat(ChatCommand::Take { room: room.clone(), limit: 500 }),
+                );
+            }
+            let text = format!("answer {}", random.below(30));
+            if let Reply::Held { gate, .. } = cluster.run(&agent, send(&room, &text)) {
+                met.push(gate);
+            }
+            let most = if cluster.tick < present_until { cap_in_floats(&rounds) } else { 12.0 };
+            let count = passed(&cluster, word);
+            assert!(f64::from(count) <= most, "seed {seed}: {count} passed after {rounds:?}");
+            longest = longest.max(count);
+        }
+    }
+    assert_eq!(Gate::ALL.map(|gate| met.contains(&gate)), [true; 5], "a gate held nothing");
+    assert_eq!(longest, 12, "the ceiling was never reached");
+}
+
+#[test]
+fn a_message_reaches_exactly_those_whom_it_names() {
+    let names = ["ada", "ada.b", "ada@shop", "ada@shop#2", "a_d-a"];
+    let mut cluster = Cluster::of_team();
+    for name in names {
+        let id = format!("claude:{name}");
+        cluster.register(&id, Client::Claude, 1);
+        let profile =
+            ConversationCommand::SetProfile { name: Some(name.into()), note: None, title: None };
+        cluster.run(&id, Command::Conversation(profile));
+    }
+    let mentions = ["@%", "@%.", "@%...", "(@%)", "**@%**", "@%'s", "@%:", "请@%看", "\"@%?\""];
+    let others = ["%", "me@%", "@%x", "@%.org", "@ %", "@@%", "%@", "@", "@.", "🙂\0"];
+    let unread =
+        |cluster: &Cluster, name| mail::unread(&cluster.store, &format!("claude:{name}")).unwrap();
+    for seed in 0..1_000 {
+        let (mut random, mut text, mut named) = (Random::new(seed), String::new(), Vec::new());
+        for _ in 0..=random.below(12) {
+            let (name, is_meant) = (*random.one(&names).unwrap(), random.chance(25));
+            named.extend(is_meant.then_some(name));
+            let word = random.one(if is_meant { &mentions[..] } else { &others }).unwrap();
+            let word = word.replace('%', name);
+            text.push_str(&if random.chance(20) { word.to_uppercase() } else { word });
+            text.push_str(random.one(&[" ", "\n", ",", "\u{a0}"]).unwrap());
+        }
+        let wanted = names.map(|name| unread(&cluster, name) + u64::from(named.contains(&name)));
+        cluster.run(PIA, send(&Room::Global, &text));
+        assert_eq!(names.map(|name| unread(&cluster, name)), wanted, "seed {seed}: {text:?}");
+    }
+}
