@@ -13,8 +13,8 @@ use crate::process::Setup;
 pub const SESSION: &str = "5f0c1d2e-0000-4000-8000-0000000000a1";
 
 /// Says its first word at once, and the rest when the file `go` is there, if it is told to wait.
-/// Told `clock`, it says the time until then; given a task, it notes that in `done.txt` and waits.
-/// What was said goes into the session's file, as the real program does it.
+/// Told `clock`, it says the time until then; given a task, it notes that in `done.txt`, uses 100
+/// tokens, and waits. What was said goes into the session's file, as the real program does it.
 const AGENT: &str = r#"#!/bin/sh
 home=$(dirname "$0")/..
 if [ "$1" = --version ]; then echo "2.1.0 (Claude Code)"; exit; fi
@@ -31,11 +31,17 @@ same="\"session_id\":\"$session\""
 delta='"type":"content_block_delta","index":0,"delta":{"type":"text_delta","text":"Look"}'
 echo "{\"type\":\"system\",\"subtype\":\"init\",$same,\"model\":\"m\"}"
 echo "{\"type\":\"stream_event\",\"event\":{$delta},\"parent_tool_use_id\":null,$same}"
+name=$(pwd -P | tr -c 'A-Za-z0-9\n' -)
+file="$home/.claude/projects/$name/$session.jsonl"
+mkdir -p "${file%/*}"
 case "$told" in
   wait*) while [ ! -e "$home/go" ]; do sleep 0.05; done ;;
   Task*)
     echo "${told%%:*}" >> done.txt
     told=worked
+    cost="\"id\":\"first_$$\",\"content\":[],\"usage\":{\"input_tokens\":60,\"output_tokens\":40}"
+    at="\"timestamp\":\"$(date -u +%FT%T.%3NZ)\",\"sessionId\":\"$session\",\"cwd\":\"$PWD\""
+    echo "{\"type\":\"assistant\",\"message\":{$cost},$at}" >> "$file"
     while [ ! -e "$home/go" ] && [ -d "$home" ]; do sleep 0.05; done
     ;;
   clock*)
@@ -55,9 +61,6 @@ esac
 words="[{\"type\":\"text\",\"text\":\"Looking at: $told\"}]"
 said="\"message\":{\"id\":\"msg_$$\",\"role\":\"assistant\",\"content\":$words}"
 asked="\"message\":{\"role\":\"user\",\"content\":\"$told\"}"
-name=$(pwd -P | tr -c 'A-Za-z0-9\n' -)
-file="$home/.claude/projects/$name/$session.jsonl"
-mkdir -p "${file%/*}"
 for line in "\"type\":\"user\",$asked" "\"type\":\"assistant\",$said"; do
   echo "{$line,\"sessionId\":\"$session\",\"cwd\":\"$PWD\"}" >> "$file"
 done

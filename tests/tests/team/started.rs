@@ -63,3 +63,31 @@ async fn a_machine_starts_as_many_as_it_offers_and_goes_on_after_a_restart() {
     anna(&node, &["task", "confirm", "1"]).await;
     is_in(&node, "1", "review").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_task_and_a_day_end_at_their_limits() {
+    let home = Home::new();
+    let shop = home.path().join("shop");
+    repository(&shop).await;
+    let mut setup = home.setup();
+    // A zone in which it is about noon, so that the day lasts.
+    let hour = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() / 3600 % 24;
+    setup.variables.push(("TZ".into(), format!("MID{:+}", hour.cast_signed() - 12)));
+    let mut node = Node::with("desk", setup);
+    node.start(&[]).await;
+    for_teams(&node).await;
+    anna(&node, &["task", "offer", shop.to_str().unwrap()]).await;
+    anna(&node, &["task", "add", "Costly", "-a", "it shuts", "--max-tokens", "50"]).await;
+    has(&is_in(&node, "1", "escalated").await.to_string(), "tokens");
+    wait::until("its agent stopped", LIMIT, async || {
+        let view = node.http().get("/api/coding").await.unwrap();
+        (view["runs"][0]["status"] == "stopped").then_some(()).ok_or(view)
+    })
+    .await;
+
+    has(&anna(&node, &["task", "limit", "100"]).await, "used up");
+    anna(&node, &["task", "add", "Later", "-a", "it shuts"]).await;
+    is_in(&node, "2", "ready").await;
+    anna(&node, &["task", "limit", "101"]).await;
+    at_work(&node, "2").await;
+}
