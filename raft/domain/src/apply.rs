@@ -33,7 +33,7 @@ use crate::reply::Reply;
 use crate::requests::{self, Floor, Known, Outcome, Record};
 use crate::store::{Fault, Overlay, Store};
 use crate::{
-    agents, board, chat, cluster, decisions, documents, mail, meetings, principles, projects,
+    agents, board, bus, chat, cluster, decisions, documents, mail, meetings, principles, projects,
     reminders, revisions, rooms, system, tasks,
 };
 
@@ -206,6 +206,7 @@ fn run_command(
         Command::Decision(command) => decisions::run(context, command),
         Command::Reminder(command) => reminders::run(context, command),
         Command::Principle(command) => principles::run(context, command),
+        Command::Bus(command) => bus::run(context, command),
     };
     match done {
         Ok(reply) => {

@@ -6,6 +6,7 @@
 
 pub mod agents;
 pub mod board;
+pub mod bus;
 mod chat;
 mod cluster;
 mod conversations;
@@ -28,6 +29,7 @@ use minicbor::{Decode, Encode};
 
 pub use crate::command::agents::AgentCommand;
 pub use crate::command::board::BoardCommand;
+pub use crate::command::bus::BusCommand;
 pub use crate::command::chat::{Category, ChatCommand, Room};
 pub use crate::command::cluster::{ClusterCommand, Role, Timing};
 pub use crate::command::conversations::{Change, Client, ConversationCommand, Status};
@@ -94,6 +96,9 @@ pub enum Command {
     /// Lessons and principles.
     #[n(15)]
     Principle(#[n(0)] PrincipleCommand),
+    /// Agents of 0xAgent.
+    #[n(16)]
+    Bus(#[n(0)] BusCommand),
 }
 
 /// Who may propose a command to the leader.
@@ -127,7 +132,8 @@ impl Command {
             | Self::Room(_)
             | Self::Decision(_)
             | Self::Reminder(_)
-            | Self::Principle(_) => Origin::Caller,
+            | Self::Principle(_)
+            | Self::Bus(_) => Origin::Caller,
         }
     }
 
@@ -155,7 +161,8 @@ impl Command {
             | Self::Board(_)
             | Self::Decision(_)
             | Self::Reminder(_)
-            | Self::Principle(_) => Cow::Borrowed(self),
+            | Self::Principle(_)
+            | Self::Bus(_) => Cow::Borrowed(self),
         }
     }
 
@@ -167,7 +174,8 @@ impl Command {
             | Self::Board(_)
             | Self::Decision(_)
             | Self::Reminder(_)
-            | Self::Principle(_) => crate::FIFTH_VERSION,
+            | Self::Principle(_)
+            | Self::Bus(_) => crate::FIFTH_VERSION,
             Self::System(command) if command.is_fifth() => crate::FIFTH_VERSION,
             Self::Agents(_) => crate::FOURTH_VERSION,
             Self::System(command) if command.is_fourth() => crate::FOURTH_VERSION,
@@ -207,6 +215,7 @@ impl Command {
             Self::Decision(command) => command.kind(),
             Self::Reminder(command) => command.kind(),
             Self::Principle(command) => command.kind(),
+            Self::Bus(command) => command.kind(),
         }
     }
 }

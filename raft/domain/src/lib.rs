@@ -25,7 +25,7 @@
 //!    places: messages are in its inbox, facts about messages and turns in its notices, and news of
 //!    meetings is derived from their rows by [`meetings::news`]. On these stand [`rooms`],
 //!    [`board`], [`decisions`], [`reminders`] and [`principles`], which tell whom it concerns by
-//!    mail.
+//!    mail; [`bus`] lets the agents of 0xAgent take part in them.
 //! 6. [`codec`], [`digest`], [`limits`], [`invariants`]: encoding, comparison between nodes,
 //!    bounds, and what must always hold; `names` and `texts`: formats that families share.
 //!
@@ -71,6 +71,7 @@ mod alarms;
 pub mod apply;
 pub mod board;
 pub mod bodies;
+pub mod bus;
 mod calendar;
 pub mod chat;
 pub mod clock;

@@ -110,6 +110,9 @@ pub enum Subject {
     /// A reminder is due.
     #[n(7)]
     Reminder(#[n(0)] u64),
+    /// Its text is an envelope for an agent of the bus.
+    #[n(8)]
+    Envelope,
 }
 
 /// A message's text.

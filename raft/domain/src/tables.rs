@@ -16,6 +16,7 @@ use minicbor::{Decode, Encode};
 use crate::agents::{Approval, Holder};
 use crate::board::{History, Step, Workshop};
 use crate::bodies::{Chunk, Storage, Upload};
+use crate::bus::Agent;
 use crate::chat::{Cursor, Message, Pruning, RoomState};
 use crate::clock::Clock;
 use crate::cluster::{ClusterRow, Invite, Member, Signers, Voters};
@@ -231,6 +232,13 @@ pub(crate) const WORKSHOPS: Table<u64, Workshop> = Table::new(0x75);
 pub(crate) const ALARMS: Table<(u64, u8, u64), ()> = Table::new(0x76);
 /// The tick of the timer for the first of those, one row.
 pub(crate) const ALARM_TICK: Table<(), u64> = Table::new(0x77);
+
+/// Agents of the bus, by their conversation.
+pub(crate) const BUS_AGENTS: Table<String, Agent> = Table::new(0x78);
+/// The envelopes of their newest broadcasts: the time of the message, its number, its room.
+pub(crate) const BROADCASTS: Table<(u64, u64, String), String> = Table::new(0x79);
+/// The keys of those, in a ring.
+pub(crate) const BROADCAST_ORDER: Table<u64, (u64, u64, String)> = Table::new(0x7a);
 
 /// A room in a key: its kind and its id (empty for the global chat).
 pub(crate) type RoomKey = (u8, String);

@@ -83,6 +83,7 @@ fn number(command: &Command) -> usize {
         Command::Decision(command) => COMMANDS + logs::fifth::decision(command),
         Command::Reminder(command) => COMMANDS + logs::fifth::reminder(command),
         Command::Principle(command) => COMMANDS + logs::fifth::principle(command),
+        Command::Bus(command) => COMMANDS + logs::fifth::COMMANDS + logs::bus::number(command),
     }
 }
 
@@ -138,7 +139,7 @@ fn every_command_keeps_its_bytes() {
     }
     assert_eq!(
         covered.len(),
-        COMMANDS + logs::fifth::COMMANDS,
+        COMMANDS + logs::fifth::COMMANDS + logs::bus::COMMANDS,
         "a command is missing in the logs: {covered:?}"
     );
 }
@@ -159,7 +160,7 @@ fn every_row_keeps_its_bytes() {
         .chain(0x56..0x5d)
         .chain(0x60..0x63)
         .chain(0x68..0x6f)
-        .chain(0x70..0x78)
+        .chain(0x70..0x7b)
         .collect();
     assert_eq!(tables, all, "every table is filled");
 }

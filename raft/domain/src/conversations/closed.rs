@@ -140,10 +140,11 @@ fn rows_of(state: &impl Read, id: &str) -> Result<usize, Fault> {
         .saturating_add(team_rows(state, id)?))
 }
 
-/// Returns how many rows gates and the board have of a conversation.
+/// Returns how many rows gates, the board and the bus have of a conversation.
 fn team_rows(state: &impl Read, id: &str) -> Result<usize, Fault> {
     let voice = tables::VOICES.has(state, (chat::room_key(&Room::Global), id))?;
-    Ok(usize::from(voice).saturating_add(tables::HISTORIES.has(state, id)?.into()))
+    let rows = [voice, tables::HISTORIES.has(state, id)?, tables::BUS_AGENTS.has(state, id)?];
+    Ok(rows.into_iter().filter(|is_there| *is_there).count())
 }
 
 /// Removes a conversation with everything that belongs to it; returns how many rows were deleted.
@@ -161,6 +162,7 @@ fn forget(state: &mut impl Store, row: &CallerRow) -> Result<usize, Fault> {
     chat::forget_reader(state, id)?;
     mail::forget(state, id)?;
     tables::HISTORIES.discard(state, id)?;
+    tables::BUS_AGENTS.discard(state, id)?;
     let notices = notices::forget(state, id)?;
     let watches = turns::forget(state, id)?;
     Ok(notices.saturating_add(watches).saturating_add(7).saturating_add(of_team))

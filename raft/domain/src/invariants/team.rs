@@ -1,4 +1,4 @@
-//! What must hold for gates, decisions, alarms and principles.
+//! What must hold for gates, decisions, alarms, principles and the bus.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -15,16 +15,29 @@ use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::{FIFTH_VERSION, reminders, system, tables};
 
 pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    let all = KeyRange { start: tables::TALLY.all().start, ..tables::ALARM_TICK.all() };
+    let all = KeyRange { start: tables::TALLY.all().start, ..tables::BROADCAST_ORDER.all() };
     if system::state_version(state)? < FIFTH_VERSION
         && state.scan(all, Direction::Forward).next().is_some()
     {
         found.push("team: has rows before its state version".into());
     }
     gates(state, found)?;
+    bus(state, found)?;
     decisions(state, found)?;
     alarms(state, found)?;
     lessons(state, found)
+}
+
+fn bus(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    for (id, _) in crate::bus::agents(state)? {
+        if !tables::CALLERS.has(state, &id)? {
+            found.push(format!("agent {id}: there is no such conversation"));
+        }
+    }
+    if super::count(state, &tables::BROADCASTS)? != super::count(state, &tables::BROADCAST_ORDER)? {
+        found.push("broadcasts: are not those of their ring".into());
+    }
+    Ok(())
 }
 
 fn gates(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {

@@ -57,7 +57,7 @@ fn may_wake(context: &mut Context<'_, impl Store>, room: &Room) -> Result<bool, 
 
 /// Returns the names behind each `@` that begins a word. Names have one themselves, as addresses
 /// do.
-fn names_in(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn names_in(text: &str) -> impl Iterator<Item = &str> {
     let text = if text.contains('@') { text } else { "" };
     let words = text.split(|letter| !names::is_allowed(letter));
     let names = words.filter_map(|word| word.strip_prefix('@'));

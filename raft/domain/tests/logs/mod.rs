@@ -4,6 +4,7 @@
 //! family does not change the lines of an earlier one.
 
 mod base;
+pub(crate) mod bus;
 pub(crate) mod fifth;
 pub(crate) mod fourth;
 pub(crate) mod meetings;
@@ -29,7 +30,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 8] {
+pub(crate) fn all() -> [Log; 9] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -40,5 +41,6 @@ pub(crate) fn all() -> [Log; 8] {
         Log { prefix: "v3/", entries: third::log(), shared: 0 },
         Log { prefix: "v4/", entries: fourth::log(), shared: 0 },
         Log { prefix: "v5/", entries: fifth::log(), shared: 0 },
+        Log { prefix: "v5/bus-", entries: bus::log(), shared: 0 },
     ]
 }

@@ -1,0 +1,328 @@
+//! The bus: agents of 0xAgent are conversations, their channels are named rooms, and their relays
+//! are mail. Here is only what those lack: cards, the envelopes of broadcasts, and
+//! acknowledgements.
+//!
+//! The ids of envelopes are not request ids. An agent sends more than a thousand a day, and a
+//! message that was held has to pass later under the same id.
+
+#[cfg(test)]
+mod tests;
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::board::{self, Stage};
+use crate::command::board::Move;
+use crate::command::bus::{Deed, Marks};
+use crate::command::meetings::Mode;
+use crate::command::{
+    BoardCommand, BusCommand, Category, Change, ConversationCommand, MailCommand, MeetingCommand,
+    Room, RoomCommand, Status,
+};
+use crate::context::{Context, Stop};
+use crate::limits::{self, team};
+use crate::mail::{self, Subject};
+use crate::rejection::Rejection;
+use crate::reply::Reply;
+use crate::rooms::{self, mentions};
+use crate::store::{Direction, Fault, Read, Store};
+use crate::tables::{self, BROADCAST_ORDER, BROADCASTS, BUS_AGENTS};
+use crate::{chat, conversations, decisions, meetings, names, people, reminders, tally, texts};
+
+/// What the id of an agent's conversation begins with.
+pub const PREFIX: &str = "bus:";
+
+/// How many agents there are, since all are in one room; another one is refused.
+const AGENTS_MAX: usize = limits::MEETING_MEMBERS_MAX;
+/// In how many rooms one is, since it leaves all in one entry; another one is refused.
+const ROOMS_MAX: usize = 64;
+/// How long a card is: all are listed at once.
+const CARD_CHARS_MAX: usize = 8_000;
+/// How long a URL or the id of an envelope is.
+const LINE_CHARS_MAX: usize = 300;
+/// How many envelopes of an agent are known again; a retry comes long before so many others.
+const SENT_MAX: usize = 128;
+/// How many broadcasts keep their envelopes; of older ones there is the text.
+const BROADCASTS_MAX: u64 = 4_096;
+
+/// An agent in the directory.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Agent {
+    /// Where it says that it listens; no node calls that.
+    #[n(0)]
+    pub url: String,
+    /// What it says about itself, as JSON.
+    #[n(1)]
+    pub card: Option<String>,
+    /// Its newest envelopes, oldest first: id, hash, answer.
+    #[n(2)]
+    sent: Vec<(String, u64, Reply)>,
+}
+
+impl Agent {
+    /// Returns the id of the envelope that became a direct message.
+    #[must_use]
+    pub fn envelope_of(&self, message: u64) -> Option<&str> {
+        let is_it = |reply: &Reply| matches!(reply, Reply::Sent { id, .. } if *id == message);
+        self.sent.iter().find(|(.., reply)| is_it(reply)).map(|(id, ..)| id.as_str())
+    }
+}
+
+/// Returns an agent, by the id of its conversation.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn agent(state: &impl Read, id: &str) -> Result<Option<Agent>, Fault> {
+    BUS_AGENTS.get(state, id)
+}
+
+/// Returns all agents, with the ids of their conversations.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn agents(state: &impl Read) -> Result<Vec<(String, Agent)>, Fault> {
+    BUS_AGENTS.rows(state, BUS_AGENTS.all(), Direction::Forward).collect()
+}
+
+/// Returns the rooms that an agent has joined, closed ones too.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn rooms_of(state: &impl Read, id: &str) -> Result<Vec<String>, Fault> {
+    let range = tables::INVOLVED.beginning::<String>(id);
+    let mut found = Vec::new();
+    for key in tables::INVOLVED.keys(state, range, Direction::Forward) {
+        let (_, room) = key?;
+        if found.len() < ROOMS_MAX
+            && rooms::is_named(&room)
+            && meetings::is_kept(state, &room)?
+            && tables::MEETING_MEMBERS.has(state, (&room, id))?
+        {
+            found.push(room);
+        }
+    }
+    Ok(found)
+}
+
+/// Returns the envelope of a message that was a broadcast.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn envelope(
+    state: &impl Read,
+    room: &Room,
+    message: &chat::Message,
+) -> Result<Option<String>, Fault> {
+    BROADCASTS.get(state, (message.at, message.id, rooms::id_of(room)))
+}
+
+/// Returns whether a text mentions a conversation, which then has a letter about it.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn is_mentioned(state: &impl Read, text: &str, id: &str) -> Result<bool, Fault> {
+    for name in mentions::names_in(text).take(team::MENTIONS_MAX) {
+        if people::called(state, name)?.is_some_and(|row| row.id == id) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+pub(crate) fn run(
+    context: &mut Context<'_, impl Store>,
+    command: &BusCommand,
+) -> Result<Reply, Stop> {
+    match command {
+        BusCommand::Arrive { name, url, card } => arrive(context, name, url, card.as_deref()),
+        BusCommand::Depart { is_evicted } => depart(context, *is_evicted),
+        BusCommand::Open { room, channel } => open(context, room, channel),
+        BusCommand::Close(room) => close(context, room),
+        BusCommand::Send { id, hash, deed } => send(context, id, *hash, deed),
+        BusCommand::Acknowledge(marks) => acknowledge(context, marks),
+    }
+}
+
+/// Returns the caller's row of the directory, or the refusal.
+fn own(context: &Context<'_, impl Store>) -> Result<Agent, Stop> {
+    let what = "caller: is not on the bus; register it first";
+    Ok(agent(context.state, &context.caller()?.id)?.ok_or_else(|| Rejection::forbidden(what))?)
+}
+
+fn arrive(
+    context: &mut Context<'_, impl Store>,
+    name: &str,
+    url: &str,
+    card: Option<&str>,
+) -> Result<Reply, Stop> {
+    let id = &context.caller()?.id;
+    if !id.starts_with(PREFIX) {
+        return Err(Rejection::invalid("caller", "must begin with bus:").into());
+    }
+    texts::check_length("url", url, LINE_CHARS_MAX)?;
+    texts::check_length("card", card.unwrap_or_default(), CARD_CHARS_MAX)?;
+    let before = agent(context.state, id)?;
+    if before.is_none()
+        && BUS_AGENTS.count(context.state, BUS_AGENTS.all(), AGENTS_MAX)? >= AGENTS_MAX
+    {
+        return Err(Rejection::full("agents: the bus has 200, which is the limit; stop one").into());
+    }
+    let is_taken =
+        |name: &str| Ok(tables::NAMES.get(context.state, name)?.is_some_and(|it| it != *id));
+    let name = names::free(name, name, '#', limits::NAME_CHARS_MAX, is_taken)?;
+    conversations::run(
+        context,
+        &ConversationCommand::SetProfile { name, note: None, title: None },
+    )?;
+    let after =
+        Agent { url: url.into(), card: card.map(String::from), ..before.unwrap_or_default() };
+    BUS_AGENTS.put(context.state, id, &after)?;
+    set_status(context, Status::Listening)
+}
+
+fn depart(context: &mut Context<'_, impl Store>, is_evicted: bool) -> Result<Reply, Stop> {
+    own(context)?;
+    let id = &context.caller()?.id;
+    for meeting in rooms_of(context.state, id)? {
+        // Leaving changes the caller's row.
+        let row = tables::CALLERS.must(context.state, id)?;
+        let (state, events) = (&mut *context.state, &mut *context.events);
+        let context = &mut Context { state, events, caller: Some(&row), ..*context };
+        meetings::run(context, &MeetingCommand::Leave { meeting })?;
+    }
+    BUS_AGENTS.delete(context.state, id)?;
+    if is_evicted {
+        tally::count(context.state, "bus_evicted")?;
+    }
+    set_status(context, Status::Offline)
+}
+
+fn set_status(context: &mut Context<'_, impl Store>, status: Status) -> Result<Reply, Stop> {
+    let change = Change { id: context.caller()?.id.clone(), status, title: String::new() };
+    conversations::run(context, &ConversationCommand::Transition { changes: [change].into() })
+}
+
+fn open(context: &mut Context<'_, impl Store>, room: &str, channel: &str) -> Result<Reply, Stop> {
+    let id = &context.caller()?.id;
+    if !id.starts_with(PREFIX) {
+        return rooms::open(context, room, channel).map(|()| Reply::Done);
+    }
+    own(context)?;
+    let joined = rooms_of(context.state, id)?;
+    if joined.len() >= ROOMS_MAX && !joined.iter().any(|other| other == room) {
+        return Err(Rejection::full("channel: an agent is in at most 64; leave one").into());
+    }
+    let (name, topic) = (room.into(), channel.into());
+    rooms::run(context, &RoomCommand::Enter { name, topic, mode: Mode::Active })
+}
+
+fn close(context: &mut Context<'_, impl Store>, room: &str) -> Result<Reply, Stop> {
+    if !rooms::is_named(room) {
+        return Err(Rejection::invalid("channel", "must be a named room").into());
+    }
+    meetings::run(context, &MeetingCommand::End { meeting: room.into(), summary: String::new() })?;
+    for member in rooms::members(context.state, room)?.iter().filter(|id| id.starts_with(PREFIX)) {
+        tables::MEETING_MEMBERS.delete(context.state, (room, member))?;
+        tables::INVOLVED.discard(context.state, (member, room))?;
+    }
+    Ok(Reply::Done)
+}
+
+fn send(
+    context: &mut Context<'_, impl Store>,
+    id: &str,
+    hash: u64,
+    deed: &Deed,
+) -> Result<Reply, Stop> {
+    let (mut agent, caller) = (own(context)?, &context.caller()?.id);
+    texts::check_length("id", id, LINE_CHARS_MAX)?;
+    if let Some((.., reply)) = agent.sent.iter().find(|it| it.0 == id && it.1 == hash) {
+        return Ok(reply.clone());
+    }
+    let reply = match deed {
+        Deed::Say { room, text, envelope } => say(context, room, text, envelope.as_deref())?,
+        Deed::Mail(command) => mail::run(context, command)?,
+        Deed::Move { task, epoch, text, what } => move_task(context, *task, *epoch, text, what)?,
+        Deed::Decide(command) => decisions::run(context, command)?,
+        Deed::Remind(command) => reminders::run(context, command)?,
+        Deed::Answer(envelope) => {
+            mail::tell(context, caller, &Subject::Envelope, envelope, true)?;
+            Reply::Done
+        }
+    };
+    if matches!(reply, Reply::Held { .. }) {
+        return Ok(reply);
+    }
+    if !matches!(deed, Deed::Say { envelope: Some(_), .. }) {
+        tally::count(context.state, "bus_relays")?;
+    }
+    if !id.is_empty() {
+        agent.sent.push((id.into(), hash, reply.clone()));
+        agent.sent.drain(..agent.sent.len().saturating_sub(SENT_MAX));
+        BUS_AGENTS.put(context.state, caller, &agent)?;
+    }
+    Ok(reply)
+}
+
+fn say(
+    context: &mut Context<'_, impl Store>,
+    room: &Room,
+    text: &str,
+    envelope: Option<&str>,
+) -> Result<Reply, Stop> {
+    texts::check_length("envelope", envelope.unwrap_or_default(), limits::TEXT_CHARS_MAX)?;
+    let id = match chat::send(context, room, text, Category::Chat)? {
+        Ok(id) => id,
+        Err(held) => return Ok(held),
+    };
+    if let Some(envelope) = envelope {
+        let count = tally::count(context.state, "bus_broadcasts")?;
+        let place = count.checked_rem(BROADCASTS_MAX).unwrap_or_default();
+        if let Some((at, id, room)) = BROADCAST_ORDER.get(context.state, place)? {
+            BROADCASTS.delete(context.state, (at, id, &room))?;
+        }
+        let (at, room) = (context.now.at, rooms::id_of(room));
+        BROADCAST_ORDER.put(context.state, place, &(at, id, room.into()))?;
+        BROADCASTS.put(context.state, (at, id, room), &envelope.into())?;
+    }
+    Ok(Reply::Posted { id })
+}
+
+fn move_task(
+    context: &mut Context<'_, impl Store>,
+    task: u64,
+    epoch: Option<u64>,
+    text: &str,
+    what: &Move,
+) -> Result<Reply, Stop> {
+    let command = BoardCommand::Move { task, epoch, text: text.into(), what: what.clone() };
+    let reply = board::run(context, &command)?;
+    if let (Move::HandIn(_), Reply::Moved { stage: Stage::InProgress, epoch }) = (what, &reply) {
+        // An agent reads no answer to a response, and works only when it is asked.
+        let (to, text) = (&context.caller()?.id, format!("Task {task} needs evidence."));
+        mail::tell(context, to, &Subject::Work(task, *epoch), &text, true)?;
+    }
+    Ok(reply)
+}
+
+/// Moves cursors forward only, so a repetition changes nothing.
+fn acknowledge(context: &mut Context<'_, impl Store>, marks: &Marks) -> Result<Reply, Stop> {
+    own(context)?;
+    let reader = context.caller()?;
+    let count = marks.mail.saturating_sub(mail::next(context.state, &reader.id, 1)?.again.after);
+    if count > 0 {
+        mail::run(context, &MailCommand::Take { limit: u32::try_from(count).unwrap_or(u32::MAX) })?;
+        mail::mark_arrived(context, reader)?;
+    }
+    for (room, upto) in marks.rooms.iter().take(ROOMS_MAX) {
+        let room = Room::Meeting(room.clone());
+        let upto = chat::last_id(context.state, &room)?.min(*upto);
+        if chat::cursor(context.state, &room, &reader.id)?.is_some_and(|it| it.taken < upto) {
+            chat::move_reader(context.state, &room, reader, upto)?;
+        }
+    }
+    Ok(Reply::Done)
+}
