@@ -7,6 +7,7 @@ mod assets;
 mod backup;
 mod bodies;
 mod browsers;
+pub(crate) mod bus;
 mod cluster;
 mod coding;
 mod conditions;

@@ -34,6 +34,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::api::bus::BusPort;
 use crate::api::node::{self, Node};
 use crate::api::socket::{ClientConnection, HttpListener};
 use crate::api::{self, Bodies, Browsers, Guard, Handout, Limiter, Phones, Shared, Spool};
@@ -78,6 +79,8 @@ pub(crate) enum StartError {
     Port(#[from] PortError),
     #[error(transparent)]
     Entry(#[from] EntryError),
+    #[error("cannot listen on {0} (bus of the settings)")]
+    Bus(std::net::SocketAddr, #[source] std::io::Error),
     #[error("metrics cannot be set up")]
     Metrics(#[source] metrics_exporter_prometheus::BuildError),
     #[error("local state cannot be read")]
@@ -95,6 +98,10 @@ impl StartError {
             ),
             Self::Port(error) => Some(error.hint()),
             Self::Entry(error) => error.hint(),
+            Self::Bus(..) => Some(
+                "stop the registry of 0xAgent if it runs, or give a free port of this machine"
+                    .to_owned(),
+            ),
             Self::Folder(_) | Self::Settings(_) | Self::Metrics(_) | Self::Read(_) => None,
         }
     }
@@ -109,6 +116,7 @@ impl StartError {
 #[derive(Debug)]
 pub(crate) struct App {
     listener: TcpListener,
+    bus: Option<BusPort>,
     url: String,
     shared: Arc<Shared>,
     config: Config,
@@ -138,7 +146,7 @@ impl App {
         config.folder.make()?;
         let lock = config.folder.lock(started_at)?;
         let token = config.folder.token()?;
-        let listener = port::bind(config.http).await?;
+        let (listener, bus) = (port::bind(config.http).await?, bind_bus(&config).await?);
         let url = format!("http://{}", port::address(&listener, config.http)?);
         let metrics = telemetry::start_metrics().map_err(StartError::Metrics)?;
         let discovery = lan::start_discovery(&config, &clock, &jobs);
@@ -193,14 +201,15 @@ impl App {
         let questions = Questions::new(Programs::new(jobs.clone()), &agents);
         node.cluster.answer_with(Arc::new(questions));
         let shared = share(node, &config, (token, &url), &clock, &jobs);
-        Ok(Self { listener, url, shared, config, lock, jobs, clock, started_at })
+        Ok(Self { listener, bus, url, shared, config, lock, jobs, clock, started_at })
     }
 
     /// Serves, and says where in the data folder.
     pub(crate) fn spawn(self) -> Result<Running, StartError> {
-        let Self { listener, url, shared, config, mut lock, jobs, clock, started_at } = self;
+        let Self { listener, bus, url, shared, config, mut lock, jobs, clock, started_at } = self;
         let node = Arc::clone(&shared.node);
-        let served = serve(&jobs, listener, Arc::clone(&shared));
+        let mut served = vec![serve(&jobs, listener, Arc::clone(&shared))];
+        served.extend(bus.map(|bus| bus.serve(Arc::clone(&shared), &jobs)));
         jobs.spawn("lan", Arc::clone(&node.lan).follow(jobs.token()));
         jobs.spawn("presence", Arc::clone(&node.presence).run(jobs.clone(), jobs.token()));
         jobs.spawn("delivery", Arc::clone(&node.delivery).run(jobs.token()));
@@ -234,6 +243,12 @@ impl App {
         lock.serves_at(&url)?;
         Ok(Running { url, node, config, lock, jobs, served })
     }
+}
+
+/// Binds the port of the bus, if the settings name one.
+async fn bind_bus(config: &Config) -> Result<Option<BusPort>, StartError> {
+    let Some(bus) = &config.bus else { return Ok(None) };
+    BusPort::bind(bus).await.map(Some).map_err(|error| StartError::Bus(bus.address, error))
 }
 
 /// Puts together what all handlers share; the token and the URL are those for programs.
@@ -321,7 +336,7 @@ pub(crate) struct Running {
     config: Config,
     lock: Lock,
     jobs: Jobs,
-    served: watch::Receiver<bool>,
+    served: Vec<watch::Receiver<bool>>,
 }
 
 impl Running {
@@ -365,7 +380,11 @@ impl Running {
             tracing::warn!("{}", nexus_rt::error_chain(&error));
         }
         node.stopping.cancel();
-        let calls = served.wait_for(|ended| *ended);
+        let calls = async {
+            for port in &mut served {
+                port.wait_for(|ended| *ended).await.ok();
+            }
+        };
         if tokio::time::timeout(CALLS_LIMIT, calls).await.is_err() {
             tracing::warn!("some calls did not end in time and are cut off");
         }

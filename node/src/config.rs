@@ -134,6 +134,22 @@ pub(crate) enum LocalTrust {
     Open,
 }
 
+/// How the registry of 0xAgent is served.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Bus {
+    /// Where.
+    pub(crate) address: SocketAddr,
+    /// What every request has to bring; only on loopback there may be none.
+    pub(crate) token: Option<String>,
+}
+
+impl std::fmt::Debug for Bus {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        // The token must never appear in a log.
+        out.debug_struct("Bus").field("address", &self.address).finish_non_exhaustive()
+    }
+}
+
 /// Everything that a node is started with.
 #[derive(Debug, Clone)]
 pub(crate) struct Config {
@@ -183,6 +199,8 @@ pub(crate) struct Config {
     pub(crate) outbox: bool,
     /// The tools of `/mcp`.
     pub(crate) tools: ToolSet,
+    /// The registry of 0xAgent, if it is served.
+    pub(crate) bus: Option<Bus>,
     /// Where members may be.
     pub(crate) seeds: Vec<GivenSeed>,
     /// The invite code to join with.
@@ -257,6 +275,7 @@ impl Config {
             keeps_votes: settings.keeps_votes,
             outbox: settings.outbox,
             tools: settings.tools,
+            bus: settings.bus,
             seeds,
             join,
             new: flags.new,

@@ -9,6 +9,7 @@ pub(crate) mod agents;
 pub(crate) mod assets;
 mod backup;
 pub(crate) mod board;
+pub(crate) mod bus;
 pub(crate) mod caller;
 mod chat;
 pub(crate) mod cluster;

@@ -157,13 +157,13 @@ fn bearer_token(value: &str) -> Option<&str> {
 }
 
 /// Compares in constant time, so that the time reveals only whether the lengths are equal.
-fn constant_time_eq(given: &[u8], right: &[u8]) -> bool {
+pub(super) fn constant_time_eq(given: &[u8], right: &[u8]) -> bool {
     let difference = given.iter().zip(right).fold(0, |sum, (a, b)| sum | (a ^ b));
     given.len() == right.len() && std::hint::black_box(difference) == 0
 }
 
 /// Returns the host of `HOST:PORT`, `[IPV6]:PORT` or either without a port.
-fn host_of(authority: &str) -> &str {
+pub(super) fn host_of(authority: &str) -> &str {
     if let Some(rest) = authority.strip_prefix('[') {
         return rest.split(']').next().unwrap_or_default();
     }

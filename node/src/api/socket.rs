@@ -37,7 +37,12 @@ pub(crate) struct HttpListener {
 impl HttpListener {
     /// Wraps a bound listener.
     pub(crate) fn new(listener: TcpListener) -> Self {
-        Self { listener, permits: Arc::new(Semaphore::new(CONNECTIONS_MAX)) }
+        Self::up_to(listener, CONNECTIONS_MAX)
+    }
+
+    /// Wraps one that may have only so many connections.
+    pub(super) fn up_to(listener: TcpListener, connections_max: usize) -> Self {
+        Self { listener, permits: Arc::new(Semaphore::new(connections_max)) }
     }
 }
 
@@ -81,6 +86,11 @@ impl Connection {
             idle_timer,
             _permit: permit,
         }
+    }
+
+    /// Returns its socket.
+    pub(super) fn stream(&self) -> &TcpStream {
+        &self.stream
     }
 
     /// Returns what handlers know about it.

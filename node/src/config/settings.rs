@@ -16,7 +16,7 @@ use nexus_domain::limits;
 use serde_json::{Map, Value};
 
 use super::folder::{FolderError, advice as advice_for, write_whole};
-use super::{Advertised, GivenSeed, HTTP_DEFAULT, LocalTrust, check_cluster, check_name};
+use super::{Advertised, Bus, GivenSeed, HTTP_DEFAULT, LocalTrust, check_cluster, check_name};
 
 /// Every key, in the order of the documentation.
 const KEYS: &[&str] = &[
@@ -41,6 +41,8 @@ const KEYS: &[&str] = &[
     "availability",
     "tools",
     "seeds",
+    "bus",
+    "busToken",
 ];
 
 /// Keys of n2n-nexus that mean nothing here. The others have a meaning, or are [`HOST`] and
@@ -94,6 +96,7 @@ pub(crate) struct Settings {
     pub(crate) portable: Option<bool>,
     pub(crate) keeps_votes: bool,
     pub(crate) tools: ToolSet,
+    pub(crate) bus: Option<Bus>,
     pub(crate) seeds: Vec<GivenSeed>,
     /// What the user should know about them.
     pub(crate) warning: Option<String>,
@@ -146,6 +149,7 @@ impl Settings {
             portable: keys.switch("portable")?,
             keeps_votes: keys.keeps_votes()?,
             tools: keys.tools()?,
+            bus: keys.bus()?,
             seeds: keys.seeds()?,
             warning: keys.warning(),
         })
@@ -165,8 +169,9 @@ impl Settings {
         if after == before {
             return Ok(());
         }
+        let mode = if after.contains_key("busToken") { 0o600 } else { 0o644 };
         let text = format!("{:#}\n", Value::Object(after));
-        write_whole(path, text.as_bytes(), 0o644).map_err(SettingsError::Write)
+        write_whole(path, text.as_bytes(), mode).map_err(SettingsError::Write)
     }
 }
 
@@ -260,6 +265,24 @@ impl Keys<'_> {
         let shown = || Value::from(address.to_string());
         check_cluster(address).map_err(|right| self.against("cluster", &shown(), right))?;
         Ok(Some(address))
+    }
+
+    fn bus(&self) -> Result<Option<Bus>, SettingsError> {
+        let is_plain =
+            |token: &&str| !token.is_empty() && token.bytes().all(|it| it.is_ascii_graphic());
+        let token = self.get("busToken").map(|given| {
+            let right = "a text of ASCII letters, digits and signs, without spaces";
+            let wrong = || self.wrong("busToken", &Value::from("…"), right);
+            given.as_str().filter(is_plain).map(str::to_owned).ok_or_else(wrong)
+        });
+        let token = token.transpose()?;
+        let right = "\"ADDRESS:PORT\", such as \"127.0.0.1:9876\"";
+        let Some(address) = self.parsed::<SocketAddr>("bus", right)? else { return Ok(None) };
+        if token.is_none() && !address.ip().is_loopback() {
+            let right = "anybody on the network could call it; set busToken, or give 127.0.0.1";
+            return Err(self.against("bus", &Value::from(address.to_string()), right));
+        }
+        Ok(Some(Bus { address, token }))
     }
 
     fn name(&self) -> Result<Option<String>, SettingsError> {

@@ -356,6 +356,9 @@ fn expected_delivery(reader: &CallerRow, status: Status, wakes: bool) -> &'stati
         };
     }
     match status {
+        Status::Listening if reader.id.starts_with(nexus_domain::bus::PREFIX) => {
+            "within seconds: it polls for messages"
+        }
         Status::Listening | Status::Idle | Status::Working if reader.client == Client::Other => {
             "with the next answer that it gets from nexus: its program has no hooks"
         }

@@ -1,0 +1,82 @@
+//! What things are called on the bus, where any text is a name, and here.
+
+use data_encoding::HEXLOWER;
+use nexus_domain::bus::PREFIX;
+use nexus_domain::meetings::Meeting;
+use nexus_domain::rooms::gates::Gate;
+use nexus_domain::{chat, limits, rooms};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use sha2::{Digest as _, Sha256};
+
+use super::Failure;
+
+/// The channel that is always there.
+pub(super) const DEFAULT: &str = "default";
+/// As whom the cluster speaks to agents.
+pub(super) const GATEWAY: &str = "web-gateway";
+/// To whom a broadcast is addressed.
+pub(super) const EVERYBODY: &str = "broadcast";
+/// What the id of an envelope begins with that stands for a letter; the letter's id follows.
+pub(super) const LETTER: &str = "web-gateway-letter-";
+
+/// How long an agent's id is: with every byte escaped, it still fits that of a conversation.
+const AGENT_BYTES_MAX: usize = 64;
+/// What is escaped in it.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'@');
+
+/// Returns the id of an agent's conversation.
+pub(super) fn conversation(agent: &str) -> Result<String, Failure> {
+    if agent.is_empty() {
+        return Err(Failure::new(400, "Missing agentId"));
+    }
+    if agent.len() > AGENT_BYTES_MAX || [GATEWAY, EVERYBODY, chat::CLUSTER].contains(&agent) {
+        let rule =
+            "Invalid agentId: give at most 64 bytes, and not web-gateway, broadcast or n2n-nexus";
+        return Err(Failure::new(400, rule));
+    }
+    Ok(format!("{PREFIX}{}", utf8_percent_encode(agent, ESCAPED)).replace('%', "="))
+}
+
+/// Returns the agent that a conversation is, if it is one.
+pub(super) fn agent(conversation: &str) -> Option<String> {
+    let escaped = conversation.strip_prefix(PREFIX)?.replace('=', "%");
+    Some(percent_decode_str(&escaped).decode_utf8_lossy().into_owned())
+}
+
+/// Checks the name of a new channel, which becomes the topic of its room.
+pub(super) fn check_channel(channel: &str) -> Result<(), Failure> {
+    if channel.trim().is_empty() {
+        return Err(Failure::new(400, "Missing channel"));
+    }
+    if channel.chars().count() > limits::TOPIC_CHARS_MAX || channel.contains(char::is_control) {
+        return Err(Failure::new(400, "Invalid channel: give at most 200 characters on one line"));
+    }
+    Ok(())
+}
+
+/// Returns the room of a channel: of the same name, where a room can have that.
+pub(super) fn room(channel: &str) -> String {
+    let is_plain = |letter| matches!(letter, 'a'..='z' | '0'..='9' | '-' | '_');
+    let fits = channel.len() <= limits::NAME_CHARS_MAX && channel.chars().all(is_plain);
+    if fits && rooms::is_named(channel) && channel != "global" {
+        return channel.to_owned();
+    }
+    let plain = channel.to_ascii_lowercase().replace(|letter| !is_plain(letter), "");
+    format!("bus-{plain:.24}-{:.12}", HEXLOWER.encode(&Sha256::digest(channel)))
+}
+
+/// Returns the channel that a room is.
+pub(super) fn channel(meeting: &Meeting) -> &str {
+    if room(&meeting.topic) == meeting.id { &meeting.topic } else { &meeting.id }
+}
+
+/// Returns the status and the reason with which a gate holds a message.
+pub(super) fn reason(gate: Gate) -> (u16, &'static str) {
+    match gate {
+        Gate::Rate => (429, "rate"),
+        Gate::Repeated => (409, "verbatim"),
+        Gate::Unread => (409, "freshness"),
+        Gate::Lapping => (429, "lapping"),
+        Gate::Cap => (429, "hard_cap"),
+    }
+}

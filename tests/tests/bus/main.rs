@@ -1,0 +1,8 @@
+//! The registry of 0xAgent, called as its agents call it.
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "all of this is a test")]
+
+mod client;
+mod delivery;
+mod gates;
+mod registry;
+mod team;
