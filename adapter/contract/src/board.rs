@@ -218,6 +218,7 @@ pub struct BoardInput {
     pub text: Option<String>,
     /// The files that were made or changed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = limits::FILES_MAX), inner(length(max = limits::LINE_CHARS_MAX)))]
     #[schemars(transform = no_description)]
     pub files: Vec<String>,
     /// The changes.
@@ -235,6 +236,7 @@ pub struct BoardInput {
     /// The tasks that have to be done before.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(with = "Vec<KnownId>", transform = no_description)]
+    #[schemars(length(max = limits::NEEDS_MAX))]
     pub depends_on: Vec<String>,
     /// Promised date, or 2h.
     #[serde(default, skip_serializing_if = "Option::is_none")]

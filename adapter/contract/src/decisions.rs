@@ -57,6 +57,7 @@ pub struct DecideInput {
     pub question: Option<String>,
     /// 2 to 10 answers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = limits::OPTIONS_MAX), inner(length(max = limits::LINE_CHARS_MAX)))]
     #[schemars(transform = no_description)]
     pub options: Vec<String>,
     /// The one that holds if nobody decides; else the first.

@@ -140,3 +140,11 @@ pub const LINE_CHARS_MAX: u32 = 300;
 pub const OUTPUT_CHARS_MAX: u32 = 8_000;
 /// How long a diff is that is handed in.
 pub const DIFF_BYTES_MAX: u32 = 65_536;
+/// Criteria of a task.
+pub const CRITERIA_MAX: u32 = 20;
+/// Tasks on which one depends.
+pub const NEEDS_MAX: u32 = 16;
+/// Files that evidence names.
+pub const FILES_MAX: u32 = 100;
+/// Options of a decision.
+pub const OPTIONS_MAX: u32 = 10;

@@ -157,6 +157,7 @@ pub struct CreateTaskInput {
     pub ttl: Option<u64>,
     /// For acceptance; with these it is handed out (board).
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::CRITERIA_MAX), inner(length(max = limits::LINE_CHARS_MAX)))]
     pub criteria: Option<Vec<String>>,
     /// Who is to do it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -169,6 +170,7 @@ pub struct CreateTaskInput {
     /// The tasks that have to be done before.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(with = "Vec<KnownId>", transform = no_description)]
+    #[schemars(length(max = limits::NEEDS_MAX))]
     pub depends_on: Vec<String>,
     /// With a high one, a person confirms it first.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -97,6 +97,12 @@ fn optional_fields_may_be_null() {
         ("read_messages", "afterId"),
         ("stance", "note"),
         ("host_maintenance", "count"),
+        ("board", "taskId"),
+        ("room", "name"),
+        ("decide", "question"),
+        ("remind", "at"),
+        ("remind", "text"),
+        ("principles", "taskId"),
     ];
     assert_eq!(needed, expected);
 }
