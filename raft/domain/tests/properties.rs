@@ -17,10 +17,16 @@ use proptest::prelude::*;
 const CASES: u32 = 24;
 
 /// The seeds of the logs in which everything must happen at least once.
-const SEEDS: std::ops::Range<u64> = 7..11;
+const SEEDS: std::ops::Range<u64> = 7..15;
 
 /// The commands that must be done in them.
-const DONE: [&str; 79] = [
+const DONE: [&str; 85] = [
+    "bus_arrive",
+    "bus_depart",
+    "bus_open",
+    "bus_close",
+    "bus_send",
+    "bus_acknowledge",
     "started",
     "clock_step",
     "fire",

@@ -9,11 +9,12 @@ use alloc::{format, vec};
 use super::Sequence;
 use crate::board::{Stage, Work};
 use crate::command::board::{Evidence, Move, Offer, Plan, Sighting, When};
+use crate::command::bus::{Deed, Marks};
 use crate::command::decisions::Motion;
 use crate::command::meetings::Mode;
 use crate::command::{
-    BoardCommand, Category, ChatCommand, Client, Command, DecisionCommand, PrincipleCommand,
-    ReminderCommand, Room, RoomCommand,
+    BoardCommand, BusCommand, Category, ChatCommand, Client, Command, DecisionCommand,
+    PrincipleCommand, ReminderCommand, Room, RoomCommand,
 };
 use crate::entry::{Actor, NodeId, Proposal};
 use crate::{FIFTH_VERSION, conversations, decisions, system, tables, tasks};
@@ -21,18 +22,26 @@ use crate::{FIFTH_VERSION, conversations, decisions, system, tables, tasks};
 const PERSON: &str = "person:0";
 
 impl Sequence {
-    /// Makes about every fourth proposal, once the state version allows it.
+    /// Makes about every third proposal, once the state version allows it.
     pub(super) fn teamwork(&mut self) -> Option<(NodeId, Proposal)> {
-        if system::state_version(&self.state).ok()? < FIFTH_VERSION || !self.random.chance(25) {
+        if system::state_version(&self.state).ok()? < FIFTH_VERSION || !self.random.chance(32) {
             return None;
         }
         let mut by = self.teammate();
-        let command = match self.random.below(20) {
+        let command = match self.random.below(26) {
             0..=2 => self.room_command(),
             3..=5 => Command::Decision(self.decision_command(&mut by)),
             6 => Command::Reminder(self.reminder_command()),
             7 => Command::Board(self.workshop_command()),
             8..=9 => Command::Board(self.plan()),
+            10..=12 => {
+                by = format!("person:{}", self.random.below(3));
+                Command::Agents(self.decision())
+            }
+            13..=15 => {
+                by = format!("bus:{}", self.random.below(2));
+                Command::Bus(self.bus_command())
+            }
             _ => {
                 let newest = tasks::list(&self.state, None, None, 12).ok()?.tasks.into_iter();
                 let cards: Vec<_> = newest.filter_map(|task| Some((task.id, task.work?))).collect();
@@ -55,7 +64,11 @@ impl Sequence {
         }
         let home = conversations::caller_row(&self.state, &by).ok()?.map_or(0, |row| row.home);
         if !tables::MEMBERS.has(&self.state, home).ok()? {
-            let register = self.register(if by == PERSON { Client::Other } else { Client::Claude });
+            let register = self.register(if by.starts_with("claude:") {
+                Client::Claude
+            } else {
+                Client::Other
+            });
             let place = self.some_member();
             return Some(self.make(place, Actor::Caller(by), register));
         }
@@ -124,6 +137,24 @@ impl Sequence {
                 *by = self.random.one(&known.voters).unwrap_or(by).clone();
                 let round = known.round.saturating_sub(self.random.chance(10).into());
                 DecisionCommand::Vote { decision, round, option, why: String::new() }
+            }
+        }
+    }
+
+    fn bus_command(&mut self) -> BusCommand {
+        let number = self.random.below(9);
+        match self.random.below(12) {
+            0..=2 => BusCommand::Arrive { name: "guest".into(), url: String::new(), card: None },
+            3 => BusCommand::Depart { is_evicted: self.random.chance(50) },
+            4..=5 => BusCommand::Open { room: "dev".into(), channel: "Dev".into() },
+            6 => BusCommand::Close("dev".into()),
+            7..=8 => {
+                BusCommand::Acknowledge(Marks { mail: number, rooms: vec![("dev".into(), number)] })
+            }
+            _ => {
+                let (room, text) = (self.team_room(), format!("@guest word {number}"));
+                let deed = Deed::Say { room, text, envelope: Some("{}".into()) };
+                BusCommand::Send { id: format!("m{number}"), hash: self.random.below(2), deed }
             }
         }
     }
