@@ -223,7 +223,7 @@ fn close(context: &mut Context<'_, impl Store>, room: &str) -> Result<Reply, Sto
     if !rooms::is_named(room) {
         return Err(Rejection::invalid("channel", "must be a named room").into());
     }
-    meetings::run(context, &MeetingCommand::End { meeting: room.into(), summary: String::new() })?;
+    meetings::end(context, room, "")?;
     for member in rooms::members(context.state, room)?.iter().filter(|id| id.starts_with(PREFIX)) {
         tables::MEETING_MEMBERS.delete(context.state, (room, member))?;
         tables::INVOLVED.discard(context.state, (member, room))?;

@@ -20,7 +20,7 @@ use crate::meetings::{self, Meeting, Phase};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
-use crate::tables;
+use crate::{people, tables};
 
 /// What the global chat is called.
 const GLOBAL: &str = "global";
@@ -104,6 +104,14 @@ pub(crate) fn open(
             meetings::create(context, name, if topic.is_empty() { name } else { topic })
         }
     }
+}
+
+/// Checks that whoever ends or archives a named room is a person. Anybody may end another meeting.
+pub(crate) fn check_closer(context: &Context<'_, impl Store>, id: &str) -> Result<(), Stop> {
+    if is_named(id) && meetings::meeting(context.state, id)?.is_some() {
+        people::check_person(context)?;
+    }
+    Ok(())
 }
 
 fn check_name(name: &str) -> Result<(), Rejection> {

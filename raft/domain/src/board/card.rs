@@ -5,6 +5,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::workshops::is_resting;
 use super::{Did, Stage, Step, Work, dependents, handing, letters, promises};
 use crate::command::board::Evidence;
 use crate::context::{Context, Stop};
@@ -147,8 +148,8 @@ impl Card {
         self.line_up(context)?;
         let may_begin = self.work.stage == Stage::Ready && self.work.started.is_none();
         match self.work.owner.clone().filter(|_| may_begin) {
-            Some(owner) => self.give(context, &owner),
-            None => Ok(()),
+            Some(owner) if !is_resting(context.state, &owner)? => self.give(context, &owner),
+            _ => Ok(()),
         }
     }
 

@@ -11,6 +11,7 @@ use core::cmp::Reverse;
 
 use super::card::Card;
 use super::rows::machine;
+use super::workshops::is_resting;
 use super::{Did, History, Stage, Started, Work, Workshop, load, workshops};
 use crate::command::board::Offer;
 use crate::command::presence::NodeState;
@@ -197,8 +198,8 @@ impl Hands {
     /// Returns who gets a task. One that somebody has let go does not wait for a free hand.
     fn conversation_for(&self, state: &impl Read, card: &Card) -> Result<Option<String>, Fault> {
         let Card { task, work, .. } = card;
-        if work.owner.is_some() {
-            return Ok(work.owner.clone());
+        if let Some(owner) = &work.owner {
+            return Ok((!is_resting(state, owner)?).then(|| owner.clone()));
         }
         for (row, load) in &self.conversations {
             let judges = work.approver.as_ref().unwrap_or(&task.created_by) == &row.id;
@@ -222,13 +223,15 @@ impl Hands {
     /// Returns where an agent is started for a task: where none has failed at it, and fewest work.
     fn machine_for(&self, card: &Card) -> Option<Started> {
         let work = &card.work;
-        let fitting = self.machines.iter().filter(|_| work.is_vouched).filter_map(
-            |(node, workshop, load)| {
+        let fitting = self
+            .machines
+            .iter()
+            .filter(|_| work.is_vouched && work.owner.is_none())
+            .filter_map(|(node, workshop, load)| {
                 let offer = workshop.offer_for(&work.project)?;
                 has_room(offer, *load)
                     .then(|| (work.former.contains(&machine(*node)), *load, *node, &offer.project))
-            },
-        );
+            });
         fitting.min().map(|(_, _, node, project)| Started { node, project: project.clone() })
     }
 }

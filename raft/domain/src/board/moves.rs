@@ -3,6 +3,7 @@
 use alloc::format;
 
 use super::card::{Card, stage_of};
+use super::workshops::is_resting;
 use super::{Did, Stage, handing, leases, letters, load, plans, promises, review};
 use crate::command::board::Move;
 use crate::command::tasks::{TaskChange, TaskStatus};
@@ -121,6 +122,10 @@ fn claim(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), S
     plans::check_owner(&card.work, Some(&by))?;
     if !card.is_by_person() && load(context.state, &by)? >= team::AT_WORK_MAX {
         return Err(Rejection::full("caller: works on 4 tasks; hand one in, or release it").into());
+    }
+    if is_resting(context.state, &by)? {
+        let what = "caller: its machine has used up today's tokens; a person can raise the limit";
+        return Err(Rejection::full(what).into());
     }
     Ok(card.give(context, &by)?)
 }

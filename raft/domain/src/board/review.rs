@@ -70,9 +70,11 @@ fn check_judge(card: &Card) -> Result<(), Rejection> {
     if card.is_by_person() || card.work.reviewer.as_ref() == Some(&card.by) {
         return Ok(());
     }
-    Err(Rejection::forbidden(
-        "caller: is not asked to judge this task; its approver or a person is",
-    ))
+    Err(Rejection::forbidden(if card.work.reviewer.is_some() {
+        "caller: is not asked to judge this task; its approver or a person is"
+    } else {
+        "caller: only a person can judge this task now"
+    }))
 }
 
 pub(super) fn accept(

@@ -17,7 +17,7 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::WORKSHOPS;
-use crate::{events, people, texts};
+use crate::{conversations, events, people, texts};
 
 /// What a machine does for the board.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -88,6 +88,13 @@ pub(super) fn limit(
     // Until the machine has counted, it gets nothing.
     let workshop = Workshop { tokens_a_day, rests: tokens_a_day.is_some(), ..own(context)? };
     save(context, &workshop)
+}
+
+/// Returns whether somebody is a conversation whose machine has used up the day's tokens.
+pub(super) fn is_resting(state: &impl Read, id: &str) -> Result<bool, Fault> {
+    let row = conversations::caller_row(state, id)?.filter(|_| !people::is_person(id));
+    let workshop = row.map(|row| WORKSHOPS.get(state, row.home)).transpose()?.flatten();
+    Ok(workshop.is_some_and(|workshop| workshop.rests))
 }
 
 pub(super) fn rest(context: &mut Context<'_, impl Store>, rests: bool) -> Result<Reply, Stop> {

@@ -16,10 +16,10 @@ use crate::limits::team;
 use crate::mail::{self, Subject};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::rooms::gates;
+use crate::rooms::{self, gates};
 use crate::store::{Direction, Read, Store};
 use crate::tables::{self, OPEN_DECISIONS};
-use crate::{calendar, meetings, people, tally};
+use crate::{board, calendar, meetings, people, tally};
 
 /// Begins a round, and asks those who are present.
 pub(super) fn begin(
@@ -27,7 +27,8 @@ pub(super) fn begin(
     decision: &mut Decision,
 ) -> Result<(), Stop> {
     check_room(context.state, &decision.by)?;
-    decision.voters = present(context.state, &decision.motion.room, &decision.by)?;
+    decision.voters =
+        present(context.state, context.now.tick, &decision.motion.room, &decision.by)?;
     if !people::is_person(&decision.by) {
         gates::pass_motion(context, &decision.motion.room)?;
     }
@@ -67,21 +68,31 @@ fn check_room(state: &impl Read, by: &str) -> Result<(), Stop> {
     Ok(())
 }
 
-/// Returns the members of a room who are present: conversations on machines that are up, and people
-/// who have a page open. A person who asks wants to hear the others.
-fn present(state: &impl Read, room: &Room, asker: &str) -> Result<Vec<String>, Stop> {
+/// Returns the members of a room who are present: conversations on machines that are up, people who
+/// have a page open, and those who have joined it and were active lately. A person who asks wants
+/// to hear the others, and an agent that was started for a task waits for no letter.
+fn present(state: &impl Read, tick: u64, room: &Room, asker: &str) -> Result<Vec<String>, Stop> {
+    let mut members = Vec::new();
     if let Room::Meeting(id) = room {
         meetings::active_with_room(state, id)?;
+        for member in rooms::members(state, id)? {
+            members.extend(conversations::caller_row(state, &member)?);
+        }
+    } else {
+        members = conversations::peers(state, None, usize::MAX)?;
     }
     let mut voters = Vec::new();
-    for row in conversations::peers(state, None, usize::MAX)? {
-        let is_member = match room {
-            Room::Global => true,
-            Room::Meeting(id) => tables::MEETING_MEMBERS.has(state, (id, &row.id))?,
+    for row in members {
+        let is_there = if people::is_person(&row.id) {
+            let was_here = *room != Room::Global
+                && tick.saturating_sub(row.last_active_tick) < team::PRESENT_TICKS;
+            row.id != asker && (was_here || row.status == Status::Listening)
+        } else {
+            row.status != Status::Offline
+                && !row.name.is_empty()
+                && !board::is_in_project(&row.cwd, board::WORKTREES)
         };
-        let is_there =
-            !people::is_person(&row.id) || (row.status == Status::Listening && row.id != asker);
-        if is_member && is_there && node_state(state, row.home)? == NodeState::Up {
+        if is_there && node_state(state, row.home)? == NodeState::Up {
             voters.push(row.id);
         }
     }
@@ -107,7 +118,11 @@ pub(super) fn vote(
         ));
     }
     if !decision.voters.contains(&vote.by) {
-        return refuse("only the members vote who were present when it was opened");
+        return refuse(if people::is_person(&vote.by) {
+            "you have asked it, or were away then, so you have no vote; you can settle it"
+        } else {
+            "only the members vote who were present when it was opened"
+        });
     }
     if decision.votes.iter().any(|other| other.by == vote.by) {
         return refuse("you have voted in this round, and that vote stands");

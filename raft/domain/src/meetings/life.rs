@@ -98,7 +98,7 @@ fn check_topic(topic: &str) -> Result<(), Rejection> {
     Err(Rejection::invalid("topic", rule))
 }
 
-pub(super) fn end(
+pub(crate) fn end(
     context: &mut Context<'_, impl Store>,
     given: &str,
     summary: &str,

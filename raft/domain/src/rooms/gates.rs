@@ -273,8 +273,9 @@ pub(crate) fn pass_motion(context: &mut Context<'_, impl Store>, room: &Room) ->
 }
 
 fn is_repeated(state: &impl Read, room: &Room, ids: [u64; 2], text: &str) -> Result<bool, Fault> {
+    let is_same = |said: &str| said.trim().lines().eq(text.trim().lines());
     for id in ids {
-        if chat::message(state, room, id)?.is_some_and(|said| said.text.trim() == text.trim()) {
+        if chat::message(state, room, id)?.is_some_and(|said| is_same(&said.text)) {
             return Ok(true);
         }
     }

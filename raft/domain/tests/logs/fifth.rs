@@ -230,8 +230,6 @@ fn by_machine() -> Vec<Said> {
         step(ADA, 2, Move::Accept),
         step(ANNA, 2, Move::Reopen),
         saw(2, Sighting::Failed { why: "stopped".into(), was_stopped: true }),
-        (ANNA, Command::Board(BoardCommand::Limit(Some(70_000)))),
-        ("", Command::Board(BoardCommand::Rest(true))),
     ]
 }
 
@@ -247,6 +245,8 @@ fn open_tasks() -> Vec<Said> {
         plan(Plan::default()),
         step(ANNA, 5, Move::Cancel),
         plan(Plan { owner: Some(ADA.into()), lease_ticks: Some(40_000), ..Plan::default() }),
+        (ANNA, Command::Board(BoardCommand::Limit(Some(70_000)))),
+        ("", Command::Board(BoardCommand::Rest(true))),
     ]
 }
 
