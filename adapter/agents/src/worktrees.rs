@@ -7,6 +7,9 @@ use std::path::{Path, PathBuf};
 
 use crate::git::{Git, GitError};
 
+/// What stands for bytes that are no UTF-8.
+const UNREADABLE: char = char::REPLACEMENT_CHARACTER;
+
 /// The worktree of a task.
 #[derive(Debug, Clone)]
 pub struct Worktree {
@@ -34,7 +37,7 @@ pub struct Groundwork {
 pub struct Left {
     /// The files that were changed.
     pub files: Vec<String>,
-    /// The changes, unless they are too long or no text.
+    /// The changes, unless they are too long.
     pub diff: Option<String>,
 }
 
@@ -94,11 +97,21 @@ impl Worktree {
         let files =
             String::from_utf8_lossy(&names).split_terminator('\0').map(Into::into).collect();
         let most = u64::try_from(diff_bytes_max).unwrap_or(u64::MAX).saturating_add(1);
-        let diff = git.ask(&["diff-tree", "-p", "--binary", &base, "HEAD"], &[], most)?.output;
-        Ok(Left {
-            files,
-            diff: String::from_utf8(diff).ok().filter(|it| it.len() <= diff_bytes_max),
-        })
+        let diff_of = |git: Git| {
+            let diff = git.ask(&["diff-tree", "-p", "--binary", &base, "HEAD"], &[], most)?.output;
+            let is_whole = diff.len() <= diff_bytes_max;
+            Ok::<_, GitError>(is_whole.then(|| String::from_utf8_lossy(&diff).into_owned()))
+        };
+        let diff = match diff_of(git)? {
+            // Git takes every file above this size for binary.
+            Some(text) if text.contains(UNREADABLE) => {
+                diff_of(self.git().set("core.bigFileThreshold=0"))?
+                    .map(|binary| readable(&text, &binary))
+            }
+            whole => whole,
+        };
+        let is_good = |diff: &String| diff.len() <= diff_bytes_max && !diff.contains(UNREADABLE);
+        Ok(Left { files, diff: diff.filter(is_good) })
     }
 
     /// Removes the folder. What is in it stays on the branch, but for files that git ignores.
@@ -159,6 +172,14 @@ impl Worktree {
     }
 }
 
+/// Returns a diff in which the files of other encodings are binary, and the rest is text.
+fn readable(text: &str, binary: &str) -> String {
+    const NEXT: &str = "\ndiff --git ";
+    let files = text.split(NEXT).zip(binary.split(NEXT));
+    let chosen = files.map(|(text, binary)| if text.contains(UNREADABLE) { binary } else { text });
+    chosen.collect::<Vec<_>>().join(NEXT)
+}
+
 fn has(git: &Git, revision: &str) -> Result<bool, GitError> {
     Ok(git.line(&["rev-parse", "--verify", "--quiet", revision])?.is_some())
 }
@@ -184,10 +205,12 @@ mod tests {
         let first = tree("1");
         first.prepare(&shop, &[]).unwrap();
         fs::write(first.folder.join("ü.txt"), "one\r\n").unwrap();
+        fs::write(first.folder.join("latin"), b"caf\xe9\n").unwrap();
         first.prepare(&shop, &[]).unwrap();
         assert_eq!(first.collect("one", 10).unwrap().diff, None);
         let left = first.collect("one", 9_999).unwrap();
-        assert_eq!(left.files, ["ü.txt"]);
+        assert_eq!(left.files, ["latin", "ü.txt"]);
+        assert!(left.diff.as_ref().unwrap().contains("+one"));
         first.remove().unwrap();
         assert!(!first.folder.exists() && !shop.join("ü.txt").exists());
 
@@ -199,11 +222,12 @@ mod tests {
         {
             assert!(tree(name).prepare(&shop, &earlier).unwrap().is_empty(), "{name}");
             assert_eq!(fs::read(tree(name).folder.join("ü.txt")).unwrap(), b"one\r\n");
+            assert_eq!(fs::read(tree(name).folder.join("latin")).unwrap(), b"caf\xe9\n");
             assert!(tree(name).collect("none", 9_999).unwrap().files.is_empty());
         }
         assert_eq!(tree("5").prepare(&shop, &[result(None, "words".into())]).unwrap(), ["first"]);
         // A task that is reopened finds its work again.
         first.prepare(&shop, &[]).unwrap();
-        assert_eq!(first.collect("one", 9_999).unwrap().files, ["ü.txt"]);
+        assert_eq!(first.collect("one", 9_999).unwrap().files, left.files);
     }
 }

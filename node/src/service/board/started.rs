@@ -198,7 +198,9 @@ fn ended(run: &Run, left: Left, branch: &str) -> Sighting {
     let text = match (&left.diff, left.files.len()) {
         (_, 0) => "No file was changed.".to_owned(),
         (Some(_), _) => format!("The changes are on the branch {branch}."),
-        (None, count) => format!("The diff of {count} files is only on the branch {branch}."),
+        (None, count) => {
+            format!("The diff of {count} files does not fit here; it is on the branch {branch}.")
+        }
     };
     let shown = |name: &String| {
         name.split_at(name.floor_char_boundary(200)).0.replace(char::is_control, "?")
