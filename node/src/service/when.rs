@@ -1,6 +1,6 @@
 //! Moments and lengths of time, as people and models write them.
 
-use jiff::civil::{DateTime, Time};
+use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::TimeZone;
 use jiff::{Span, SpanRelativeTo, Timestamp};
 use nexus_contract::ApiError;
@@ -11,6 +11,9 @@ use super::{Call, Service};
 /// Words before a time that say nothing.
 pub(crate) const FILLERS: [&str; 3] = ["in", "at", "on"];
 
+/// How far a moment may be past: clocks differ, and a call may be sent again.
+const LATE_MILLIS: u64 = 10 * 60_000;
+
 /// Returns whether a text is a moment.
 pub(crate) fn is_moment(text: &str) -> bool {
     moment(text, 0, TimeZone::UTC).is_some()
@@ -19,10 +22,14 @@ pub(crate) fn is_moment(text: &str) -> bool {
 impl Service {
     /// Reads the field `at`. A time without a zone is this machine's.
     pub(super) fn moment(&self, call: &Call<'_>, given: &str) -> Result<When, ApiError> {
-        moment(given, self.clock.wall_millis(), TimeZone::system()).ok_or_else(|| {
-            let right = "give 20m, 15:30, tomorrow 9:00, or 2027-01-31 09:00";
-            ApiError::invalid_arguments(call.tool, format!("at: {given:?} is no time; {right}"))
-        })
+        let now = self.clock.wall_millis();
+        let fault = match moment(given, now, TimeZone::system()) {
+            None => "is no time",
+            Some(at) if !at.is_from_now && at.millis < now.saturating_sub(LATE_MILLIS) => "is past",
+            Some(at) => return Ok(at),
+        };
+        let right = "give 20m, 15:30, tomorrow 9:00, or 2027-01-31 09:00";
+        Err(ApiError::invalid_arguments(call.tool, format!("at: {given:?} {fault}; {right}")))
     }
 }
 
@@ -53,13 +60,31 @@ fn moment(given: &str, now: u64, zone: TimeZone) -> Option<When> {
     Some(When { millis: at.as_millisecond().try_into().ok()?, is_from_now: false })
 }
 
-/// Returns when a time of day comes next, or tomorrow.
+/// Returns when a time of day comes next, or on the day that stands before or after it.
 fn next(text: &str, now: DateTime) -> Option<DateTime> {
-    let of_tomorrow = text.strip_prefix("tomorrow ");
-    let clock = Some(of_tomorrow.unwrap_or(text)).filter(|clock| clock.contains(':'))?;
-    let time: Time = format!("{clock:0>5}").parse().ok()?;
-    let is_today = of_tomorrow.is_none() && time > now.time();
-    Some(if is_today { now.date() } else { now.date().tomorrow().ok()? }.to_datetime(time))
+    let (first, last) = (text.split_once(' '), text.rsplit_once(' '));
+    let mut readings =
+        [Some(("", text)), first, last.map(|(clock, day)| (day, clock))].into_iter().flatten();
+    readings.find_map(|(day, clock)| {
+        let time = time_of_day(clock)?;
+        let week = now.date().series(Span::new().days(1)).take(8);
+        let mut week = week.map(|date| date.to_datetime(time));
+        let is_called = |at: &DateTime| at.strftime("%A").to_string().eq_ignore_ascii_case(day);
+        match day {
+            "today" => week.next(),
+            "tomorrow" => week.nth(1),
+            _ => week
+                .find(|at| *at > now && (day.is_empty() || is_called(at)))
+                .or_else(|| Some(day.parse::<Date>().ok()?.to_datetime(time))),
+        }
+    })
+}
+
+fn time_of_day(clock: &str) -> Option<Time> {
+    let clock = clock.replace(".m.", "m");
+    ["%H:%M", "%H:%M:%S", "%I:%M %p", "%I %p"]
+        .into_iter()
+        .find_map(|form| Time::strptime(form, &clock).ok())
 }
 
 #[cfg(test)]
@@ -85,13 +110,20 @@ mod tests {
             ("15:30:00", "30T13:30"),
             ("9:00", "31T07:00"),
             ("tomorrow at 15:30", "31T13:30"),
+            ("15:30 tomorrow", "31T13:30"),
+            ("3:30 pm", "30T13:30"),
+            ("today 3PM", "30T13:00"),
+            ("9 a.m. on Sunday", "31T07:00"),
+            ("2027-01-31 9:00", "31T07:00"),
             ("2027-01-31 09:00", "31T07:00"),
             ("2027-01-31T09:00:00Z", "31T09:00"),
             ("2027-01-31T09:00+01:00", "31T08:00"),
         ] {
             assert_eq!(read(given), Some(format!("2027-01-{meant}:00.000Z")), "{given}");
         }
-        for given in ["", "soon", "20", "-5m", "5m ago", "25:00", "2027-02-30", "1969-01-01"] {
+        for given in
+            ["", "soon", "20", "-5m", "5m ago", "25:00", "9:00 call", "2027-02-30", "1969-01-01"]
+        {
             assert_eq!(read(given), None, "{given}");
         }
     }

@@ -29,6 +29,7 @@ async fn the_tools_of_a_team_are_refused_in_words() {
             Table::of("remind")
                 .row("no time", json!({"at": "soon", "text": "x"}), Invalid, &["at", "15:30"])
                 .row("blank", json!({"at": "5m", "text": " "}), Invalid, &["text"])
+                .row("past", json!({"at": "2020-01-01 09:00", "text": "x"}), Invalid, &["is past"])
                 .row("unknown", json!({"cancel": 9}), NotFound, &["reminder 9"]),
             Table::of("principles").row("unknown", lesson, NotFound, &["taskId"]),
         ];
