@@ -437,6 +437,7 @@ async fn remove_endpoint(
 ) -> Result<Json<Done>, Refusal> {
     let name = super::respond::path_segment(path, "name")?;
     shared.node.service.agents().remove_endpoint(&name)?;
+    shared.node.service.end_offers(&name).await?;
     Ok(Json(Done::new(format!("{name} is removed; its sessions can still be read"))))
 }
 

@@ -87,7 +87,16 @@ async fn an_added_model_uses_the_tools_of_codex_through_either_api() {
     let file = desk.data().join("coding/endpoints.json");
     assert_eq!(Path::new(&files_with_key([desk.data(), sofa.data(), home.path()])), file);
     assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
-    let _ended = desk.nexus(&["agents", "remove", "kiln"]).await.good();
+    is_removed_with_its_offer(&desk).await;
     assert!(go_on(&desk, &run).await.unwrap_err().contains("nexus agents add kiln"));
     assert_eq!((settings(), usual.requests()), (before, Vec::new()));
+}
+
+async fn is_removed_with_its_offer(desk: &Node) {
+    let shop = tempfile::tempdir_in(command::scratch()).unwrap();
+    nexus_tests::agent::repository(shop.path()).await;
+    let offer = ["task", "offer", shop.path().to_str().unwrap(), "--agent", "Kiln"];
+    let _ended = desk.nexus(&offer).await.good();
+    let _ended = desk.nexus(&["agents", "remove", "kiln"]).await.good();
+    assert_eq!(desk.nexus(&["task", "machines", "--json"]).await.json()["machines"], json!([]));
 }

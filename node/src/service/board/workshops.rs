@@ -58,6 +58,17 @@ impl Service {
         self.workshops().await
     }
 
+    /// Ends the offers of an agent that is gone, since each of their tasks would fail.
+    pub(crate) async fn end_offers(&self, agent: &str) -> Result<(), ApiError> {
+        let board::Workshop { by, offers, .. } = self.workshop();
+        let call = Call::new("nexus agents", CallerState::Known(person_caller(&by)));
+        for offer in offers.into_iter().filter(|offer| offer.agent.eq_ignore_ascii_case(agent)) {
+            let end = BoardCommand::Offer(command::Offer { most: 0, ..offer });
+            self.propose(&call, Command::Board(end)).await?;
+        }
+        Ok(())
+    }
+
     async fn checked(&self, offer: Offer) -> Result<command::Offer, ApiError> {
         let Offer { folder, agent, most, free } = offer;
         let given = PathBuf::from(&folder);
