@@ -140,7 +140,7 @@ struct AddArgs {
     /// Tasks that have to be done before
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     after: Vec<String>,
-    /// Only for those who work in a folder of this name
+    /// Hand it only to those who work in a folder of this name
     #[arg(long, value_name = "NAME")]
     project: Option<String>,
     /// Only for conversations in this room, or a new agent
@@ -201,7 +201,7 @@ pub(crate) async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> 
 
 async fn add(voice: &Voice, new: AddArgs, out: &mut Out) -> Result<Exit, Failure> {
     let input = CreateTaskInput {
-        title: Some(new.title),
+        title: Some(new.title.trim().to_owned()),
         text: piped(new.text)?,
         criteria: Some(new.accept),
         owner: new.owner,

@@ -65,7 +65,7 @@ pub(super) async fn create(
                 return Ok(Err(errors::missing(Thing::Task, id)));
             };
             let task = to_task(view, &row)?;
-            let mut message = view::sentence(&task);
+            let mut message = view::sentence(&task) + &view::resting(view, [&task])?;
             message.extend(same_target.map(same_work));
             Ok(Ok(CreateTaskOutput { task_id: id.to_string(), status: task.status, message, task }))
         })
@@ -99,8 +99,8 @@ pub(super) async fn board(service: &Service, call: &Call<'_>, input: BoardInput)
             let Some(task) = whole(view, id)? else {
                 return Ok(Err(errors::missing(Thing::Task, id)));
             };
-            let mut output =
-                BoardOutput { message: view::sentence(&task), ..BoardOutput::default() };
+            let message = view::sentence(&task) + &view::resting(view, [&task])?;
+            let mut output = BoardOutput { message, ..BoardOutput::default() };
             let reads = matches!(action, Action::Show | Action::Claim);
             if reads {
                 (output.steps, output.evidence) = view::history(view, id)?;
@@ -144,7 +144,7 @@ fn list(state: &impl Read) -> Result<BoardOutput, Fault> {
         has_more |= rows.next().is_some();
     }
     let more = if has_more { " There are more: list_tasks shows all." } else { "" };
-    let message = format!("Tasks shown: {}.{more}", tasks.len());
+    let message = format!("Tasks shown: {}.{more}{}", tasks.len(), view::resting(state, &tasks)?);
     Ok(BoardOutput { message, tasks, more: has_more, ..BoardOutput::default() })
 }
 

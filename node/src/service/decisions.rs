@@ -97,10 +97,12 @@ fn sentence(decision: &Decision) -> String {
     } else {
         format!("{default} holds")
     };
-    format!(
-        "Decision {id} is open: {voted} of {asked} have voted, {needed} must agree. \
-         At {until}, {then}."
-    )
+    let votes = if asked == 0 {
+        "nobody was there to vote, but a person can settle it".to_owned()
+    } else {
+        format!("{voted} of {asked} have voted, {needed} must agree")
+    };
+    format!("Decision {id} is open: {votes}. At {until}, {then}.")
 }
 
 /// Converts a decision for its reader.

@@ -299,6 +299,7 @@ fn write_tasks(
                 write!(text, "{what}\n\n").ok();
             }
             if let Some(work) = &task.board {
+                write!(text, "{}\n\n", super::board::view::sentence(&task)).ok();
                 write!(text, "Accepted when:\n\n- {}\n\n", work.criteria.join("\n- ")).ok();
                 text.extend(work.reason.iter().map(|reason| format!("{reason}\n\n")));
                 let (steps, evidence) = super::board::view::history(state, row.id)?;

@@ -444,6 +444,7 @@ mod tests {
             number: 3,
             envelope: mail::Envelope {
                 id: 12,
+                subject: None,
                 from: "codex:a".into(),
                 from_name: "codex@app".into(),
                 reply_to: Some(7),

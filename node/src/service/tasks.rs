@@ -309,7 +309,8 @@ pub(super) fn to_task(state: &impl Read, row: &tasks::Task) -> Result<Task, Faul
 
 /// Parses the id of a task. Only a number in the form that was shown is valid.
 pub(super) fn parse_task_id(field: &str, id: &str) -> Result<u64, ApiError> {
-    let number = id.parse().ok().filter(|number: &u64| number.to_string() == id);
+    let digits = id.strip_prefix('#').unwrap_or(id);
+    let number = digits.parse().ok().filter(|number: &u64| number.to_string() == digits);
     number.ok_or_else(|| task_not_found(field, id))
 }
 

@@ -159,6 +159,9 @@ pub(crate) async fn post(node: &Node, id: &str, text: &str) -> Result<u64, Propo
         | Reply::Stanced { .. }
         | Reply::Sent { .. }
         | Reply::Task { .. }
+        | Reply::Held { .. }
+        | Reply::Numbered { .. }
+        | Reply::Moved { .. }
         | Reply::Pruned { .. }) => panic!("a post answered {other:?}"),
     }
 }

@@ -86,7 +86,7 @@ async fn a_task_and_a_day_end_at_their_limits() {
     .await;
 
     has(&anna(&node, &["task", "limit", "100"]).await, "used up");
-    anna(&node, &["task", "add", "Later", "-a", "it shuts"]).await;
+    has(&anna(&node, &["task", "add", "Later", "-a", "it shuts"]).await, "used up on desk");
     is_in(&node, "2", "ready").await;
     anna(&node, &["task", "limit", "101"]).await;
     at_work(&node, "2").await;

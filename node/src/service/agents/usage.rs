@@ -175,7 +175,7 @@ fn merged(rows: impl IntoIterator<Item = UsageRow>, per: Per) -> Vec<UsageRow> {
     match per {
         Per::Day => rows.reverse(),
         Per::Conversation | Per::Machine | Per::Task => {
-            rows.sort_by_key(|row| Reverse(row.cost.tokens()))
+            rows.sort_by_key(|row| Reverse(row.cost.tokens()));
         }
     }
     rows

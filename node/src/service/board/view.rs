@@ -35,7 +35,7 @@ pub(in crate::service) fn work(state: &impl Read, row: &board::Work) -> Result<W
         })?,
         depends_on: row.needs.iter().map(u64::to_string).collect(),
         risk: if row.is_risky { Risk::High } else { Risk::Low },
-        confirmed: row.is_vouched,
+        confirmed: row.is_vouched && row.stage != board::Stage::Unconfirmed,
         project: Some(row.project.clone()).filter(|project| !project.is_empty()),
         epoch: row.epoch,
         until: row.until_tick.map(moment).transpose()?,
@@ -49,7 +49,7 @@ pub(in crate::service) fn work(state: &impl Read, row: &board::Work) -> Result<W
 }
 
 /// Says where a task stands, and what it waits for.
-pub(super) fn sentence(task: &Task) -> String {
+pub(in crate::service) fn sentence(task: &Task) -> String {
     let id = &task.id;
     let Some(work) = &task.board else {
         return format!("Task {id} has no criteria, so it is not on the board.");
@@ -59,6 +59,7 @@ pub(super) fn sentence(task: &Task) -> String {
     let stands = match work.stage {
         Stage::PendingApproval => "waits for a person to confirm it".to_owned(),
         Stage::Waiting => format!("waits for task {}", work.depends_on.join(", ")),
+        Stage::Ready if work.owner.is_some() => format!("is ready for {owner}"),
         Stage::Ready => "is ready, and goes to whoever fits and is free".to_owned(),
         Stage::InProgress => format!("is in progress with {owner}, epoch {}", work.epoch),
         Stage::Review => format!("waits for {approver} to accept it"),
@@ -70,6 +71,21 @@ pub(super) fn sentence(task: &Task) -> String {
         format!(" The promise of {} for {at} is {state}.", by.name)
     });
     format!("Task {id} {stands}{trouble}.{}", promise.unwrap_or_default())
+}
+
+/// Says which machines take no more tasks today, if one of these is ready.
+pub(super) fn resting<'a>(
+    state: &impl Read,
+    tasks: impl IntoIterator<Item = &'a Task>,
+) -> Result<String, Fault> {
+    let mut names = Vec::new();
+    if tasks.into_iter().flat_map(|task| &task.board).any(|work| work.stage == Stage::Ready) {
+        for (node, _) in board::workshops(state)?.into_iter().filter(|(_, it)| it.rests) {
+            names.extend(cluster::member(state, node)?.map(|member| member.name));
+        }
+    }
+    let names = names.join(", ");
+    Ok(if names.is_empty() { names } else { format!(" Today's tokens are used up on {names}.") })
 }
 
 /// Returns what was done with a task, oldest first, and what was handed in last.

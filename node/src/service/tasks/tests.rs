@@ -11,6 +11,7 @@ use super::*;
 fn known() -> tasks::Task {
     tasks::Task {
         id: 7,
+        work: None,
         status: command::TaskStatus::Pending,
         progress: 250_000,
         source_meeting: Some("m".into()),
@@ -44,10 +45,8 @@ fn a_task_shows_all_that_is_kept_of_it() {
     });
     assert_eq!(shown, expected);
     let broken = tasks::Task { metadata: Some("[]".into()), ..known() };
-    assert_eq!(
-        to_task(&nexus_domain::MemoryStore::default(), &broken).unwrap_err().code,
-        ErrorCode::Internal
-    );
+    let fault = to_task(&nexus_domain::MemoryStore::default(), &broken).unwrap_err();
+    assert!(fault.to_string().contains("metadata"), "{fault}");
 }
 
 #[test]
@@ -87,6 +86,7 @@ fn a_change_that_is_not_here_yet_is_put_on_what_is_known() {
 #[test]
 fn only_a_number_as_it_is_shown_is_the_id_of_a_task() {
     assert_eq!(parse_task_id("taskId", "7").unwrap(), 7);
+    assert_eq!(parse_task_id("taskId", "#7").unwrap(), 7);
     for wrong in ["", "07", "+7", "-7", "7.0", "0x7", "a", "..", "18446744073709551616"] {
         let error = parse_task_id("before", wrong).unwrap_err();
         assert_eq!(error.code, ErrorCode::NotFound);
