@@ -120,7 +120,8 @@ fn what_could_mean_two_things_is_refused() {
 
 #[test]
 fn a_field_that_a_tool_does_not_have_is_named() {
-    let takes = "It takes metadata, source_meeting_id, text, title, ttl.";
+    let takes = "It takes approver, criteria, depends_on, lease, max_tokens, metadata, owner, \
+                 project, risk, source_meeting_id, text, title, ttl.";
     assert_eq!(
         note::<CreateTask>(json!({"subject": "x", "metdata": {}})).unwrap(),
         format!(
