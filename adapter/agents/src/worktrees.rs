@@ -103,9 +103,9 @@ impl Worktree {
             Ok::<_, GitError>(is_whole.then(|| String::from_utf8_lossy(&diff).into_owned()))
         };
         let diff = match diff_of(git)? {
-            // Git takes every file above this size for binary.
+            // With this setting, git takes files for binary.
             Some(text) if text.contains(UNREADABLE) => {
-                diff_of(self.git().set("core.bigFileThreshold=0"))?
+                diff_of(self.git().set("diff.default.binary=true"))?
                     .map(|binary| readable(&text, &binary))
             }
             whole => whole,
