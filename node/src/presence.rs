@@ -32,7 +32,7 @@ use file::{PresenceFile, SavedReport, SavedState};
 use liveness::Liveness;
 pub(crate) use queue::Activity;
 use queue::{PendingReport, Queue};
-use sessions::Sessions;
+use sessions::{Past, Sessions, Spoken};
 pub(crate) use told::Marks;
 use told::ToldQueue;
 
@@ -66,6 +66,14 @@ struct Inner {
     /// Which conversation each process of a client runs now.
     processes: BTreeMap<String, String>,
     sessions: Sessions,
+    past: Past,
+}
+
+impl Inner {
+    fn go_on(&mut self, session: &str, earlier: &str, now: u64) {
+        self.past.leave(&self.sessions, earlier, now);
+        self.sessions.go_on(session, earlier);
+    }
 }
 
 /// An event of a conversation that a hook reported.
@@ -94,6 +102,7 @@ impl Presence {
             bindings: Bindings::restore(saved.bindings),
             processes: saved.processes,
             sessions: Sessions::restore(saved.sessions),
+            past: saved.past,
             ..Inner::default()
         };
         for (id, pending) in saved.waiting.into_iter().map(SavedReport::into_pending) {
@@ -230,6 +239,12 @@ impl Presence {
         self.lock().sessions.conversation(session).to_owned()
     }
 
+    /// Returns the same for every time.
+    pub(crate) fn spoken_for(&self, session: &str) -> Spoken {
+        let inner = self.lock();
+        inner.past.of(&inner.sessions, session)
+    }
+
     /// Returns the session that speaks for a conversation.
     pub(crate) fn session_of(&self, conversation: &str) -> String {
         self.lock().sessions.session(conversation).to_owned()
@@ -239,7 +254,7 @@ impl Presence {
     pub(crate) fn assign(&self, session: &str, conversation: &str) {
         let earlier = self.session_of(conversation);
         if earlier != session {
-            self.lock().sessions.go_on(session, &earlier);
+            self.lock().go_on(session, &earlier, self.clock.wall_millis());
             self.unsaved.notify_one();
         }
     }
@@ -251,7 +266,7 @@ impl Presence {
         let mut inner = self.lock();
         let is_new = matches!(known, Ok(None)) && inner.sessions.conversation(session) == session;
         if is_new {
-            inner.sessions.go_on(session, earlier);
+            inner.go_on(session, earlier, self.clock.wall_millis());
             drop(inner);
             self.unsaved.notify_one();
         }
@@ -385,6 +400,7 @@ impl Presence {
             bindings,
             processes: inner.processes.clone(),
             sessions: inner.sessions.to_saved(),
+            past: inner.past.clone(),
         }
     }
 

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::bindings::SavedBindings;
 use super::queue::{Activity, PendingReport};
+use super::sessions::Past;
 
 /// The file's name.
 const FILE: &str = "presence.json";
@@ -32,6 +33,9 @@ pub(super) struct SavedState {
     /// Which conversation a session speaks for, if that is not its own.
     #[serde(default)]
     pub(super) sessions: BTreeMap<String, String>,
+    /// Which ones they have spoken for before.
+    #[serde(default)]
+    pub(super) past: Past,
 }
 
 /// The pending report about one conversation.

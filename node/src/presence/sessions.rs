@@ -1,7 +1,9 @@
 //! Which conversation a client's session speaks for: its own, unless its user sent an earlier one
 //! to the background, which goes on in a new session.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+
+use serde::{Deserialize, Serialize};
 
 /// How many sessions may speak for another conversation than their own. Beyond that, some get their
 /// own again.
@@ -45,15 +47,57 @@ impl Sessions {
         self.0.insert(session.to_owned(), conversation);
         self.0.insert(earlier.to_owned(), left);
     }
-}
 
-impl Sessions {
     /// Gives a session its own conversation again, and so those with which it had changed places.
     fn give_back_first(&mut self) {
         let mut next = self.0.pop_first().map(|(_, conversation)| conversation);
         while let Some(session) = next {
             next = self.0.remove(&session);
         }
+    }
+}
+
+/// Which conversations sessions have spoken for before they were left, oldest first.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Past(VecDeque<Left>);
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Left {
+    session: String,
+    conversation: String,
+    /// When, in milliseconds since 1970.
+    at: u64,
+}
+
+/// The conversations that one session has spoken for.
+#[derive(Debug)]
+pub(crate) struct Spoken {
+    before: Vec<Left>,
+    now: String,
+}
+
+impl Past {
+    /// Notes that a session is about to give its conversation away.
+    pub(super) fn leave(&mut self, sessions: &Sessions, session: &str, at: u64) {
+        if self.0.len() >= MOVED_MAX {
+            self.0.pop_front();
+        }
+        let conversation = sessions.conversation(session).to_owned();
+        self.0.push_back(Left { session: session.to_owned(), conversation, at });
+    }
+
+    /// Returns what a session has spoken for, up to now.
+    pub(super) fn of(&self, sessions: &Sessions, session: &str) -> Spoken {
+        let before = self.0.iter().filter(|left| left.session == session).cloned().collect();
+        Spoken { before, now: sessions.conversation(session).to_owned() }
+    }
+}
+
+impl Spoken {
+    /// Returns the conversation to which what the session said at a time belongs.
+    pub(crate) fn at(&self, millis: u64) -> &str {
+        let then = self.before.iter().find(|left| millis <= left.at);
+        then.map_or(&self.now, |left| &left.conversation)
     }
 }
 
@@ -73,6 +117,18 @@ mod tests {
         assert_eq!((sessions.session("a"), sessions.session("d")), ("c", "d"));
         let restored = Sessions::restore(sessions.to_saved());
         assert_eq!(restored.conversation("c"), "a");
+    }
+
+    #[test]
+    fn what_a_session_said_before_it_was_left_stays_with_the_conversation() {
+        let (mut sessions, mut past) = (Sessions::default(), Past::default());
+        for (session, earlier, at) in [("b", "a", 10), ("c", "b", 20)] {
+            past.leave(&sessions, earlier, at);
+            sessions.go_on(session, earlier);
+        }
+        for (session, at, of) in [("a", 5, "a"), ("b", 15, "a"), ("c", 25, "a"), ("a", 25, "b")] {
+            assert_eq!(past.of(&sessions, session).at(at), of, "{session} at {at}");
+        }
     }
 
     #[test]

@@ -88,7 +88,9 @@ async fn claude_code_in_the_background_is_written_to_as_its_user() {
     // The new session repeats the first answer, and is the same conversation.
     let used = desk.nexus(&["usage", "--json"]).await.json();
     assert_eq!(used["rows"][0]["name"], format!("claude:{id}"), "{used}");
-    assert_eq!(used["total"]["usage"]["output_tokens"], 2, "{used}");
+    for row in [&used["rows"][0], &used["total"]] {
+        assert_eq!(row["usage"]["output_tokens"], 2, "{used}");
+    }
     let later = format!("id=claude:{id}&since={}", run["started_at"]);
     for (query, tokens) in [
         (format!("id=claude:{id}"), json!(4)),

@@ -26,11 +26,11 @@ impl Agents {
     /// machine has used since a time, also before it moved here; `None` if none are written down.
     pub(crate) async fn spent(&self, conversation: &str, from_millis: u64) -> Option<u64> {
         let spent = self.look(move |all, _| all.spent(from_millis, &Abroad::new())).await.ok()?;
-        let own = spent.iter().filter(|((agent, id), _)| {
-            let session = key(*agent, id);
-            session == conversation || self.presence.speaks_for(&session) == conversation
+        let own = spent.iter().flat_map(|((agent, id), answers)| {
+            let spoken = self.presence.spoken_for(&key(*agent, id));
+            answers.iter().filter(move |answer| spoken.at(answer.at) == conversation)
         });
-        let cost = sum(own.flat_map(|(_, answers)| answers).map(|answer| answer.cost));
+        let cost = sum(own.map(|answer| answer.cost));
         if cost.usage.is_some() || cost.incomplete {
             return cost.tokens();
         }
@@ -118,15 +118,17 @@ impl Agents {
         let (abroad, presence) = (self.arrivals.abroad(), Arc::clone(&self.presence));
         self.look(move |all, _| {
             let spent = all.spent(from, &abroad);
-            let answers =
-                spent.iter().flat_map(|(of, answers)| answers.iter().map(move |it| (of, it)));
-            let rows = answers.map(|((agent, id), answer)| {
-                let name = match per {
-                    Per::Conversation => presence.speaks_for(&key(*agent, id)),
-                    Per::Machine | Per::Task => here.clone(),
-                    Per::Day => day(answer.at, &zone).unwrap_or(Date::MAX).to_string(),
-                };
-                UsageRow { name, title: String::new(), cost: answer.cost }
+            let (here, zone) = (&here, &zone);
+            let rows = spent.iter().flat_map(|((agent, id), answers)| {
+                let spoken = presence.spoken_for(&key(*agent, id));
+                answers.iter().map(move |answer| {
+                    let name = match per {
+                        Per::Conversation => spoken.at(answer.at).to_owned(),
+                        Per::Machine | Per::Task => here.clone(),
+                        Per::Day => day(answer.at, zone).unwrap_or(Date::MAX).to_string(),
+                    };
+                    UsageRow { name, title: String::new(), cost: answer.cost }
+                })
             });
             let mut rows = merged(rows, per);
             if per == Per::Conversation {
