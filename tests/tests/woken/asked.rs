@@ -5,10 +5,9 @@ use nexus_tests::command;
 use nexus_tests::process::{LIMIT, Node, text, three_voters};
 use nexus_tests::wait;
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
 use crate::clients;
-use crate::seat::{CLIENT, PRESS_AGAIN, Program, Seat, reached, step};
+use crate::seat::{CLIENT, Program, Seat, reached, step};
 
 /// Waits until a machine shows what an agent asks with a tool.
 pub(crate) async fn asked(node: &Node, tool: &str) -> Value {
@@ -97,18 +96,6 @@ async fn what_claude_code_asks_is_answered_on_another_machine() {
     // Whoever sits there is never held up, and the others see that it is done.
     seat.terminal.enter("write four").await;
     asked(sofa, "Write").await;
-    // A key that comes too early is lost.
-    let mut pressed: Option<Instant> = None;
-    wait::until("an answer at the keyboard", CLIENT, async || {
-        if folder.join("four").exists() {
-            return Ok(());
-        }
-        if pressed.is_none_or(|pressed| pressed.elapsed() > PRESS_AGAIN) {
-            seat.terminal.press(&["Enter"]);
-            pressed = Some(Instant::now());
-        }
-        Err(&seat)
-    })
-    .await;
+    seat.presses("Enter", || folder.join("four").exists()).await;
     settled(sofa).await;
 }

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 /// How long a client may take from one point of the script to the next.
 pub(crate) const CLIENT: Duration = Duration::from_secs(90);
 /// How long a key may have no effect before it is pressed again.
-pub(crate) const PRESS_AGAIN: Duration = Duration::from_secs(3);
+const PRESS_AGAIN: Duration = Duration::from_secs(3);
 
 /// What the clients are.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -182,13 +182,23 @@ impl Seat {
     /// for a paste, in which Enter only ends a line: then it is pressed again.
     pub(crate) async fn types(&self, line: &str, is_done: impl Fn() -> bool) {
         self.terminal.enter(line).await;
+        self.repeats("Enter", line, is_done).await;
+    }
+
+    /// Presses a key in a dialog, and waits for what it leads to. One that comes too early is lost.
+    pub(crate) async fn presses(&self, key: &str, is_done: impl Fn() -> bool) {
+        self.terminal.press(&[key]);
+        self.repeats(key, &format!("an answer to {key}"), is_done).await;
+    }
+
+    async fn repeats(&self, key: &str, what: &str, is_done: impl Fn() -> bool) {
         let mut pressed = Instant::now();
-        wait::until(line, CLIENT, async || {
+        wait::until(what, CLIENT, async || {
             if is_done() {
                 return Ok(());
             }
             if pressed.elapsed() > PRESS_AGAIN {
-                self.terminal.press(&["Enter"]);
+                self.terminal.press(&[key]);
                 pressed = Instant::now();
             }
             self.check();
