@@ -44,6 +44,7 @@ pub(super) async fn send_message(
         let what = "meetingId: is global, and a draft needs a meeting; give the id of one";
         return Err(ApiError::invalid_arguments(call.tool, what));
     }
+    let with_mentions = text.contains('@').then(|| text.clone());
     let posted = if is_draft {
         let draft = MeetingCommand::Draft {
             meeting: meeting_id.clone().unwrap_or_default(),
@@ -69,7 +70,8 @@ pub(super) async fn send_message(
     } else {
         return Err(errors::unexpected_reply(call.tool));
     };
-    let message = service.posted(id, &meeting, meeting_id.is_none(), is_draft)?;
+    let mut message = service.posted(id, &meeting, meeting_id.is_none(), is_draft)?;
+    message.extend(with_mentions.and_then(|text| rooms::unheard(service, &committed, &text)));
     let undecided = if is_draft {
         let found = service.cluster.read_local(|view| meetings::approvals(view, &meeting, id));
         found.map_err(errors::read_failed)?.and_then(|found| reasons::undecidable(&found))

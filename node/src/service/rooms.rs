@@ -3,8 +3,9 @@
 use nexus_contract::rooms::{Action, RoomView, RoomsInput, RoomsOutput};
 use nexus_domain::command::meetings::Mode;
 use nexus_domain::command::{Room, RoomCommand};
-use nexus_domain::rooms::{self, gates};
+use nexus_domain::rooms::{self, gates, mentions};
 use nexus_domain::{Command, Fault, MeetingCommand, Read, chat};
+use nexus_raft::Committed;
 
 use super::chat::room_of;
 use super::people::somebody;
@@ -49,6 +50,14 @@ pub(super) async fn room(service: &Service, call: &Call<'_>, input: RoomsInput) 
 pub(super) fn spelled(given: &str) -> String {
     let name = given.trim_start_matches('#').to_ascii_lowercase();
     if rooms::is_named(&name) { name } else { given.to_owned() }
+}
+
+/// Says that a mention in a posted text has reached nobody, if so. A node that is behind cannot
+/// know.
+pub(super) fn unheard(service: &Service, posted: &Committed, text: &str) -> Option<String> {
+    let unknown = service.cluster.read_local(|view| mentions::first_unknown(view, text)).ok()?;
+    let name = unknown.filter(|_| posted.applied_here)?;
+    Some(format!(" Nobody is called @{name:.60}, so that wakes nobody; peers shows the names."))
 }
 
 fn list(state: &impl Read) -> Result<Vec<RoomView>, Fault> {

@@ -6,7 +6,7 @@
 //! other meetings with a digit.
 
 pub mod gates;
-pub(crate) mod mentions;
+pub mod mentions;
 
 use alloc::format;
 use alloc::string::String;

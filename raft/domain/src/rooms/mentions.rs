@@ -10,7 +10,7 @@ use crate::command::Room;
 use crate::context::{Context, Stop};
 use crate::limits::team;
 use crate::mail::{self, Subject};
-use crate::store::{Fault, Store};
+use crate::store::{Fault, Read, Store};
 use crate::{FIFTH_VERSION, names, people, tables, texts};
 
 /// Tells those whom the caller's message names.
@@ -41,6 +41,19 @@ pub(crate) fn tell(
         mail::tell(context, &to, &Subject::Mention(room.clone(), id), text, wakes)?;
     }
     Ok(())
+}
+
+/// Returns the first name in a text that tells nobody, because nobody is called so.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn first_unknown<'a>(state: &impl Read, text: &'a str) -> Result<Option<&'a str>, Fault> {
+    for name in names_in(text).take(team::MENTIONS_MAX) {
+        if people::called(state, name)?.is_none() {
+            return Ok(Some(name));
+        }
+    }
+    Ok(None)
 }
 
 /// Counts a mention by an agent, and returns whether it wakes. Where gates are off, two that name
