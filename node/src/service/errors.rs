@@ -211,14 +211,19 @@ pub(super) fn explain_not_found(
 /// Returns the error for something of a team that does not exist, with where to find what does.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the tools of a team name nothing else")]
 pub(super) fn missing(thing: Thing, id: impl std::fmt::Display) -> ApiError {
-    let (field, remedy) = match thing {
-        Thing::Task => ("taskId", "list_tasks shows the existing tasks"),
-        Thing::Decision => ("id", "decide with action list shows the existing ones"),
-        Thing::Reminder => ("cancel", "remind without arguments shows yours that are to come"),
-        Thing::Lesson => ("id", "principles with action list shows the existing ones"),
+    const PEERS: &str = "peers shows who is there";
+    let (field, kind, remedy) = match thing {
+        Thing::Task => ("taskId", "task", "list_tasks shows the existing tasks"),
+        Thing::Dependency => ("depends_on", "board task", "board with action list shows them"),
+        Thing::Owner => ("owner", "peer", PEERS),
+        Thing::Approver => ("approver", "peer", PEERS),
+        Thing::Conversation => ("to", "peer", PEERS),
+        Thing::Decision => ("id", "decision", "decide with action list shows the existing ones"),
+        Thing::Reminder => ("cancel", "reminder", "remind without arguments shows yours to come"),
+        Thing::Lesson => ("id", "lesson", "principles with action list shows the existing ones"),
         _ => return not_found("room", &id.to_string(), "room with action list shows the rooms"),
     };
-    not_found(field, &format!("{thing} {id}"), remedy)
+    not_found(field, &format!("{kind} {id}"), remedy)
 }
 
 /// Replaces the log's word that something does not exist by that of [`missing`].

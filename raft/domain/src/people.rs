@@ -7,7 +7,7 @@ use alloc::string::String;
 use crate::context::{Context, Stop};
 use crate::conversations::{CallerRow, by_name, caller_row};
 use crate::entry::Actor;
-use crate::rejection::Rejection;
+use crate::rejection::{Rejection, Thing};
 use crate::store::{Fault, Read, Store};
 
 /// What the id of a person begins with.
@@ -43,11 +43,10 @@ pub(crate) fn called(state: &impl Read, name: &str) -> Result<Option<CallerRow>,
     by_name(state, name)?.map_or_else(|| by_name(state, &small), |found| Ok(Some(found)))
 }
 
-/// Returns the id of whom a field names, or its refusal.
-pub(crate) fn named_in(state: &impl Read, field: &str, name: &str) -> Result<String, Stop> {
+/// Returns the id of who is named for a part, or the refusal if there is nobody.
+pub(crate) fn named_as(state: &impl Read, part: Thing, name: &str) -> Result<String, Stop> {
     let name = name.trim().trim_start_matches('@');
-    let rule = || format!("nobody is called {name:.60}; peers shows who is there");
-    Ok(called(state, name)?.ok_or_else(|| Rejection::invalid(field, rule()))?.id)
+    Ok(called(state, name)?.ok_or_else(|| Rejection::not_found(part, name))?.id)
 }
 
 /// Returns somebody's name, or else the id.

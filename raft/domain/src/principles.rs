@@ -1,6 +1,7 @@
 //! Lessons and principles: what two finished tasks of a project have taught is shown to its new
 //! conversations, until a person takes it back.
 
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -107,9 +108,8 @@ fn learn(
     let found = found.ok_or_else(|| Rejection::not_found(Thing::Task, task))?;
     // Anybody can complete a task without criteria, and so could write to all who come later.
     let Some(work) = found.work.filter(|_| found.status == TaskStatus::Completed) else {
-        return Err(
-            Rejection::invalid("taskId", "must be a task that was accepted on the board").into()
-        );
+        let what = format!("task {task}: was not accepted on the board; name one that was");
+        return Err(Rejection::conflict(what).into());
     };
     let by = &context.caller()?.id;
     let took_part = [work.owner.as_ref(), work.approver.as_ref(), Some(&found.created_by)];

@@ -220,6 +220,15 @@ pub enum Thing {
     /// A lesson or principle, by its number.
     #[n(14)]
     Lesson,
+    /// Who is to own a task, by the name that was looked for.
+    #[n(15)]
+    Owner,
+    /// Who is to approve it, likewise.
+    #[n(16)]
+    Approver,
+    /// A task of the board on which another is to depend, by its number.
+    #[n(17)]
+    Dependency,
 }
 
 impl fmt::Display for Thing {
@@ -240,6 +249,9 @@ impl fmt::Display for Thing {
             Self::Decision => "decision",
             Self::Reminder => "reminder",
             Self::Lesson => "lesson",
+            Self::Owner => "owner",
+            Self::Approver => "approver",
+            Self::Dependency => "dependency",
         })
     }
 }

@@ -76,7 +76,9 @@ fn set(
     }
     texts::check_length("text", text, team::NOTE_CHARS_MAX)?;
     let at = alarms::moment(context.now, when)?;
-    let to = to.map_or(Ok(by.clone()), |name| people::named_in(context.state, "to", name))?;
+    let to = to.map_or(Ok(by.clone()), |name| {
+        people::named_as(context.state, Thing::Conversation, name)
+    })?;
     if !to.contains(':') {
         let rule = "is missing, and an instance has no inbox; name a conversation or person";
         return Err(Rejection::invalid("to", rule).into());

@@ -93,7 +93,8 @@ impl Table {
         self.add(what, args, false, code, words)
     }
 
-    /// As [`Self::row`], for many values of one field that are wrong alike.
+    /// As [`Self::row`], for many values of one field that are wrong alike. `field[0]` is
+    /// a list of one.
     pub(crate) fn rows<const N: usize>(
         mut self,
         field: &str,
@@ -104,7 +105,10 @@ impl Table {
     ) -> Self {
         for value in values {
             let mut args = others.clone();
-            args[field] = value.into();
+            match field.strip_suffix("[0]") {
+                Some(list) => args[list] = json!([value]),
+                None => args[field] = value.into(),
+            }
             self = self.row(&format!("{field} {value:?}"), args, code, words);
         }
         self

@@ -45,7 +45,11 @@ async fn tasks_are_refused_in_words() {
 
 fn create() -> Table {
     let none = &["source_meeting_id: meeting ", "does not exist; list_meetings", "leave it out"];
+    let plan = json!({"title": "Mend it", "criteria": ["it shuts"]});
     Table::of("create_task")
+        .rows("owner", UNKNOWN, &plan, NotFound, &["owner: peer ", "peers shows"])
+        .rows("approver", UNKNOWN, &plan, NotFound, &["approver: peer ", "peers shows"])
+        .rows("depends_on[0]", UNKNOWN, &plan, NotFound, &["depends_on: ", "does not exist"])
         .rows("source_meeting_id", ["m-1", "..", "a#b"], &json!({}), NotFound, none)
         .row("long metadata", long_metadata(), InvalidArguments, TOO_LONG)
         .row("a long target", long_target(), InvalidArguments, TOO_WIDE)

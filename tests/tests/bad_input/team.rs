@@ -1,37 +1,63 @@
 //! What the tools of a team must refuse.
 
-use nexus_contract::ErrorCode::{InvalidArguments as Invalid, NotFound};
+use nexus_contract::ErrorCode::{Conflict, InvalidArguments as Invalid, NotFound};
 use serde_json::json;
 
 use super::table::{Stage, Table};
 
 /// The tools that are held here.
 pub(crate) const TOOLS: &[&str] = &["board", "room", "decide", "remind", "principles"];
+/// Ids and names of nothing.
+const UNKNOWN: [&str; 3] = ["99", "..", "a#b"];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_tools_of_a_team_are_refused_in_words() {
     let mut stage = Stage::new().await;
+    // Its risk keeps it from being handed out.
+    let plan = json!({"title": "Mend it", "criteria": ["it shuts"], "risk": "high"});
+    assert_eq!(stage.call("create_task", plan).await["task_id"], "1");
+    stage.hold(TOOLS, [board(), room(), decide(), remind(), principles()]).await;
+}
+
+fn board() -> Table {
+    let on_task = |action| json!({"action": action, "taskId": "1"});
+    let promise = json!({"action": "promise", "taskId": "1", "at": "2h"});
+    Table::of("board")
+        .row("no task", json!({"action": "claim"}), Invalid, &["taskId"])
+        .row("not ready", on_task("claim"), Conflict, &["task 1: ", "only a ready one"])
+        .rows("taskId", UNKNOWN, &on_task("claim"), NotFound, &["taskId: task ", "list_tasks"])
+        .rows("owner", UNKNOWN, &promise, NotFound, &["owner: peer ", "peers shows"])
+        .rows("depends_on[0]", ["..", "a#b"], &on_task("depend"), NotFound, &["depends_on: "])
+}
+
+fn room() -> Table {
+    Table::of("room")
+        .rows("name", ["9 b", "..", "a#b"], &json!({"action": "join"}), Invalid, &["name"])
+        .row("unknown", json!({"action": "leave", "name": "dev"}), NotFound, &["room: dev"])
+}
+
+fn decide() -> Table {
     let open = |options| json!({"action": "open", "question": "Which?", "options": options});
     let vote = json!({"action": "vote", "id": 9, "option": "a"});
-    let lesson = json!({"action": "learn", "taskId": "99", "text": "Oil it"});
-    let own =
-        [
-            Table::of("board")
-                .row("no task", json!({"action": "claim"}), Invalid, &["taskId"])
-                .row("unknown", json!({"action": "claim", "taskId": "99"}), NotFound, &["taskId"]),
-            Table::of("room")
-                .row("no name", json!({"action": "join", "name": "9 b"}), Invalid, &["name"])
-                .row("unknown", json!({"action": "leave", "name": "dev"}), NotFound, &["room"]),
-            Table::of("decide")
-                .row("one option", open(json!(["a"])), Invalid, &["options"])
-                .row("the same twice", open(json!(["a", " A"])), Invalid, &["options"])
-                .row("unknown", vote, NotFound, &["decision 9"]),
-            Table::of("remind")
-                .row("no time", json!({"at": "soon", "text": "x"}), Invalid, &["at", "15:30"])
-                .row("blank", json!({"at": "5m", "text": " "}), Invalid, &["text"])
-                .row("past", json!({"at": "2020-01-01 09:00", "text": "x"}), Invalid, &["is past"])
-                .row("unknown", json!({"cancel": 9}), NotFound, &["reminder 9"]),
-            Table::of("principles").row("unknown", lesson, NotFound, &["taskId"]),
-        ];
-    stage.hold(TOOLS, own).await;
+    Table::of("decide")
+        .row("one option", open(json!(["a"])), Invalid, &["options"])
+        .row("the same twice", open(json!(["a", " A"])), Invalid, &["options"])
+        .rows("room", UNKNOWN, &open(json!(["a", "b"])), NotFound, &["room: ", "shows the rooms"])
+        .row("unknown", vote, NotFound, &["decision 9"])
+}
+
+fn remind() -> Table {
+    Table::of("remind")
+        .row("no time", json!({"at": "soon", "text": "x"}), Invalid, &["at", "15:30"])
+        .row("blank", json!({"at": "5m", "text": " "}), Invalid, &["text"])
+        .row("past", json!({"at": "2020-01-01 09:00", "text": "x"}), Invalid, &["is past"])
+        .rows("to", UNKNOWN, &json!({"at": "5m", "text": "x"}), NotFound, &["to: peer "])
+        .row("unknown", json!({"cancel": 9}), NotFound, &["reminder 9"])
+}
+
+fn principles() -> Table {
+    let lesson = json!({"action": "learn", "taskId": "1", "text": "Oil it"});
+    Table::of("principles")
+        .rows("taskId", UNKNOWN, &lesson, NotFound, &["taskId: task ", "list_tasks"])
+        .row("not done", lesson, Conflict, &["task 1: was not accepted"])
 }

@@ -9,7 +9,7 @@ use crate::command::board::Move;
 use crate::command::tasks::{TaskChange, TaskStatus};
 use crate::context::{Context, Stop};
 use crate::limits::team;
-use crate::rejection::Rejection;
+use crate::rejection::{Rejection, Thing};
 use crate::reply::Reply;
 use crate::store::{Read, Store};
 use crate::tasks::Task;
@@ -142,7 +142,8 @@ fn assign(
     if tokens_max.is_some() || !matches!(card.work.stage, Stage::Waiting | Stage::Ready) {
         people::check_person(context)?;
     }
-    let owner = owner.map(|name| people::named_in(context.state, "owner", name)).transpose()?;
+    let owner =
+        owner.map(|name| people::named_as(context.state, Thing::Owner, name)).transpose()?;
     plans::check_owner(&card.work, owner.as_deref())?;
     card.work.tokens_max = tokens_max.or(card.work.tokens_max);
     if let Some(why) = leases::over_limit(&card.work) {

@@ -10,7 +10,7 @@ use super::{Stage, Work, dependents};
 use crate::command::board::Plan;
 use crate::context::{Context, Stop};
 use crate::limits::{TASK_TITLE_CHARS_MAX, team};
-use crate::rejection::Rejection;
+use crate::rejection::{Rejection, Thing};
 use crate::reply::Reply;
 use crate::store::{Read, Store};
 use crate::tasks::{self, Wanted};
@@ -19,14 +19,14 @@ use crate::{people, tables, texts};
 pub(super) fn create(context: &mut Context<'_, impl Store>, plan: &Plan) -> Result<Reply, Stop> {
     let by = context.caller()?.id.clone();
     let title = texts::said("title", &plan.title, TASK_TITLE_CHARS_MAX)?;
-    let named = |field, name: &Option<String>| {
-        name.as_ref().map(|name| people::named_in(context.state, field, name)).transpose()
+    let named = |part, name: &Option<String>| {
+        name.as_ref().map(|name| people::named_as(context.state, part, name)).transpose()
     };
     let work = Work {
         criteria: criteria(&plan.criteria)?,
         project: project(&plan.project)?,
-        owner: named("owner", &plan.owner)?,
-        approver: named("approver", &plan.approver)?,
+        owner: named(Thing::Owner, &plan.owner)?,
+        approver: named(Thing::Approver, &plan.approver)?,
         is_risky: plan.is_risky,
         is_vouched: people::is_person(&by),
         lease_ticks: plan.lease_ticks.unwrap_or(team::LEASE_TICKS),
@@ -111,10 +111,9 @@ fn needs(state: &impl Read, task: u64, given: &[u64]) -> Result<Vec<u64>, Stop> 
         if *needed == task {
             return refuse(format!("task {task} would wait for itself; leave it out"));
         }
-        if matches!(stage_of(state, *needed)?, None | Some(Stage::Cancelled)) {
-            return refuse(format!(
-                "task {needed} is not on the board, or cancelled; leave it out"
-            ));
+        let missing = || Rejection::not_found(Thing::Dependency, needed);
+        if stage_of(state, *needed)?.ok_or_else(missing)? == Stage::Cancelled {
+            return refuse(format!("task {needed} is cancelled; leave it out"));
         }
         let others = dependents(state, *needed)?;
         if others.len() >= team::DEPENDENTS_MAX && !others.contains(&task) {

@@ -12,7 +12,7 @@ use crate::command::board::When;
 use crate::context::{Context, Stop};
 use crate::limits::team;
 use crate::mail::{self, Subject};
-use crate::rejection::Rejection;
+use crate::rejection::{Rejection, Thing};
 use crate::store::{Fault, Store};
 use crate::{calendar, people, tally};
 
@@ -32,7 +32,7 @@ pub(super) fn make(
         return Err(card.conflict(&why).into());
     }
     let by =
-        by.map_or(Ok(card.by.clone()), |name| people::named_in(context.state, "owner", name))?;
+        by.map_or(Ok(card.by.clone()), |name| people::named_as(context.state, Thing::Owner, name))?;
     let at = match at {
         Some(when) => alarms::moment(context.now, when)?,
         None => asked(card)?.at,

@@ -106,9 +106,16 @@ pub(crate) fn replies() -> Vec<Reply> {
 }
 
 /// Returns the refusals that did.
-pub(crate) fn refusals() -> [Rejection; 3] {
-    [Thing::Decision, Thing::Reminder, Thing::Lesson]
-        .map(|thing| Rejection::NotFound { id: "x".into(), thing: Some(thing) })
+pub(crate) fn refusals() -> [Rejection; 6] {
+    [
+        Thing::Decision,
+        Thing::Reminder,
+        Thing::Lesson,
+        Thing::Owner,
+        Thing::Approver,
+        Thing::Dependency,
+    ]
+    .map(|thing| Rejection::NotFound { id: "x".into(), thing: Some(thing) })
 }
 
 /// Returns the log. It ends with the timers of its first minute, each at its time.
