@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::call::Http;
+use crate::call::{Http, Speaker};
 use crate::command::{self, Ended};
 use crate::wait;
 
@@ -528,8 +528,23 @@ pub async fn every_role(names: [&str; 4]) -> [Node; 4] {
         if own == Some((true, true)) { Ok(()) } else { Err(format!("{status:#}")) }
     })
     .await;
+    upgraded(&first).await;
     agree(&[&first, &second, &third, &learner], LIMIT).await;
     [first, second, third, learner]
+}
+
+/// Waits until a new cluster has the newest state version, which takes a few entries.
+///
+/// # Panics
+/// When it does not in time, with the steps that it has made.
+pub async fn upgraded(node: &Node) {
+    wait::until("the newest state version", LIMIT, async || {
+        let asked = serde_json::json!({"action": "cluster.upgrade"});
+        let found = node.http().call_as(&Speaker::Nobody, "list_events", asked, None).await;
+        let found = found.unwrap_or_default();
+        found.to_string().contains(" to 5").then_some(()).ok_or(found)
+    })
+    .await;
 }
 
 /// Starts three nodes that become three voters; the first one leads.

@@ -140,7 +140,9 @@ impl<'a> Life<'a> {
         if result["sentTo"] == "global" || result["source"] == "global" {
             self.count_from_one(&mut result);
         }
-        let is_of_tasks = tool.ends_with("_task") || tool == "list_tasks";
+        unnumber(&mut result);
+        let is_of_tasks =
+            tool.ends_with("_task") || ["list_tasks", "board", "principles"].contains(&tool);
         self.words(&result, is_of_tasks)
     }
 
@@ -188,6 +190,23 @@ impl<'a> Life<'a> {
     }
 }
 
+/// Decisions, reminders and lessons are numbered on from life to life, and their sentences have
+/// times. Tasks say how long they took.
+fn unnumber(result: &mut Value) {
+    if let Some(seconds) = result.pointer_mut("/task/board/seconds") {
+        *seconds = "TIME".into();
+    }
+    for list in ["decisions", "reminders", "lessons"] {
+        let Some(rows) = result.get_mut(list).and_then(Value::as_array_mut) else { continue };
+        for row in rows.iter_mut().filter(|row| row["id"].is_number()) {
+            row["id"] = "NUMBER".into();
+        }
+        if let Some(Value::String(says)) = result.get_mut("message") {
+            says.retain(|letter| !letter.is_ascii_digit());
+        }
+    }
+}
+
 async fn live(mut life: Life<'_>) -> Life<'_> {
     people_and_mail(&mut life).await;
     chat(&mut life).await;
@@ -195,6 +214,7 @@ async fn live(mut life: Life<'_>) -> Life<'_> {
     tasks(&mut life).await;
     project(&mut life).await;
     documents(&mut life).await;
+    team(&mut life).await;
     life
 }
 
@@ -324,4 +344,23 @@ async fn documents(life: &mut Life<'_>) {
     life.call(&by, "sync_global_doc", write).await;
     life.call(&by, "get_global_doc", json!({"docId": id})).await;
     life.call(&by, "list_global_docs", json!({})).await;
+}
+
+async fn team(life: &mut Life<'_>) {
+    let (a, b, tag) = (life.speaker("a"), life.speaker("b"), life.tag);
+    for by in [&a, &b] {
+        life.call(by, "room", json!({"action": "join", "name": tag})).await;
+    }
+    let open = json!({"action": "open", "question": "Which?", "options": ["x", "y"], "room": tag});
+    let id = life.call(&a, "decide", open).await["decisions"][0]["id"].take();
+    life.call(&b, "decide", json!({"action": "vote", "id": id, "option": "y"})).await;
+    life.call(&a, "remind", json!({"at": "2h", "text": "the lid"})).await;
+
+    let plan = json!({"title": "Mend it", "criteria": ["it shuts"], "project": tag});
+    let id = life.make(&a, ("create_task", plan), "task_id", "WORK").await;
+    life.call(&b, "board", json!({"action": "claim", "taskId": id})).await;
+    life.call(&b, "board", json!({"action": "hand_in", "taskId": id, "output": "3 passed"})).await;
+    let accept = json!({"action": "accept", "taskId": id, "text": "it does"});
+    assert_eq!(life.call(&a, "board", accept).await["task"]["status"], "completed");
+    life.call(&b, "principles", json!({"action": "learn", "taskId": id, "text": "Oil it"})).await;
 }

@@ -1,7 +1,7 @@
 //! Files of projects by HTTP: sent, fetched, replaced, deleted, and what is refused.
 
 use nexus_tests::call::Failed;
-use nexus_tests::process::{LIMIT, Node, every_role, three_voters};
+use nexus_tests::process::{LIMIT, Node, every_role, three_voters, upgraded};
 use nexus_tests::wait;
 use reqwest::header::HeaderMap;
 use reqwest::{Method, RequestBuilder};
@@ -192,13 +192,12 @@ async fn bad_requests_are_refused_in_words_and_change_nothing() {
         let kept = request(&node, Method::PUT, "web_shop", by).body(vec![1]);
         node.http().send(kept).await.unwrap();
     }
-    for (action, count) in [("node.promote", 1), ("cluster.upgrade", 3)] {
-        wait::until("what the first voter notes", LIMIT, async || {
-            let events = call(&node, "list_events", json!({"action": action})).await;
-            if events["count"] == count { Ok(()) } else { Err(events) }
-        })
-        .await;
-    }
+    upgraded(&node).await;
+    wait::until("what the first voter notes", LIMIT, async || {
+        let events = call(&node, "list_events", json!({"action": "node.promote"})).await;
+        if events["count"] == 1 { Ok(()) } else { Err(events) }
+    })
+    .await;
     let before = node.content().await;
     for (method, project, name, status, code, words) in cases() {
         let what = format!("{method} {project} {name}");

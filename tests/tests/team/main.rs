@@ -9,7 +9,7 @@ mod started;
 mod timers;
 
 use nexus_tests::call::{Failed, Speaker};
-use nexus_tests::process::{LIMIT, Node, text};
+use nexus_tests::process::{LIMIT, Node, text, upgraded};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
@@ -57,20 +57,9 @@ impl<'a> Agent<'a> {
     }
 }
 
-/// Waits until a new cluster has the state version of teams, which takes a few entries.
-async fn for_teams(node: &Node) {
-    wait::until("state version 5", LIMIT, async || {
-        let asked = json!({"action": "cluster.upgrade"});
-        let found =
-            node.http().call_as(&Speaker::Nobody, "list_events", asked, None).await.unwrap();
-        found.to_string().contains("4 to 5").then_some(()).ok_or(found)
-    })
-    .await;
-}
-
 async fn desk() -> Node {
     let node = Node::found("desk").await;
-    for_teams(&node).await;
+    upgraded(&node).await;
     node
 }
 

@@ -87,7 +87,8 @@ async fn measure_a_board_of_ten_thousand() {
     }
     eprintln!("the tool: {:?}, the page: {:?} in the median", median(lists), median(pages));
     tokio::time::sleep(Duration::from_secs(5)).await;
-    let before = node.digest().await;
+    let index = async || node.digest().await["now"]["index"].as_u64().unwrap();
+    let before = index().await;
     tokio::time::sleep(Duration::from_secs(65)).await;
-    eprintln!("idle for 65 s, from {before} to {}", node.digest().await);
+    eprintln!("idle for 65 s: {} entries", index().await - before);
 }

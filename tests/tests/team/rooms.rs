@@ -1,15 +1,15 @@
 //! Gates, mentions and focus.
 
 use futures::future::join_all;
-use nexus_tests::process::three_voters;
+use nexus_tests::process::{three_voters, upgraded};
 use serde_json::json;
 
-use crate::{Agent, anna, desk, for_teams, has};
+use crate::{Agent, anna, desk, has};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn fifty_agents_on_three_nodes_get_six_turns_after_a_person() {
     let nodes = three_voters(["desk", "lap", "box"]).await;
-    for_teams(&nodes[0]).await;
+    upgraded(&nodes[0]).await;
     let names: Vec<String> = (0..50).map(|number| format!("agent{number}")).collect();
     let all: Vec<_> =
         names.iter().zip(nodes.iter().cycle()).map(|(name, at)| Agent(at, name)).collect();
@@ -67,7 +67,8 @@ async fn only_a_mention_reaches_who_is_at_work_and_the_rest_comes_afterwards() {
     has(&one.told("Stop").await, "Task 1 is yours: Mend the lid");
     anna(&node, &["chat", "--room", "dev", "lunch is here"]).await;
     assert_eq!(one.told("PostToolUse").await, "null");
-    anna(&node, &["chat", "--room", "dev", "mind the hinge, @One."]).await;
+    let said = anna(&node, &["chat", "--room", "dev", "mind the hinge, @One. And @tow"]).await;
+    has(&said, "room dev. Nobody is called @tow,");
     has(&one.told("Stop").await, "anna in dev: mind the hinge");
     let done = json!({"action": "hand_in", "taskId": "1", "output": "3 passed"});
     assert_eq!(one.call("board", done).await["digest"][0], "dev #1 anna: lunch is here");

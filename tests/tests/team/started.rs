@@ -2,11 +2,11 @@
 //! ones.
 
 use nexus_tests::agent::{Home, git, repository};
-use nexus_tests::process::{LIMIT, Node, text};
+use nexus_tests::process::{LIMIT, Node, text, upgraded};
 use nexus_tests::wait;
 use serde_json::json;
 
-use crate::{Agent, anna, for_teams, has, is_in};
+use crate::{Agent, anna, has, is_in};
 
 /// Waits until an agent is at work on a task, and returns its run.
 async fn at_work(node: &Node, task: &str) -> String {
@@ -27,7 +27,7 @@ async fn a_machine_starts_as_many_as_it_offers_and_goes_on_after_a_restart() {
     let shop = home.path().join("shop");
     let mut node = Node::with("desk", home.setup());
     node.start(&[]).await;
-    for_teams(&node).await;
+    upgraded(&node).await;
     let offer = ["task", "offer", shop.to_str().unwrap()];
     has(&node.nexus(&offer).await.stderr, "is in no git repository");
     repository(&shop).await;
@@ -75,7 +75,7 @@ async fn a_task_and_a_day_end_at_their_limits() {
     setup.variables.push(("TZ".into(), format!("MID{:+}", hour.cast_signed() - 12)));
     let mut node = Node::with("desk", setup);
     node.start(&[]).await;
-    for_teams(&node).await;
+    upgraded(&node).await;
     anna(&node, &["task", "offer", shop.to_str().unwrap()]).await;
     anna(&node, &["task", "add", "Costly", "-a", "it shuts", "--max-tokens", "50"]).await;
     has(&is_in(&node, "1", "escalated").await.to_string(), "tokens");

@@ -1,15 +1,15 @@
 //! What is due later happens once, whoever leads then.
 
-use nexus_tests::process::{LIMIT, three_voters};
+use nexus_tests::process::{LIMIT, three_voters, upgraded};
 use nexus_tests::wait;
 use serde_json::json;
 
-use crate::{Agent, anna, for_teams, has};
+use crate::{Agent, anna, has};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reminders_promises_and_decisions_outlive_the_leader() {
     let [mut leader, lap, _box] = three_voters(["desk", "lap", "box"]).await;
-    for_teams(&lap).await;
+    upgraded(&lap).await;
     let one = Agent::start(&lap, "one").await;
     anna(&lap, &["task", "add", "Mend it", "-a", "it shuts", "--owner", "one"]).await;
     anna(&lap, &["task", "promise", "1", "3s", "--ask", "one"]).await;
