@@ -19,6 +19,8 @@ const AGENT: &str = r#"#!/bin/sh
 home=$(dirname "$0")/..
 if [ "$1" = --version ]; then echo "2.1.0 (Claude Code)"; exit; fi
 echo "$*" >> "$home/arguments"
+trap 'echo > "$home/ended"; exit 143' TERM
+exec 2> /dev/null
 session=6a1b0000-0000-4000-8000-0000000000b2
 while [ $# -gt 0 ]; do
   if [ "$1" = --resume ]; then session=$2; fi

@@ -157,7 +157,10 @@ async fn a_session_has_one_run_at_a_time_and_a_dead_node_says_what_it_left() {
     std::fs::remove_file(desk.go()).unwrap();
     let lost = post(&desk.node, "/api/coding/send", order("wait three")).await.unwrap();
     run_is(&desk.node, &path(&lost), |run| run["output"] == "Look").await;
+    let ended = desk.go().with_file_name("ended");
+    assert!(!ended.exists());
     desk.node.kill();
+    wait::until("the agent's end with its node", LIMIT, async || std::fs::metadata(&ended)).await;
     desk.node.start(&[]).await;
     let lost = run_is(&desk.node, &path(&lost), |run| run["ended_at"].is_number()).await;
     assert_eq!(lost["status"], "stopped", "{lost}");

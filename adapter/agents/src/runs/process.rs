@@ -57,6 +57,7 @@ pub(super) async fn live(
     let (run, input) = (launch.run, launch.input.take());
     let mut child = start(launch, input.is_some())?;
     let group = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
+    let _guard = group.and_then(guard);
     let feeding = feed(child.stdin.take(), input);
     let pipes = child.stdout.take().zip(child.stderr.take());
     let (output, errors) = pipes.ok_or_else(|| std::io::Error::other("it has no output"))?;
@@ -76,6 +77,16 @@ pub(super) async fn live(
         Family { run, group }.end(limits.polite).await;
     }
     Ok(Ended { why, code: code(), errors })
+}
+
+/// Has a program's group ended if this node is killed: nobody could stop it then, and its task goes
+/// to somebody else. A shell waits for the end of a pipe from here; dropped, it is killed first.
+fn guard(group: Pid) -> Option<Child> {
+    let mut shell = Command::new("/bin/sh");
+    shell.arg("-c").arg(format!("read -r _; kill -s TERM -- -{}", group.as_raw_nonzero()));
+    shell.env_clear().stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+    // Without one, the node's next start ends the program.
+    shell.process_group(0).kill_on_drop(true).spawn().ok()
 }
 
 /// Writes lines to a program, and closes its input at their end.
