@@ -116,7 +116,10 @@ impl<'a> Relay<'a> {
         from.set_limit(BODY_BYTES_MAX.min(header("content-length")?.parse().ok()?));
         let mut body = Vec::new();
         from.read_to_end(&mut body).await.ok()?;
-        serde_json::from_slice(&body).ok()
+        let mut request: serde_json::Map<_, _> = serde_json::from_slice(&body).ok()?;
+        // A session remembers the name that the model had where and when it began.
+        request.insert("model".to_owned(), json!(self.endpoint.view.model));
+        Some(request.into())
     }
 
     async fn pass(&self, request: &Value, to: &mut WriteHalf<'_>) -> Result<(), Trouble> {

@@ -21,7 +21,11 @@ async fn relayed(first: &str, again: Option<&str>, token: Option<&str>) -> Strin
     let relay = Relay::open(&endpoint).await.unwrap();
     let model = async {
         let (mut stream, _) = listener.accept().await.unwrap();
-        stream.read_u8().await.unwrap();
+        let mut asked = Vec::new();
+        while !asked.ends_with(b"\"model\":") {
+            asked.push(stream.read_u8().await.unwrap());
+        }
+        assert_eq!(&stream.read_u16().await.unwrap().to_be_bytes(), b"\"m");
         stream.write_all(first.as_bytes()).await.unwrap();
         let mut pace = tokio::time::interval(Duration::from_millis(100));
         while let Some(again) = again
