@@ -9,6 +9,8 @@ use crate::git::{Git, GitError};
 
 /// What stands for bytes that are no UTF-8.
 const UNREADABLE: char = char::REPLACEMENT_CHARACTER;
+/// The mode of an entry that only names a commit of another repository.
+const GITLINK: &str = "160000";
 
 /// The worktree of a task.
 #[derive(Debug, Clone)]
@@ -39,6 +41,8 @@ pub struct Left {
     pub files: Vec<String>,
     /// The changes, unless they are too long.
     pub diff: Option<String>,
+    /// Folders that are repositories of their own: neither the branch nor the diff has their files.
+    pub nested: Vec<String>,
 }
 
 /// Returns the repository in which a folder is; `None` if it is in none that has a commit.
@@ -111,16 +115,40 @@ impl Worktree {
             whole => whole,
         };
         let is_good = |diff: &String| diff.len() <= diff_bytes_max && !diff.contains(UNREADABLE);
-        Ok(Left { files, diff: diff.filter(is_good) })
+        Ok(Left { files, diff: diff.filter(is_good), nested: self.nested()? })
     }
 
     /// Removes the folder. What is in it stays on the branch, but for files that git ignores.
     ///
     /// # Errors
-    /// If git fails.
+    /// If git fails, as it does where the folder holds another repository.
     pub fn remove(&self) -> Result<(), GitError> {
         self.commit("What was left when the task ended")?;
-        self.git().run(&["worktree", "remove", "--force", &self.folder.to_string_lossy()]).map(drop)
+        self.git().run(&["worktree", "remove", &self.folder.to_string_lossy()]).map(drop)
+    }
+
+    /// Returns the commit from which the agent began.
+    ///
+    /// # Errors
+    /// If git cannot be run.
+    pub fn beginning(&self) -> Result<Option<String>, GitError> {
+        self.git().line(&["rev-parse", "--verify", &self.base()])
+    }
+
+    /// Takes the folder as it has come from another machine, where it began at this commit.
+    ///
+    /// # Errors
+    /// If it lacks that commit.
+    pub fn adopt(&self, beginning: &str) -> Result<(), GitError> {
+        self.git().run(&["update-ref", &self.base(), beginning]).map(drop)
+    }
+
+    fn nested(&self) -> Result<Vec<String>, GitError> {
+        let index = self.git().run(&["ls-files", "--stage", "-z"])?;
+        let index = String::from_utf8_lossy(&index);
+        let links = index.split('\0').filter(|entry| entry.starts_with(GITLINK));
+        let names = links.filter_map(|entry| Some(entry.split_once('\t')?.1.to_owned()));
+        Ok(names.filter(|name| self.folder.join(name).join(".git").exists()).collect())
     }
 
     fn is_there(&self) -> bool {
@@ -162,11 +190,23 @@ impl Worktree {
         self.commit(&result.name).map(|()| true)
     }
 
+    /// Commits the folder to the task's branch, whatever the agent has checked out.
     fn commit(&self, message: &str) -> Result<(), GitError> {
-        let git = self.git();
+        let (git, own) = (self.git(), format!("refs/heads/{}", self.branch));
+        let has_strayed = git.line(&["symbolic-ref", "--quiet", "HEAD"])?.as_ref() != Some(&own);
+        if has_strayed {
+            git.run(&["update-ref", "--no-deref", "HEAD", "HEAD"])?;
+        }
         git.run(&["add", "--all"])?;
         if git.line(&["diff", "--cached", "--quiet"])?.is_none() {
             git.feed(&["commit", "--quiet", "--file=-"], message.as_bytes())?;
+        }
+        if has_strayed {
+            if has(&git, &own)? {
+                // What only the branch has stays in its history.
+                git.run(&["merge", "--strategy=ours", "--no-ff", "--no-edit", &own])?;
+            }
+            git.run(&["checkout", "-B", &self.branch])?;
         }
         Ok(())
     }
@@ -229,5 +269,44 @@ mod tests {
         // A task that is reopened finds its work again.
         first.prepare(&shop, &[]).unwrap();
         assert_eq!(first.collect("one", 9_999).unwrap().files, left.files);
+    }
+
+    #[test]
+    fn nothing_is_lost_whatever_an_agent_does_with_git() {
+        let root = tempfile::tempdir().unwrap();
+        let shop = root.path().join("shop");
+        let main = Git::new(&shop);
+        Git::new(root.path()).run(&["init", "shop"]).unwrap();
+        main.run(&["commit", "--allow-empty", "-m", "first"]).unwrap();
+        main.run(&["branch", "theirs"]).unwrap();
+        let begun = |name: &str| {
+            let tree =
+                Worktree { folder: root.path().join(name), branch: name.into(), now: 1 << 30 };
+            tree.prepare(&shop, &[]).unwrap();
+            tree
+        };
+        for (name, strays) in [
+            ("new", "checkout -b feature"),
+            ("none", "checkout --detach"),
+            ("other", "checkout theirs"),
+            ("renamed", "branch -m better"),
+        ] {
+            let tree = begun(name);
+            tree.git().run(&["commit", "--allow-empty", "-m", "early"]).unwrap();
+            tree.git().run(&strays.split(' ').collect::<Vec<_>>()).unwrap();
+            fs::write(tree.folder.join("work"), name).unwrap();
+            assert_eq!(tree.collect("late", 999).unwrap().files, ["work"]);
+            tree.remove().unwrap();
+            assert_eq!(main.run(&["show", &format!("{name}:work")]).unwrap(), name.as_bytes());
+            assert!(main.line(&["log", name]).unwrap().unwrap().contains("early"), "{name}");
+        }
+        assert!(!has(&main, "theirs~").unwrap());
+
+        let tree = begun("nested");
+        tree.git().run(&["init", "sub"]).unwrap();
+        tree.git().run(&["-C", "sub", "commit", "--allow-empty", "-m", "inner"]).unwrap();
+        assert_eq!(tree.collect("outer", 999).unwrap().nested, ["sub"]);
+        tree.remove().unwrap_err();
+        assert!(tree.folder.join("sub/.git").exists());
     }
 }
