@@ -66,7 +66,7 @@ enum Verb {
     },
     /// Accept what was handed in
     Accept(Which),
-    /// Have it worked on again
+    /// Have it worked on again, and say what is missing
     Return(Which),
     /// Give a task to somebody, or have it handed out again
     Assign {
@@ -98,7 +98,7 @@ enum Verb {
     },
     /// Refuse the date for which you were asked
     Decline(Which),
-    /// Call a task off
+    /// Call a task off, and say why in a few words
     Cancel(Which),
     /// Have a done one worked on again
     Reopen(Which),

@@ -66,6 +66,8 @@ pub(super) fn task(found: BoardOutput, out: &mut Out) {
 pub(super) fn diff(found: BoardOutput, out: &mut Out) {
     match found.evidence.filter(|evidence| !evidence.diff.is_empty()) {
         Some(evidence) => out.contents(&evidence.diff),
-        None => out.warning("no diff was handed in; without --diff, you see what was"),
+        None => {
+            out.warning("it has no diff, or one too long to keep; leave --diff out to see more");
+        }
     }
 }
