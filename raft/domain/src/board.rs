@@ -11,7 +11,7 @@
 //! evidence, or three returns.
 //!
 //! Read `card` first: all changes go through it. Then `plans`, `moves`, `review`, `leases`,
-//! `handing`, `workshops` and `promises`; `letters` has what all of them write to whom.
+//! `handing`, `workshops`, `moving` and `promises`; `letters` has what all of them write to whom.
 
 mod card;
 mod evidence;
@@ -19,6 +19,7 @@ mod handing;
 mod leases;
 mod letters;
 mod moves;
+mod moving;
 mod plans;
 mod promises;
 mod review;
@@ -34,6 +35,8 @@ pub(crate) use crate::board::handing::{hand_out, look_again, note_status};
 pub(crate) use crate::board::leases::expire;
 pub use crate::board::letters::brief;
 pub(crate) use crate::board::moves::follow_update;
+pub(crate) use crate::board::moving::follow_session;
+pub use crate::board::moving::{moved_to, started_for};
 pub(crate) use crate::board::promises::ring;
 pub(crate) use crate::board::rows::History;
 pub use crate::board::rows::{Did, Promise, Stage, Standing, Started, Step, Work};

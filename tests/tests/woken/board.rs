@@ -1,16 +1,18 @@
 //! A person writes three tasks on the page. An agent that is started for them and a conversation on
-//! another machine do them in order, while the leader dies.
+//! another machine do them in order, while the leader dies. A started agent that moves takes its
+//! task along.
 
 use std::path::Path;
 
 use nexus_tests::agent::{git, repository};
 use nexus_tests::command;
-use nexus_tests::process::{Node, start_voters};
+use nexus_tests::process::{Node, start_voters, text, upgraded};
 use nexus_tests::scripted::{Home, Model};
+use nexus_tests::wait;
 use serde_json::{Value, json};
 
 use crate::phone::Phone;
-use crate::seat::{Program, Seat, reached, step};
+use crate::seat::{CLIENT, Program, Seat, reached, step};
 use crate::steered::machine;
 use crate::{clients, is_seen};
 
@@ -108,6 +110,79 @@ async fn work(new: Program, there: Program) {
     phone.shows("Accepted by judge: it rolls. Returned before: 1.");
     let costs = lap.nexus(&["usage", "--by", "task", "--json"]).await.json();
     assert!((0..3).all(|row| costs["rows"][row]["sum"].as_u64() > Some(0)), "{costs}");
+}
+
+/// Waits until the first task is handed in with a line, and returns what the board shows of it.
+async fn handed_in(node: &Node, line: &str) -> Value {
+    wait::until(line, CLIENT, async || {
+        let shown = node.nexus(&["task", "show", "1", "--json"]).await.json();
+        if shown["evidence"]["diff"].to_string().contains(line) { Ok(shown) } else { Err(shown) }
+    })
+    .await
+}
+
+/// A started agent moves in the middle of its work, and back while that is in review.
+async fn moves(of: Program) {
+    let Some(clients) = clients() else { return };
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let folder = folder.path();
+    let adds = |word: &str| of.shell(&format!("echo {word} >> cart.txt"));
+    let here = json!([
+        adds("cart"),
+        of.shell(&format!("touch '{}/begun'; tail -f /dev/null", folder.display())),
+        step(adds("brakes"), json!({"after": "epoch 3"})),
+        {"text": "it has brakes"},
+    ]);
+    let there = json!([step(adds("wheels"), json!({"after": "epoch 2"})), {"text": "it rolls"}]);
+    let made = async |name: &'static str, steps: Value| {
+        let (home, model) = (Home::new(folder, name), Model::start(folder, name, &steps).await);
+        repository(&folder.join(name).join("shop")).await;
+        drop(of.command(&clients, &home, &model));
+        (machine(name, &clients, &home, &model), model)
+    };
+    let ((desk, _one), (lap, _other)) = (made("desk", here).await, made("lap", there).await);
+    let [desk, lap, _third] = start_voters([desk, lap, Node::new("third")]).await;
+    upgraded(&desk).await;
+    let types = async |node: &Node, words: &[&str]| drop(node.nexus(words).await.good());
+    let offers = async |node: &Node| {
+        let shop = folder.join(node.name()).join("shop");
+        types(node, &["task", "offer", shop.to_str().unwrap(), "--agent", of.word(), "--full"])
+            .await;
+    };
+    for node in [&desk, &lap] {
+        types(node, &["agents", "allow", "all", "steer"]).await;
+    }
+    offers(&desk).await;
+    types(&desk, &["task", "add", "A cart", "-a", "it rolls"]).await;
+    reached(folder, "begun", &[]).await;
+    let id = wait::until("its owner", CLIENT, async || {
+        let shown = desk.nexus(&["task", "show", "1", "--json"]).await.json();
+        let owner = shown["task"]["board"]["owner"]["id"].as_str().unwrap_or_default();
+        owner.split_once(':').map(|(_, id)| id.to_owned()).ok_or(shown)
+    })
+    .await;
+    let away = ["move", &id, "--to", "lap", "--folder", "cart"];
+    let refused = desk.nexus(&away).await;
+    assert!(refused.stderr.contains("nexus task offer"), "{refused}");
+    offers(&lap).await;
+    types(&desk, &away).await;
+    handed_in(&desk, "+wheels").await;
+    assert_eq!(lap.http().get("/api/coding").await.unwrap()["runs"].as_array().unwrap().len(), 1);
+
+    types(&desk, &["move", &id, "--to", "desk", "--folder", "again"]).await;
+    types(&desk, &["task", "return", "1", "it does not stop"]).await;
+    let shown = handed_in(&desk, "+brakes").await;
+    assert!(text(&shown["evidence"]["diff"]).ends_with("@@\n+cart\n+wheels\n+brakes\n"), "{shown}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn claude_code_takes_its_task_along() {
+    moves(Program::Claude).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn codex_takes_its_task_along() {
+    moves(Program::CodexOfServer).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,7 +1,10 @@
 //! Which machine may write into a session that has moved (decision 133).
 
+use std::path::PathBuf;
+
 use nexus_adapter::hook::closed;
 use nexus_contract::agents::{AgentKind, Session};
+use nexus_contract::coding::{CodingError, Reason};
 use nexus_domain::{NodeId, agents};
 
 use super::Agents;
@@ -19,6 +22,16 @@ impl Agents {
             }
         };
         Some(format!("{why}: nexus move {session} --to {}", self.name()))
+    }
+
+    /// Returns the folder of a conversation that was moved here; `None` while it is on its way.
+    pub(crate) async fn arrived_in(&self, id: &str) -> Result<Option<PathBuf>, CodingError> {
+        let lost = || CodingError::new(Reason::NoSession, format!("{id} has no folder here"));
+        let (agent, session) = super::usage::session(id).ok_or_else(lost)?;
+        if self.closed(agent, &session).is_some() {
+            return Ok(None);
+        }
+        self.origin_of(agent, &session).await?.folder.ok_or_else(lost).map(Some)
     }
 
     /// Writes down whether a session is closed here, for hooks that find no node.

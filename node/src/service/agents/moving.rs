@@ -10,7 +10,7 @@ use nexus_contract::agents::{AgentKind, Run, Transcript};
 use nexus_contract::coding::{AgentsView, CodingError, Reason, SendRequest};
 use nexus_contract::moving::{CopyList, CopyView, MoveRequest, Moved};
 use nexus_domain::command::agents::AgentCommand;
-use nexus_domain::{Command, NodeId};
+use nexus_domain::{Command, NodeId, board};
 use nexus_raft::MemberStatus;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
@@ -118,6 +118,7 @@ impl Move<'_> {
                 Err(error) if error.code == Reason::DeviceOffline => Some(self.copy(&error).await?),
                 Err(error) => return Err(error),
             };
+        let has_task = self.check_task()?;
         self.ask::<()>(to, Step::Await { agent, id, from: from.id }).await?;
         if holder != to.id {
             self.hand_over(holder, to.id).await?;
@@ -127,6 +128,8 @@ impl Move<'_> {
             Some(copy) => self.take_copy(copy).await,
             None => self.bring(&mut work).await,
         };
+        // The board has its own agents go on.
+        work.turn = work.turn.filter(|_| !has_task);
         match brought {
             Ok(moved) => Ok(match self.go_on(to, GO_ON, work).await {
                 Ok(run) => Moved { run, ..moved },
@@ -148,6 +151,26 @@ impl Move<'_> {
         } else {
             Err(missing(&name, to))
         }
+    }
+
+    /// Returns whether the session was started for a task in progress, and checks that this can go
+    /// along.
+    fn check_task(&self) -> Result<bool, CodingError> {
+        let (agent, id) = self.session();
+        let read = self.service.cluster.read_local(|view| {
+            Ok((board::started_for(view, agent.id(), &id)?, board::workshops(view)?))
+        });
+        let (task, workshops) = read.map_err(|error| CodingError::new(Reason::Failed, error))?;
+        let Some(started) = task.and_then(|task| task.work?.started) else { return Ok(false) };
+        if workshops.get(&self.to.id).and_then(|it| it.offer_for(&started.project)).is_some() {
+            return Ok(true);
+        }
+        let text = format!(
+            "this agent works on a task of {}, for which {} starts no agents: type `nexus task \
+             offer` in that repository there, then move it",
+            started.project, self.to.name
+        );
+        Err(CodingError::new(Reason::Usage, text))
     }
 
     /// Finds the copy from which a session goes on whose machine is away.

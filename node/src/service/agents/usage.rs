@@ -152,7 +152,7 @@ impl Agents {
     }
 }
 
-fn session(conversation: &str) -> Option<(AgentKind, String)> {
+pub(super) fn session(conversation: &str) -> Option<(AgentKind, String)> {
     let (agent, id) = conversation.split_once(':')?;
     Some((agent.parse().ok()?, id.to_owned()))
 }

@@ -16,12 +16,14 @@ use nexus_raft::ProposeError;
 use tokio::time::{Instant, sleep};
 
 use super::assignments::{Assignment, LOOK};
-use super::worktrees::{groundwork, worktree};
 use crate::service::Service;
 use crate::service::agents::Question;
 
 /// The pause before something is tried again that lacked a majority, or room for a run.
-const PAUSE: Duration = Duration::from_secs(1);
+pub(super) const PAUSE: Duration = Duration::from_secs(1);
+/// What an agent is told that has worked on the task before.
+const AGAIN: &str = "\n\nIf your last turn was cut off, that was for a restart or a move to \
+                     another machine: go on where you were, and do nothing twice.";
 
 impl Service {
     /// Has an agent do an assignment, and writes how that has ended.
@@ -61,8 +63,10 @@ impl Service {
         let workshop = self.workshop();
         let offer =
             workshop.offer_for(&started.project).ok_or("its machine starts agents no more")?;
-        let tree = self.dated(worktree(trees, &of.task, &offer.project));
-        let order = self.prepare(of, offer, &tree).await?;
+        let Some((tree, missing)) = self.workplace(of, offer, trees).await? else {
+            return Ok(None);
+        };
+        let order = self.order(of, offer, &tree, &missing)?;
         let Some(run) = self
             .work(of, (&workshop.by, &offer.agent), order)
             .await
@@ -72,9 +76,9 @@ impl Service {
         };
         let end = if run.status == RunStatus::Done {
             let (tree, message) = (self.dated(tree), of.task.title.clone().unwrap_or_default());
-            let branch = tree.branch.clone();
-            let left = self.with_git(move || tree.collect(&message, team::DIFF_BYTES_MAX)).await?;
-            ended(&run, left, &branch)
+            let own = tree.clone();
+            let left = self.with_git(move || own.collect(&message, team::DIFF_BYTES_MAX)).await?;
+            ended(&run, left, &tree, self.has_moved(of))
         } else if run.status == RunStatus::Stopped {
             Sighting::Failed { why: "its agent was stopped".into(), was_stopped: true }
         } else {
@@ -86,20 +90,16 @@ impl Service {
         Ok(Some((end, self.cost(of, &conversation(&run)).await)))
     }
 
-    /// Makes the worktree, and returns what the agent is told.
-    async fn prepare(
+    /// Returns what the agent is told; `missing` names the earlier results that its folder lacks.
+    fn order(
         &self,
         of: &Assignment,
         offer: &Offer,
         tree: &Worktree,
+        missing: &[String],
     ) -> Result<SendRequest, String> {
-        let node = self.cluster.node();
-        let found = self.cluster.read_local(|view| {
-            Ok((board::brief(view, &of.task, &of.work)?, groundwork(view, &of.work, node)?))
-        });
-        let (brief, earlier) = found.map_err(|error| error.to_string())?;
-        let (made, repository) = (tree.clone(), offer.folder.clone());
-        let missing = self.with_git(move || made.prepare(Path::new(&repository), &earlier)).await?;
+        let brief = self.cluster.read_local(|view| board::brief(view, &of.task, &of.work));
+        let brief = brief.map_err(|error| error.to_string())?;
         let mut text = format!(
             "{}\n\n{brief}\n\nThis folder is a git worktree for this task alone; look at what is \
              done there already. When you end your turn, your changes are committed and handed in \
@@ -113,6 +113,9 @@ impl Service {
             ));
         }
         let owner = of.work.owner.as_ref().and_then(|owner| owner.split_once(':'));
+        if owner.is_some() {
+            text.push_str(AGAIN);
+        }
         Ok(SendRequest {
             agent: owner.map_or(offer.agent.as_str(), |(agent, _)| agent).to_owned(),
             text,
@@ -194,14 +197,21 @@ fn conversation(run: &Run) -> String {
 }
 
 /// Returns what is handed in, cut to what an entry holds.
-fn ended(run: &Run, left: Left, branch: &str) -> Sighting {
-    let text = match (&left.diff, left.files.len()) {
-        (_, 0) => "No file was changed.".to_owned(),
-        (Some(_), _) => format!("The changes are on the branch {branch}."),
-        (None, count) => {
-            format!("The diff of {count} files does not fit here; it is on the branch {branch}.")
-        }
+fn ended(run: &Run, left: Left, tree: &Worktree, has_moved: bool) -> Sighting {
+    let folder = tree.folder.display();
+    let branch =
+        if has_moved { format!("{} in {folder}", tree.branch) } else { tree.branch.clone() };
+    let mut text = match left.diff {
+        _ if left.files.is_empty() => "No file was changed.".to_owned(),
+        Some(_) => format!("The changes are on the branch {branch}."),
+        None => format!("The diff does not fit here; it is on the branch {branch}."),
     };
+    if !left.nested.is_empty() {
+        let nested = left.nested.join(", ");
+        text.push_str(&format!(
+            " What is in another repository ({nested:.200}) is not included; it stays in {folder}."
+        ));
+    }
     let shown = |name: &String| {
         name.split_at(name.floor_char_boundary(200)).0.replace(char::is_control, "?")
     };

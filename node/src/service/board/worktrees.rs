@@ -6,26 +6,24 @@ use std::path::Path;
 use nexus_agents::GitError;
 use nexus_agents::worktrees::{Groundwork, Worktree};
 use nexus_domain::board::{self, Work};
+use nexus_domain::command::board::{Offer, Sighting};
 use nexus_domain::tasks::{self, Task};
 use nexus_domain::{Event, Fault, NodeId, Read};
 
-use super::assignments::change;
+use super::assignments::{Assignment, change};
+use super::started::PAUSE;
 use crate::service::Service;
 
 /// On how many earlier tasks a worktree builds; older ones have been merged by then.
 const EARLIER_MAX: usize = 64;
 
 /// Returns the worktree of a task. Its folder is called as the project is, as agents are after it.
-pub(super) fn worktree(trees: &Path, task: &Task, project: &str) -> Worktree {
+fn worktree(trees: &Path, task: &Task, project: &str) -> Worktree {
     Worktree { folder: trees.join(name(task)).join(project), branch: branch(task), now: 0 }
 }
 
 /// Returns the results on which a task builds, each after those on which that does.
-pub(super) fn groundwork(
-    state: &impl Read,
-    work: &Work,
-    here: NodeId,
-) -> Result<Vec<Groundwork>, Fault> {
+fn groundwork(state: &impl Read, work: &Work, here: NodeId) -> Result<Vec<Groundwork>, Fault> {
     let (mut seen, mut next, mut found) = (BTreeSet::new(), work.needs.clone(), Vec::new());
     while let Some(id) = next.pop().filter(|_| seen.len() < EARLIER_MAX) {
         let Some(task) = tasks::task(state, id)?.filter(|_| seen.insert(id)) else { continue };
@@ -34,8 +32,9 @@ pub(super) fn groundwork(
         let shown = board::delivery(state, id)?.and_then(|step| step.evidence).unwrap_or_default();
         let has_changes = !shown.diff.is_empty() || !shown.files.is_empty();
         if has_changes && earlier.project == work.project {
-            let branch =
-                earlier.started.as_ref().filter(|it| it.node == here).map(|_| branch(&task));
+            let is_here = earlier.started.as_ref().is_some_and(|it| it.node == here)
+                && board::moved_to(state, earlier)?.is_none();
+            let branch = is_here.then(|| branch(&task));
             let name = format!("task {id} ({})", task.title.as_deref().unwrap_or_default());
             found.push((task.finished_tick, Groundwork { name, branch, diff: shown.diff }));
         }
@@ -45,6 +44,52 @@ pub(super) fn groundwork(
 }
 
 impl Service {
+    /// Returns the folder of an assignment's agent, and the names of earlier results that it lacks;
+    /// `None` if that has to be tried again.
+    pub(super) async fn workplace(
+        &self,
+        of: &Assignment,
+        offer: &Offer,
+        trees: &Path,
+    ) -> Result<Option<(Worktree, Vec<String>)>, String> {
+        let tree = self.dated(worktree(trees, &of.task, &offer.project));
+        if self.has_moved(of) {
+            return Ok(self.brought_along(of, tree).await?.map(|tree| (tree, Vec::new())));
+        }
+        let node = self.cluster.node();
+        let earlier = self.cluster.read_local(|view| groundwork(view, &of.work, node));
+        let earlier = earlier.map_err(|error| error.to_string())?;
+        let (made, repository) = (tree.clone(), offer.folder.clone());
+        let make = move || Ok((made.prepare(Path::new(&repository), &earlier)?, made.beginning()?));
+        let (missing, base) = self.with_git(make).await?;
+        if let Some(base) = base.filter(|base| of.work.base.as_ref() != Some(base)) {
+            let tell = || self.tell(of, None, Sighting::Prepared(base.clone()));
+            while tell().await.is_err() && self.stands(of) {
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+        Ok(Some((tree, missing)))
+    }
+
+    /// Returns whether an assignment's agent has come from another machine.
+    pub(super) fn has_moved(&self, of: &Assignment) -> bool {
+        matches!(self.cluster.read_local(|view| board::moved_to(view, &of.work)), Ok(Some(_)))
+    }
+
+    /// Returns the folder that such an agent has brought; `None` while it is on its way.
+    async fn brought_along(
+        &self,
+        of: &Assignment,
+        tree: Worktree,
+    ) -> Result<Option<Worktree>, String> {
+        let known = of.work.owner.as_ref().zip(of.work.base.clone());
+        let (owner, base) = known.ok_or("where its agent began is not known")?;
+        let folder = self.agents.arrived_in(owner).await.map_err(|error| error.message)?;
+        let Some(folder) = folder else { return Ok(None) };
+        let tree = Worktree { folder, ..tree };
+        self.with_git(move || tree.adopt(&base).map(|()| Some(tree))).await
+    }
+
     /// Removes the worktrees of tasks when they are finished; their branches stay.
     pub(super) async fn clear_worktrees(&self, trees: &Path) {
         let (mut hints, mut failed) = (self.cluster.hints(), BTreeSet::new());

@@ -12,7 +12,7 @@ use core::cmp::Reverse;
 use super::card::Card;
 use super::rows::machine;
 use super::workshops::is_resting;
-use super::{Did, History, Stage, Started, Work, Workshop, load, workshops};
+use super::{Did, History, Stage, Started, Work, Workshop, load, moved_to, workshops};
 use crate::command::board::Offer;
 use crate::command::presence::NodeState;
 use crate::command::{DueKind, Status};
@@ -68,23 +68,30 @@ pub(super) fn is_pressing(work: &Work) -> bool {
     work.stage == Stage::Ready && (is_placed || !work.former.is_empty())
 }
 
-/// Has a task worked on again by whoever did it. Returns `false`, and changes nothing, if that
+/// Has a task worked on again by whoever did it. Returns `false` if that
 /// needs an agent for which its machine has no room now.
 pub(super) fn resume(
     context: &mut Context<'_, impl Store>,
     card: &mut Card,
 ) -> Result<bool, Fault> {
-    if let Some(Started { node, project }) = &card.work.started {
-        let workshop = tables::WORKSHOPS.get(context.state, *node)?.unwrap_or_default();
-        let Some(offer) = workshop.offer_for(project) else {
-            card.escalate(context, "its machine starts no agents for it any more")?;
-            return Ok(true);
-        };
-        if workshop.rests || !has_room(offer, load(context.state, &machine(*node))?) {
-            return Ok(false);
-        }
+    match find_room(context.state, &mut card.work)? {
+        None => card.escalate(context, "its machine starts no agents for it any more")?,
+        Some(true) => card.begin(context)?,
+        Some(false) => return Ok(false),
     }
-    card.begin(context).map(|()| true)
+    Ok(true)
+}
+
+/// Places a task on the machine where its started agent is now, and returns whether that one may
+/// work; `None` if the machine does not offer the project. A task without such an agent needs no
+/// room.
+pub(super) fn find_room(state: &impl Read, work: &mut Work) -> Result<Option<bool>, Fault> {
+    let moved = moved_to(state, work)?;
+    let Some(Started { node, project }) = &mut work.started else { return Ok(Some(true)) };
+    *node = moved.unwrap_or(*node);
+    let workshop = tables::WORKSHOPS.get(state, *node)?.unwrap_or_default();
+    let load = load(state, &machine(*node))?;
+    Ok(workshop.offer_for(project).map(|offer| !workshop.rests && has_room(offer, load)))
 }
 
 /// Looks again if a conversation has begun to wait for messages, or does so in another place.

@@ -108,6 +108,13 @@ pub(super) fn saw(
             }
             None => renew(&mut card, context.now.tick),
         },
+        Sighting::Prepared(commit) => {
+            let is_hex = commit.bytes().all(|byte| byte.is_ascii_hexdigit());
+            if !is_hex || !matches!(commit.len(), 40 | 64) {
+                return Err(Rejection::invalid("base", "must be the id of a commit").into());
+            }
+            card.work.base = Some(commit.clone());
+        }
         Sighting::Began(conversation) => {
             conversations::check_id(conversation)?;
             super::plans::check_owner(&card.work, Some(conversation))?;

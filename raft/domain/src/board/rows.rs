@@ -172,6 +172,9 @@ pub struct Work {
     /// The number of its newest step.
     #[n(27)]
     pub steps: u64,
+    /// The commit from which its started agent began; another machine needs it after a move.
+    #[n(28)]
+    pub base: Option<String>,
 }
 
 impl Work {

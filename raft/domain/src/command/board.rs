@@ -165,6 +165,9 @@ pub enum Sighting {
         #[n(1)]
         was_stopped: bool,
     },
+    /// Its worktree begins at this commit.
+    #[n(5)]
+    Prepared(#[n(0)] String),
 }
 
 /// A folder in which a machine starts agents for tasks.

@@ -60,7 +60,7 @@ const _: () = assert!(CHAT_SWEPT_MAX + 8 <= FIRE_ROWS_MAX);
 const _: () = assert!(SWEPT_BYTES_MAX > ENTRY_BYTES_MAX);
 const _: () = assert!(EVENTS_SWEPT_MAX * 2 + 8 <= FIRE_ROWS_MAX);
 const _: () = assert!(CLOSED_ROWS_MAX + 8 <= FIRE_ROWS_MAX);
-const _: () = assert!(NOTICES_MAX + 1 + WATCHES_MAX * 2 + 10 <= CLOSED_ROWS_MAX);
+const _: () = assert!(NOTICES_MAX + 1 + WATCHES_MAX * 2 + 11 <= CLOSED_ROWS_MAX);
 // A removal closes all approvals, each with a timer, and changes a row of each machine and invite.
 const _: () = assert!(APPROVALS_MAX * 2 + MEMBERS_MAX + INVITES_MAX + 60 <= COMMAND_ROWS_MAX);
 // A task's texts fit an entry, with some room for the rest.

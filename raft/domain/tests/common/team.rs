@@ -124,6 +124,7 @@ fn board() -> BoxedStrategy<BoardCommand> {
         Just(Sighting::Progress),
         Just(Sighting::Cost),
         text().prop_map(Sighting::Began),
+        text().prop_map(Sighting::Prepared),
         (text(), evidence()).prop_map(|(text, evidence)| Sighting::Ended { text, evidence }),
         (text(), any::<bool>())
             .prop_map(|(why, was_stopped)| Sighting::Failed { why, was_stopped }),

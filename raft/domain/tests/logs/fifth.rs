@@ -18,7 +18,7 @@ use nexus_domain::{Entry, MemoryStore, Rejection, Reply, due, testing};
 use super::{Said, base, fourth};
 
 /// How many commands of teams there are, each move and sighting counted.
-pub(crate) const COMMANDS: usize = 33;
+pub(crate) const COMMANDS: usize = 34;
 
 const ANNA: &str = "person:anna";
 const ADA: &str = "claude:ada";
@@ -67,6 +67,7 @@ pub(crate) fn board(command: &BoardCommand) -> usize {
             Sighting::Began(_) => 17,
             Sighting::Ended { .. } => 18,
             Sighting::Failed { .. } => 19,
+            Sighting::Prepared(_) => 33,
         },
         BoardCommand::Move { what, .. } => match what {
             Move::Confirm => 20,
@@ -230,6 +231,7 @@ fn by_machine() -> Vec<Said> {
         plan(Plan { needs: vec![1], approver: Some(ADA.into()), ..Plan::default() }),
         (ANNA, Command::Board(BoardCommand::Offer(offer))),
         ("", Command::System(fire)),
+        saw(1, Sighting::Prepared("5a".repeat(20))),
         saw(1, Sighting::Began("codex:new".into())),
         saw(1, Sighting::Progress),
         saw(1, Sighting::Cost),

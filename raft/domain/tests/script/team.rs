@@ -136,6 +136,7 @@ fn board(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<BoardComm
                 "progress" => Sighting::Progress,
                 "cost" => Sighting::Cost,
                 "began" => Sighting::Began(words(args)),
+                "prepared" => Sighting::Prepared(words(args)),
                 "ended" => Sighting::Ended { text: words(args), evidence: evidence(args) },
                 word => Sighting::Failed { why: words(args), was_stopped: word == "stopped" },
             },

@@ -1,0 +1,61 @@
+//! A started agent that moves to another machine takes its task along: that machine goes on with
+//! it, under its own offer.
+
+use alloc::format;
+use alloc::string::String;
+
+use super::card::Card;
+use super::{Did, Stage, Work, handing, leases};
+use crate::context::{Context, Stop};
+use crate::entry::NodeId;
+use crate::limits::team;
+use crate::store::{Direction, Fault, Read, Store};
+use crate::tasks::Task;
+use crate::{agents, cluster, tables};
+
+/// Returns the task in progress for which a session was started.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn started_for(state: &impl Read, agent: &str, session: &str) -> Result<Option<Task>, Fault> {
+    let range = tables::AT_WORK.beginning::<String>(&format!("{agent}:{session}"));
+    for key in tables::AT_WORK.keys(state, range, Direction::Forward).take(team::WALK_MAX) {
+        let task = tables::TASKS.must(state, key?.1)?;
+        if task.work.as_ref().is_some_and(|work| work.started.is_some()) {
+            return Ok(Some(task));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the machine to which the session of a task's owner was moved, if it ever was.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn moved_to(state: &impl Read, work: &Work) -> Result<Option<NodeId>, Fault> {
+    let Some((agent, session)) = work.owner.as_ref().and_then(|owner| owner.split_once(':')) else {
+        return Ok(None);
+    };
+    Ok(agents::holder(state, agent, session)?.map(|holder| holder.node))
+}
+
+/// Has the task of a session go on where that has just moved, or wait for room there.
+pub(crate) fn follow_session(
+    context: &mut Context<'_, impl Store>,
+    (agent, session): (&str, &str),
+    to: NodeId,
+) -> Result<(), Stop> {
+    let Some(task) = started_for(context.state, agent, session)? else { return Ok(()) };
+    let mut card = Card::load(context, task.id)?;
+    let place = cluster::display_name(context.state, to)?;
+    card.note(context, Did::Assigned, &format!("to {place}, where its agent has moved"), None)?;
+    if handing::find_room(context.state, &mut card.work)? == Some(true) {
+        // What the old machine still tells must not count, but tokens and time count on.
+        card.work.epoch = card.work.epoch.saturating_add(1);
+        leases::renew(&mut card, context.now.tick);
+    } else {
+        card.enter(Stage::Ready, context.now.tick);
+    }
+    card.save(context)?;
+    Ok(handing::look_again(context)?)
+}
