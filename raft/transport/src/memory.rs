@@ -292,6 +292,10 @@ impl MemoryTransport {
             let Refusal { code, text } = refusal;
             CallError::Refused { node: to, code, text, sent: false }
         })?;
+        if self.net.cannot_dial(self.node, to) {
+            self.redial(to);
+            return Err(Self::unreachable(to, "the link was cut during the handshake"));
+        }
         Ok((connection, theirs))
     }
 
@@ -315,8 +319,9 @@ impl MemoryTransport {
         theirs.directory.heard(self.node, address);
         let dialler = Peer { node: self.node, hello, address };
         let connection = Arc::new(Connection { over: CancellationToken::new(), dialler });
-        self.net.lock().connections.insert((self.node, to, lane), Arc::clone(&connection));
-        Ok(connection)
+        // Dials that overlap share the first one: a cut breaks only what is recorded.
+        let mut state = self.net.lock();
+        Ok(Arc::clone(state.connections.entry((self.node, to, lane)).or_insert(connection)))
     }
 
     /// Asks the accepting side whether the connection may still be used.

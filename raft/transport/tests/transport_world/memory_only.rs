@@ -118,6 +118,19 @@ async fn a_cut_of_one_way_loses_requests_or_answers() {
 }
 
 #[tokio::test]
+async fn no_dial_outlives_a_cut() {
+    let (_world, net, one, _two) = two().await;
+    net.set_rule(LinkRule::delayed(Duration::from_millis(100), Duration::from_millis(110)));
+    let open = |lane| one.transport.open(2, lane, ECHO_STREAM, LIMIT);
+    let overlapping = join_all([open(Lane::Log), open(Lane::Log)]).await;
+    let (late, ()) = futures::future::join(open(Lane::Rpc), async { net.cut(1, 2) }).await;
+    assert!(late.is_err_and(|error| error.certainly_not_sent()));
+    for stream in overlapping {
+        assert!(stream.unwrap().sender.send(Bytes::from_static(b"more")).await.is_err());
+    }
+}
+
+#[tokio::test]
 async fn a_cut_under_a_call_leaves_it_unknown() {
     let (_world, net, one, two) = two().await;
     one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
