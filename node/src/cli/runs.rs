@@ -1,5 +1,6 @@
 //! `nexus runs`: gives coding agents something to do, on any machine, and shows how it goes.
 
+use nexus_adapter::ClientError;
 use nexus_contract::agents::{Freedom, Phase, Run, RunEvent, RunEventKind, RunStatus, Session};
 use nexus_contract::coding::{
     AgentMachine, Followed, InterruptRequest, PATH_INTERRUPT, PATH_RUNS, PATH_SEND, PATH_STOP_RUN,
@@ -200,6 +201,14 @@ pub(super) async fn interrupt(
     Ok(machine.local.node()?.post(PATH_INTERRUPT, &request).await?)
 }
 
+/// Returns the error of a look at a run. That the look did nothing says nothing of the agent.
+fn lost(error: ClientError, id: &str) -> Failure {
+    let mut error = error.into_api_error(None);
+    let done = format!("`nexus runs show {id}` will say how far the agent got");
+    error.message = error.message.replace("nothing was done", &done);
+    error.into()
+}
+
 /// Prints what happens in a run until it ends.
 async fn follow(
     machine: &MachineArgs,
@@ -215,7 +224,7 @@ async fn follow(
         let query = [("device", device), ("after", number.as_str())];
         let path = machine.path(&format!("{PATH_RUNS}/{id}"), &query);
         let found: Followed = tokio::select! {
-            found = node.get(&path) => found?,
+            found = node.get(&path) => found.map_err(|error| lost(error, id))?,
             _pressed = tokio::signal::ctrl_c() => {
                 out.note(&format!("\nIt goes on: nexus runs show {id}, or stop {id}"));
                 return Ok(Exit::Done);
