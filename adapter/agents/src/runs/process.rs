@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::Stdio;
 
+use process_wrap::tokio::{ChildWrapper, CommandWrap, ProcessSession};
 use rustix::process::Pid;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::{Child, ChildStdin, Command};
@@ -58,8 +59,8 @@ pub(super) async fn live(
     let mut child = start(launch, input.is_some())?;
     let group = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
     let _guard = group.and_then(guard);
-    let feeding = feed(child.stdin.take(), input);
-    let pipes = child.stdout.take().zip(child.stderr.take());
+    let feeding = feed(child.stdin().take(), input);
+    let pipes = child.stdout().take().zip(child.stderr().take());
     let (output, errors) = pipes.ok_or_else(|| std::io::Error::other("it has no output"))?;
     let listening = async {
         let sources = Sources { output, errors, exited: child.wait() };
@@ -100,7 +101,9 @@ async fn feed(input: Option<ChildStdin>, lines: Option<mpsc::UnboundedReceiver<S
     }
 }
 
-fn start(launch: Launch<'_>, reads: bool) -> std::io::Result<Child> {
+/// Starts a program as the leader of a session, and so of a group: neither it nor its tools can ask
+/// for a password in the node's terminal, or be halted for trying.
+fn start(launch: Launch<'_>, reads: bool) -> std::io::Result<Box<dyn ChildWrapper>> {
     let mut command = Command::new(launch.program);
     command.args(launch.arguments).current_dir(launch.folder);
     command.env_clear().envs(launch.environment).env(ENV_RUN, launch.run);
@@ -109,5 +112,8 @@ fn start(launch: Launch<'_>, reads: bool) -> std::io::Result<Child> {
         .stdin(if reads { Stdio::piped() } else { Stdio::null() })
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
-    command.process_group(0).kill_on_drop(true).spawn()
+    command.kill_on_drop(true);
+    let child = CommandWrap::from(command).wrap(ProcessSession).spawn()?;
+    // The wrapper would wait for the whole group, and reap behind the runtime's back.
+    Ok(child.into_inner())
 }

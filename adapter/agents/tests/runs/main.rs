@@ -8,6 +8,7 @@ mod fallback;
 mod installed;
 mod kept;
 mod lines;
+mod processes;
 mod queue;
 mod stopping;
 mod stubborn;
