@@ -1,6 +1,7 @@
 //! One run: what its program is told, and what comes of it.
 
 use std::mem;
+use std::path::Path;
 
 use nexus_contract::agents::{AgentKind, Freedom};
 use tokio::sync::mpsc;
@@ -82,8 +83,10 @@ impl Work<'_> {
             && let Some(server) = shared::holding(&self.shared.programs, driver, session).await
         {
             if self.task.order.freedom == Freedom::ReadOnly {
-                let ended = Err(HAS_MORE_RIGHTS.to_owned());
-                return Attempt { driver, heard: Heard::default(), ended };
+                return Attempt::refused(driver, HAS_MORE_RIGHTS.to_owned());
+            }
+            if let Err(reason) = self.task.order.confine_open(&self.task.folder) {
+                return Attempt::refused(driver, reason);
             }
             return self.share(server, driver, session, text).await;
         }
@@ -106,7 +109,7 @@ impl Work<'_> {
         text: &str,
     ) -> Attempt {
         let Self { shared, task, until, .. } = *self;
-        let turn = self.turn(Some(session), text, true);
+        let turn = self.turn(&task.folder, Some(session), text, true);
         let (mut ear, input) = Ear::new(shared, task, driver.talk(&turn));
         let others = Others { stop: &task.stop, words: &mut self.words };
         let limits = (&shared.limits, until);
@@ -123,13 +126,17 @@ impl Work<'_> {
         text: &str,
     ) -> Attempt {
         let Self { shared, task, until, .. } = *self;
-        let (agent, folder) = (task.order.agent, task.folder.clone());
+        let agent = task.order.agent;
         let Some(program) = shared.programs.cli(agent) else {
-            let ended = Err(format!("{agent} is not installed on this machine"));
-            return Attempt { driver, heard: Heard::default(), ended };
+            return Attempt::refused(driver, format!("{agent} is not installed on this machine"));
+        };
+        // The run may have waited for hours, while an agent changed its folder.
+        let folder = match task.order.confine(&task.folder) {
+            Ok(folder) => folder,
+            Err(error) => return Attempt::refused(driver, error.to_string()),
         };
         let environment = shared.environment(agent, &program);
-        let turn = self.turn(session, text, false);
+        let turn = self.turn(&folder, session, text, false);
         let arguments = driver.arguments(&turn);
         let (mut ear, input) = Ear::new(shared, task, driver.talk(&turn));
         let mut launch = Launch { run: &task.run, arguments, folder, program, environment, input };
@@ -151,15 +158,12 @@ impl Work<'_> {
 
     fn turn<'a>(
         &self,
+        folder: &'a Path,
         session: Option<&'a str>,
         text: &'a str,
         is_shared: bool,
-    ) -> drivers::Turn<'a>
-    where
-        Self: 'a,
-    {
-        let (folder, freedom) = (self.task.folder.as_path(), self.task.order.freedom);
-        drivers::Turn { session, folder, freedom, text, is_shared }
+    ) -> drivers::Turn<'a> {
+        drivers::Turn { session, folder, freedom: self.task.order.freedom, text, is_shared }
     }
 }
 
@@ -259,6 +263,11 @@ impl Heard {
 }
 
 impl Attempt {
+    /// One in which no program was told anything.
+    fn refused(driver: &'static dyn AgentDriver, reason: String) -> Self {
+        Self { driver, heard: Heard::default(), ended: Err(reason) }
+    }
+
     /// Returns whether nothing was done because the program does not know the session: only then
     /// can it be done in another one.
     fn knew_no_session(&self) -> bool {

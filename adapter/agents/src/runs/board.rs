@@ -239,7 +239,8 @@ fn follow(mut task: Task, ended: &Run) -> Task {
         task.order.session_id = Some(ended.session_id.clone());
         task.folder = PathBuf::from(&ended.workspace);
         let prior = task.order.prior.take().unwrap_or_default();
-        task.order.prior = Some(Prior { resumable: true, ..prior });
+        task.order.prior =
+            Some(Prior { folder: Some(task.folder.clone()), resumable: true, ..prior });
     }
     task
 }

@@ -9,6 +9,8 @@ use crate::programs::Programs;
 
 const TEXT_CHARACTERS_MAX: usize = 20_000;
 const SESSION_CHARACTERS_MAX: usize = 120;
+const FOLDER_UNKNOWN: &str = "this session is open in a folder that is not known, and only some \
+                              are allowed: begin a new session in one of them";
 
 /// A message for an agent.
 #[derive(Debug, Clone)]
@@ -23,6 +25,8 @@ pub struct Order {
     pub session_id: Option<String>,
     /// The folder in which it works: else that of the session, or the user's home.
     pub workspace: Option<PathBuf>,
+    /// The folders in one of which that has to lie, with their links resolved; empty for anywhere.
+    pub within: Vec<PathBuf>,
     /// How much it may do without asking.
     pub freedom: Freedom,
     /// Who gives the message.
@@ -62,6 +66,13 @@ pub enum RunError {
     /// The folder is not there.
     #[error("there is no folder {} there: give the whole path of one", .0.display())]
     NoFolder(PathBuf),
+    /// The folder lies in none of those that are allowed.
+    #[error(
+        "{} is outside the folders that are allowed: name one within them, or have somebody on \
+         that machine allow this one",
+        .0.display()
+    )]
+    Outside(PathBuf),
     /// The program is not there.
     #[error("{0} is not installed on this machine: run `{install}` there, then `{login}` to log in",
         install = install(*.0), login = login(*.0))]
@@ -118,8 +129,34 @@ impl Order {
         }
         let of_session = self.prior.as_ref().and_then(|prior| prior.folder.as_deref());
         let folder = self.workspace.as_deref().or(of_session).unwrap_or(programs.user_home());
-        let is_there = folder.is_absolute() && folder.is_dir();
-        if is_there { Ok(folder.to_owned()) } else { Err(RunError::NoFolder(folder.to_owned())) }
+        let allowed = folder.is_absolute().then(|| self.confine(folder)).transpose()?;
+        allowed.filter(|real| real.is_dir()).ok_or_else(|| RunError::NoFolder(folder.to_owned()))
+    }
+
+    /// Returns a folder as a program is given it, if it is allowed now: where there are bounds,
+    /// with its links resolved, so that the program does not follow them again.
+    pub(super) fn confine(&self, folder: &Path) -> Result<PathBuf, RunError> {
+        if self.within.is_empty() {
+            return Ok(folder.to_owned());
+        }
+        // One that is missing counts as what is above it: a refusal tells nothing of the outside.
+        let real = folder.ancestors().find_map(|part| Some((part, part.canonicalize().ok()?)));
+        match real.filter(|(_, real)| self.within.iter().any(|root| real.starts_with(root))) {
+            Some((part, real)) if part == folder => Ok(real),
+            Some(_) => Err(RunError::NoFolder(folder.to_owned())),
+            None => Err(RunError::Outside(folder.to_owned())),
+        }
+    }
+
+    /// Does the same for a session that is open already, and says why not. Such a one works in its
+    /// own folder, whichever was named.
+    pub(super) fn confine_open(&self, folder: &Path) -> Result<(), String> {
+        let own = self.prior.as_ref().and_then(|prior| prior.folder.as_deref());
+        if own.is_none() && !self.within.is_empty() {
+            return Err(FOLDER_UNKNOWN.to_owned());
+        }
+        let confine = |folder| self.confine(folder).map(drop).map_err(|error| error.to_string());
+        own.into_iter().chain([folder]).try_for_each(confine)
     }
 }
 

@@ -61,6 +61,9 @@ impl<'a> Typed<'a> {
             if task.stop.run_until_cancelled(self.rest()).await.is_none() {
                 return Ok(Outcome::Stopped);
             }
+            if let Err(reason) = task.order.confine_open(&task.folder) {
+                return Ok(Outcome::Failed(reason));
+            }
             let first = self.say(&task.order.text).await?;
             if let Some(outcome) = task.stop.run_until_cancelled(self.follow(task, first)).await {
                 return outcome;

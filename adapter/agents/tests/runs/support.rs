@@ -2,15 +2,19 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures::{SinkExt as _, StreamExt as _};
 use nexus_agents::homes::Homes;
 use nexus_agents::programs::Programs;
 use nexus_agents::runs::{Limits, Order, Runs};
 use nexus_contract::agents::{AgentKind, Freedom, Run, RunEvent, RunEventKind, RunStatus};
-use nexus_rt::{Jobs, SystemClock};
+use nexus_rt::{Jobs, SystemClock, lock};
+use serde_json::{Value, json};
 use tempfile::TempDir;
+use tokio::net::{UnixListener, UnixStream};
+use tokio_tungstenite::tungstenite::Message;
 
 /// How long a test waits for something that must happen.
 pub(crate) const LIMIT: Duration = Duration::from_secs(30);
@@ -45,6 +49,22 @@ impl Machine {
         let jobs = Jobs::new();
         let runs = open(folder.path(), &programs, &jobs, limits);
         Self { runs, programs, jobs, folder }
+    }
+
+    /// Lets Codex have a server that its terminals share, with [`SESSION`] open. It refuses all but
+    /// the greeting and the list; returns what it was asked.
+    pub(crate) fn shared_server(&self) -> Arc<Mutex<Vec<String>>> {
+        let folder = self.home(".codex/app-server-control");
+        fs::create_dir_all(&folder).unwrap();
+        let socket = UnixListener::bind(folder.join("app-server-control.sock")).unwrap();
+        let asked = Arc::new(Mutex::default());
+        let (jobs, log) = (self.jobs.clone(), Arc::clone(&asked));
+        self.jobs.spawn("server", async move {
+            while let Ok((stream, _)) = socket.accept().await {
+                jobs.spawn("connection", serve(stream, Arc::clone(&log)));
+            }
+        });
+        asked
     }
 
     /// Lets the next node of this machine begin, as if the present one had died.
@@ -100,6 +120,21 @@ impl Machine {
     }
 }
 
+async fn serve(stream: UnixStream, log: Arc<Mutex<Vec<String>>>) {
+    let Ok(mut socket) = tokio_tungstenite::accept_async(stream).await else { return };
+    while let Some(Ok(Message::Text(line))) = socket.next().await {
+        let line: Value = serde_json::from_str(&line).unwrap();
+        let (Some(id), Some(method)) = (line.get("id"), line.get("method")) else { continue };
+        let method = method.as_str().unwrap();
+        lock(&log).push(method.to_owned());
+        let answer = match method {
+            "initialize" | "thread/loaded/list" => json!({"id": id, "result": {"data": [SESSION]}}),
+            _ => json!({"id": id, "error": {"message": "the server was asked"}}),
+        };
+        socket.send(Message::text(answer.to_string())).await.ok();
+    }
+}
+
 fn programs(folder: &Path) -> Programs {
     let home = folder.join("home");
     // The shell's own programs are elsewhere, and no agent of this machine is found.
@@ -132,6 +167,7 @@ pub(crate) fn order(agent: AgentKind, text: &str) -> Order {
         text: text.to_owned(),
         session_id: None,
         workspace: None,
+        within: Vec::new(),
         freedom: Freedom::Edit,
         by: "a test".to_owned(),
         prior: None,

@@ -245,6 +245,7 @@ impl Agents {
             text: request.text,
             session_id: session_id.map(|id| self.successor(agent, &id).unwrap_or(id)),
             workspace: request.workspace.filter(|folder| !folder.is_empty()).map(PathBuf::from),
+            within: Vec::new(),
             freedom: if asker.is_person() { request.freedom } else { Freedom::ReadOnly },
             by: asker.by.to_owned(),
             prior: prior.map(|origin| Prior {
@@ -333,6 +334,7 @@ fn refused(error: RunError) -> CodingError {
         RunError::NoProgram(_) => Reason::NotInstalled,
         RunError::TooLong(_) => Reason::TooLarge,
         RunError::NoSession(_) => Reason::NoSession,
+        RunError::Outside(_) => Reason::NotAllowed,
         RunError::TooManyLive | RunError::TooManyWaiting | RunError::Stopping => Reason::Busy,
         RunError::NoText(_) | RunError::NoFolder(_) | RunError::OtherUser(_) => Reason::Usage,
     };
