@@ -1,9 +1,10 @@
 //! Which programs are installed on this machine, and how many of them run.
 //!
-//! A program is asked for its version, and nothing else. What cannot be found out is left empty: a
-//! machine with a broken program still shows its sessions.
+//! A program is asked for its version, and one called `agent` for its help. What cannot be found
+//! out is left empty: a machine with a broken program still shows its sessions.
 
 mod find;
+mod identity;
 pub(crate) mod processes;
 
 use std::ffi::OsString;
@@ -20,6 +21,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::homes::Homes;
 use find::Search;
+use identity::Identities;
 
 /// How long it is believed what is installed; installing something is rare.
 const INSTALLED_FOR: Duration = Duration::from_secs(60);
@@ -39,6 +41,7 @@ const VERSION_BYTES_MAX: u64 = 4_096;
 pub struct Programs {
     homes: Homes,
     search: Search,
+    identities: Identities,
     seen: Mutex<Seen>,
 }
 
@@ -55,13 +58,16 @@ impl Programs {
     #[must_use]
     pub fn new(homes: Homes, path: Option<OsString>, home: &Path) -> Self {
         let search = Search { path: path.unwrap_or_default(), home: home.to_owned() };
-        Self { homes, search, seen: Mutex::default() }
+        Self { homes, search, identities: Identities::default(), seen: Mutex::default() }
     }
 
     /// Returns what this machine has of each agent; `fresh` looks anew.
     pub async fn agents(&self, fresh: bool) -> Vec<Agent> {
         // Held while looking, so that several readers look once.
         let mut seen = self.seen.lock().await;
+        if fresh {
+            self.identities.forget_strangers();
+        }
         let young = |at: &Instant, limit| !fresh && at.elapsed() < limit;
         let known = seen.installed.take().filter(|(at, _)| young(at, INSTALLED_FOR));
         let (at, mut agents) = match known {
@@ -81,9 +87,29 @@ impl Programs {
         agents
     }
 
-    /// Returns where the program of an agent is.
+    /// Returns where the program of an agent is, as far as that is known without starting any.
     pub fn cli(&self, kind: AgentKind) -> Option<PathBuf> {
-        self.search.program(kind)
+        let is_it = |program: &PathBuf| self.identities.is_cursor(program) == Some(true);
+        self.search.program(kind).or_else(|| self.search.doubtful(kind).into_iter().find(is_it))
+    }
+
+    /// Returns where the program of an agent is. One whose name others use too is first asked whose
+    /// it is, once, for up to 8 seconds; [`Self::cli`] then knows the answer too.
+    pub async fn find(&self, kind: AgentKind) -> Option<PathBuf> {
+        if let Some(program) = self.cli(kind) {
+            return Some(program);
+        }
+        let ask = |program: PathBuf| async move {
+            self.identities.ask(&program, &self.path_for(&program), self.user_home()).await;
+        };
+        futures::future::join_all(self.search.doubtful(kind).into_iter().map(ask)).await;
+        self.cli(kind)
+    }
+
+    /// Returns whether the program of an agent is there, or one that was not asked yet whose it is.
+    pub(crate) fn may_have(&self, kind: AgentKind) -> bool {
+        let may_be = |program: &PathBuf| self.identities.is_cursor(program) != Some(false);
+        self.search.program(kind).is_some() || self.search.doubtful(kind).iter().any(may_be)
     }
 
     /// Returns where the programs keep their files.
@@ -123,7 +149,7 @@ impl Programs {
     }
 
     async fn agent(&self, id: AgentKind) -> Agent {
-        let cli = self.cli(id);
+        let cli = self.find(id).await;
         let folder = if id == AgentKind::Codex { "sessions" } else { "projects" };
         let sessions = self.home_of(id).join(folder);
         let sessions = sessions.is_dir().then_some(sessions);
@@ -198,7 +224,9 @@ mod tests {
         std::fs::create_dir_all(&sessions).unwrap();
         let agents = programs.agents(false).await;
         std::fs::remove_dir(sessions).unwrap();
-        for (age, believed) in [(0, (true, true)), (2, (true, false)), (60, (false, false))] {
+        for (age, believed) in
+            [(1, (true, true)), (2, (true, false)), (58, (true, false)), (60, (false, false))]
+        {
             let at = Instant::now() - Duration::from_secs(age);
             let (installed, running) = (Some((at, agents.clone())), Some((at, [u32::MAX; 3])));
             *programs.seen.lock().await = Seen { installed, running };

@@ -1,5 +1,6 @@
 //! Where the program of an agent is.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::Read as _;
 use std::os::unix::fs::PermissionsExt as _;
@@ -30,6 +31,7 @@ pub(super) struct Search {
 }
 
 impl Search {
+    /// Returns the program of an agent, if its file shows that it is.
     pub(super) fn program(&self, kind: AgentKind) -> Option<PathBuf> {
         match kind {
             AgentKind::Claude | AgentKind::Codex => self.find(kind.id(), |_| true),
@@ -39,13 +41,25 @@ impl Search {
         }
     }
 
+    /// Returns those that have its name, which others use too.
+    pub(super) fn doubtful(&self, kind: AgentKind) -> Vec<PathBuf> {
+        let mut seen = BTreeSet::new();
+        let named = (kind == AgentKind::Cursor).then(|| self.all("agent")).into_iter().flatten();
+        // A folder can be on the path and among the usual ones.
+        named.filter(|program| seen.insert(program.clone())).collect()
+    }
+
     fn find(&self, name: &str, is_it: impl Fn(&Path) -> bool) -> Option<PathBuf> {
+        self.all(name).find(|program| is_it(program))
+    }
+
+    fn all(&self, name: &str) -> impl Iterator<Item = PathBuf> {
         let path = std::env::split_paths(&self.path).filter(|folder| folder.is_absolute());
         let installed = INSTALL_FOLDERS.iter().map(|folder| self.home.join(folder));
         path.chain(installed)
             .chain(self.node_versions())
-            .map(|folder| folder.join(name))
-            .find(|program| is_program(program) && is_it(program))
+            .map(move |folder| folder.join(name))
+            .filter(|program| is_program(program))
     }
 
     /// Returns the folders of nvm, by name from the last to the first.
@@ -62,7 +76,7 @@ fn is_program(path: &Path) -> bool {
 }
 
 /// Returns whether a program called `agent` is Cursor's: it leads to `cursor-agent`, or is a script
-/// that names it. Others have an `agent` too, and a stranger's program is not run to ask it.
+/// that names it. Then nothing has to be started to find out.
 fn is_cursor(program: &Path) -> bool {
     const NAME: &str = "cursor-agent";
     const SCRIPT_BYTES: u64 = 16_384;
@@ -108,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_called_agent_counts_only_if_it_is_cursors() {
+    fn a_program_called_agent_is_cursors_at_once_if_its_file_says_so() {
         let temporary = tempfile::tempdir().unwrap();
         let (bin, home) = (temporary.path().join("bin"), temporary.path().join("home"));
         let search = Search { path: bin.clone().into(), home: home.clone() };
@@ -123,5 +137,18 @@ mod tests {
         assert_eq!(search.program(AgentKind::Cursor), Some(strange));
         let named = install(&home.join(".local/bin"), "cursor-agent", "");
         assert_eq!(search.program(AgentKind::Cursor), Some(named));
+    }
+
+    #[test]
+    fn each_folder_of_installers_is_searched_and_none_that_is_relative() {
+        for folder in INSTALL_FOLDERS {
+            let home = tempfile::tempdir().unwrap();
+            let program = install(&home.path().join(folder), "claude", "");
+            let search = Search { path: "".into(), home: home.path().to_owned() };
+            assert_eq!(search.program(AgentKind::Claude), Some(program));
+        }
+        let search = Search { path: "tests/runs".into(), home: "/nowhere".into() };
+        assert!(is_program(Path::new("tests/runs/fake-agent")));
+        assert_eq!(search.all("fake-agent").count(), 0);
     }
 }

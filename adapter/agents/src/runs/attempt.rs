@@ -127,7 +127,7 @@ impl Work<'_> {
     ) -> Attempt {
         let Self { shared, task, until, .. } = *self;
         let agent = task.order.agent;
-        let Some(program) = shared.programs.cli(agent) else {
+        let Some(program) = shared.programs.find(agent).await else {
             return Attempt::refused(driver, format!("{agent} is not installed on this machine"));
         };
         // The run may have waited for hours, while an agent changed its folder.

@@ -120,7 +120,7 @@ impl Order {
         if let Some(id) = self.session_id.as_ref().filter(|id| !is_session_id(id)) {
             return Err(RunError::NoSession(id.chars().take(SESSION_CHARACTERS_MAX).collect()));
         }
-        if programs.cli(self.agent).is_none() {
+        if !programs.may_have(self.agent) {
             return Err(RunError::NoProgram(self.agent));
         }
         let files = programs.home_of(self.agent);

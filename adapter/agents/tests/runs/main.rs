@@ -9,6 +9,7 @@ mod fallback;
 mod installed;
 mod kept;
 mod lines;
+mod namesake;
 mod processes;
 mod queue;
 mod stopping;
