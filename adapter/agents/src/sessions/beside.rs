@@ -1,7 +1,7 @@
 //! What stands beside the sessions' files: titles, folders and where they were begun.
 
 use std::cell::{OnceCell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -33,15 +33,18 @@ pub(crate) struct Beside<'a> {
     /// The names that Codex's sessions were given.
     pub(super) names: OnceCell<BTreeMap<String, String>>,
     /// The folders of the chats that Cursor's command-line program keeps.
-    pub(super) chats: OnceCell<BTreeMap<String, PathBuf>>,
+    pub(super) chats: OnceCell<BTreeMap<String, BTreeSet<PathBuf>>>,
     /// The folders of projects of which only a name is known.
     projects: RefCell<BTreeMap<(AgentKind, String), String>>,
+    /// All folders that have the name of such a project.
+    namesakes: RefCell<BTreeMap<String, Vec<String>>>,
 }
 
 impl<'a> Beside<'a> {
     pub(super) fn new(homes: &'a Homes, folders: &'a Mutex<BTreeMap<String, NewFolder>>) -> Self {
         let (names, chats) = (OnceCell::new(), OnceCell::new());
-        Self { homes, folders, names, chats, projects: RefCell::default() }
+        let (projects, namesakes) = (RefCell::default(), RefCell::default());
+        Self { homes, folders, names, chats, projects, namesakes }
     }
 
     /// Describes a session.
@@ -88,6 +91,13 @@ impl<'a> Beside<'a> {
         let project = projects.entry((file.agent, file.project.clone()));
         let by_name = || slug::folder(&file.project, cfg!(windows), &folders_in);
         project.or_insert_with(|| stated().unwrap_or_else(by_name)).clone()
+    }
+
+    /// Returns all folders that have the name of a session's project.
+    pub(super) fn namesakes(&self, file: &Found) -> Vec<String> {
+        let mut namesakes = self.namesakes.borrow_mut();
+        let all = || slug::namesakes(&file.project, &folders_in);
+        namesakes.entry(file.project.clone()).or_insert_with(all).clone()
     }
 }
 

@@ -1,9 +1,10 @@
 //! The files and lines of Cursor.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use md5::{Digest as _, Md5};
 use nexus_contract::agents::{AgentKind, Role};
 use serde::Deserialize;
 use serde_json::Value;
@@ -56,13 +57,8 @@ impl Reader for Written {
     }
 
     fn folder(&self, beside: &Beside<'_>, file: &Found, _noted: &str) -> String {
-        let trusted = || {
-            let root = beside.homes.cursor.join("projects");
-            let trusted = about(&root, &root.join(&file.project).join(".workspace-trusted"))?;
-            trusted.get("workspacePath")?.as_str().map(str::to_owned)
-        };
         let stated = chat(beside, file).map(|chat| chat.cwd).filter(|folder| !folder.is_empty());
-        stated.unwrap_or_else(|| beside.project(file, trusted))
+        stated.unwrap_or_else(|| beside.project(file, || trusted(beside, file)))
     }
 
     fn names_folder(&self) -> bool {
@@ -113,26 +109,66 @@ fn without_marks(text: &str) -> String {
 
 /// A chat of Cursor's command-line program.
 struct Chat {
+    /// The checksum of its folder, under which it is kept.
+    sum: String,
     cwd: String,
     title: String,
     created_at_ms: f64,
 }
 
 /// Returns what Cursor's command-line program knows of a chat; `None` if it does not know it.
+///
+/// The program finds a chat only from the folder that has its checksum, so that one wins over what
+/// is stated. If none has it, the chat stays as it is stated: nobody has promised that checksum.
 fn chat(beside: &Beside<'_>, file: &Found) -> Option<Chat> {
     let root = beside.homes.cursor.join("chats");
-    let folder = beside.chats.get_or_init(|| chats(&root)).get(&file.id)?;
-    let chat = about(&root, &folder.join("meta.json"));
+    let places = beside.chats.get_or_init(|| chats(&root)).get(&file.id)?;
+    let mut all: Vec<_> = places.iter().filter_map(|place| read_chat(&root, place)).collect();
+    let is_confirmed = |chat: &Chat| checksum(&chat.cwd) == chat.sum;
+    if all.len() > 1 || !all.iter().all(is_confirmed) {
+        // Asked for an id in another folder, it begins a second chat: the transcript tells which.
+        for folder in trusted(beside, file).into_iter().chain(beside.namesakes(file)) {
+            let sum = checksum(&folder);
+            if let Some(at) = all.iter().position(|chat| chat.sum == sum) {
+                return Some(Chat { cwd: folder, ..all.swap_remove(at) });
+            }
+        }
+    }
+    all.into_iter().max_by_key(is_confirmed)
+}
+
+fn read_chat(root: &Path, place: &Path) -> Option<Chat> {
+    let chat = about(root, &place.join("meta.json"));
     // Older ones have only their database.
-    let is_known = chat.is_some() || folder.join("store.db").exists();
+    let is_known = chat.is_some() || place.join("store.db").exists();
     let field = |name: &str| chat.as_ref()?.get(name);
     let text = |name| field(name).and_then(Value::as_str).unwrap_or_default().to_owned();
     let created_at_ms = field("createdAtMs").and_then(Value::as_f64).unwrap_or_default();
-    is_known.then(|| Chat { cwd: text("cwd"), title: text("title"), created_at_ms })
+    let sum = place.parent()?.file_name()?.to_string_lossy().into_owned();
+    is_known.then(|| Chat { sum, cwd: text("cwd"), title: text("title"), created_at_ms })
 }
 
-fn chats(root: &Path) -> BTreeMap<String, PathBuf> {
+/// Returns the folder that was trusted under the name of a session's project.
+fn trusted(beside: &Beside<'_>, file: &Found) -> Option<String> {
+    let root = beside.homes.cursor.join("projects");
+    let trusted = about(&root, &root.join(&file.project).join(".workspace-trusted"))?;
+    trusted.get("workspacePath")?.as_str().map(str::to_owned)
+}
+
+/// Returns the MD5 sum of a folder's real path; of one that is gone, of the path as it is given.
+fn checksum(folder: &str) -> String {
+    let real = fs::canonicalize(folder).unwrap_or_else(|_| folder.into());
+    let sum = Md5::digest(real.as_os_str().as_encoded_bytes());
+    format!("{:032x}", u128::from_be_bytes(sum.into()))
+}
+
+/// Returns where the chats of each id are kept.
+fn chats(root: &Path) -> BTreeMap<String, BTreeSet<PathBuf>> {
     let below = |folder: &Path| fs::read_dir(folder).ok().into_iter().flatten().flatten();
-    let chats = below(root).flat_map(|folder| below(&folder.path()));
-    chats.filter_map(|chat| Some((chat.file_name().into_string().ok()?, chat.path()))).collect()
+    let mut chats = BTreeMap::<_, BTreeSet<_>>::new();
+    for chat in below(root).flat_map(|folder| below(&folder.path())) {
+        let id = chat.file_name().to_string_lossy().into_owned();
+        chats.entry(id).or_default().insert(chat.path());
+    }
+    chats
 }

@@ -5,6 +5,8 @@
 
 /// How long Claude Code lets the name of a project become.
 const PROJECT_CHARS_MAX: usize = 200;
+/// How many folders are looked at for all that have one name: links can make them very many.
+const NAMESAKE_STEPS_MAX: usize = 256;
 
 /// Returns the folder of a project with this name; the name itself if there is none like it.
 ///
@@ -25,6 +27,22 @@ pub(super) fn folder(
         Some(Found { path, left, separator }) => format!("{path}{separator}{left}"),
         None => name.to_owned(),
     }
+}
+
+/// Returns all folders that are there and have this name, for whoever can tell them apart.
+pub(super) fn namesakes(name: &str, children: &impl Fn(&str) -> Vec<String>) -> Vec<String> {
+    let mut found = Vec::new();
+    let mut open = vec![(String::new(), name.strip_prefix('-').unwrap_or(name))];
+    for _ in 0..NAMESAKE_STEPS_MAX {
+        let Some((path, left)) = open.pop() else { break };
+        if left.is_empty() {
+            found.push(path);
+            continue;
+        }
+        let fits = |child: String| Some((format!("{path}/{child}"), without(left, &slug(&child))?));
+        open.extend(children(&format!("{path}/")).into_iter().filter_map(fits));
+    }
+    found
 }
 
 /// Splits the name of a folder on Windows, `C-rest` or `C--rest`.
@@ -131,6 +149,7 @@ mod tests {
             (&["/srv/.hidden/🫖"], "-srv--hidden---", "/srv/.hidden/🫖"),
             (&["/Users/Ana/App"], "users-ana-app", "/Users/Ana/App"),
             (&["/data"], "", ""),
+            (&["/c/Users/ana"], "c-Users-ana", "/c/Users/ana"),
         ] {
             assert_eq!(on(disk, false, name), found, "{disk:?}");
         }
@@ -140,6 +159,9 @@ mod tests {
     fn a_project_has_the_name_that_claude_code_gives_it() {
         // As version 2.1.332 has named them.
         assert_eq!(project("/srv/tea pot/e\u{301}_1"), "-srv-tea-pot-e--1");
+        assert_eq!(project("/srv/käse_lab/v1.2"), "-srv-k-se-lab-v1-2");
+        assert_eq!(project(r"C:\Users\ana\app"), "C--Users-ana-app");
+        assert_eq!(project(&"a".repeat(200)), "a".repeat(200));
         let long = format!("/root/h/{}/{}", "long-".repeat(40), "l\u{f6}ng-".repeat(30));
         let name = project(&long);
         assert!(name.starts_with("-root-h-long-long-") && name.get(200..201) == Some("-"));
@@ -155,5 +177,14 @@ mod tests {
         for name in ["Z-nothing-here", "Users-ana", "C", "C-", "-"] {
             assert_eq!(on(&disk, true, name), name);
         }
+    }
+
+    #[test]
+    fn the_search_for_all_folders_of_one_name_ends_in_a_maze_of_links() {
+        let everywhere = |_: &str| vec!["a".to_owned(), "A".to_owned()];
+        let mut all = namesakes("a-a", &everywhere);
+        all.sort();
+        assert_eq!(all, ["/A/A", "/A/a", "/a/A", "/a/a"]);
+        assert!(namesakes(&["a"; 60].join("-"), &everywhere).len() < NAMESAKE_STEPS_MAX);
     }
 }

@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 
+use md5::{Digest as _, Md5};
 use nexus_contract::agents::{AgentKind, SessionStatus};
 use serde_json::json;
 
 use super::{Home, cursor, lines, now, texts};
-use crate::sessions::Wanted;
+use crate::sessions::{Wanted, slug};
 
 const FILE: &str = ".cursor/projects/srv-teapot/agent-transcripts/c1/c1.jsonl";
 
@@ -114,4 +115,89 @@ fn a_named_pipe_in_the_place_of_a_file_holds_nobody_up() {
     let pipes = [".workspace-trusted", "agent-transcripts/c2.jsonl"].map(|name| project.join(name));
     assert!(std::process::Command::new("mkfifo").args(pipes).status().unwrap().success());
     assert_eq!(home.ids(), ["c1"]);
+}
+
+/// Makes folders that differ only in what the name of a project loses, and a transcript in that.
+fn namesakes(home: &Home) -> [String; 3] {
+    let folders = ["tea-pot", "tea.pot", "tea/pot"].map(|name| {
+        std::fs::create_dir_all(home.path(name)).unwrap();
+        home.path(name).canonicalize().unwrap().display().to_string()
+    });
+    let project = slug::project(&folders[0]).to_lowercase();
+    home.write(&FILE.replace("srv-teapot", project.trim_start_matches('-')), teapot(), 10);
+    folders
+}
+
+/// Returns where the chat is kept if it was begun in a folder.
+fn kept(folder: &str, name: &str) -> String {
+    let sum: String = Md5::digest(folder).iter().map(|byte| format!("{byte:02x}")).collect();
+    format!(".cursor/chats/{sum}/c1/{name}")
+}
+
+#[test]
+fn the_checksum_of_a_chat_tells_which_folder_of_one_name_it_is_about() {
+    for at in 0..3 {
+        let home = Home::new();
+        let folder = &namesakes(&home)[at];
+        home.write(&kept(folder, "store.db"), "", 0);
+        let session = home.only();
+        assert_eq!((&session.workspace, session.source.as_str()), (folder, "cli"));
+        let wanted = Wanted { agent: None, workspace: Some(folder.into()), limit: 9 };
+        assert_eq!(home.sessions.list(&wanted, now()), [session]);
+    }
+}
+
+#[test]
+fn a_folder_with_the_checksum_wins_over_one_that_is_only_stated() {
+    let home = Home::new();
+    home.write(FILE, teapot(), 10);
+    // The sum of `/srv/tea.pot`, as `md5sum` tells it.
+    let meta = ".cursor/chats/d0e011edd32d63be6eb93652f769979f/c1/meta.json";
+    home.write(meta, json!({"cwd": "/srv/other"}).to_string(), 0);
+    assert_eq!((home.only().workspace.as_str(), home.only().resumable), ("/srv/other", true));
+    let trusted = json!({"workspacePath": "/srv/tea.pot"}).to_string();
+    home.write(".cursor/projects/srv-teapot/.workspace-trusted", trusted, 0);
+    assert_eq!(home.only().workspace, "/srv/tea.pot");
+}
+
+#[test]
+fn a_stated_link_is_confirmed_by_the_folder_behind_it() {
+    let home = Home::new();
+    let [_, folder, _] = namesakes(&home);
+    std::os::unix::fs::symlink(&folder, home.path("link")).unwrap();
+    home.write(&kept(&folder, "meta.json"), json!({"cwd": home.path("link")}).to_string(), 0);
+    assert_eq!(PathBuf::from(home.only().workspace), home.path("link"));
+}
+
+#[test]
+fn of_several_chats_with_one_id_that_of_the_transcripts_project_counts() {
+    let home = Home::new();
+    let [_, folder, _] = namesakes(&home);
+    home.write(&kept(&folder, "meta.json"), json!({"cwd": folder, "title": "Own"}).to_string(), 0);
+    for other in ["/srv/a", "/srv/b", "/srv/c"] {
+        home.write(&kept(other, "meta.json"), json!({"cwd": other}).to_string(), 0);
+    }
+    std::fs::create_dir_all(home.path(".cursor/chats/ffff/c1")).unwrap();
+    let session = home.only();
+    assert_eq!((session.workspace, session.title.as_str()), (folder, "Own"));
+    assert!(session.resumable);
+}
+
+#[test]
+fn a_chat_of_the_editor_is_about_the_folder_that_its_project_names() {
+    let home = Home::new();
+    let [dash, dot, _] = namesakes(&home);
+    std::fs::remove_dir(dash).unwrap();
+    assert_eq!(home.only().workspace, dot);
+}
+
+#[test]
+fn an_answer_alone_does_not_end_a_turn() {
+    let home = Home::new();
+    home.write(FILE, lines(&[cursor("user", "a"), cursor("assistant", "Well. [REDACTED]")]), 0);
+    let session = home.only();
+    assert_eq!(
+        (session.status, session.last_assistant.as_str()),
+        (SessionStatus::Running, "Well.")
+    );
 }
