@@ -13,7 +13,7 @@ use super::files::{Found, entries};
 use super::ledger::Ledger;
 use super::notes::{Notes, Said};
 use super::reader::{Label, Reader};
-use super::text::own_words;
+use super::text::{is_made_up, own_words};
 use super::value::{Content, Word};
 use super::{open, slug};
 use crate::homes::Homes;
@@ -164,7 +164,8 @@ fn user(notes: &mut Notes, line: &Line<'_>, content: &Content) -> Option<Said> {
         return None;
     }
     // What begins like this are commands and their output.
-    let said = Said::new(Role::User, text).filter(|said| !said.text.starts_with('<'))?;
+    let is_own = !text.starts_with('<') && !is_made_up(&text);
+    let said = Said::new(Role::User, text).filter(|_| is_own)?;
     notes.is_open = true;
     notes.writing.clear();
     notes.at(line.timestamp.text());

@@ -19,15 +19,13 @@ use super::files::{Found, entries};
 use super::ledger::Ledger;
 use super::notes::{Notes, Said};
 use super::reader::{Label, Reader};
-use super::text::own_words;
+use super::text::{is_made_up, own_words};
 use super::value::{Content, Word};
 use crate::drivers::provider;
 use crate::homes::Homes;
 
 /// Under what Codex's extension for editors puts the user's own words.
 const REQUEST: &str = "## My request for Codex:";
-/// With what the rules of a folder begin, which Codex writes as if the user had said them.
-const RULES: &str = "# AGENTS.md instructions for";
 /// What Codex says of those that another session has started; the case of letters varies.
 const STARTED: &str = "SubAgent";
 /// How deep Codex's files lie: in a folder for each year, month and day.
@@ -193,7 +191,7 @@ fn message(role: &str, content: &Content) -> Option<Said> {
         "user" => {
             let text = own_words(&content.text);
             let text = text.split_once(REQUEST).map_or(text.as_str(), |(_, own)| own.trim());
-            let is_added = text.starts_with('<') || text.starts_with(RULES);
+            let is_added = text.starts_with('<') || is_made_up(text);
             Said::new(Role::User, text.to_owned()).filter(|_| !is_added)
         }
         "assistant" => Said::new(Role::Assistant, content.text.trim().to_owned()),

@@ -13,7 +13,7 @@ use super::beside::{Beside, about};
 use super::files::{Found, entries, look};
 use super::notes::{Notes, Said};
 use super::reader::{Label, Reader};
-use super::text::own_words;
+use super::text::{is_made_up, own_words};
 use super::value::{Content, Word};
 use crate::homes::Homes;
 
@@ -90,6 +90,7 @@ fn take(notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
     Ok(line.message.and_then(|message| match line.role.text() {
         "user" => {
             let said = Said::new(Role::User, own_words(&message.content.text));
+            let said = said.filter(|said| !is_made_up(&said.text));
             notes.is_open |= said.is_some();
             said
         }

@@ -4,6 +4,7 @@ mod claude;
 mod codex;
 mod cursor;
 mod damaged;
+mod fields;
 mod lists;
 mod spent;
 

@@ -14,6 +14,9 @@ const ADDED: [&str; 9] = [
 ];
 /// With what the names of some more of them begin.
 const ADDED_PREFIX: &str = "permissions";
+/// With what the messages begin that a program writes as if the user had said them.
+const MADE_UP: [&str; 3] =
+    ["<user_instructions>", "<turn_aborted>", "# AGENTS.md instructions for"];
 /// What Claude Code puts around a long text that its user has pasted.
 const PASTED: &str = "pasted_content";
 /// How long the name of a tag is at most, in bytes.
@@ -24,6 +27,11 @@ pub(super) fn own_words(text: &str) -> String {
     let query =
         text.split_once("<user_query>").and_then(|(_, rest)| rest.split_once("</user_query>"));
     without_added(query.map_or(text, |(query, _)| query)).trim().to_owned()
+}
+
+/// Returns whether a program has written a message in its user's place.
+pub(super) fn is_made_up(text: &str) -> bool {
+    MADE_UP.iter().any(|begin| text.starts_with(begin))
 }
 
 /// Leaves out what was added, and pairs of tags with nothing in them.
@@ -141,7 +149,9 @@ mod tests {
         ] {
             assert_eq!(own_words(text), own, "{text}");
         }
-        for name in ADDED {
+        let names = "timestamp system_reminder system-reminder attached_files user_info git_status \
+                     environment_context app-context multi_agent_role permissions permissions_x";
+        for name in names.split(' ') {
             assert_eq!(own_words(&format!("<{name}>x\ny</{name}>own")), "own");
         }
     }

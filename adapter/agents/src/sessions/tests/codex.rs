@@ -5,7 +5,7 @@ use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use serde_json::{Value, json};
 
 use super::{Home, codex, item, lines, now, texts};
-use crate::sessions::Page;
+use crate::sessions::{Depth, Page};
 
 const ID: &str = "019aaaaa-0000-7000-8000-0000000000b2";
 const FILE: &str = ".codex/sessions/2026/03/02/\
@@ -219,4 +219,55 @@ fn packed_and_archived_sessions_are_read_like_others() {
     let name = FILE.rsplit('/').next().unwrap().replace("b2.jsonl", "b3.jsonl");
     home.write(&format!(".codex/archived_sessions/{name}"), &plain, 20);
     assert_eq!(home.ids(), [ID.to_owned(), ID.replace("b2", "b3")]);
+}
+
+#[test]
+fn a_file_that_is_packed_between_the_list_and_the_reading_is_read() {
+    let home = Home::new();
+    let plain = lines(&loom());
+    home.write(FILE, &plain, 10);
+    let listed = home.sessions.files(None).remove(0);
+    let packed = compress_to_vec(plain.as_bytes(), CompressionLevel::Fastest);
+    home.write(&format!("{FILE}.zst"), packed, 10);
+    std::fs::remove_file(home.path(FILE)).unwrap();
+    let known = home.sessions.known.read(&listed, Depth::Whole).unwrap();
+    assert_eq!(known.scan.talk.messages(), 2);
+    assert_eq!(home.read(AgentKind::Codex, ID).transcript.len(), 2);
+}
+
+#[test]
+fn an_archived_session_has_all_its_messages_and_only_its_whole_id_finds_it() {
+    let home = Home::new();
+    home.write(&FILE.replace("sessions/2026/03/02", "archived_sessions"), lines(&loom()), 0);
+    home.write(".codex/sessions/2026/03/02/notes.jsonl", lines(&loom()), 0);
+    let session = home.only();
+    assert_eq!((session.messages, session.resumable), (2, true));
+    assert_eq!(home.read(AgentKind::Codex, ID).session, session);
+    for id in [&ID[1..], &ID[..35], "*"] {
+        assert!(home.sessions.origin(AgentKind::Codex, id).is_none(), "{id}");
+    }
+}
+
+#[test]
+fn a_thread_is_about_the_folder_of_its_last_turn() {
+    let home = Home::new();
+    let turn = |folder: &str| codex("turn_context", &json!({"cwd": folder}));
+    home.write(FILE, lines(&[meta(), turn("/srv/weft"), turn("")]), 0);
+    assert_eq!(home.only().workspace, "/srv/weft");
+}
+
+#[test]
+fn events_that_repeat_a_message_are_none() {
+    let home = Home::new();
+    let repeats = |kind| codex("event_msg", &json!({"type": kind, "message": "again"}));
+    let done = json!({"type": "UserMessage", "content": [{"type": "text", "text": "again"}]});
+    let more = [
+        repeats("user_message"),
+        repeats("agent_message"),
+        codex("event_msg", &json!({"type": "item_completed", "item": done})),
+        codex("compacted", &json!({"message": "in short"})),
+        item("user", "<other>added</other>"),
+    ];
+    home.write(FILE, lines(&[&loom()[..], &more].concat()), 0);
+    assert_eq!(home.only().messages, 2);
 }
