@@ -151,7 +151,7 @@ fn agent(process: &Process) -> Option<AgentKind> {
         let of_package = [
             ("@anthropic-ai/claude-code/", AgentKind::Claude),
             ("@openai/codex/", AgentKind::Codex),
-            ("/cursor-agent/", AgentKind::Cursor),
+            ("cursor-agent", AgentKind::Cursor),
         ];
         let packaged = of_package.into_iter().find(|(package, _)| process.says(package));
         packaged.map(|(_, kind)| kind).or_else(|| by_name(&base_name(script)))
@@ -228,5 +228,54 @@ mod tests {
         assert_eq!(count(&from_proc(root.path(), user)), [2, 1, 1]);
         assert!(from_proc(root.path(), user + 1).is_empty());
         assert!(from_proc(&root.path().join("missing"), user).is_empty());
+    }
+
+    #[test]
+    fn the_table_of_macos_counts_an_editor_once_and_no_desktop_program() {
+        let editor = "/Applications/Cursor.app/Contents";
+        let part = format!("{editor}/Frameworks/Cursor Part.app/Contents/MacOS/Cursor Part (GPU)");
+        let all = [
+            (7, 1, format!("{editor}/MacOS/Cursor"), ""),
+            (8, 7, part, "--type=gpu"),
+            (9, 1, "/Applications/Claude.app/Contents/MacOS/Claude".to_owned(), ""),
+            (10, 1, "/Users/Ana Lee/bin/node".to_owned(), "/opt/homebrew/bin/codex exec"),
+            (11, 1, "claude".to_owned(), "--resume"),
+            (12, 1, "node".to_owned(), "/opt/cursor-agent-2/index.js"),
+            (13, 1, "/usr/bin/less".to_owned(), "/opt/cursor-agent/index.js"),
+        ];
+        let (mut rows, mut programs) = (String::new(), String::new());
+        for (id, parent, program, arguments) in all {
+            rows += &format!("{id:5} {parent:5} {id:5} S+   {program} {arguments}\n");
+            programs += &format!("{id:5} {program}\n");
+        }
+        assert_eq!(count(&from_ps(&rows, &programs)), [1, 1, 2]);
+    }
+
+    #[test]
+    fn the_file_of_a_program_counts_before_a_command_that_is_cut_or_another() {
+        for command in ["claude", "codex-x86_64-un"] {
+            let names = ["codex", command].map(str::to_owned);
+            assert_eq!(agent(&Process { names, ..Process::default() }), Some(AgentKind::Codex));
+        }
+    }
+
+    #[tokio::test]
+    async fn real_processes_with_the_names_of_agents_are_counted() {
+        use tokio::io::AsyncReadExt as _;
+        let (folder, mut children) = (tempfile::tempdir().unwrap(), Vec::new());
+        for name in ["claude", "codex", "codex", "cursor-agent", "other"] {
+            let program = tempfile::tempdir_in(&folder).unwrap().keep().join(name);
+            std::os::unix::fs::symlink("/bin/sh", &program).unwrap();
+            let mut command = Command::new(program);
+            command.args(["-c", "echo; read -r claude", "codex"]).kill_on_drop(true);
+            let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+            child.stdout.as_mut().unwrap().read_u8().await.unwrap();
+            children.push(child);
+        }
+        let mut processes = own().await;
+        let ids: Vec<_> = children.iter().map(|child| child.id().unwrap().cast_signed()).collect();
+        processes.retain(|process| ids.contains(&process.id));
+        assert_eq!(count(&processes), [1, 2, 1]);
+        assert_eq!(ps("no-such-column").await, "", "a table that fails is an empty one");
     }
 }
