@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use nexus_contract::agents::{Freedom, Phase};
 use serde_json::{Value, json};
 
-use super::said::{message_text, result, text_at, tool_label};
+use super::said::{failure, message_text, result, text_at, tool_label};
 use super::{AgentDriver, Decision, Said, Talk, Turn, Wish};
 use crate::sessions::claude::Written;
 use crate::sessions::reader::Reader;
@@ -120,7 +120,8 @@ fn read(line: &Value) -> Vec<Said> {
         "assistant" => spoken(line),
         "control_request" => asks(line).into_iter().collect(),
         "control_cancel_request" => vec![Said::Withdraws(text_at(line, "/request_id").to_owned())],
-        "result" if line.get("subtype").is_some() => vec![result(line)],
+        "result" if text_at(line, "/subtype").is_empty() => vec![failure(line)],
+        "result" => vec![result(line)],
         _ => Vec::new(),
     }
 }

@@ -91,9 +91,14 @@ pub(super) fn result(line: &Value) -> Said {
     if !is_error && (subtype == "success" || subtype.is_empty()) {
         return Said::Over(Ok(text_at(line, "/result").to_owned()));
     }
+    failure(line)
+}
+
+/// Returns the end of a turn whose `result` is no success, with the best reason in it.
+pub(super) fn failure(line: &Value) -> Said {
     let errors = line.get("errors").and_then(Value::as_array).into_iter().flatten();
     let errors: Vec<_> = errors.filter_map(Value::as_str).collect();
-    let reasons = [text_at(line, "/result"), &errors.join("; "), subtype];
+    let reasons = [text_at(line, "/result"), &errors.join("; "), text_at(line, "/subtype")];
     let reason = reasons.into_iter().find(|text| !text.is_empty()).unwrap_or("no reason given");
     Said::Over(Err(reason.to_owned()))
 }

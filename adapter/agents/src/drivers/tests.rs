@@ -48,6 +48,8 @@ fn codex_is_told_its_sandbox_also_when_it_goes_on() {
     assert_eq!(on, format!("exec resume s {options}=\"read-only\" -- -x"));
     let full = of(Freedom::Full, Some("s"));
     assert_eq!(full, format!("exec resume s {options}=\"danger-full-access\" -- -x"));
+    let dash = codex_exec::CodexExec.arguments(&turn(Freedom::Edit, None, "-"));
+    assert_eq!(dash.last().unwrap(), " -", "else it would read its input");
 }
 
 #[test]
@@ -101,8 +103,10 @@ fn claude_code_speaks_in_parts_and_then_as_a_whole_and_whom_it_has_sent_is_not_h
 fn a_result_is_a_success_only_if_it_says_so() {
     let over = |line: &str| all(AgentKind::Claude, line);
     let error = |text: &str| [Said::Over(Err(text.to_owned()))];
-    let named = r#"{"type":"result","subtype":"error_max_turns","is_error":false}"#;
-    assert_eq!(over(named), error("error_max_turns"));
+    for name in ["error_during_execution", "error_max_turns", "error_max_budget_usd"] {
+        let named = json!({"type": "result", "subtype": name, "is_error": false});
+        assert_eq!(over(&named.to_string()), error(name));
+    }
     let told = r#"{"type":"result","subtype":"error_x","is_error":true,"errors":["a","b"]}"#;
     assert_eq!(over(told), error("a; b"));
     let odd = r#"{"type":"result","subtype":"success","is_error":true,"result":"API Error"}"#;
@@ -140,6 +144,44 @@ fn cursor_repeats_what_came_in_parts() {
         Said::Over(Ok("Adding.Done.".to_owned())),
     ];
     assert_eq!(said, expected);
+}
+
+#[test]
+fn a_tool_is_named_with_the_first_argument_that_tells_its_use() {
+    let keys = ["command", "path", "file_path", "pattern", "query", "url"];
+    for (at, key) in keys.iter().enumerate() {
+        let input: Value = keys[at..].iter().map(|key| (*key, *key)).collect();
+        let block = json!({"type": "tool_use", "name": "Read", "input": input});
+        let claude = json!({"type": "assistant", "message": {"content": [block]}});
+        let call = json!({"ReadToolCall": {"args": input}});
+        let cursor = json!({"type": "tool_call", "subtype": "started", "tool_call": call});
+        for (agent, line) in [(AgentKind::Claude, claude), (AgentKind::Cursor, cursor)] {
+            let label = format!("Read: {key}");
+            assert_eq!(all(agent, &line.to_string()), [tool(Phase::Started, &label, true)]);
+        }
+    }
+}
+
+#[test]
+fn each_tool_of_codex_is_told_when_it_begins_and_counted_when_it_ends() {
+    for (item, label) in [
+        (json!({"type": "command_execution", "command": "ls"}), "shell: ls"),
+        (json!({"type": "file_change", "changes": [{"path": "a"}]}), "edit: a"),
+        (json!({"type": "mcp_tool_call", "server": "s", "tool": "t"}), "tool: s/t"),
+        (json!({"type": "web_search", "query": "q"}), "search: q"),
+    ] {
+        let line = |kind| json!({"type": kind, "item": item});
+        let lines = format!("{}\n{}", line("item.started"), line("item.completed"));
+        let told = [tool(Phase::Started, label, false), tool(Phase::Completed, label, true)];
+        assert_eq!(all_of(&codex_exec::CodexExec, &lines), told);
+    }
+}
+
+#[test]
+fn cursor_names_its_session_rather_than_its_chat() {
+    let line = json!({"type": "system", "subtype": "init", "session_id": "s", "chat_id": "c"});
+    let session = Said::Session { id: "s".to_owned(), model: None };
+    assert_eq!(all(AgentKind::Cursor, &line.to_string()), [session]);
 }
 
 #[test]

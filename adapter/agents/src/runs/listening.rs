@@ -15,7 +15,8 @@ use super::conversation::Word;
 use super::lines::Lines;
 
 /// How much of what a program writes to its standard error is kept.
-const ERRORS_BYTES_MAX: usize = 8_000;
+const ERRORS_CHARACTERS_MAX: usize = 2_000;
+const ERRORS_BYTES_MAX: usize = ERRORS_CHARACTERS_MAX * char::MAX.len_utf8();
 const OUTPUT_BUFFER_BYTES: usize = 64 * 1024;
 
 /// Who listens to a program.
@@ -119,7 +120,9 @@ pub(super) async fn listen<O: AsyncRead + Unpin, E: AsyncRead + Unpin, X: Future
             }
         }
     };
-    (why, String::from_utf8_lossy(&errors).into_owned())
+    let errors = String::from_utf8_lossy(&errors);
+    let excess = errors.chars().count().saturating_sub(ERRORS_CHARACTERS_MAX);
+    (why, errors.chars().skip(excess).collect())
 }
 
 /// What is known of a program that is listened to.
@@ -163,5 +166,33 @@ impl<'a> Watch<'a> {
         };
         let silent = self.heard + quiet;
         if silent < self.until { (silent, Why::Silent) } else { (self.until, Why::TooLong) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn each_state_of_a_program_has_its_deadline() {
+        let (limits, now) = (Limits::default(), Instant::now());
+        let new = || Watch { heard: now, ..Watch::new(&limits, now + limits.whole) };
+        let later = |seconds| now + Duration::from_secs(seconds);
+        for (watch, seconds, why) in [
+            (new(), 3_600.0, Why::Silent),
+            (Watch { turn: Turn::Waits, ..new() }, 12.0 * 3_600.0, Why::TooLong),
+            (Watch { heard: later(12 * 3_600 - 1), ..new() }, 12.0 * 3_600.0, Why::TooLong),
+            (Watch { turn: Turn::Over, ..new() }, 15.0, Why::Silent),
+            (Watch { has_output: false, ..new() }, 60.0, Why::Silent),
+            (Watch { exited: Some(now), ..new() }, 0.5, Why::Exited),
+            (Watch { exited: Some(now), heard: later(2), ..new() }, 2.5, Why::Exited),
+            (Watch { exited: Some(now), heard: later(5), ..new() }, 5.0, Why::Exited),
+            (Watch { stopped: Some(now), ..new() }, 3.0, Why::Stopped),
+        ] {
+            assert_eq!(watch.next(), (now + Duration::from_secs_f64(seconds), why), "{watch:?}");
+        }
+        assert_eq!(limits.polite, Duration::from_secs(5));
     }
 }

@@ -151,3 +151,29 @@ async fn an_endless_flood_ends_at_the_limit_even_if_the_program_does_not_want_to
         ends(flood).await;
     }
 }
+
+#[tokio::test]
+async fn only_the_word_success_is_one_for_claude_code_and_it_outweighs_an_error_before() {
+    for rest in [r#""is_error":true"#, r#""is_error":false"#] {
+        let act = format!(r#"say a; echo '{{"type":"result",{rest}}}'"#);
+        assert_failed(&run(&act).await, "no reason given");
+    }
+    assert_done(&run("failure early; say a; success").await, "a");
+}
+
+#[tokio::test]
+async fn the_last_two_thousand_characters_of_the_errors_are_kept() {
+    for letter in ["x", "🫖"] {
+        let errors = format!("{}!{}", "lost".repeat(3_000), letter.repeat(1_999));
+        let run = run(&format!("printf %s '{errors}' >&2; exit 1")).await;
+        assert_failed(&run, &format!("!{}", letter.repeat(299)));
+    }
+}
+
+#[tokio::test]
+async fn the_last_trouble_is_a_better_reason_than_the_errors() {
+    let trouble = |text| format!(r#"echo '{{"type":"error","message":"{text}"}}'"#);
+    let act = format!("{}; {}; echo noise >&2; exit 1", trouble("one"), trouble("two"));
+    assert_failed(&run_of(AgentKind::Codex, &act).await, "two");
+    assert_failed(&run("say a; exit 1").await, "exit 1");
+}

@@ -70,6 +70,7 @@ fn a_session_begins_in_its_folder_and_goes_on_by_its_id() {
     let (_, told) = begun(Some("t-1"));
     assert_eq!(methods(&told)[2], "thread/resume");
     assert_eq!(told[2]["params"]["threadId"], "t-1");
+    assert_eq!(told[2]["params"]["sandbox"], "workspace-write");
 }
 
 #[test]
