@@ -354,7 +354,9 @@ impl Runs {
     /// Takes over a run of an earlier process of the node.
     fn take_over(&self, mut run: Run) {
         let shared = &self.0;
-        let was_live = run.ended_at.is_none();
+        // With an end and such a status, it would else seem to go on for ever.
+        let was_live =
+            run.ended_at.is_none() || matches!(run.status, RunStatus::Running | RunStatus::Queued);
         if !was_live {
             lock(&shared.board).add_earlier(run, None);
             return;
@@ -364,7 +366,7 @@ impl Runs {
         run.status = RunStatus::Stopped;
         run.error = format!("the node of this machine ended {moment}");
         // Nobody knows when it really ended.
-        run.ended_at = Some(run.started_at);
+        run.ended_at.get_or_insert(run.started_at);
         let id = run.id.clone();
         lock(&shared.board).add_earlier(run, Some(shared.jobs.token().child_token()));
         let shared = Arc::clone(shared);

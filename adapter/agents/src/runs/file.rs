@@ -6,7 +6,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 use std::sync::Mutex;
 
-use nexus_contract::agents::{Run, RunStatus};
+use nexus_contract::agents::Run;
 use nexus_rt::lock;
 use serde_json::Value;
 
@@ -56,10 +56,5 @@ impl RunsFile {
 }
 
 fn read_row(row: Value) -> Option<Run> {
-    let mut run: Run = serde_json::from_value(row).ok()?;
-    // Only a run without an end is taken for left behind: this one would seem to go on for ever.
-    if matches!(run.status, RunStatus::Running | RunStatus::Queued) {
-        run.ended_at = None;
-    }
-    (!run.id.is_empty()).then_some(run)
+    serde_json::from_value(row).ok().filter(|run: &Run| !run.id.is_empty())
 }

@@ -12,6 +12,7 @@ mod lines;
 mod namesake;
 mod processes;
 mod queue;
+mod records;
 mod stopping;
 mod stubborn;
 mod support;
