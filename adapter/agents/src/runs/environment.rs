@@ -124,4 +124,23 @@ mod tests {
                       CLAUDE_CODE_SESSION_ID CLAUDE_PROJECT_DIR CLAUDE_PID CLAUDE_CONFIG_DIR";
         assert_eq!(kept(AgentKind::Claude, nested), "CLAUDE_CONFIG_DIR");
     }
+
+    #[test]
+    fn each_word_for_yes_opens_a_cloud_to_claude_code_alone() {
+        for (switch, name) in [("BEDROCK", "AWS_SECRET_ACCESS_KEY"), ("VERTEX", "GOOGLE_TOKEN")] {
+            for value in ["1", "true", "yes", "0", "no", ""] {
+                for agent in AgentKind::ALL {
+                    let kept = kept(agent, &format!("CLAUDE_CODE_USE_{switch}={value} {name}"));
+                    let is_yes = ["1", "true", "yes"].contains(&value);
+                    assert_eq!(kept.contains(name), is_yes && agent == AgentKind::Claude, "{kept}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn the_login_of_claude_code_is_its_own_and_no_agent_learns_who_started_the_node() {
+        let names = "CLAUDE_CODE_OAUTH_TOKEN CLAUDECODE CLAUDE_CODE_ENTRYPOINT gh_host My_Cookie";
+        assert_eq!(AgentKind::ALL.map(|it| kept(it, names)), ["CLAUDE_CODE_OAUTH_TOKEN", "", ""]);
+    }
 }

@@ -70,4 +70,13 @@ mod tests {
         }
         assert_eq!(all, ["one\r", "", "two", "three"]);
     }
+
+    #[tokio::test]
+    async fn a_line_of_sixteen_mebibytes_is_read_and_no_longer_one() {
+        for (bytes, is_read) in [(16 << 20, true), ((16 << 20) + 1, false)] {
+            let text = vec![b'x'; bytes];
+            let line = Lines::new(text.as_slice()).next().await;
+            assert_eq!(line.map(|line| line.len()), is_read.then_some(bytes));
+        }
+    }
 }

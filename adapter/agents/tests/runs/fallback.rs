@@ -48,9 +48,13 @@ async fn a_chat_of_an_editor_is_continued_in_a_new_one_at_once() {
         (AgentKind::Cursor, None),
     ] {
         let machine = Machine::new(UNKNOWN);
+        let is_known = prior.is_some();
         let run = machine.finish(Order { agent, prior, ..further("x") }).await;
         assert_done(&run, "fresh");
-        assert!(!run.resumed);
+        assert_eq!((run.resumed, run.session_id.as_str(), run.text.as_str()), (false, "new", "x"));
+        let text = machine.written("text").await;
+        assert_eq!(text.contains("Loom") && text.contains("assistant: Twelve bobbins."), is_known);
+        assert_eq!(machine.events(&run.id).await[0].phase, Some(Phase::Note));
         assert_eq!(starts(&machine).await, 1);
     }
 }
@@ -135,4 +139,18 @@ async fn a_chat_that_cursor_has_on_the_disk_goes_on() {
     let machine = Machine::new(r#"while [ "$1" != --resume ]; do shift; done; begin $2; success"#);
     let order = Order { agent: AgentKind::Cursor, prior: prior(true), ..further("x") };
     assert!(machine.finish(order).await.resumed);
+}
+
+#[tokio::test]
+async fn a_server_that_does_not_know_a_thread_is_asked_for_a_new_one() {
+    let server = r#"read -r hello; echo '{"id":1,"result":{}}'; read -r ready; read -r thread
+        printf '%s\n' "$thread" >> threads
+        echo '{"id":2,"error":{"message":"no rollout found for thread id x"}}'"#;
+    let machine = Machine::new("exit 7");
+    std::fs::write(machine.path("bin/server"), server).unwrap();
+    let run = machine.finish(Order { agent: AgentKind::Codex, ..further("x") }).await;
+    let threads = machine.written("threads").await;
+    let [first, second] = threads.lines().collect::<Vec<_>>().try_into().unwrap();
+    assert!(first.contains("thread/resume") && second.contains("thread/start"), "{threads}");
+    assert!(!run.resumed);
 }

@@ -1,6 +1,6 @@
 //! Which agents a machine has.
 
-use nexus_contract::agents::AgentKind;
+use nexus_contract::agents::{Agent, AgentKind};
 
 use crate::support::{LIMIT, Machine, gone};
 
@@ -77,8 +77,29 @@ async fn a_program_that_hangs_or_floods_does_not_hide_the_others() {
         *) echo 1.2 >&2;;
         esac"#,
     );
+    let begun = tokio::time::Instant::now();
     let agents = tokio::time::timeout(LIMIT, machine.programs.agents(true)).await.unwrap();
+    assert!((8..16).contains(&begun.elapsed().as_secs()), "{:?}", begun.elapsed());
     let versions: Vec<_> = agents.into_iter().map(|agent| agent.version).collect();
     assert_eq!(versions, ["", &"y".repeat(60), "1.2"]);
     gone(&machine.written("pid").await).await;
+}
+
+#[tokio::test]
+async fn each_agent_has_its_id_its_name_and_its_folder_of_sessions() {
+    let machine = Machine::new("echo 1.2; echo 3.4 >&2");
+    let expected = [
+        ("claude", "Claude Code", ".claude/projects", "bin/claude"),
+        ("codex", "Codex", ".codex/sessions", "bin/codex"),
+        ("cursor", "Cursor", ".cursor/projects", "bin/cursor-agent"),
+    ];
+    let expected = expected.map(|(id, name, root, program)| {
+        std::fs::create_dir_all(machine.home(root)).unwrap();
+        serde_json::json!({"id": id, "name": name, "installed": true, "cli": machine.path(program),
+            "version": "1.2", "sessions_root": machine.home(root), "running": 0})
+    });
+    // Others may run on this machine.
+    let agents = machine.programs.agents(false).await.into_iter();
+    let agents = agents.map(|agent| serde_json::json!(Agent { running: 0, ..agent }));
+    assert_eq!(agents.collect::<Vec<_>>(), expected);
 }

@@ -21,6 +21,7 @@ fn says(kind: &str, texts: &[&str]) -> Value {
 async fn blocks_are_one_text_and_other_kinds_of_lines_say_nothing() {
     let kinds = ["user", "thinking", "retry", "connection", "rate_limit_event", "system", "new"];
     let mut lines = kinds.map(|kind| says(kind, &["no"])).to_vec();
+    lines.extend([says("interaction_query", &["no"]), json!([says("assistant", &["no"])])]);
     lines.push(says("assistant", &["tea", "pot"]));
     for agent in [AgentKind::Claude, AgentKind::Cursor] {
         assert_done(&run_of(agent, &lines).await, "teapot");
@@ -53,6 +54,8 @@ async fn cursor_names_its_chat_its_tools_and_its_end_in_several_ways() {
     assert_eq!(run.steps, [&format!("web fetch: {}", "ä".repeat(120)), "grep: src", "plan"]);
     let error = json!({"type": "result", "is_error": true, "result": "no credit"});
     assert_failed(&run_of(AgentKind::Cursor, &[error]).await, "no credit");
+    let named = json!({"type": "result", "subtype": "aborted", "is_error": false});
+    assert_failed(&run_of(AgentKind::Cursor, &[named]).await, "aborted");
 }
 
 #[tokio::test]

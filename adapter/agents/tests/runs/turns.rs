@@ -91,6 +91,9 @@ async fn each_program_is_understood() {
 async fn a_program_does_not_wait_for_input() {
     let machine = Machine::new("cat; say read; success");
     assert_done(&machine.finish(order(AgentKind::Cursor, "x")).await, "read");
+    let codex =
+        Machine::new(r#"test /dev/stdin -ef /dev/null && echo '{"type":"turn.completed"}'"#);
+    assert_done(&codex.finish(order(AgentKind::Codex, "x")).await, "");
 }
 
 #[tokio::test]
@@ -144,6 +147,9 @@ async fn an_order_that_cannot_be_done_is_refused_with_what_would_help() {
         assert_eq!(error, RunError::NoFolder(folder.into()));
     }
     std::fs::remove_file(machine.path("bin/codex")).unwrap();
+    assert_eq!(refused(order(AgentKind::Codex, "")), RunError::NoText(AgentKind::Codex));
+    let prior = Some(Prior { folder: Some("/gone".into()), ..Prior::default() });
+    assert_eq!(refused(Order { prior, ..further("x") }), RunError::NoFolder("/gone".into()));
     let error = refused(plain()).to_string();
     assert!(error.contains("npm install -g @openai/codex"), "{error}");
     assert!(machine.runs.list(9).is_empty());
@@ -172,6 +178,7 @@ fn a_program_gets_an_environment_without_secrets_of_others() {
     inner.args(["--exact", "turns::environment_of_a_program", "--ignored", "--nocapture"]);
     inner.envs([("CLAUDECODE", "1"), ("DB_PASSWORD", "x"), ("ANTHROPIC_API_KEY", "k")]);
     inner.envs([("NEXUS_TOKEN", "x"), ("HOME", "/home/of/somebody")]);
+    inner.envs([("CI", "0"), ("NO_COLOR", ""), ("NEXUS_RUN", "run_of_another")]);
     let output = inner.output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }

@@ -75,6 +75,17 @@ fn a_session_other_than_the_one_asked_for_is_told() {
 }
 
 #[test]
+fn a_new_beginning_leaves_only_its_remark() {
+    let mut record = record();
+    record.hear(Said::Tool { phase: Phase::Started, text: "Bash".to_owned(), counts: true });
+    record.hear(part("half"));
+    record.begin_again("anew");
+    record.hear(message("whole"));
+    assert_eq!((record.run.output.as_str(), record.run.tools), ("whole", 0));
+    assert_eq!(record.run.steps, ["anew"]);
+}
+
+#[test]
 fn a_flood_leaves_the_end_of_the_output_and_the_last_events() {
     let mut record = record();
     for number in 0..30_000 {
