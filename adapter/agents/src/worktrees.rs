@@ -118,11 +118,16 @@ impl Worktree {
         Ok(Left { files, diff: diff.filter(is_good), nested: self.nested()? })
     }
 
-    /// Removes the folder. What is in it stays on the branch, but for files that git ignores.
+    /// Removes the folder. What is in it stays on the branch, but for files that git ignores. One
+    /// that is a repository of its own, as a moved agent brings it along, is left as it is.
     ///
     /// # Errors
     /// If git fails, as it does where the folder holds another repository.
     pub fn remove(&self) -> Result<(), GitError> {
+        // A linked worktree has a file there.
+        if self.folder.join(".git").is_dir() {
+            return Ok(());
+        }
         self.commit("What was left when the task ended")?;
         self.git().run(&["worktree", "remove", &self.folder.to_string_lossy()]).map(drop)
     }
@@ -269,6 +274,19 @@ mod tests {
         // A task that is reopened finds its work again.
         first.prepare(&shop, &[]).unwrap();
         assert_eq!(first.collect("one", 9_999).unwrap().files, left.files);
+    }
+
+    #[test]
+    fn a_repository_in_the_place_of_a_worktree_is_left_as_it_is() {
+        let root = tempfile::tempdir().unwrap();
+        let tree =
+            Worktree { folder: root.path().join("shop"), branch: "task".into(), now: 1 << 30 };
+        Git::new(root.path()).run(&["init", "--initial-branch=mine", "shop"]).unwrap();
+        tree.git().run(&["commit", "--allow-empty", "-m", "first"]).unwrap();
+        fs::write(tree.folder.join("draft"), "not for a commit").unwrap();
+        tree.remove().unwrap();
+        let status = tree.git().run(&["status", "--short", "--branch"]).unwrap();
+        assert_eq!(String::from_utf8_lossy(&status), "## mine\n?? draft\n");
     }
 
     #[test]
