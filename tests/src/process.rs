@@ -542,7 +542,11 @@ pub async fn upgraded(node: &Node) {
         let asked = serde_json::json!({"action": "cluster.upgrade"});
         let found = node.http().call_as(&Speaker::Nobody, "list_events", asked, None).await;
         let found = found.unwrap_or_default();
-        found.to_string().contains(" to 5").then_some(()).ok_or(found)
+        found
+            .to_string()
+            .contains(&format!(" to {}", nexus_domain::SUPPORTED))
+            .then_some(())
+            .ok_or(found)
     })
     .await;
 }

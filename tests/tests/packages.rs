@@ -66,7 +66,10 @@ async fn each_package_installs_runs_and_goes_again() {
     assert_eq!(packed.code(), 0, "{packed}");
     let packages = packages.path();
     let archive = only(packages, ".tar.gz");
-    let (own, all) = (only(packages, "x64-0.4.0.tgz"), only(packages, "lan-0.4.0.tgz"));
+    let (own, all) = (
+        only(packages, concat!("x64-", env!("CARGO_PKG_VERSION"), ".tgz")),
+        only(packages, concat!("lan-", env!("CARGO_PKG_VERSION"), ".tgz")),
+    );
     let (debian, wheel) = (only(packages, ".deb"), only(packages, ".whl"));
     let at = |path: &Path| path.display().to_string();
     for (needs, name, install, bin, remove) in [

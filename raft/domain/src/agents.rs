@@ -2,17 +2,18 @@
 //! their runs, and where a session goes on that was moved.
 //!
 //! Agents and what they say stay on their machine. The log holds only what others need to know, or
-//! have to agree on. All of this came with state version 4.
+//! have to agree on. It came with state version 4, single rights with 6.
 
 mod approvals;
 mod holders;
 mod permissions;
 mod runs;
+mod terms;
 
 pub use crate::agents::approvals::{Answer, Approval, approval, approvals, waiting};
 pub(crate) use crate::agents::approvals::{close_all, expire, timer};
 pub use crate::agents::holders::{Holder, holder};
-pub use crate::agents::permissions::{level, permissions};
+pub use crate::agents::permissions::{granted, level, permissions, permits};
 use crate::command::AgentCommand;
 use crate::context::{Context, Stop};
 use crate::entry::NodeId;
@@ -28,6 +29,7 @@ pub(crate) fn run(
 ) -> Result<Reply, Stop> {
     match command {
         AgentCommand::Allow { who, level } => permissions::allow(context, who, *level),
+        AgentCommand::Permit { who, terms } => permissions::permit(context, who, terms),
         AgentCommand::Deny { who } => permissions::deny(context, who),
         AgentCommand::Ask { id, agent, session, tool } => {
             let wanted = approvals::Wanted { id, agent, session, tool };

@@ -170,6 +170,7 @@ impl Command {
     #[must_use]
     pub fn needs(&self) -> u32 {
         match self {
+            Self::Agents(AgentCommand::Permit { .. }) => crate::SIXTH_VERSION,
             Self::Room(_)
             | Self::Board(_)
             | Self::Decision(_)

@@ -147,5 +147,8 @@ pub const FOURTH_VERSION: u32 = 4;
 /// principles.
 pub const FIFTH_VERSION: u32 = 5;
 
+/// The state version that knows single rights to the coding agents of a machine, and their limits.
+pub const SIXTH_VERSION: u32 = 6;
+
 /// The newest state version that this program supports.
-pub const SUPPORTED: u32 = FIFTH_VERSION;
+pub const SUPPORTED: u32 = SIXTH_VERSION;

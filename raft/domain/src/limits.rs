@@ -494,6 +494,15 @@ pub const UNREAD_TOLD_MAX: usize = 48;
 /// and as many people. Every look at the agents goes through them.
 pub const PERMISSIONS_MAX: usize = 2 * MEMBERS_MAX;
 
+/// Others to whom one machine gives single rights: they have folders, and every look reads all.
+pub const PERMITS_MAX: usize = 64;
+
+/// Rights, agents and folders of one of them, each: a folder includes those below it.
+pub const PERMIT_ITEMS_MAX: usize = 8;
+
+/// Characters of such a folder: as many as an order can name.
+pub const PERMIT_FOLDER_CHARS_MAX: usize = 1_000;
+
 /// Approvals of one machine that are open at once; beyond that a new one is refused. Nobody answers
 /// so many, and a start or a removal closes all of them in one entry.
 pub const APPROVALS_MAX: usize = 64;

@@ -21,7 +21,7 @@ use crate::chat::{Cursor, Message, Pruning, RoomState};
 use crate::clock::Clock;
 use crate::cluster::{ClusterRow, Invite, Member, Signers, Voters};
 use crate::codec;
-use crate::command::agents::{Level, Who};
+use crate::command::agents::{Level, Terms, Who};
 use crate::conversations::nodes::NodeRow;
 use crate::conversations::turns::{Ended, Watch};
 use crate::conversations::{CallerRow, Totals};
@@ -199,6 +199,8 @@ pub(crate) const PERMISSIONS: Table<u64, BTreeMap<Who, Level>> = Table::new(0x60
 pub(crate) const APPROVALS: Table<(u64, String), Approval> = Table::new(0x61);
 /// Where sessions go on that were moved: the agent, the session.
 pub(crate) const HOLDERS: Table<(String, String), Holder> = Table::new(0x62);
+/// The same as [`PERMISSIONS`] for those who have single rights; nobody is in both.
+pub(crate) const PERMITS: Table<u64, BTreeMap<Who, Terms>> = Table::new(0x63);
 
 /// Counters by name.
 pub(crate) const TALLY: Table<String, u64> = Table::new(0x68);

@@ -87,7 +87,7 @@ fn number(command: &Command) -> usize {
     }
 }
 
-/// How many commands there are up to state version 4.
+/// How many commands there are besides those of teams.
 const COMMANDS: usize = 47 + logs::meetings::COMMANDS + logs::fourth::COMMANDS;
 
 fn hex(bytes: &[u8]) -> String {
@@ -158,7 +158,7 @@ fn every_row_keeps_its_bytes() {
         .chain(0x40..0x4b)
         .chain(0x50..0x55)
         .chain(0x56..0x5d)
-        .chain(0x60..0x63)
+        .chain(0x60..0x64)
         .chain(0x68..0x6f)
         .chain(0x70..0x7b)
         .collect();

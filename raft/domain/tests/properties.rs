@@ -20,7 +20,7 @@ const CASES: u32 = 24;
 const SEEDS: std::ops::Range<u64> = 7..15;
 
 /// The commands that must be done in them.
-const DONE: [&str; 85] = [
+const DONE: [&str; 86] = [
     "bus_arrive",
     "bus_depart",
     "bus_open",
@@ -82,6 +82,7 @@ const DONE: [&str; 85] = [
     "mail_reply",
     "mail_take",
     "agents_allow",
+    "agents_permit",
     "agents_deny",
     "approval_ask",
     "approval_answer",

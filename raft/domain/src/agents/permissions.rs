@@ -1,24 +1,28 @@
 //! Who may see and steer the agents of a machine: its own callers, and whom a person there allows
 //! it.
 //!
-//! Each machine has one row with all that it allows. It is short, and every look needs all of it.
+//! Each machine has one row with the levels that it allows, and one with single rights. They are
+//! short, and every look needs all of them.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use minicbor::{Decode, Encode};
+
 use super::{check_person, is_person};
-use crate::command::agents::{Level, Who};
+use crate::command::agents::{Level, Terms, Who};
 use crate::context::{Context, Stop};
 use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
+use crate::tables::Table;
 use crate::{cluster, conversations, events, limits, tables};
 
-/// Returns what a machine allows to whom, besides everything to its own callers.
+/// Returns which levels a machine allows to whom.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -26,9 +30,38 @@ pub fn permissions(state: &impl Read, machine: NodeId) -> Result<BTreeMap<Who, L
     Ok(tables::PERMISSIONS.get(state, machine)?.unwrap_or_default())
 }
 
-/// Returns what somebody may do with the agents of a machine, given the member `through` which they
-/// come and the `person` if they are one: the highest level that applies. A machine's own callers
-/// may do everything.
+/// Returns all that a machine allows to others, levels and single rights alike.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn permits(state: &impl Read, machine: NodeId) -> Result<BTreeMap<Who, Terms>, Fault> {
+    let mut all = tables::PERMITS.get(state, machine)?.unwrap_or_default();
+    all.extend(permissions(state, machine)?.into_iter().map(|(who, level)| (who, level.into())));
+    Ok(all)
+}
+
+/// Returns those of them that apply to somebody, given the member `through` which they come and
+/// the `person` if they are one.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn granted(
+    state: &impl Read,
+    machine: NodeId,
+    through: NodeId,
+    person: Option<&str>,
+) -> Result<BTreeMap<Who, Terms>, Fault> {
+    let mut all = permits(state, machine)?;
+    all.retain(|who, _| match who {
+        Who::Everybody => true,
+        Who::Member(member) => *member == through,
+        Who::Person(id) => Some(id.as_str()) == person,
+    });
+    Ok(all)
+}
+
+/// Returns the highest level that somebody has with all agents of a machine. A machine's own
+/// callers may do everything.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -41,13 +74,7 @@ pub fn level(
     if machine == through {
         return Ok(Some(Level::Steer));
     }
-    let applies = |who: &Who| match who {
-        Who::Everybody => true,
-        Who::Member(member) => *member == through,
-        Who::Person(id) => Some(id.as_str()) == person,
-    };
-    let allowed = permissions(state, machine)?.into_iter();
-    Ok(allowed.filter(|(who, _)| applies(who)).map(|(_, level)| level).max())
+    Ok(granted(state, machine, through, person)?.values().filter_map(Terms::level).max())
 }
 
 pub(super) fn allow(
@@ -55,14 +82,7 @@ pub(super) fn allow(
     who: &Who,
     level: Level,
 ) -> Result<Reply, Stop> {
-    check_person(context)?;
-    check(who)?;
-    if let Who::Member(member) = who
-        && !tables::MEMBERS.has(context.state, *member)?
-    {
-        let rule = format!("must be a member of the cluster, and node {member} is none");
-        return Err(Rejection::invalid("who", rule).into());
-    }
+    check_guest(context, who)?;
     let mut allowed = permissions(context.state, context.node)?;
     if allowed.insert(who.clone(), level) == Some(level) {
         return Ok(Reply::Done);
@@ -71,45 +91,106 @@ pub(super) fn allow(
         let what = "who: this machine allows something to 256 others; deny it to one of them first";
         return Err(Rejection::full(what).into());
     }
-    put(context.state, context.node, &allowed)?;
-    record(context, "agents.allow", who, format!("may {}", word(level)))
+    put(context.state, &tables::PERMISSIONS, context.node, &allowed)?;
+    take(context, &tables::PERMITS, who)?;
+    record(context, "agents.allow", who, format!("may {}", Terms::from(level).words()))
+}
+
+pub(super) fn permit(
+    context: &mut Context<'_, impl Store>,
+    who: &Who,
+    terms: &Terms,
+) -> Result<Reply, Stop> {
+    check_guest(context, who)?;
+    terms.check()?;
+    let mut allowed = tables::PERMITS.get(context.state, context.node)?.unwrap_or_default();
+    if allowed.insert(who.clone(), terms.clone()).as_ref() == Some(terms) {
+        return Ok(Reply::Done);
+    }
+    if allowed.len() > limits::PERMITS_MAX {
+        let what = "who: this machine gives single rights to 64 others; deny one of them first";
+        return Err(Rejection::full(what).into());
+    }
+    put(context.state, &tables::PERMITS, context.node, &allowed)?;
+    take(context, &tables::PERMISSIONS, who)?;
+    record(context, "agents.allow", who, format!("may {}", terms.words()))
 }
 
 pub(super) fn deny(context: &mut Context<'_, impl Store>, who: &Who) -> Result<Reply, Stop> {
     check_person(context)?;
     check(who)?;
-    let mut allowed = permissions(context.state, context.node)?;
-    let Some(level) = allowed.remove(who) else { return Ok(Reply::Done) };
-    put(context.state, context.node, &allowed)?;
-    record(context, "agents.deny", who, format!("was allowed to {}", word(level)))
+    let level = take(context, &tables::PERMISSIONS, who)?.map(Terms::from);
+    let Some(terms) = take(context, &tables::PERMITS, who)?.or(level) else {
+        return Ok(Reply::Done);
+    };
+    record(context, "agents.deny", who, format!("was allowed to {}", terms.words()))
 }
 
 /// Forgets what a removed member allowed, and what others allowed to it.
 pub(super) fn forget(context: &mut Context<'_, impl Store>, member: NodeId) -> Result<(), Fault> {
-    let range = tables::PERMISSIONS.all();
-    let rows = tables::PERMISSIONS.rows(context.state, range, Direction::Forward);
+    forget_in(context, &tables::PERMISSIONS, member)?;
+    forget_in(context, &tables::PERMITS, member)
+}
+
+/// A table with one row for each machine that allows something.
+type Allowed<T> = Table<u64, BTreeMap<Who, T>>;
+
+fn forget_in<T: Encode<()> + for<'a> Decode<'a, ()>>(
+    context: &mut Context<'_, impl Store>,
+    table: &Allowed<T>,
+    member: NodeId,
+) -> Result<(), Fault> {
+    let rows = table.rows(context.state, table.all(), Direction::Forward);
     for (machine, mut allowed) in rows.collect::<Result<Vec<_>, Fault>>()? {
         let before = allowed.len();
         allowed.retain(|who, _| machine != member && *who != Who::Member(member));
         if allowed.len() != before {
-            put(context.state, machine, &allowed)?;
+            put(context.state, table, machine, &allowed)?;
             context.events.push(Event::Agents { node: machine });
         }
     }
     Ok(())
 }
 
+/// Takes somebody out of this machine's row, and returns what they had.
+fn take<T: Encode<()> + for<'a> Decode<'a, ()>>(
+    context: &mut Context<'_, impl Store>,
+    table: &Allowed<T>,
+    who: &Who,
+) -> Result<Option<T>, Fault> {
+    let mut allowed = table.get(context.state, context.node)?.unwrap_or_default();
+    let had = allowed.remove(who);
+    if had.is_some() {
+        put(context.state, table, context.node, &allowed)?;
+    }
+    Ok(had)
+}
+
 /// Writes what a machine allows, or deletes its row if that is nothing.
-fn put(
+fn put<T: Encode<()> + for<'a> Decode<'a, ()>>(
     state: &mut impl Store,
+    table: &Allowed<T>,
     machine: NodeId,
-    allowed: &BTreeMap<Who, Level>,
+    allowed: &BTreeMap<Who, T>,
 ) -> Result<(), Fault> {
     if allowed.is_empty() {
-        tables::PERMISSIONS.delete(state, machine)
+        table.delete(state, machine)
     } else {
-        tables::PERMISSIONS.put(state, machine, allowed)
+        table.put(state, machine, allowed)
     }
+}
+
+/// Checks that a person lets somebody in who can come.
+fn check_guest(context: &Context<'_, impl Store>, who: &Who) -> Result<(), Stop> {
+    check_person(context)?;
+    check(who)?;
+    if let Who::Member(member) = who
+        && !tables::MEMBERS.has(context.state, *member)?
+    {
+        let rule = format!("must be a member of the cluster, and node {member} is none");
+        return Err(Rejection::invalid("who", rule).into());
+    }
+    Ok(())
 }
 
 fn check(who: &Who) -> Result<(), Rejection> {
@@ -138,11 +219,4 @@ fn record(
     events::record(context, action, Some(who), Some(detail))?;
     context.events.push(Event::Agents { node: context.node });
     Ok(Reply::Done)
-}
-
-fn word(level: Level) -> &'static str {
-    match level {
-        Level::Read => "read",
-        Level::Steer => "steer",
-    }
 }

@@ -1,7 +1,8 @@
 //! Commands about the coding agents of a machine: who may see and steer them, what they ask for,
-//! their runs, and where a session goes on. All of them came with state version 4.
+//! their runs, and where a session goes on. They came with state version 4, single rights with 6.
 
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
@@ -32,6 +33,44 @@ pub enum Level {
     /// Give them work, stop them, and answer what they ask.
     #[n(1)]
     Steer,
+}
+
+/// One thing that somebody may do with the agents of a machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
+pub enum Right {
+    /// See what they do.
+    #[n(0)]
+    Read,
+    /// Give them work, and stop that.
+    #[n(1)]
+    Send,
+    /// Stop what others have begun.
+    #[n(2)]
+    Stop,
+    /// Have them do everything without asking.
+    #[n(3)]
+    Full,
+    /// Let others in who ask.
+    #[n(4)]
+    Approve,
+    /// All of [`Level::Steer`].
+    #[n(5)]
+    Steer,
+}
+
+/// Rights, and where they hold. The machine itself keeps others to them.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Terms {
+    /// The rights.
+    #[n(0)]
+    pub rights: Vec<Right>,
+    /// The agents, such as `codex`; none means all.
+    #[n(1)]
+    pub agents: Vec<String>,
+    /// The folders, with all that is below them; none means all.
+    #[n(2)]
+    pub folders: Vec<String>,
 }
 
 /// The answer to what an agent asks.
@@ -181,6 +220,16 @@ pub enum AgentCommand {
         #[n(3)]
         to: NodeId,
     },
+    /// Does as [`Self::Allow`], with single rights instead of a level.
+    #[n(8)]
+    Permit {
+        /// Whom.
+        #[n(0)]
+        who: Who,
+        /// What; it replaces what was allowed before.
+        #[n(1)]
+        terms: Terms,
+    },
 }
 
 impl AgentCommand {
@@ -188,6 +237,7 @@ impl AgentCommand {
     pub(super) fn origin(&self) -> Origin {
         match self {
             Self::Allow { .. }
+            | Self::Permit { .. }
             | Self::Deny { .. }
             | Self::Answer { .. }
             | Self::HandOver { .. } => Origin::Caller,
@@ -201,6 +251,7 @@ impl AgentCommand {
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Allow { .. } => "agents_allow",
+            Self::Permit { .. } => "agents_permit",
             Self::Deny { .. } => "agents_deny",
             Self::Ask { .. } => "approval_ask",
             Self::Answer { .. } => "approval_answer",

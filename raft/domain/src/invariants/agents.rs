@@ -14,6 +14,7 @@ use crate::{due, limits, tables};
 
 pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     permissions(state, found)?;
+    permits(state, found)?;
     approvals(state, found)?;
     holders(state, found)
 }
@@ -40,6 +41,24 @@ fn permissions(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> 
                 && !tables::MEMBERS.has(state, *member)?
             {
                 found.push(format!("agents of node {machine}: {member} may see them, no member"));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn permits(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    for row in rows!(tables::PERMITS, state) {
+        let (machine, allowed) = row?;
+        let number = allowed.len();
+        if !tables::MEMBERS.has(state, machine)? || !(1..=limits::PERMITS_MAX).contains(&number) {
+            found.push(format!("agents of node {machine}: {number} have rights, or no member"));
+        }
+        let levels = agents::permissions(state, machine)?;
+        for (who, terms) in &allowed {
+            let is_gone = matches!(who, Who::Member(id) if !tables::MEMBERS.has(state, *id)?);
+            if is_gone || levels.contains_key(who) || terms.check().is_err() {
+                found.push(format!("agents of node {machine}: {who:?} cannot have {terms:?}"));
             }
         }
     }

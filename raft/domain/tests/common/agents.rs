@@ -1,6 +1,9 @@
 //! Generators of commands about coding agents.
 
-use nexus_domain::command::agents::{AgentCommand, End, Level, Outcome, Verdict, Who};
+use nexus_domain::command::agents::{
+    AgentCommand, End, Level, Outcome, Right, Terms, Verdict, Who,
+};
+use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::{number, text};
@@ -19,7 +22,12 @@ pub(super) fn agents() -> BoxedStrategy<AgentCommand> {
     let verdict = prop_oneof![Just(Verdict::Allow), Just(Verdict::Deny), Just(Verdict::Answered)];
     let end = prop_oneof![Just(End::Keyboard), Just(End::Gone)];
     let outcome = prop_oneof![Just(Outcome::Done), Just(Outcome::Failed), Just(Outcome::Stopped)];
+    let rights = [Right::Read, Right::Send, Right::Stop, Right::Full, Right::Approve, Right::Steer];
+    let rights = vec(proptest::sample::select(rights.to_vec()), 0..4);
+    let terms = (rights, vec(text(), 0..2), vec(text(), 0..2))
+        .prop_map(|(rights, agents, folders)| Terms { rights, agents, folders });
     prop_oneof![
+        (who(), terms).prop_map(|(who, terms)| AgentCommand::Permit { who, terms }),
         (who(), level).prop_map(|(who, level)| AgentCommand::Allow { who, level }),
         who().prop_map(|who| AgentCommand::Deny { who }),
         (text(), text(), text(), text()).prop_map(|(id, agent, session, tool)| {

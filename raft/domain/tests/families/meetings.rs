@@ -283,7 +283,11 @@ fn what_meetings_may_tell_somebody_is_bounded() {
 fn sequences_reach_every_end() {
     let mut reached = [("consensus", 0), ("reminder", 0), ("removal", 0), ("objection", 0)];
     let mut log = testing::Sequence::new(3);
-    for _ in 0..8_000 {
+    for count in 1..=32_000 {
+        // Some ends are rare, and each new command makes another log of a seed.
+        if count % 8_000 == 0 {
+            log = testing::Sequence::new(count);
+        }
         let entry = log.next().unwrap();
         let command = &entry.proposal.command;
         let happened = if let Command::Meeting(MeetingCommand::Stance { opinion, .. }) = command {

@@ -10,6 +10,7 @@ pub(crate) mod fourth;
 pub(crate) mod meetings;
 mod projects;
 mod second;
+mod sixth;
 mod third;
 mod work;
 
@@ -30,7 +31,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 9] {
+pub(crate) fn all() -> [Log; 10] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -42,5 +43,6 @@ pub(crate) fn all() -> [Log; 9] {
         Log { prefix: "v4/", entries: fourth::log(), shared: 0 },
         Log { prefix: "v5/", entries: fifth::log(), shared: 0 },
         Log { prefix: "v5/bus-", entries: bus::log(), shared: 0 },
+        Log { prefix: "v6/", entries: sixth::log(), shared: 0 },
     ]
 }

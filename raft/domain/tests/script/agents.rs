@@ -5,7 +5,9 @@
 use std::fmt::Write as _;
 
 use goldenscript::ArgumentConsumer;
-use nexus_domain::command::agents::{AgentCommand, End, Level, Outcome, Verdict, Who};
+use nexus_domain::command::agents::{
+    AgentCommand, End, Level, Outcome, Right, Terms, Verdict, Who,
+};
 use nexus_domain::{MemoryStore, agents};
 
 use super::{Result, key, position, text};
@@ -19,6 +21,15 @@ pub(super) fn command(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Opt
             level: match args.next_pos() {
                 Some("steer") => Level::Steer,
                 _ => Level::Read,
+            },
+        },
+        // Whom, and the rights; lists have commas.
+        "permit" => AgentCommand::Permit {
+            who: who(&position::<String>(args, "who")?),
+            terms: Terms {
+                agents: list(args.take_key("agents")).map(text).collect(),
+                folders: list(args.take_key("folders")).map(text).collect(),
+                rights: list(args.next_pos()).map(right).collect::<Result<_>>()?,
             },
         },
         "deny" => AgentCommand::Deny { who: who(&position::<String>(args, "who")?) },
@@ -71,6 +82,22 @@ pub(super) fn command(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Opt
     }))
 }
 
+fn list(words: Option<&str>) -> impl Iterator<Item = &str> {
+    words.unwrap_or_default().split_terminator(',')
+}
+
+fn right(word: &str) -> Result<Right> {
+    Ok(match word {
+        "read" => Right::Read,
+        "send" => Right::Send,
+        "stop" => Right::Stop,
+        "full" => Right::Full,
+        "approve" => Right::Approve,
+        "steer" => Right::Steer,
+        _ => return Err(format!("{word} is no right").into()),
+    })
+}
+
 fn who(word: &str) -> Who {
     match word.parse() {
         Ok(node) => Who::Member(node),
@@ -91,6 +118,12 @@ pub(super) fn query(
             let allowed = agents::permissions(state, position(args, "machine")?)?;
             writeln!(out, "{allowed:?}")?;
             return Ok(Some(out));
+        }
+        "permits" => {
+            for (who, terms) in agents::permits(state, position(args, "machine")?)? {
+                writeln!(out, "{who:?}: {terms:?}")?;
+            }
+            return Ok(Some(if out.is_empty() { "none\n".into() } else { out }));
         }
         // What who comes `through` a member may do with the agents of a machine.
         "may" => {

@@ -97,6 +97,8 @@ impl goldenscript::Runner for Runner {
             "cluster-2" => self.upgraded(2)?,
             "cluster-3" => self.upgraded(3)?,
             "cluster-4" => self.upgraded(4)?,
+            "cluster-5" => self.upgraded(5)?,
+            "cluster-6" => self.upgraded(6)?,
             "team" => self.team()?,
             "hints" => {
                 self.shows_hints = true;

@@ -2,9 +2,10 @@
 
 use alloc::format;
 use alloc::string::String;
+use alloc::vec;
 
 use super::Sequence;
-use crate::command::agents::{AgentCommand, End, Level, Outcome, Verdict, Who};
+use crate::command::agents::{AgentCommand, End, Level, Outcome, Right, Terms, Verdict, Who};
 use crate::command::{Command, SystemCommand};
 use crate::entry::NodeId;
 use crate::{SUPPORTED, agents, cluster, system};
@@ -52,7 +53,13 @@ impl Sequence {
             _ => Who::Person(format!("person:{}", self.random.below(3))),
         };
         match self.random.below(10) {
-            0..=2 => {
+            0 => {
+                let right = *self.random.one(&[Right::Send, Right::Steer]).unwrap_or(&Right::Send);
+                let folders = self.random.chance(50).then(|| "/srv".into()).into_iter().collect();
+                let terms = Terms { rights: vec![Right::Read, right], agents: vec![], folders };
+                AgentCommand::Permit { who, terms }
+            }
+            1 | 2 => {
                 let level = *self
                     .random
                     .one(&[Level::Read, Level::Steer, Level::Steer])

@@ -1,0 +1,80 @@
+//! Single rights to the agents of a machine: which of them go together, and how they are told.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use super::check_name;
+use crate::command::agents::{Level, Right, Terms};
+use crate::rejection::Rejection;
+use crate::{limits, texts};
+
+impl From<Level> for Terms {
+    fn from(level: Level) -> Self {
+        let right = match level {
+            Level::Read => Right::Read,
+            Level::Steer => Right::Steer,
+        };
+        Self { rights: vec![right], agents: Vec::new(), folders: Vec::new() }
+    }
+}
+
+impl Terms {
+    /// Returns the highest level that they hold in whole.
+    pub(super) fn level(&self) -> Option<Level> {
+        let has = |right| self.rights.contains(&right) && !self.is_limited();
+        [(Right::Steer, Level::Steer), (Right::Read, Level::Read)]
+            .into_iter()
+            .find_map(|(right, level)| has(right).then_some(level))
+    }
+
+    /// Checks that they are within their bounds, and promise no limit that would not hold.
+    pub(crate) fn check(&self) -> Result<(), Rejection> {
+        if self.rights.is_empty() {
+            return Err(Rejection::invalid("rights", "must name one at least"));
+        }
+        let counts = [self.rights.len(), self.agents.len(), self.folders.len()];
+        for (field, count) in ["rights", "agents", "folders"].into_iter().zip(counts) {
+            if count > limits::PERMIT_ITEMS_MAX {
+                return Err(Rejection::invalid(field, "must be 8 at most"));
+            }
+        }
+        self.agents.iter().try_for_each(|agent| check_name("agents", agent))?;
+        for folder in &self.folders {
+            texts::check_line("folders", folder, limits::PERMIT_FOLDER_CHARS_MAX)?;
+        }
+        let opens_all = |right: &Right| matches!(right, Right::Steer | Right::Approve);
+        if self.is_limited() && self.rights.iter().any(opens_all) {
+            let rule = "must not have steer or approve beside agents or folders, since those \
+                        open all of them; give read, send and stop";
+            return Err(Rejection::invalid("rights", rule));
+        }
+        Ok(())
+    }
+
+    /// Returns them in words, as what somebody may do.
+    pub(super) fn words(&self) -> String {
+        let rights: Vec<_> = self.rights.iter().map(|right| word(*right)).collect();
+        let part = |before: &str, items: &[String]| match items {
+            [] => String::new(),
+            _ => format!(" {before} {}", items.join(", ")),
+        };
+        format!("{}{}{}", rights.join(", "), part("with", &self.agents), part("in", &self.folders))
+    }
+
+    fn is_limited(&self) -> bool {
+        !self.agents.is_empty() || !self.folders.is_empty()
+    }
+}
+
+fn word(right: Right) -> &'static str {
+    match right {
+        Right::Read => "read",
+        Right::Send => "send",
+        Right::Stop => "stop",
+        Right::Full => "full",
+        Right::Approve => "approve",
+        Right::Steer => "steer",
+    }
+}

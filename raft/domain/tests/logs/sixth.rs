@@ -1,0 +1,31 @@
+//! A log of state version 6: single rights to coding agents.
+
+use nexus_domain::Entry;
+use nexus_domain::command::agents::{AgentCommand, Level, Right, Terms, Who};
+use nexus_domain::command::{Command, SystemCommand};
+
+use super::{base, fourth};
+
+/// Returns the log.
+pub(crate) fn log() -> Vec<Entry> {
+    let upgrade = |to| ("", Command::System(SystemCommand::Upgrade { to }));
+    let anna = |command| ("person:anna", Command::Agents(command));
+    let permit = |who, rights: &[Right], agents: &[&str], folders: &[&str]| {
+        let owned = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect();
+        let terms = Terms { rights: rights.into(), agents: owned(agents), folders: owned(folders) };
+        anna(AgentCommand::Permit { who, terms })
+    };
+    let ben = || Who::Person("person:ben".into());
+    let limited = [Right::Read, Right::Send, Right::Stop, Right::Full];
+    let rights = vec![
+        upgrade(5),
+        upgrade(6),
+        anna(AgentCommand::Allow { who: ben(), level: Level::Steer }),
+        permit(ben(), &limited, &["codex"], &["/srv/shop", "/srv/kiln"]),
+        permit(Who::Member(1), &[Right::Approve, Right::Steer], &[], &[]),
+        permit(Who::Everybody, &[Right::Steer], &["codex"], &[]),
+        permit(Who::Everybody, &[Right::Stop], &[], &[]),
+        anna(AgentCommand::Deny { who: Who::Everybody }),
+    ];
+    base::entries((2u64..).zip([fourth::begin(6), rights].concat()), u64::MAX)
+}
