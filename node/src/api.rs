@@ -44,7 +44,7 @@ use nexus_adapter::proof;
 use nexus_contract::approvals::PATH_ASK;
 use nexus_contract::browsers::PATH_BROWSERS;
 use nexus_contract::catalog::ToolSet;
-use nexus_contract::coding::PATH_CODING;
+use nexus_contract::coding::{PATH_CODING, PATH_SOCKET};
 use nexus_contract::http::{
     Body as _, PATH_BACKUP, PATH_CALL, PATH_CLUSTER, PATH_DIGEST, PATH_HEALTH, PATH_HOOK,
     PATH_INVITES, PATH_MCP, PATH_MEMBERS, PATH_METRICS, PATH_PEERS, PATH_PROJECTS, PATH_QUOTA,
@@ -54,6 +54,7 @@ use nexus_contract::limits::{BODY_BYTES_MAX, CALL_BYTES_MAX};
 use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, PATH_RESTART};
 use nexus_contract::workshops::PATH_WORKSHOPS;
 use nexus_contract::{ApiError, ErrorCode};
+use nexus_rt::Jobs;
 use tower_http::catch_panic::CatchPanicLayer;
 
 pub(crate) use bodies::Bodies;
@@ -97,6 +98,8 @@ pub(crate) struct Shared {
     pub(crate) phones: Phones,
     /// The tools that `/mcp` offers.
     pub(crate) set: ToolSet,
+    /// Runs what outlives a request.
+    pub(crate) jobs: Jobs,
 }
 
 /// Returns all routes.
@@ -254,6 +257,7 @@ fn known_path(uri: &Uri) -> &'static str {
         PATH_PROGRAM,
         PATH_BROWSERS,
         PATH_CODING,
+        PATH_SOCKET,
         PATH_WORKSHOPS,
     ]
     .into_iter()

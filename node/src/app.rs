@@ -170,6 +170,7 @@ impl App {
             jobs.clone(),
             Arc::clone(&presence),
             data,
+            &config.agents,
         );
         let delivery = Arc::new(Delivery::new(
             cluster.clone(),
@@ -214,7 +215,7 @@ impl App {
         jobs.spawn("presence", Arc::clone(&node.presence).run(jobs.clone(), jobs.token()));
         jobs.spawn("delivery", Arc::clone(&node.delivery).run(jobs.token()));
         jobs.spawn("outbox", node.service.clone().send_queued(jobs.token()));
-        jobs.spawn("lent access", node.service.clone().take_back(jobs.token()));
+        jobs.spawn("rights", node.service.clone().keep_rights(jobs.token()));
         // It ends before the runs do, so that it does not take them for stopped by a person.
         let data = config.folder.path().to_owned();
         jobs.spawn("board", node.service.clone().follow_board(data, node.stopping.clone()));
@@ -265,6 +266,7 @@ fn share(
         browsers: Browsers::open(data, &token, Arc::clone(clock), jobs.clone()),
         phones: Phones::new(data, config.http.port(), jobs.clone()),
         node: Arc::new(node),
+        jobs: jobs.clone(),
         guard: Guard::new(token, url, &config.allowed_hosts, config.local_trust),
         limiter: Limiter::new(config.rate_limit, config.rate_burst),
         hook_limiter: Limiter::new(config.rate_limit, config.rate_burst),

@@ -10,13 +10,16 @@ pub(crate) mod value;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
+use std::time::Duration;
 
 use nexus_adapter::environment::variable as environment;
 pub(crate) use nexus_adapter::environment::{is_discover, surroundings, token_given};
 use nexus_adapter::install::Client;
 use nexus_agents::homes::Homes;
+use nexus_agents::runs::Limits;
 use nexus_contract::catalog::ToolSet;
 use nexus_contract::limits;
+use nexus_contract::rights::Terms;
 use nexus_discovery::Seed;
 use nexus_domain::command::Timing;
 
@@ -150,6 +153,28 @@ impl std::fmt::Debug for Bus {
     }
 }
 
+/// What the settings say about the coding agents of this machine.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct AgentRules {
+    /// What others may do with them, besides what the log says; names are in lower case.
+    pub(crate) rights: Vec<(String, Terms)>,
+    /// Whether a person is asked before a conversation here has an agent do something, or stop.
+    pub(crate) confirms_orders: bool,
+    /// How long a run may take.
+    pub(crate) run_limit: Option<Duration>,
+    /// How long it may be silent.
+    pub(crate) silence_limit: Option<Duration>,
+}
+
+impl AgentRules {
+    /// Returns the limits of runs.
+    pub(crate) fn limits(&self) -> Limits {
+        let usual = Limits::default();
+        let whole = self.run_limit.unwrap_or(usual.whole);
+        Limits { whole, silence: self.silence_limit.unwrap_or(usual.silence), ..usual }
+    }
+}
+
 /// Everything that a node is started with.
 #[derive(Debug, Clone)]
 pub(crate) struct Config {
@@ -201,6 +226,8 @@ pub(crate) struct Config {
     pub(crate) tools: ToolSet,
     /// The registry of 0xAgent, if it is served.
     pub(crate) bus: Option<Bus>,
+    /// What holds for coding agents.
+    pub(crate) agents: AgentRules,
     /// Where members may be.
     pub(crate) seeds: Vec<GivenSeed>,
     /// The invite code to join with.
@@ -276,6 +303,7 @@ impl Config {
             outbox: settings.outbox,
             tools: settings.tools,
             bus: settings.bus,
+            agents: settings.agents,
             seeds,
             join,
             new: flags.new,

@@ -39,6 +39,7 @@ use nexus_contract::agents::{AgentKind, Hit, Session, SessionMessage, Transcript
 use crate::drivers;
 use crate::homes::Homes;
 use beside::Beside;
+pub use beside::FRESH;
 use files::Found;
 use known::{Cache, Known};
 pub use ledger::Answer;

@@ -142,6 +142,9 @@ pub struct Session {
     /// The machine on which it goes on, if it has moved away from here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved_to: Option<String>,
+    /// In a list of all machines: the others that have it too, as when they share a home.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub also_on: Vec<String>,
 }
 
 /// What happens in a session.

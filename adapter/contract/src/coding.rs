@@ -11,9 +11,11 @@ use crate::agents::{Agent, AgentKind, Freedom, Hit, Run, RunEvent, Session};
 use crate::endpoints::EndpointView;
 use crate::http::Body;
 use crate::marks::is_false;
+use crate::rights::{GrantQuestion, Terms};
 use crate::{ApiError, ErrorCode, limits, schema};
 
-/// `GET` the [`AgentsView`] of a machine.
+/// `GET` the [`AgentsView`] of a machine; with `elsewhere=true`, its runs include those that
+/// whoever asks has ordered from it on others.
 ///
 /// Here and below, `device=NAME` means another machine than this one, and `by=PERSON` says who
 /// asks.
@@ -34,8 +36,13 @@ pub const PATH_INTERRUPT: &str = "/api/coding/interrupt";
 pub const PATH_RUNS: &str = "/api/coding/runs";
 /// `GET` what happens in the runs of this machine, as a stream of events.
 pub const PATH_CODING_EVENTS: &str = "/api/coding/events";
-/// `GET` the [`GrantList`] of this machine. `POST` a [`GrantRequest`]; returns the new list.
-pub const PATH_GRANTS: &str = "/api/coding/grants";
+/// The same over a socket, whose first message is `{"kind": "auth", "token": TOKEN}`.
+pub const PATH_SOCKET: &str = "/ws";
+
+/// How many characters the name of an agent has at most: as many as that of an added model.
+const AGENT_CHARS_MAX: u32 = 32;
+/// How many the id of a session, or the name of a machine.
+const NAME_CHARS_MAX: u32 = 120;
 
 /// Why a machine does not do what it was asked with its coding agents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +50,8 @@ pub const PATH_GRANTS: &str = "/api/coding/grants";
 pub enum Reason {
     /// There is no such agent.
     UnknownAgent,
+    /// Nothing of this name can be done.
+    UnknownAction,
     /// Something is missing or wrong in what was asked.
     Usage,
     /// There is no such session.
@@ -72,7 +81,7 @@ impl Reason {
     #[must_use]
     pub fn status(self) -> u16 {
         match self {
-            Self::Usage => 400,
+            Self::Usage | Self::UnknownAction => 400,
             Self::NotAllowed => 403,
             Self::UnknownAgent | Self::NoSession | Self::NoRun | Self::NoDevice => 404,
             Self::DeviceOffline | Self::Busy => 409,
@@ -85,7 +94,7 @@ impl Reason {
     /// Returns the nearest code that all other paths have.
     fn code(self) -> ErrorCode {
         match self {
-            Self::Usage => ErrorCode::InvalidArguments,
+            Self::Usage | Self::UnknownAction => ErrorCode::InvalidArguments,
             Self::UnknownAgent | Self::NoSession | Self::NoRun | Self::NoDevice => {
                 ErrorCode::NotFound
             }
@@ -138,6 +147,12 @@ pub struct AgentsView {
     pub endpoints: Vec<EndpointView>,
     /// The newest runs, newest first; of a long output only the end.
     pub runs: Vec<Run>,
+    /// What whoever asks may do there.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub may: Vec<Terms>,
+    /// Who asks for rights there, if whoever asks may let them in from elsewhere.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requests: Vec<GrantQuestion>,
     /// The machine, if it is another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device: Option<String>,
@@ -177,6 +192,12 @@ pub struct AgentMachine {
     pub endpoints: Vec<EndpointView>,
     /// The newest runs there.
     pub runs: Vec<Run>,
+    /// What whoever asks may do there.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub may: Vec<Terms>,
+    /// Who asks for rights there, if whoever asks may let them in from elsewhere.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requests: Vec<GrantQuestion>,
     /// Why it said nothing now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,
@@ -186,6 +207,15 @@ pub struct AgentMachine {
     /// When it said what is shown, if that was not now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_of: Option<String>,
+}
+
+impl AgentMachine {
+    /// Returns a machine with what it has said.
+    #[must_use]
+    pub fn of(name: String, view: AgentsView) -> Self {
+        let AgentsView { agents, endpoints, runs, may, requests, device: _ } = view;
+        Self { name, agents, endpoints, runs, may, requests, ..Self::default() }
+    }
 }
 
 /// A message for an agent.
@@ -217,6 +247,28 @@ pub struct SendRequest {
     /// Who says it, as `person:NAME`; without that, whoever the node belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
+}
+
+impl SendRequest {
+    /// Checks that no field is longer than any that could be right.
+    ///
+    /// # Errors
+    /// `too_large`, with the field and its limit.
+    pub fn check_lengths(&self) -> Result<(), CodingError> {
+        let fields = [
+            ("agent", Some(&self.agent), AGENT_CHARS_MAX),
+            ("session_id", self.session_id.as_ref(), NAME_CHARS_MAX),
+            ("workspace", self.workspace.as_ref(), limits::FOLDER_CHARS_MAX),
+            ("device", self.device.as_ref(), NAME_CHARS_MAX),
+        ];
+        for (field, text, most) in fields {
+            if text.is_some_and(|text| (0..).zip(text.chars()).any(|(at, _)| at == most)) {
+                let text = format!("{field} is too long: give {most} characters at most");
+                return Err(CodingError::new(Reason::TooLarge, text));
+            }
+        }
+        Ok(())
+    }
 }
 
 impl Body for SendRequest {
@@ -296,79 +348,45 @@ pub struct Followed {
     pub events: Vec<RunEvent>,
 }
 
-/// How much somebody may do with the coding agents of a machine.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
-#[serde(rename_all = "lowercase")]
-pub enum Access {
-    /// See the sessions, and what is said in them.
-    Read,
-    /// Also give agents something to do, stop them, and answer what they ask.
-    Steer,
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-impl Access {
-    /// Returns its word.
-    #[must_use]
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Read => "read",
-            Self::Steer => "steer",
+    #[test]
+    fn each_refusal_has_the_code_and_the_status_that_programs_know() {
+        for (code, status) in [
+            ("unknown_agent", 404),
+            ("usage", 400),
+            ("no_session", 404),
+            ("no_device", 404),
+            ("device_offline", 409),
+            ("busy", 409),
+            ("not_installed", 412),
+            ("not_supported", 412),
+            ("unknown_action", 400),
+            ("not_allowed", 403),
+            ("too_large", 413),
+            ("failed", 502),
+        ] {
+            let reason: Reason = serde_json::from_value(json!(code)).unwrap();
+            assert_eq!(reason.status(), status, "{code}");
+            assert_eq!(CodingError::new(reason, "why").to_json()["code"], code);
         }
     }
-}
 
-/// Allows somebody something, or takes it back.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct GrantRequest {
-    /// A machine, a person as `person:NAME`, or `all`.
-    pub who: String,
-    /// What they may do from now on; nothing without it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub access: Option<Access>,
-    /// Who allows it, as in [`SendRequest::by`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub by: Option<String>,
-}
-
-impl Body for GrantRequest {
-    const EXAMPLE: &'static str = "{\"who\": \"laptop\", \"access\": \"read\"}";
-
-    fn schema() -> &'static Map<String, Value> {
-        static SCHEMA: LazyLock<Map<String, Value>> = LazyLock::new(schema::input::<GrantRequest>);
-        &SCHEMA
+    #[test]
+    fn the_fields_of_an_order_are_bounded_in_characters() {
+        for (field, most) in
+            [("agent", 32), ("session_id", 120), ("workspace", 1_000), ("device", 120)]
+        {
+            let with = |count: usize| {
+                let mut body = json!({"agent": "codex", "text": "x"});
+                body[field] = json!("ü".repeat(count));
+                SendRequest::read(body).unwrap().check_lengths()
+            };
+            assert_eq!(with(most), Ok(()), "{field}");
+            let refused = with(most + 1).unwrap_err();
+            assert!(refused.code == Reason::TooLarge && refused.message.starts_with(field));
+        }
     }
-}
-
-/// Who may do what with the coding agents of this machine.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GrantList {
-    /// What was allowed.
-    pub grants: Vec<Grant>,
-    /// Who asks now.
-    pub requests: Vec<GrantQuestion>,
-}
-
-/// What somebody may do.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Grant {
-    /// A machine, a person as `person:NAME`, or `all`.
-    pub who: String,
-    /// What they may do.
-    pub access: Access,
-    /// Until when, if not for good.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub until: Option<String>,
-}
-
-/// Somebody who wants to see or steer the coding agents of this machine.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GrantQuestion {
-    /// The machine from which they ask.
-    pub machine: String,
-    /// Who asks there, as that machine says.
-    pub by: String,
-    /// What they want.
-    pub access: Access,
 }

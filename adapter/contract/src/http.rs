@@ -16,7 +16,7 @@ use crate::documents::Replaced;
 use crate::mail::Receipt;
 use crate::marks::is_false;
 use crate::validate::ValueKind;
-use crate::{catalog, limits, schema, validate};
+use crate::{catalog, limits, schema, spelling, validate};
 
 /// `POST` a [`ToolCall`]; returns a [`ToolAnswer`].
 pub const PATH_CALL: &str = "/api/tools/call";
@@ -157,24 +157,22 @@ pub trait Body: DeserializeOwned + JsonSchema + 'static {
     const TOO_LARGE_HINT: Option<&'static str> = None;
     /// Fields that may be given under another name, which comes first.
     const ALIASES: &'static [(&'static str, &'static str)] = &[];
+    /// Whether unknown fields are refused: a limit that is misspelt must not be dropped.
+    const IS_STRICT: bool = false;
 
     /// Returns the schema, which is generated only once.
     fn schema() -> &'static Map<String, Value>;
 
-    /// Checks and parses a body. Unknown fields are ignored.
+    /// Checks and parses a body. Unknown fields are ignored, unless it is strict.
     ///
     /// # Errors
     /// The invalid fields, with what would be right.
     fn read(mut body: Value) -> Result<Self, String> {
         let invalid =
             |problem: &str| format!("body is invalid: {problem}; for example {}", Self::EXAMPLE);
-        for (alias, name) in Self::ALIASES {
-            if let Some(fields) = body.as_object_mut()
-                && !fields.contains_key(*name)
-                && let Some(value) = fields.remove(*alias)
-            {
-                fields.insert((*name).to_owned(), value);
-            }
+        spelling::apply_aliases(Self::ALIASES, &mut body);
+        if let Some(name) = spelling::unknown(Self::schema(), &body).filter(|_| Self::IS_STRICT) {
+            return Err(invalid(&format!("{name:.64} is no field here")));
         }
         validate::check_and_clean(ValueKind::Body, Self::schema(), &mut body, "body")
             .map_err(|violations| invalid(&violations))?;

@@ -42,6 +42,7 @@
 
 pub mod agents;
 pub mod approvals;
+pub mod audit;
 pub mod board;
 pub mod browsers;
 pub mod catalog;
@@ -69,6 +70,7 @@ pub mod projects;
 pub mod receipts;
 mod remarks;
 pub mod reminders;
+pub mod rights;
 pub mod rooms;
 mod schema;
 pub mod spelling;

@@ -17,6 +17,24 @@ pub fn nearest<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Opt
     best.filter(|(likeness, _)| *likeness >= NEAR).map(|(_, name)| name)
 }
 
+/// Gives fields that came under an alias their name, unless one has it.
+pub(crate) fn apply_aliases(aliases: &[(&str, &str)], body: &mut Value) {
+    for (alias, name) in aliases {
+        if let Some(fields) = body.as_object_mut()
+            && !fields.contains_key(*name)
+            && let Some(value) = fields.remove(*alias)
+        {
+            fields.insert((*name).to_owned(), value);
+        }
+    }
+}
+
+/// Returns the first field of a body that its schema does not have.
+pub(crate) fn unknown<'a>(schema: &Map<String, Value>, body: &'a Value) -> Option<&'a String> {
+    let known = schema.get("properties")?;
+    body.as_object()?.keys().find(|name| known.get(name).is_none())
+}
+
 /// Gives fields the names that they are known by, where only case, `_` and `-` differ. A field that
 /// is given under its own name as well stays what it is.
 pub(crate) fn correct_keys(known: &Map<String, Value>, fields: &mut Map<String, Value>) {

@@ -1,41 +1,40 @@
 //! Coding agents: the same records and paths as nanoMuse has, for programs and the command line.
 
-use std::convert::Infallible;
+mod events;
+
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::extract::rejection::{BytesRejection, PathRejection};
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
-use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{delete, get, post};
+use axum::routing::{any, delete, get, post};
 use axum::{Json, Router};
-use futures::stream;
-use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, Changes, Run, Session, Transcript};
 use nexus_contract::approvals::{
     AnswerRequest, ApprovalList, AwayRequest, PATH_APPROVALS, PATH_AWAY,
 };
+use nexus_contract::audit::{Audit, PATH_AUDIT};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::{
-    AgentsView, CodingError, Followed, GrantList, GrantRequest, InterruptRequest, PATH_CODING,
-    PATH_CODING_EVENTS, PATH_GRANTS, PATH_INTERRUPT, PATH_RUNS, PATH_SEARCH, PATH_SEND,
-    PATH_SESSIONS, PATH_STOP_RUN, Reason, SearchResult, SendRequest, SessionList, StopRequest,
-    Stopped,
+    AgentsView, CodingError, Followed, InterruptRequest, PATH_CODING, PATH_CODING_EVENTS,
+    PATH_INTERRUPT, PATH_RUNS, PATH_SEARCH, PATH_SEND, PATH_SESSIONS, PATH_SOCKET, PATH_STOP_RUN,
+    Reason, SearchResult, SendRequest, SessionList, StopRequest, Stopped,
 };
 use nexus_contract::endpoints::{EndpointView, PATH_ENDPOINTS};
-use nexus_contract::http::Done;
+use nexus_contract::http::{Body, Done};
 use nexus_contract::moving::{CopyList, CopyRequest, MoveRequest, Moved, PATH_COPIES, PATH_MOVE};
+use nexus_contract::rights::{GrantList, GrantRequest, PATH_GRANTS, PATH_RIGHTS, RightsRequest};
 use nexus_contract::usage::{DAYS, PATH_SPENT, PATH_USAGE, Per, Spent, UsageReport};
+use nexus_contract::{ApiError, ErrorCode};
 use serde_json::Value;
 
 use super::Shared;
 use super::query::{Query, QueryParams, bad_query, parse_bool};
 use super::respond::{ErrorResponse, parse_body};
 use crate::config;
-use crate::service::agents::{Question, Step, Wanted};
+use crate::service::agents::{Question, RUNS, Step, Wanted};
 use crate::service::time;
 
 /// Asks all machines.
@@ -44,10 +43,8 @@ const ALL: &str = "all";
 const SESSIONS: usize = 30;
 /// How many it has at most.
 const SESSIONS_MAX: usize = 200;
-/// How often a silent stream is used, so that nobody takes it for a dead one.
-const ALIVE: Duration = Duration::from_secs(20);
-/// When a reader whose stream has ended comes back.
-const RETRY: Duration = Duration::from_secs(2);
+/// How many notes of the audit are returned at most.
+const AUDIT_MAX: usize = 10_000;
 
 /// Returns the routes.
 pub(super) fn routes() -> Router<Arc<Shared>> {
@@ -65,12 +62,16 @@ pub(super) fn routes() -> Router<Arc<Shared>> {
         .route(PATH_MOVE, post(move_session))
         .route(PATH_COPIES, get(copies).post(copy))
         .route(&format!("{PATH_RUNS}/{{run}}"), get(run))
-        .route(PATH_CODING_EVENTS, get(events))
+        .route(PATH_CODING_EVENTS, get(events::stream))
+        .route(PATH_SOCKET, get(events::socket))
+        .route(PATH_AUDIT, get(audit))
+        .route(PATH_RIGHTS, post(rights))
         .route(PATH_GRANTS, get(grants).post(grant))
         .route(PATH_APPROVALS, get(approvals).post(answer))
         .route(PATH_AWAY, post(away))
         .route(PATH_ENDPOINTS, post(add_endpoint))
         .route(&format!("{PATH_ENDPOINTS}/{{name}}"), delete(remove_endpoint))
+        .route(&format!("{PATH_CODING}/{{action}}"), any(unknown_action))
 }
 
 /// A refusal, with the codes of nanoMuse, or one that all paths have.
@@ -107,12 +108,13 @@ impl IntoResponse for Refusal {
 /// What the queries of these paths have.
 #[derive(Debug, Default)]
 pub(super) struct Params {
-    agent: Option<AgentKind>,
+    agent: Option<String>,
     workspace: Option<String>,
     id: Option<String>,
     limit: Option<usize>,
     device: Option<String>,
     fresh: bool,
+    elsewhere: bool,
     before: Option<u32>,
     since: Option<f64>,
     after: Option<u64>,
@@ -123,8 +125,8 @@ pub(super) struct Params {
 }
 
 impl QueryParams for Params {
-    const USAGE: &str = "give agent, workspace, id, limit, device, fresh, before, since, after, \
-                         words, per, days or by";
+    const USAGE: &str = "give agent, workspace, id, limit, device, fresh, elsewhere, before, \
+                         since, after, words, per, days or by";
 
     fn set(&mut self, name: &str, value: String) -> Option<Result<(), ApiError>> {
         fn number<T: std::str::FromStr>(name: &str, value: &str) -> Result<Option<T>, ApiError> {
@@ -133,15 +135,13 @@ impl QueryParams for Params {
         }
         let mut read = || {
             match name {
-                "agent" if value.is_empty() => {}
-                "agent" => {
-                    self.agent = Some(value.parse().map_err(|text: String| bad_query(text))?);
-                }
+                "agent" => self.agent = given(value.clone()),
                 "workspace" => self.workspace = given(value.clone()),
                 "id" => self.id = given(value.clone()),
                 "limit" => self.limit = number(name, &value)?,
                 "device" => self.device = given(value.clone()),
                 "fresh" => self.fresh = value == "1" || parse_bool(name, &value)?,
+                "elsewhere" => self.elsewhere = value == "1" || parse_bool(name, &value)?,
                 "before" => self.before = number(name, &value)?,
                 "since" => self.since = number(name, &value)?,
                 "after" => self.after = number(name, &value)?,
@@ -164,9 +164,25 @@ impl QueryParams for Params {
 }
 
 impl Params {
+    fn agent(&self) -> Result<Option<AgentKind>, CodingError> {
+        self.agent.as_deref().map(agent_kind).transpose()
+    }
+
     fn limit(&self) -> usize {
         self.limit.unwrap_or(SESSIONS).clamp(1, SESSIONS_MAX)
     }
+}
+
+fn agent_kind(name: &str) -> Result<AgentKind, CodingError> {
+    name.parse().map_err(|text: String| CodingError::new(Reason::UnknownAgent, text))
+}
+
+/// Parses a body of one of nanoMuse's paths, whose code for a wrong one is `usage`.
+fn parse_order<T: Body>(body: Result<Bytes, BytesRejection>) -> Result<T, Refusal> {
+    parse_body(body).map_err(|error| match error.code == ErrorCode::BadRequest {
+        true => CodingError::new(Reason::Usage, error.message).into(),
+        false => error.into(),
+    })
 }
 
 fn given(value: String) -> Option<String> {
@@ -184,8 +200,13 @@ async fn overview(
 ) -> Result<Json<AgentsView>, Refusal> {
     let question = Question::Overview { fresh: params.fresh };
     let (by, device) = (asker(params.by), params.device);
-    let mut view: AgentsView =
-        shared.node.service.agents().ask(&by, device.as_deref(), question).await?;
+    let agents = shared.node.service.agents();
+    let mut view: AgentsView = agents.ask(&by, device.as_deref(), question).await?;
+    if params.elsewhere && device.is_none() {
+        view.runs.extend(agents.sent_by(&by, RUNS).await);
+        view.runs.sort_by(|one, other| other.started_at.total_cmp(&one.started_at));
+        view.runs.truncate(RUNS);
+    }
     view.device = device;
     Ok(Json(view))
 }
@@ -195,8 +216,8 @@ async fn sessions(
     Query(params): Query<Params>,
 ) -> Result<Json<SessionList>, Refusal> {
     let agents = shared.node.service.agents();
-    let (limit, by) = (params.limit(), asker(params.by));
-    let wanted = Wanted { agent: params.agent, workspace: params.workspace, id: params.id, limit };
+    let (agent, limit, by) = (params.agent()?, params.limit(), asker(params.by));
+    let wanted = Wanted { agent, workspace: params.workspace, id: params.id, limit };
     if params.device.as_deref() == Some(ALL) {
         return Ok(Json(agents.everywhere(&by, &wanted).await));
     }
@@ -234,9 +255,7 @@ fn named(
 ) -> Result<(AgentKind, String), CodingError> {
     let no_text = |_words| CodingError::new(Reason::NoSession, "the path is not UTF-8");
     let Path((agent, id)) = path.map_err(no_text)?;
-    let agent = agent.parse();
-    let agent = agent.map_err(|text: String| CodingError::new(Reason::UnknownAgent, text))?;
-    Ok((agent, id))
+    Ok((agent_kind(&agent)?, id))
 }
 
 async fn search(
@@ -247,9 +266,9 @@ async fn search(
         let text = "words are missing: give words=TEXT";
         return Err(CodingError::new(Reason::Usage, text).into());
     }
-    let (limit, by) = (params.limit(), asker(params.by));
+    let (agent, limit, by) = (params.agent()?, params.limit(), asker(params.by));
     let agents = shared.node.service.agents();
-    Ok(Json(agents.search(&by, &params.words, params.agent, limit).await))
+    Ok(Json(agents.search(&by, &params.words, agent, limit).await))
 }
 
 async fn usage(
@@ -274,7 +293,8 @@ async fn send(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<Run>, Refusal> {
-    let mut request: SendRequest = parse_body(body)?;
+    let mut request: SendRequest = parse_order(body)?;
+    request.check_lengths()?;
     let (by, device) = (asker(request.by.take()), request.device.take());
     let agents = shared.node.service.agents();
     let waits = std::mem::take(&mut request.wait);
@@ -292,7 +312,10 @@ async fn stop(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<Stopped>, Refusal> {
-    let StopRequest { run, device, by } = parse_body(body)?;
+    let StopRequest { run, device, by } = parse_order(body)?;
+    if run.trim().is_empty() {
+        return Err(CodingError::new(Reason::Usage, "run is empty: give the id of one").into());
+    }
     let agents = shared.node.service.agents();
     Ok(Json(agents.ask(&asker(by), device.as_deref(), Question::Stop { run }).await?))
 }
@@ -360,22 +383,22 @@ async fn run(
     Ok(Json(found))
 }
 
-async fn events(State(shared): State<Arc<Shared>>) -> Response {
-    let node = Arc::clone(&shared.node);
-    let messages = node.service.agents().events();
-    let begin = (node, messages, true);
-    let events = stream::unfold(begin, |(node, mut messages, is_first)| async move {
-        if is_first {
-            return Some((Event::default().retry(RETRY), (node, messages, false)));
-        }
-        let message = tokio::select! {
-            message = messages.recv() => message?,
-            () = node.stops() => return None,
-        };
-        Some((Event::default().data(message.to_string()), (node, messages, false)))
-    });
-    let events = futures::StreamExt::map(events, Ok::<_, Infallible>);
-    Sse::new(events).keep_alive(KeepAlive::new().interval(ALIVE)).into_response()
+async fn audit(
+    State(shared): State<Arc<Shared>>,
+    Query(params): Query<Params>,
+) -> Result<Json<Audit>, Refusal> {
+    if params.device.is_some() {
+        let text = "device: each machine keeps its own notes; ask there";
+        return Err(CodingError::new(Reason::Usage, text).into());
+    }
+    let limit = params.limit.unwrap_or(SESSIONS).min(AUDIT_MAX);
+    Ok(Json(Audit { entries: shared.node.service.agents().audit(limit).await? }))
+}
+
+async fn unknown_action() -> Refusal {
+    let text = "nothing of this name is done with coding agents: there are sessions, search, send, \
+                stop, interrupt, move, events, rights, approvals and audit";
+    CodingError::new(Reason::UnknownAction, text).into()
 }
 
 async fn grants(State(shared): State<Arc<Shared>>) -> Result<Json<GrantList>, Refusal> {
@@ -386,10 +409,18 @@ async fn grant(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<GrantList>, Refusal> {
-    let GrantRequest { who, access, by } = parse_body(body)?;
-    let service = &shared.node.service;
-    service.grant(&asker(by), &who, access, None).await?;
-    Ok(Json(service.grants()?))
+    let mut request = RightsRequest::from(parse_body::<GrantRequest>(body)?);
+    let by = asker(request.by.take());
+    Ok(Json(shared.node.service.grant(&by, request, None).await?))
+}
+
+async fn rights(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<GrantList>, Refusal> {
+    let mut request: RightsRequest = parse_body(body)?;
+    let by = asker(request.by.take());
+    Ok(Json(shared.node.service.grant(&by, request, None).await?))
 }
 
 async fn approvals(

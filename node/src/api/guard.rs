@@ -8,6 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use axum::http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HOST, ORIGIN};
 use axum::http::{HeaderMap, HeaderName, Method};
 use nexus_adapter::proof;
+use nexus_contract::coding::PATH_SOCKET;
 use nexus_contract::http::{PATH_CALL, PATH_HEALTH, PATH_HOOK, PATH_READY, PATH_TOOLS};
 use nexus_contract::{ApiError, ErrorCode};
 
@@ -69,6 +70,11 @@ impl Guard {
         check_content_type(method, headers)
     }
 
+    /// Returns whether a token is the node's.
+    pub(super) fn knows(&self, token: &str) -> bool {
+        constant_time_eq(token.trim().as_bytes(), self.token.as_bytes())
+    }
+
     /// Returns where the node serves.
     pub(super) fn url(&self) -> &str {
         &self.url
@@ -120,7 +126,8 @@ impl Guard {
         headers: &HeaderMap,
         peer: SocketAddr,
     ) -> Result<(), ApiError> {
-        if [PATH_HEALTH, PATH_READY, proof::PATH].contains(&path) {
+        // A socket gives the token in its first message.
+        if [PATH_HEALTH, PATH_READY, proof::PATH, PATH_SOCKET].contains(&path) {
             return Ok(());
         }
         let refused = |what: &str| {
@@ -140,7 +147,7 @@ impl Guard {
         };
         let token = given.to_str().ok().and_then(bearer_token);
         match token {
-            Some(token) if constant_time_eq(token.as_bytes(), self.token.as_bytes()) => Ok(()),
+            Some(token) if self.knows(token) => Ok(()),
             Some(_) => Err(refused("is wrong")),
             None => Err(refused("is not given as a bearer token")),
         }

@@ -1,16 +1,16 @@
 //! `nexus agents`: the coding agents of all machines, and who may see and steer those of this one.
 
+mod audit;
 mod endpoints;
+mod rights;
 
 use nexus_contract::agents::RunStatus;
 use nexus_contract::approvals::{
     AnswerRequest, ApprovalList, ApprovalView, AwayRequest, PATH_APPROVALS, PATH_AWAY,
 };
-use nexus_contract::coding::{
-    Access, GrantList, GrantRequest, PATH_GRANTS, PATH_SEARCH, SearchResult,
-};
-
+use nexus_contract::coding::{PATH_SEARCH, SearchResult};
 use nexus_contract::http::Done;
+use nexus_contract::rights::{GrantList, PATH_GRANTS};
 use serde_json::{Value, json};
 
 use super::machine::MachineArgs;
@@ -25,7 +25,9 @@ Examples:
   nexus agents                          which agents there are, and who may do what here
   nexus agents allow laptop steer       let the machine laptop steer the agents of this one
   nexus agents allow person:anna read   let anna see them, wherever she is
+  nexus agents allow ci read,send --folder /srv/shop --for 7d
   nexus agents deny laptop              take it back
+  nexus agents audit                    who has asked what, here and from here
   nexus agents answer 3f2a yes          allow what an agent asks; `nexus agents` shows that
   nexus agents search \"rounding mode\"   look in what was said, on all machines
   nexus agents add qwen --url http://localhost:11434/v1 --model qwen3
@@ -48,9 +50,11 @@ pub(crate) struct AgentsArgs {
 #[derive(Debug, clap::Subcommand)]
 enum AgentsVerb {
     /// Let somebody see or steer the agents of this machine
-    Allow(AllowArgs),
+    Allow(rights::AllowArgs),
     /// Take that back
-    Deny(DenyArgs),
+    Deny(rights::DenyArgs),
+    /// Show who has used the agents of this machine, and those of others from here
+    Audit(audit::AuditArgs),
     /// Answer what an agent asks, on whichever machine
     Answer(AnswerArgs),
     /// Look for words in the sessions of all machines
@@ -63,25 +67,6 @@ enum AgentsVerb {
     Add(endpoints::AddArgs),
     /// Forget such an agent, and its key
     Remove(endpoints::RemoveArgs),
-}
-
-#[derive(Debug, clap::Args)]
-struct AllowArgs {
-    /// A machine, person:NAME, or all
-    who: String,
-    /// What they may do: read what is said, or steer
-    #[arg(value_parser = access)]
-    access: Access,
-    #[command(flatten)]
-    machine: MachineArgs,
-}
-
-#[derive(Debug, clap::Args)]
-struct DenyArgs {
-    /// A machine, person:NAME, or all
-    who: String,
-    #[command(flatten)]
-    machine: MachineArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -106,12 +91,6 @@ struct SearchArgs {
     machine: MachineArgs,
 }
 
-fn access(word: &str) -> Result<Access, String> {
-    let word = word.to_lowercase();
-    let found = [Access::Read, Access::Steer].into_iter().find(|access| access.word() == word);
-    found.ok_or_else(|| "give read or steer".to_owned())
-}
-
 fn yes(word: &str) -> Result<bool, String> {
     match word.to_lowercase().as_str() {
         "yes" | "y" | "allow" => Ok(true),
@@ -124,10 +103,9 @@ fn yes(word: &str) -> Result<bool, String> {
 pub(crate) async fn run(args: AgentsArgs, out: &mut Out) -> Result<Exit, Failure> {
     match args.verb {
         None => show(&args.machine, out).await,
-        Some(AgentsVerb::Allow(allow)) => {
-            grant(&allow.machine, &allow.who, Some(allow.access), out).await
-        }
-        Some(AgentsVerb::Deny(deny)) => grant(&deny.machine, &deny.who, None, out).await,
+        Some(AgentsVerb::Allow(args)) => rights::allow(args, out).await,
+        Some(AgentsVerb::Deny(args)) => rights::deny(args, out).await,
+        Some(AgentsVerb::Audit(args)) => audit::show(&args, out).await,
         Some(AgentsVerb::Answer(given)) => answer(given, out).await,
         Some(AgentsVerb::Search(search)) => look_for(&search, out).await,
         Some(AgentsVerb::Add(args)) => endpoints::add(args, out).await,
@@ -167,7 +145,8 @@ async fn show(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
     out.table(&["MACHINE", "AGENT", "VERSION", "RUNNING"], rows);
     troubles(&machines, out);
-    show_grants(&grants, out);
+    rights::show_elsewhere(&machines, out);
+    rights::show(&grants, "here", out);
     for approval in &asked.approvals {
         show_wish(approval, out);
     }
@@ -177,7 +156,9 @@ async fn show(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
 /// Shows what an agent waits for, and how to answer it.
 pub(super) fn show_wish(approval: &ApprovalView, out: &mut Out) {
     let (agent, device, tool) = (&approval.agent, &approval.device, &approval.tool);
-    out.line(&format!("{agent} on {device} asks for {tool}, in {}:", approval.workspace));
+    let folder = Some(&approval.workspace).filter(|folder| !folder.is_empty());
+    let folder = folder.map(|folder| format!(", in {folder}")).unwrap_or_default();
+    out.line(&format!("{agent} on {device} asks for {tool}{folder}:"));
     wish(&approval.input).lines().for_each(|line| out.line(&format!("  {line}")));
     let how = match list(&approval.input, "questions").len() {
         0 => "yes|no".to_owned(),
@@ -258,44 +239,6 @@ pub(super) fn troubles(machines: &[nexus_contract::coding::AgentMachine], out: &
             });
         }
     }
-}
-
-fn show_grants(list: &GrantList, out: &mut Out) {
-    for grant in &list.grants {
-        let until = grant.until.as_deref().map(|until| format!(", until {}", local_text(until)));
-        let (who, word) = (&grant.who, grant.access.word());
-        out.line(&format!("{who} may {word} here{}", until.unwrap_or_default()));
-    }
-    for question in &list.requests {
-        let (by, machine, word) = (&question.by, &question.machine, question.access.word());
-        out.hint(&format!(
-            "{by} at {machine} wants to {word} the agents of this machine: \
-             nexus agents allow {machine} {word}"
-        ));
-    }
-}
-
-async fn grant(
-    machine: &MachineArgs,
-    who: &str,
-    access: Option<Access>,
-    out: &mut Out,
-) -> Result<Exit, Failure> {
-    if let Some(other) = &machine.on {
-        let text = format!("each machine decides for itself: type this on {other}, without --on");
-        return Err(Failure::Usage(text));
-    }
-    let by = Some(machine.person.id());
-    let request = GrantRequest { who: who.to_owned(), access, by };
-    let list: GrantList = machine.local.node()?.post(PATH_GRANTS, &request).await?;
-    if out.is_json() {
-        out.value(&list);
-    } else if list.grants.is_empty() {
-        out.line("only the people of this machine may see and steer its agents");
-    } else {
-        show_grants(&list, out);
-    }
-    Ok(Exit::Done)
 }
 
 async fn look_for(search: &SearchArgs, out: &mut Out) -> Result<Exit, Failure> {

@@ -51,7 +51,7 @@ pub(crate) async fn run(args: AttachArgs, out: &mut Out) -> Result<Exit, Failure
     let mut sent: Vec<String> = Vec::new();
     loop {
         let before = std::mem::take(&mut since);
-        let query = [("since", before.as_str())];
+        let query = [("since", before.as_str()), ("limit", "100")];
         let asked = session.clone();
         let mut change = pin!(read(&args.machine, &asked, &query));
         let found = loop {

@@ -4,9 +4,9 @@ use nexus_contract::http::{
     ClusterView, Done, InviteList, InviteRequest, InviteState, InviteView, MemberState, NewInvite,
     PATH_CLUSTER, PATH_INVITES, Role,
 };
-use nexus_domain::limits;
 
 use super::{Exit, Failure, Local};
+use crate::config::value::seconds;
 use crate::out::{Out, local_text};
 use crate::service::cluster::join_names;
 
@@ -215,45 +215,5 @@ fn role_text(role: Option<Role>) -> &'static str {
         Some(Role::Voter) => "votes once it has caught up, if the cluster needs a voter",
         Some(Role::Learner) => "holds a copy, and never votes",
         None => "votes once it has been steady for ten minutes, if the cluster needs a voter",
-    }
-}
-
-/// Reads a duration such as `90s`, `15m`, `1h` or `7d`.
-fn seconds(text: &str) -> Result<u64, String> {
-    const RIGHT: &str = "give a number followed by s, m, h or d, such as 1h";
-    let unit = text.chars().last().ok_or(RIGHT)?;
-    let factor = match unit {
-        's' => 1,
-        'm' => 60,
-        'h' => 3_600,
-        'd' => 86_400,
-        _ => return Err(RIGHT.to_owned()),
-    };
-    let number = text.strip_suffix(unit).and_then(|number| number.parse::<u64>().ok());
-    match number.and_then(|number| number.checked_mul(factor)).filter(|seconds| *seconds > 0) {
-        Some(seconds) if seconds > limits::INVITE_TICKS_MAX / 1_000 => {
-            Err("give 30d or less".to_owned())
-        }
-        Some(seconds) => Ok(seconds),
-        None => Err(RIGHT.to_owned()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn lengths_of_time_are_read_or_refused() {
-        for (text, right) in [("90s", 90), ("15m", 900), ("1h", 3_600), ("7d", 604_800)] {
-            assert_eq!(seconds(text), Ok(right));
-        }
-        for text in ["", "1", "h", "0h", "-1h", "1.5h", "1w", "99999999999999999999d", "1é"] {
-            assert!(seconds(text).is_err(), "{text}");
-        }
-        assert_eq!(seconds("30d"), Ok(limits::INVITE_TICKS_MAX / 1_000));
-        for text in ["31d", "1000000d", "2592001s"] {
-            assert_eq!(seconds(text).unwrap_err(), "give 30d or less", "{text}");
-        }
     }
 }

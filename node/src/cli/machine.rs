@@ -46,14 +46,7 @@ impl MachineArgs {
         };
         let path = self.path(PATH_CODING, &[("device", name)]);
         let view: AgentsView = self.local.node()?.get(&path).await?;
-        let (name, agents, runs) = (name.clone(), view.agents, view.runs);
-        Ok(vec![AgentMachine {
-            name,
-            agents,
-            endpoints: view.endpoints,
-            runs,
-            ..AgentMachine::default()
-        }])
+        Ok(vec![AgentMachine::of(name.clone(), view)])
     }
 
     /// Finds a run by its id or the beginning of it; returns its id and the machine.
@@ -114,10 +107,12 @@ impl MachineArgs {
                 Err(ApiError::new(ErrorCode::NotFound, text).into())
             }
             (Some(one), Some(other)) => {
+                let remedy = match one.id == other.id {
+                    true => "two machines have it; choose one with --on",
+                    false => "give more of the id",
+                };
                 let (one, other) = (shown(&one), shown(&other));
-                Err(Failure::Usage(format!(
-                    "{name:?} may be {one} or {other}: give more of the id"
-                )))
+                Err(Failure::Usage(format!("{name:?} may be {one} or {other}: {remedy}")))
             }
         }
     }

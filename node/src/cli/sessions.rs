@@ -115,7 +115,8 @@ fn row(session: &Session) -> Vec<String> {
         session.device.clone().unwrap_or_else(|| "this one".to_owned()),
         match &session.moved_to {
             Some(machine) => format!("moved to {machine}"),
-            None => state.to_owned(),
+            None if session.also_on.is_empty() => state.to_owned(),
+            None => format!("{state} (also on {})", session.also_on.join(", ")).trim().to_owned(),
         },
         local_time(crate::service::time::from_seconds(session.updated_at)),
         session.title.clone(),

@@ -4,6 +4,8 @@
 //! default that is silently kept. The folder may have been that of n2n-nexus: its `host` and `port`
 //! are taken over into `http`, and what has no meaning here is ignored with a warning.
 
+mod agents;
+
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -16,7 +18,9 @@ use nexus_domain::limits;
 use serde_json::{Map, Value};
 
 use super::folder::{FolderError, advice as advice_for, write_whole};
-use super::{Advertised, Bus, GivenSeed, HTTP_DEFAULT, LocalTrust, check_cluster, check_name};
+use super::{
+    Advertised, AgentRules, Bus, GivenSeed, HTTP_DEFAULT, LocalTrust, check_cluster, check_name,
+};
 
 /// Every key, in the order of the documentation.
 const KEYS: &[&str] = &[
@@ -43,6 +47,10 @@ const KEYS: &[&str] = &[
     "seeds",
     "bus",
     "busToken",
+    "agentRights",
+    "confirmOrders",
+    "runMinutes",
+    "runSilenceMinutes",
 ];
 
 /// Keys of n2n-nexus that mean nothing here. The others have a meaning, or are [`HOST`] and
@@ -98,6 +106,7 @@ pub(crate) struct Settings {
     pub(crate) tools: ToolSet,
     pub(crate) bus: Option<Bus>,
     pub(crate) seeds: Vec<GivenSeed>,
+    pub(crate) agents: AgentRules,
     /// What the user should know about them.
     pub(crate) warning: Option<String>,
 }
@@ -151,6 +160,7 @@ impl Settings {
             tools: keys.tools()?,
             bus: keys.bus()?,
             seeds: keys.seeds()?,
+            agents: keys.agents()?,
             warning: keys.warning(),
         })
     }

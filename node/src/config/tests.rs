@@ -263,3 +263,41 @@ fn a_code_is_found_in_what_was_copied_along() {
         assert!(text.starts_with(rest), "{text}: {rest}");
     }
 }
+
+#[test]
+fn the_rules_for_agents_are_read_or_refused_with_the_remedy() {
+    let text = r#"{"runMinutes": 20, "runSilenceMinutes": 3, "confirmOrders": true,
+        "agentRights": [{"who": "Laptop", "rights": ["send"], "folders": ["/not/yet"]}]}"#;
+    let (_place, given) = folder(text);
+    let rules = Config::load(given, Flags::default()).unwrap().agents;
+    let limits = rules.limits();
+    assert_eq!((limits.whole.as_secs(), limits.silence.as_secs()), (1_200, 180));
+    let rights: Vec<_> = rules.rights.iter().map(|(who, may)| format!("{who}: {may}")).collect();
+    assert_eq!((rules.confirms_orders, rights), (true, vec!["laptop: send in /not/yet".into()]));
+    assert!(refused(r#"{"runMinutes": 0}"#).contains("minutes from 1"));
+    for (entry, remedy) in [
+        (r#""rights": ["steer"]"#, "nexus agents allow"),
+        (r#""rights": ["full"]"#, "give send"),
+        (r#""rights": []"#, "give who and rights"),
+        (r#""rights": ["read"], "seconds": 5"#, "besides only"),
+        (r#""rights": ["read"], "folder": "/srv""#, "is no field"),
+        (r#""rights": ["read"], "folders": ["/srv/../etc"]"#, "whole path"),
+    ] {
+        let said = refused(&format!(r#"{{"agentRights": [{{"who": "a", {entry}}}]}}"#));
+        assert!(said.contains("agentRights[0]") && said.contains(remedy), "{said}");
+    }
+}
+
+#[test]
+fn lengths_of_time_are_read_or_refused() {
+    for (text, right) in [("90s", 90), ("15m", 900), ("1h", 3_600), ("7d", 604_800)] {
+        assert_eq!(value::seconds(text), Ok(right));
+    }
+    for text in ["", "1", "h", "0h", "-1h", "1.5h", "1w", "99999999999999999999d", "1é"] {
+        assert!(value::seconds(text).is_err(), "{text}");
+    }
+    assert_eq!(value::seconds("30d"), Ok(nexus_domain::limits::INVITE_TICKS_MAX / 1_000));
+    for text in ["31d", "1000000d", "2592001s"] {
+        assert_eq!(value::seconds(text).unwrap_err(), "give 30d or less", "{text}");
+    }
+}

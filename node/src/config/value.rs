@@ -23,6 +23,27 @@ pub(crate) fn count(text: &str) -> Result<usize, String> {
     text.parse().map_err(|_not_one| "give a whole number, 0 or more".to_owned())
 }
 
+/// Reads a duration such as `90s`, `15m`, `1h` or `7d`.
+pub(crate) fn seconds(text: &str) -> Result<u64, String> {
+    const RIGHT: &str = "give a number followed by s, m, h or d, such as 1h";
+    let unit = text.chars().last().ok_or(RIGHT)?;
+    let factor = match unit {
+        's' => 1,
+        'm' => 60,
+        'h' => 3_600,
+        'd' => 86_400,
+        _ => return Err(RIGHT.to_owned()),
+    };
+    let number = text.strip_suffix(unit).and_then(|number| number.parse::<u64>().ok());
+    match number.and_then(|number| number.checked_mul(factor)).filter(|seconds| *seconds > 0) {
+        Some(seconds) if seconds > nexus_domain::limits::INVITE_TICKS_MAX / 1_000 => {
+            Err("give 30d or less".to_owned())
+        }
+        Some(seconds) => Ok(seconds),
+        None => Err(RIGHT.to_owned()),
+    }
+}
+
 /// Reads an amount of bytes.
 pub(crate) fn size(text: &str) -> Result<ByteSize, String> {
     text.parse().map_err(|_not_one| "give an amount of bytes, such as 2GiB or 500MB".to_owned())

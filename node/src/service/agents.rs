@@ -2,13 +2,16 @@
 //!
 //! What agents write down, say and are told stays on their machine, and leaves it only for those
 //! that its owner has let in ([`door`]). The log has who may do what, and when runs began and
-//! ended.
+//! ended; each machine notes for itself who has asked what ([`audit`]).
 
+mod admissions;
 mod answers;
 pub(crate) mod approvals;
 mod arrivals;
 mod asked;
+mod audit;
 mod background;
+mod consent;
 mod copies;
 pub(crate) mod door;
 mod endpoints;
@@ -24,10 +27,13 @@ mod notebook;
 mod orders;
 mod parcels;
 mod question;
+mod rights;
+mod shadows;
 mod steps;
 mod stream;
 mod terminals;
 pub(super) mod tool;
+mod twins;
 mod usage;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -39,6 +45,7 @@ use nexus_agents::programs::Programs;
 use nexus_agents::runs::Runs;
 use nexus_agents::sessions::Sessions;
 use nexus_contract::agents::AgentKind;
+use nexus_contract::audit::AuditEntry;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::{CodingError, Reason};
 use nexus_domain::NodeId;
@@ -48,23 +55,28 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::watch;
 
-use crate::config;
+use crate::config::{self, AgentRules};
 use crate::presence::Presence;
 use crate::service::hook::{Kind, ParsedHook};
+use admissions::Admissions;
 use approvals::Approvals;
 use arrivals::Arrivals;
 use asked::People;
+use audit::Audit;
+use consent::Consents;
 use copies::Copies;
 use door::Door;
 pub(crate) use follow::Follows;
-use lending::Lent;
+pub(crate) use local::RUNS;
 pub(super) use machines::Asked;
 use machines::Known;
 use notebook::Notebook;
-use orders::{Begun, Sent};
+use orders::Begun;
 use parcels::Parcels;
 pub(crate) use question::{Question, Step, Wanted};
+use shadows::Sent;
 use terminals::Terminals;
+use twins::Claim;
 
 /// The coding agents of this machine, and the way to those of the others.
 #[derive(Debug)]
@@ -86,8 +98,14 @@ pub(crate) struct Agents {
     sent: watch::Sender<VecDeque<Sent>>,
     /// Who may see and steer them.
     pub(crate) door: Door,
-    /// What others may do with them for a while.
-    lent: Lent,
+    /// What others have decided about that.
+    admissions: Admissions,
+    /// Who has asked what.
+    audit: Audit,
+    /// What people have allowed conversations, if the settings want them asked.
+    consents: Option<Consents>,
+    /// The session in which a run is about to begin.
+    claim: Claim,
     /// What they ask their user.
     pub(crate) approvals: Approvals,
     /// What the other machines said last.
@@ -132,18 +150,19 @@ impl Agents {
         jobs: Jobs,
         presence: Arc<Presence>,
         data: &Path,
+        rules: &AgentRules,
     ) -> Arc<Self> {
         let (homes, home) = (config::agent_homes(), config::home().unwrap_or_default());
         let sessions = Arc::new(Sessions::new(homes.clone()));
         let programs = Arc::new(Programs::new(homes, Some(config::search_path()), &home));
-        let lent = Lent::open(data);
-        let runs = Runs::open(
+        let runs = Runs::with_limits(
             data.join("coding"),
             Arc::clone(&programs),
             jobs.clone(),
             Arc::clone(&clock),
+            rules.limits(),
         );
-        let door = Door::new(cluster.clone());
+        let door = Door::new(cluster.clone(), Arc::clone(&clock), data, rules.rights.clone());
         let parcels = Parcels::new(data.join("coding/parcels"), jobs.clone());
         let agents = Arc::new(Self {
             cluster,
@@ -158,7 +177,10 @@ impl Agents {
             begun: tokio::sync::Mutex::default(),
             sent: watch::Sender::default(),
             door,
-            lent,
+            admissions: Admissions::default(),
+            audit: Audit::new(&data.join("coding")),
+            consents: rules.confirms_orders.then(Consents::default),
+            claim: Claim::default(),
             approvals: Approvals::default(),
             known: Mutex::default(),
             terminals: Terminals::default(),
@@ -194,16 +216,45 @@ impl Agents {
     ) -> Result<T, CodingError> {
         let sent_to = question.run().and_then(|run| self.sent_to(run));
         let machine = machine.filter(|name| !name.is_empty()).or(sent_to.as_deref());
-        let Some(member) = self.member(machine)? else {
-            let asker = Asker { node: self.cluster.node(), by, insists };
-            return read(Box::pin(self.answer(asker, question)).await?);
+        let member = self.member(machine)?;
+        let is_send = matches!(question, Question::Send { .. });
+        // What a machine's own people look at is nobody's concern.
+        let entry = audit::of_question(&question);
+        let entry = entry.filter(|entry| member.is_some() || audit::is_order(entry));
+        let answer = match &member {
+            Some(member) => self.ask_member(member, Asked::new(by, question, insists)).await,
+            None => {
+                let asker = Asker { node: self.cluster.node(), by, insists };
+                Box::pin(self.answer(asker, question)).await
+            }
         };
-        let is_order = matches!(question, Question::Send { .. });
-        let answer = self.ask_member(&member, Asked::new(by, question, insists)).await?;
-        if let Some(run) = answer.get("id").and_then(Value::as_str).filter(|_| is_order) {
-            self.note_sent(Sent { run: run.to_owned(), machine: member.name, by: by.to_owned() });
+        let machine = member.map(|member| member.name);
+        if let Some(entry) = entry {
+            let entry = AuditEntry { by: by.to_owned(), ..audit::answered(entry, &answer) };
+            self.note(entry, self.name(), machine.clone().unwrap_or_else(|| self.name()));
+        }
+        let answer = answer?;
+        if let Some(machine) = machine.filter(|_| is_send) {
+            self.note_sent(Sent { machine, by: by.to_owned(), run: read(answer.clone())? });
         }
         read(answer)
+    }
+
+    /// Returns the last notes of who has asked what, the newest first.
+    ///
+    /// # Errors
+    /// If the node stops.
+    pub(crate) async fn audit(
+        self: &Arc<Self>,
+        limit: usize,
+    ) -> Result<Vec<AuditEntry>, CodingError> {
+        let agents = Arc::clone(self);
+        let read = self.jobs.blocking("read audit", move || agents.audit.last(limit));
+        read.await.map_err(parcels::failed)
+    }
+
+    fn note(&self, entry: AuditEntry, from: String, on: String) {
+        self.audit.note(AuditEntry { from, on, ..entry }, self.clock.wall_millis());
     }
 
     /// Learns from a hook what a conversation does.

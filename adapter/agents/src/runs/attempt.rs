@@ -3,7 +3,7 @@
 use std::mem;
 use std::path::Path;
 
-use nexus_contract::agents::{AgentKind, Freedom};
+use nexus_contract::agents::AgentKind;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -25,9 +25,9 @@ const PRINTED_CHARACTERS_MAX: usize = 300;
 /// How a server of Codex says that it has no such request.
 const NOT_UNDERSTOOD: &str = "Invalid request";
 
-/// A session that is open keeps the rights that its user gave it.
-const HAS_MORE_RIGHTS: &str = "this session is open, and cannot be held to reading: write a direct \
-                               message to its conversation, or begin a new session";
+/// What is noted where a session may get two ends.
+const IN_TURN: &str = "a turn in this session had not ended: if a program still works there, \
+                       neither sees what the other says";
 
 /// Gives an agent its message, in a new session if it does not know the one that was asked for.
 pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
@@ -45,8 +45,8 @@ pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
         return work.attempt(None, &order.text).await.outcome();
     };
     if let Some(typed) = Typed::find(shared, order.agent, session) {
-        if order.freedom == Freedom::ReadOnly {
-            return Outcome::Failed(HAS_MORE_RIGHTS.to_owned());
+        if let Some(reason) = order.refuses_open() {
+            return Outcome::Failed(reason);
         }
         // Further messages wait for the end of the turn.
         drop(work.words);
@@ -82,13 +82,16 @@ impl Work<'_> {
         if let Some(session) = session
             && let Some(server) = shared::holding(&self.shared.programs, driver, session).await
         {
-            if self.task.order.freedom == Freedom::ReadOnly {
-                return Attempt::refused(driver, HAS_MORE_RIGHTS.to_owned());
+            if let Some(reason) = self.task.order.refuses_open() {
+                return Attempt::refused(driver, reason);
             }
             if let Err(reason) = self.task.order.confine_open(&self.task.folder) {
                 return Attempt::refused(driver, reason);
             }
             return self.share(server, driver, session, text).await;
+        }
+        if session.and(self.task.order.prior.as_ref()).is_some_and(|prior| prior.is_in_turn) {
+            self.shared.change(&self.task.run, |record| record.note(IN_TURN.to_owned()));
         }
         let first = self.start(driver, session, text).await;
         // A version that old may pass over an endpoint, and ask its own model.

@@ -29,6 +29,8 @@ pub struct Order {
     pub within: Vec<PathBuf>,
     /// How much it may do without asking.
     pub freedom: Freedom,
+    /// Whether it must not come to more, as it would in a session that is open.
+    pub stays_held: bool,
     /// Who gives the message.
     pub by: String,
     /// What the session's file says; none if it was not read.
@@ -44,6 +46,8 @@ pub struct Prior {
     pub title: String,
     /// Whether its program can go on with it. If not, its end is quoted in a new session.
     pub resumable: bool,
+    /// Whether a turn seems to go on there, of which no program has told the node.
+    pub is_in_turn: bool,
     /// Its last messages, oldest first.
     pub last: Vec<SessionMessage>,
 }
@@ -131,6 +135,20 @@ impl Order {
         let folder = self.workspace.as_deref().or(of_session).unwrap_or(programs.user_home());
         let allowed = folder.is_absolute().then(|| self.confine(folder)).transpose()?;
         allowed.filter(|real| real.is_dir()).ok_or_else(|| RunError::NoFolder(folder.to_owned()))
+    }
+
+    /// Returns why it must not go into a session that is open, and so keeps the freedom which its
+    /// user gave it.
+    pub(super) fn refuses_open(&self) -> Option<String> {
+        let limit = match self.freedom {
+            Freedom::ReadOnly => "reading",
+            Freedom::Edit | Freedom::Full if self.stays_held => "what you may have it do",
+            Freedom::Edit | Freedom::Full => return None,
+        };
+        Some(format!(
+            "this session is open, and cannot be held to {limit}: write a direct message to its \
+             conversation, or begin a new session"
+        ))
     }
 
     /// Returns a folder as a program is given it, if it is allowed now: where there are bounds,

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use nexus_contract::agents::{Phase, Run, RunEvent, RunEventKind, RunStatus};
+use nexus_contract::agents::{AgentKind, Phase, Run, RunEvent, RunEventKind, RunStatus};
 use tokio::sync::watch;
 
 use crate::drivers::Said;
@@ -117,7 +117,10 @@ impl Record {
         self.run.status = status;
         self.run.error = error.trim().chars().take(ERROR_CHARACTERS_MAX).collect();
         let kind = if status == RunStatus::Done { RunEventKind::Done } else { RunEventKind::Error };
-        let event = self.event(kind, self.run.error.clone());
+        // Readers of nanoMuse find the whole answer of Codex here.
+        let has_answer = status == RunStatus::Done && self.run.agent == AgentKind::Codex;
+        let text = if has_answer { &self.run.output } else { &self.run.error };
+        let event = self.event(kind, text.clone());
         let took = Duration::try_from_secs_f64(now - self.run.started_at).unwrap_or_default();
         self.push(RunEvent {
             stopped: status == RunStatus::Stopped,

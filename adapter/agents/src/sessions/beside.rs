@@ -21,7 +21,7 @@ use crate::drivers;
 use crate::homes::Homes;
 
 /// For how long a session counts as used after something was written.
-const FRESH: Duration = Duration::from_secs(180);
+pub const FRESH: Duration = Duration::from_secs(180);
 /// How long a file about a chat or a project is at most.
 const ABOUT_BYTES_MAX: u64 = 64 * 1024;
 
@@ -71,6 +71,7 @@ impl<'a> Beside<'a> {
             parent_id: notes.parent.clone(),
             truncated: scan.is_cut,
             moved_to: None,
+            also_on: Vec::new(),
             device: None,
             open: false,
         }

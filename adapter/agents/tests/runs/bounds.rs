@@ -163,3 +163,18 @@ async fn nothing_is_typed_into_a_session_in_the_background_that_works_outside() 
     is("idle");
     assert_outside(&machine.ended(&run.id).await, &inside);
 }
+
+#[tokio::test]
+async fn an_order_that_stays_held_goes_into_no_session_that_is_open() {
+    let (machine, inside, _) = machine("exit 7");
+    let asked = machine.shared_server();
+    fs::create_dir_all(machine.home(".claude/sessions")).unwrap();
+    let says = json!({"pid": std::process::id(), "sessionId": SESSION, "jobId": "j"});
+    fs::write(machine.home(".claude/sessions/1.json"), says.to_string()).unwrap();
+    for agent in [AgentKind::Claude, AgentKind::Codex] {
+        let run =
+            machine.finish(Order { agent, stays_held: true, ..in_session(Some(&inside)) }).await;
+        assert!(run.error.contains("cannot be held to what you may"), "{run:?}");
+    }
+    assert!(!lock(&asked).contains(&"thread/resume".to_owned()));
+}

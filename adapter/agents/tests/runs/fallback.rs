@@ -18,7 +18,13 @@ begin new; say fresh; success
 fn prior(resumable: bool) -> Option<Prior> {
     let (role, text) = (Role::Assistant, "Twelve bobbins.".to_owned());
     let said = SessionMessage { role, text, steps: Vec::new() };
-    Some(Prior { folder: None, title: "Loom".to_owned(), resumable, last: vec![said] })
+    Some(Prior {
+        folder: None,
+        title: "Loom".to_owned(),
+        resumable,
+        last: vec![said],
+        is_in_turn: false,
+    })
 }
 
 async fn starts(machine: &Machine) -> usize {

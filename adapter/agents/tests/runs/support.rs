@@ -168,6 +168,7 @@ pub(crate) fn order(agent: AgentKind, text: &str) -> Order {
         session_id: None,
         workspace: None,
         within: Vec::new(),
+        stays_held: false,
         freedom: Freedom::Edit,
         by: "a test".to_owned(),
         prior: None,

@@ -199,3 +199,14 @@ async fn environment_of_a_program() {
         assert!(!all.contains(name), "{name} is in {all}");
     }
 }
+
+#[tokio::test]
+async fn the_last_event_of_codex_has_its_whole_answer() {
+    let machine = Machine::new(
+        r#"echo '{"type":"item.completed","item":{"type":"agent_message","text":"One file."}}'
+        echo '{"type":"turn.completed"}'"#,
+    );
+    let run = machine.finish(order(AgentKind::Codex, "count")).await;
+    let last = machine.events(&run.id).await.pop().unwrap();
+    assert_eq!((last.kind, last.text.as_str()), (RunEventKind::Done, "One file."));
+}

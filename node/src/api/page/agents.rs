@@ -3,6 +3,7 @@
 mod act;
 mod approval;
 mod place;
+mod rights;
 mod session;
 mod usage;
 
@@ -11,7 +12,7 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::agents::{Agent, AgentKind, Run, RunStatus, Session, SessionStatus};
-use nexus_contract::coding::{AgentMachine, GrantList, SessionList};
+use nexus_contract::coding::{AgentMachine, SessionList};
 
 use super::address::{filtered, link};
 use super::frame::View;
@@ -22,6 +23,7 @@ use crate::service::time;
 pub(super) use act::{let_in, on_list, on_place};
 pub(super) use approval::{card, settled};
 use place::Place;
+pub(super) use rights::guest;
 pub(super) use session::{changes, one};
 pub(super) use usage::usage;
 
@@ -60,7 +62,7 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
         div.tiles { @for machine in &found.machines { (tile(machine)) } }
         p { a href=(link(&["agents", "usage"])) { "Usage: tokens and time" } }
         (begin(&found))
-        (who_may(&grants, &found))
+        (rights::who_may(&grants, &found))
         (working(&found))
         form.search method="get" action="/agents" role="search" {
             input name="words" type="search" value=(words.as_deref().unwrap_or_default())
@@ -112,6 +114,7 @@ fn tile(machine: &AgentMachine) -> Markup {
             @if machine.trouble.is_none() && !machine.agents.iter().any(|agent| agent.installed) {
                 p.quiet { "Claude Code, Codex and Cursor are not installed there." }
             }
+            (rights::there(machine))
             ul.plain {
                 @for agent in machine.agents.iter().filter(|agent| agent.installed) {
                     li { (agent.name) " " span.quiet { (state(agent)) } }
@@ -172,7 +175,7 @@ fn sessions(sessions: &[Session], here: &str) -> Markup {
         @if sessions.is_empty() { p.empty { "None that you may see." } }
         ul.cards.dense {
             @for session in sessions.iter().filter(|session| is_shown(session)) {
-                li id=(format!("{}-{}", session.agent.id(), session.id)) {
+                li id=(row_id(session)) {
                     a.title href=(Place::of_session(session, here)) { bdi { (session.title) } }
                     @if !session.last_assistant.is_empty() {
                         div.cut { bdi { (session.last_assistant) } }
@@ -182,6 +185,13 @@ fn sessions(sessions: &[Session], here: &str) -> Markup {
             }
         }
     }
+}
+
+/// Returns what tells the row of a session from all others, also from that of its twin.
+fn row_id(session: &Session) -> String {
+    let twin = session.device.as_ref().filter(|_| !session.also_on.is_empty());
+    let machine = twin.map(|machine| format!("-{machine}")).unwrap_or_default();
+    format!("{}-{}{machine}", session.agent.id(), session.id)
 }
 
 /// Returns whether there is anything to see in a session.
@@ -199,6 +209,7 @@ fn line(session: &Session, here: &str) -> Markup {
             @if !session.workspace.is_empty() { ", in " code { (session.workspace) } }
             " · " (moment(session.updated_at))
             @if let Some(machine) = &session.moved_to { " · moved to " (machine) }
+            @if !session.also_on.is_empty() { " · also on " (session.also_on.join(", ")) }
         }
     }
 }
@@ -280,43 +291,6 @@ fn choice(machines: &[AgentMachine]) -> Markup {
                 label.box {
                     input type="radio" name="agent" value=(id) checked[place == 0];
                     " " (name) " "
-                }
-            }
-        }
-    }
-}
-
-/// Shows who may see and steer the agents of this machine, and lets its people change that.
-fn who_may(grants: &GrantList, found: &SessionList) -> Markup {
-    let others: Vec<&str> =
-        found.machines.iter().skip(1).map(|machine| machine.name.as_str()).collect();
-    html! {
-        details #access {
-            summary { "Who may see and steer the agents of this machine" }
-            p.quiet {
-                "Its own people may. To steer an agent is to run commands here, so nobody else may "
-                "unless you let them."
-            }
-            @if !grants.grants.is_empty() {
-                ul.cards {
-                    @for grant in &grants.grants {
-                        li id=(format!("grant-{}", grant.who)) {
-                            b { bdi { (grant.who) } } " may " (grant.access.word())
-                            @if let Some(until) = &grant.until { ", until " (parts::moment(until)) }
-                            " "
-                            form.inline method="post" action="/agents" {
-                                input type="hidden" name="who" value=(grant.who);
-                                button name="do" value="deny" { "Take it back" }
-                            }
-                        }
-                    }
-                }
-            }
-            form.say method="post" action="/agents" {
-                (parts::name_field("who", "Whom (a machine, person:NAME, or all)", &others))
-                div.row {
-                    button name="do" value="read" { "Let them see" }
-                    button name="do" value="steer" { "Let them steer" }
                 }
             }
         }

@@ -3,11 +3,10 @@
 use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::approvals::ApprovalView;
-use nexus_contract::browsers::PERSON;
-use nexus_contract::coding::{Access, GrantQuestion};
 use nexus_contract::conversations::{Profile, Program, Status};
 use nexus_contract::decisions::Decision;
 use nexus_contract::meetings::Meeting;
+use nexus_contract::rights::GrantQuestion;
 use nexus_contract::tasks::Task;
 
 use super::address::link;
@@ -85,7 +84,7 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         @if !needs.guests.is_empty() {
             section #to-let-in aria-labelledby="guests" {
                 h2 #guests { "Who may come in" }
-                @for guest in &needs.guests { (self::guest(guest)) }
+                @for guest in &needs.guests { (agents::guest(guest, None)) }
             }
         }
         @if !needs.letters.is_empty() {
@@ -125,29 +124,6 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         }
     };
     Ok(View::new("Needs you", body))
-}
-
-/// Shows who wants to see or steer the coding agents of this machine.
-fn guest(guest: &GrantQuestion) -> Markup {
-    let wish = match guest.access {
-        Access::Read => "see the coding agents of this machine, and what was said to them",
-        Access::Steer => "give orders to the coding agents of this machine: they run commands here",
-    };
-    let by = guest.by.strip_prefix(PERSON).unwrap_or(&guest.by);
-    html! {
-        form.card method="post" action="/agents" {
-            p { b { bdi { (by) } } " at " b { (guest.machine) } " wants to " (wish) "." }
-            input type="hidden" name="stays" value="yes";
-            input type="hidden" name="machine" value=(guest.machine);
-            input type="hidden" name="by" value=(guest.by);
-            input type="hidden" name="access" value=(guest.access.word());
-            div.row {
-                button name="do" value="once" { "For an hour" }
-                button name="do" value="always" { "Always from " (guest.machine) }
-                button name="do" value="never" { "No" }
-            }
-        }
-    }
 }
 
 fn who_is_there(there: &[Profile]) -> Markup {

@@ -11,8 +11,9 @@ use std::time::Duration;
 use nexus_adapter::hook::closed;
 use nexus_agents::handover::Placed;
 use nexus_contract::agents::{AgentKind, Session, SessionStatus};
-use nexus_contract::coding::{Access, CodingError, Reason};
+use nexus_contract::coding::{CodingError, Reason};
 use nexus_contract::moving::{CopyList, CopyView};
+use nexus_contract::rights::Access;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -144,7 +145,8 @@ impl Agents {
             return Err(CodingError::new(Reason::Busy, why));
         }
         // Once this machine is away, nobody could allow that any more.
-        if self.door.check(Asker { node: member.id, by, insists: false }, Access::Steer).is_err() {
+        if self.door.check(Asker { node: member.id, by, insists: false }, &[Access::Steer]).is_err()
+        {
             let (here, there) = (self.name(), &member.name);
             let text = format!(
                 "{there} could not take the session over while {here} is away. Type on {here} \

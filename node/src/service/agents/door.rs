@@ -1,21 +1,27 @@
 //! Who may see and steer the coding agents of this machine.
 //!
 //! Steering an agent is running commands on its machine. So nobody else may, until whoever uses the
-//! machine says so; that is in the log, under this machine's name. Who is not allowed yet becomes a
-//! question on this machine's pages; silence is no.
+//! machine says so; that is in the log, under this machine's name, or in its settings. Who is not
+//! allowed yet becomes a question on this machine's pages; silence is no.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nexus_contract::browsers::PERSON;
-use nexus_contract::coding::{Access, CodingError, GrantQuestion, Reason};
-use nexus_domain::command::agents::{Level, Who};
+use nexus_contract::coding::{CodingError, Reason};
+use nexus_contract::rights::{Access, GrantQuestion, Terms};
+use nexus_domain::command::agents::Who;
 use nexus_domain::{NodeId, agents};
 use nexus_raft::Cluster;
+use nexus_rt::Clock;
 use tokio::time::Instant;
 
 use super::Asker;
+use super::grants::{ALL, of_log};
+use super::lending::Lent;
+use super::rights::Rights;
 use crate::service::conversations::Machines;
 
 /// How long a question stays after it was last asked.
@@ -29,6 +35,11 @@ const QUESTIONS_MAX: usize = 50;
 #[derive(Debug)]
 pub(crate) struct Door {
     cluster: Cluster,
+    clock: Arc<dyn Clock>,
+    /// What the settings allow, and to whom.
+    pub(super) settled: Vec<(String, Terms)>,
+    /// What is allowed for a while.
+    pub(super) lent: Lent,
     asked: Mutex<BTreeMap<Wish, Word>>,
 }
 
@@ -48,29 +59,60 @@ struct Word {
 }
 
 impl Door {
-    /// Creates it.
-    pub(super) fn new(cluster: Cluster) -> Self {
-        Self { cluster, asked: Mutex::default() }
+    /// Creates it, with what the settings allow.
+    pub(super) fn new(
+        cluster: Cluster,
+        clock: Arc<dyn Clock>,
+        data: &Path,
+        settled: Vec<(String, Terms)>,
+    ) -> Self {
+        Self { cluster, clock, settled, lent: Lent::open(data), asked: Mutex::default() }
     }
 
-    /// Checks whether somebody may do something here; if nobody has said yet, notes the question.
-    pub(super) fn check(&self, asker: Asker<'_>, access: Access) -> Result<(), CodingError> {
+    /// Returns what somebody may do here now.
+    pub(super) fn rights(&self, asker: Asker<'_>) -> Result<Rights, CodingError> {
+        self.granted(asker, true)
+    }
+
+    /// Returns the same, with or without what everybody may do.
+    fn granted(&self, asker: Asker<'_>, as_anybody: bool) -> Result<Rights, CodingError> {
         let own = self.cluster.node();
         if asker.node == own {
-            return Ok(());
+            return Ok(Rights::all());
         }
         let person = Some(asker.by).filter(|by| by.starts_with(PERSON));
-        let read = self.cluster.read_local(|view| {
-            let level = agents::level(view, own, asker.node, person)?;
-            let machines = Machines::load(view)?;
-            Ok((level, machines.name(own), machines.name(asker.node)))
-        });
-        let (level, here, there) = read.map_err(|error| CodingError::new(Reason::Failed, error))?;
-        if level.is_some_and(|level| of_log(level) >= access) {
-            return Ok(());
+        let read = self.cluster.read_local(|view| agents::granted(view, own, asker.node, person));
+        let mut granted = read.map_err(|error| CodingError::new(Reason::Failed, error))?;
+        granted.retain(|who, _| as_anybody || *who != Who::Everybody);
+        let now = self.clock.wall_millis();
+        // A loan ends on time, also while the log cannot be told.
+        let present = |(who, terms)| self.lent.instead(&who, now).unwrap_or_else(|| of_log(&terms));
+        let mut all: Vec<Terms> = granted.into_iter().map(present).collect();
+        if !self.settled.is_empty() {
+            let machine = self.name(asker.node).to_lowercase();
+            let applies =
+                |who: &str| (as_anybody && who == ALL) || who == machine || Some(who) == person;
+            let settled = self.settled.iter().filter(|(who, _)| applies(who));
+            all.extend(settled.map(|(_, terms)| terms.clone()));
         }
+        all.retain(|terms| !terms.rights.is_empty());
+        Ok(Rights(all))
+    }
+
+    /// Returns the rights of somebody who has one of these, or needs none. If nobody has said yet
+    /// whether they may have the first, notes the question.
+    pub(super) fn check(&self, asker: Asker<'_>, any: &[Access]) -> Result<Rights, CodingError> {
+        let rights = self.rights(asker)?;
+        let is_missing = |_: &&Access| !any.iter().any(|access| rights.has(*access));
+        let Some(&missing) = any.first().filter(is_missing) else { return Ok(rights) };
+        // The owner has thought about this guest, and a hasty yes would replace that.
+        if missing == Access::Approve || self.granted(asker, false)?.are_chosen() {
+            return Err(self.beyond(asker, &rights, missing));
+        }
+        let (here, there) = (self.name(self.cluster.node()), self.name(asker.node));
+        let (access, verb) =
+            if missing == Access::Read { (missing, "see") } else { (Access::Steer, "steer") };
         let wish = Wish { node: asker.node, by: asker.by.to_owned(), access };
-        let verb = if access == Access::Read { "see" } else { "steer" };
         let refused = match self.is_refused(&wish, asker.insists) {
             true => format!("whoever uses {here} does not let you {verb} its coding agents"),
             false if !asker.insists => format!("{here} has not let you {verb} its coding agents"),
@@ -81,6 +123,25 @@ impl Door {
             ),
         };
         Err(CodingError::new(Reason::NotAllowed, refused))
+    }
+
+    /// Returns the refusal for somebody whose rights do not reach so far.
+    pub(super) fn beyond(&self, asker: Asker<'_>, rights: &Rights, needed: Access) -> CodingError {
+        let (here, there) = (self.name(self.cluster.node()), self.name(asker.node));
+        let has = if rights.0.is_empty() { "none".to_owned() } else { rights.to_string() };
+        let further = if rights.has(needed) { " for other agents or folders" } else { "" };
+        let text = format!(
+            "this needs the right {}{further}, and your rights on {here} are: {has}. Each machine \
+             decides for itself: `nexus agents allow {there} RIGHTS` there changes them",
+            needed.word()
+        );
+        CodingError::new(Reason::NotAllowed, text)
+    }
+
+    /// Returns the name of a machine.
+    pub(super) fn name(&self, node: NodeId) -> String {
+        let name = self.cluster.read_local(|view| Ok(Machines::load(view)?.name(node)));
+        name.unwrap_or_else(|_unreadable| format!("node {node}"))
     }
 
     /// Returns whether somebody has said no; if nobody has said anything, it is asked.
@@ -105,12 +166,8 @@ impl Door {
         let now = Instant::now();
         let asked = nexus_rt::lock(&self.asked).clone();
         let open = asked.into_iter().filter(|(_, word)| !word.is_no && word.until > now);
-        let name = |node| {
-            let name = self.cluster.read_local(|view| Ok(Machines::load(view)?.name(node)));
-            name.unwrap_or_else(|_unreadable| format!("node {node}"))
-        };
         open.map(|(wish, _)| GrantQuestion {
-            machine: name(wish.node),
+            machine: self.name(wish.node),
             by: wish.by,
             access: wish.access,
         })
@@ -136,21 +193,5 @@ impl Door {
             Who::Person(person) => wish.by == *person,
         };
         nexus_rt::lock(&self.asked).retain(|wish, _| !concerns(wish));
-    }
-}
-
-/// Returns what the log calls an access.
-pub(crate) fn of_log(level: Level) -> Access {
-    match level {
-        Level::Read => Access::Read,
-        Level::Steer => Access::Steer,
-    }
-}
-
-/// Returns what an access is called in the log.
-pub(crate) fn to_log(access: Access) -> Level {
-    match access {
-        Access::Read => Level::Read,
-        Access::Steer => Level::Steer,
     }
 }

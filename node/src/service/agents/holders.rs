@@ -94,8 +94,6 @@ impl Agents {
 
     /// Returns this machine's name.
     pub(super) fn name(&self) -> String {
-        let own = self.cluster.node();
-        let name = self.cluster.read_local(|view| Ok(Machines::load(view)?.name(own)));
-        name.unwrap_or_else(|_unreadable| format!("node {own}"))
+        self.door.name(self.cluster.node())
     }
 }

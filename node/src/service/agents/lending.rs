@@ -1,34 +1,35 @@
-//! What somebody may do with the agents of this machine for an hour.
+//! What somebody may do with the agents of this machine for a while.
 //!
 //! In the log it stands like everything that is allowed, so everybody sees it, and it holds for
-//! approvals, too. This machine takes it back when its time is over, also after a restart; while it
-//! is off, nobody reaches its agents.
+//! approvals, too. This machine refuses it once its time is over, and takes it out of the log as
+//! soon as it can, also after a restart.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::path::Path;
 use std::time::Duration;
 
-use nexus_contract::coding::{Access, GrantQuestion};
+use nexus_contract::browsers::PERSON;
+use nexus_contract::rights::{Access, Terms};
 use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::agents;
 use nexus_domain::command::agents::Who;
-use nexus_domain::{NodeId, agents};
 use nexus_rt::{CancellationToken, next_beat};
 use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
+use tokio::time::Instant;
 
-use super::door::of_log;
-use crate::config::folder::write_whole;
+use super::grants::{ALL, of_log};
+use super::notebook::Notebook;
 use crate::service::{Service, errors};
 
-const HOUR_MILLIS: u64 = 3_600_000;
-/// How often to look what has to be taken back.
+/// How often to look what has to be taken back: the clock may jump, and a write may fail.
 const LOOK: Duration = Duration::from_secs(30);
 
-/// What was lent, by the machine to which.
+/// What was lent, by whom to: a machine's number, a person, or all.
 #[derive(Debug)]
 pub(super) struct Lent {
-    file: PathBuf,
-    all: Mutex<BTreeMap<NodeId, Loan>>,
+    all: Notebook<BTreeMap<String, Loan>>,
+    changed: Notify,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -36,96 +37,154 @@ pub(super) struct Loan {
     /// Until when, milliseconds since 1970.
     until: u64,
     /// What they may do afterwards, as before.
-    before: Option<Access>,
+    before: Option<Before>,
     /// Who has allowed it.
     by: String,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(untagged)]
+enum Before {
+    /// As nexus 0.3 and 0.4 write it.
+    Level(Access),
+    Terms(Terms),
+}
+
+impl Loan {
+    fn before(&self) -> Terms {
+        match self.before.clone() {
+            Some(Before::Level(access)) => access.into(),
+            Some(Before::Terms(terms)) => terms,
+            None => Terms::default(),
+        }
+    }
 }
 
 impl Lent {
     /// Reads what was lent before the last stop.
     pub(super) fn open(folder: &Path) -> Self {
-        let file = folder.join("lent.json");
-        let read = std::fs::read(&file).ok().and_then(|text| serde_json::from_slice(&text).ok());
-        Self { file, all: Mutex::new(read.unwrap_or_default()) }
+        Self { all: Notebook::open(folder.join("lent.json")), changed: Notify::new() }
     }
 
     /// Returns until when something is lent to somebody.
-    pub(super) fn until(&self, machine: NodeId) -> Option<u64> {
-        nexus_rt::lock(&self.all).get(&machine).map(|loan| loan.until)
+    pub(super) fn until(&self, who: &Who) -> Option<u64> {
+        self.get(who).map(|loan| loan.until)
+    }
+
+    /// Returns what somebody may do instead of what the log says, if their loan is over.
+    pub(super) fn instead(&self, who: &Who, now: u64) -> Option<Terms> {
+        self.get(who).filter(|loan| loan.until <= now).map(|loan| loan.before())
     }
 
     /// Notes a loan, or its end.
-    pub(super) fn set(&self, machine: NodeId, loan: Option<Loan>) {
-        let mut all = nexus_rt::lock(&self.all);
-        let was_there = match loan {
-            Some(loan) => all.insert(machine, loan).is_some(),
-            None => all.remove(&machine).is_some(),
-        };
-        if was_there || !all.is_empty() {
-            let text = serde_json::to_vec(&*all).unwrap_or_default();
-            if let Err(error) = write_whole(&self.file, &text, 0o600) {
-                tracing::warn!(%error, "what was allowed for an hour cannot be written down");
+    pub(super) fn set(&self, who: &Who, loan: Option<Loan>) {
+        match loan {
+            Some(loan) => {
+                self.all.change(|all| all.insert(key(who), loan));
+                self.changed.notify_one();
             }
+            None if self.get(who).is_some() => drop(self.all.change(|all| all.remove(&key(who)))),
+            None => {}
         }
     }
 
-    fn over(&self, now: u64) -> Vec<(NodeId, Loan)> {
-        let mut over: Vec<_> = nexus_rt::lock(&self.all).clone().into_iter().collect();
-        over.retain(|(_, loan)| loan.until <= now);
-        over
+    fn get(&self, who: &Who) -> Option<Loan> {
+        self.all.read().get(&key(who)).cloned()
+    }
+
+    fn over(&self, now: u64) -> Vec<(Who, Loan)> {
+        let all = self.all.read();
+        let over = all.iter().filter(|(_, loan)| loan.until <= now);
+        over.filter_map(|(key, loan)| Some((of_key(key)?, loan.clone()))).collect()
+    }
+
+    /// Returns how long it is until the next one ends.
+    fn next_end(&self, now: u64) -> Option<Duration> {
+        let ends = self.all.read().values().map(|loan| loan.until).filter(|end| *end > now).min();
+        ends.map(|end| Duration::from_millis(end - now))
     }
 }
 
 impl Service {
-    /// Allows what somebody has asked for, for an hour.
-    ///
-    /// # Errors
-    /// If it cannot be written.
-    pub(crate) async fn lend(
+    /// Allows somebody something for a while.
+    pub(super) async fn lend(
         &self,
         by: &str,
-        question: &GrantQuestion,
+        who: &Who,
+        terms: &Terms,
+        seconds: u32,
         request_id: Option<&str>,
     ) -> Result<(), ApiError> {
-        let who = self.who(&question.machine)?;
-        let Who::Member(machine) = who else {
-            let text = "only a machine can be let in for a while";
+        if terms.rights.is_empty() {
+            let text = "seconds: only rights can be given for a while; name some";
             return Err(ApiError::new(ErrorCode::InvalidArguments, text));
-        };
-        let lent = nexus_rt::lock(&self.agents.lent.all).get(&machine).cloned();
-        let own = self.cluster.node();
-        let allowed = self.cluster.read_local(|view| agents::permissions(view, own));
+        }
+        let (lent, own) = (&self.agents.door.lent, self.cluster.node());
+        let allowed = self.cluster.read_local(|view| agents::permits(view, own));
         let allowed = allowed.map_err(errors::read_failed)?;
-        let before =
-            lent.map_or_else(|| allowed.get(&who).copied().map(of_log), |loan| loan.before);
+        let earlier = lent.get(who);
+        let before = earlier.as_ref().map(Loan::before).or_else(|| allowed.get(who).map(of_log));
         // It is noted first: whatever happens next, it is taken back.
-        let until = self.clock.wall_millis().saturating_add(HOUR_MILLIS);
-        self.agents.lent.set(machine, Some(Loan { until, before, by: by.to_owned() }));
-        self.write_grant(by, who, Some(question.access), request_id).await
+        let until = self.clock.wall_millis().saturating_add(u64::from(seconds) * 1_000);
+        lent.set(who, Some(Loan { until, before: before.map(Before::Terms), by: by.to_owned() }));
+        self.write_grant(by, who, terms, request_id).await.inspect_err(|error| {
+            if error.code != ErrorCode::UnknownOutcome {
+                lent.set(who, earlier);
+            }
+        })
     }
 
-    /// Takes back what was lent, whenever its time is over. Sessions that were taken over are
-    /// looked for in the same moment, so that an idle machine wakes once.
-    pub(crate) async fn take_back(self, token: CancellationToken) {
-        let work = async {
+    /// Writes what other machines have decided for this one, and takes back what was lent whenever
+    /// its time is over. Sessions that were taken over are looked for in the same moment, so that
+    /// an idle machine wakes once.
+    pub(crate) async fn keep_rights(self, token: CancellationToken) {
+        let lent = &self.agents.door.lent;
+        let take_back = async {
             loop {
-                for (machine, loan) in self.agents.lent.over(self.clock.wall_millis()) {
-                    let who = Who::Member(machine);
-                    let done = Box::pin(self.write_grant(&loan.by, who, loan.before, None)).await;
-                    match done {
-                        // Without a majority it is tried again, and nobody else is let in either.
-                        Err(error) if error.code != ErrorCode::InvalidArguments => {
-                            tracing::warn!(%error, "what was allowed for an hour still holds");
-                        }
-                        // One that has left the cluster took its rights along.
-                        Ok(()) | Err(_) => self.agents.lent.set(machine, None),
-                    }
+                let now = self.clock.wall_millis();
+                let end = lent.next_end(now).filter(|end| *end < LOOK);
+                let next = end.map_or_else(|| next_beat(LOOK), |end| Instant::now() + end);
+                for (who, loan) in lent.over(now) {
+                    Box::pin(self.take_back(&who, &loan)).await;
                 }
                 self.agents.mark_taken_over();
-                tokio::time::sleep_until(next_beat(LOOK)).await;
+                // Either is a reason to look again.
+                tokio::time::timeout_at(next, lent.changed.notified()).await.ok();
             }
         };
-        token.run_until_cancelled(work).await;
+        let both = async { tokio::join!(take_back, self.write_admissions()) };
+        Box::pin(token.run_until_cancelled(both)).await;
+    }
+
+    async fn take_back(&self, who: &Who, loan: &Loan) {
+        self.agents.stop_forbidden().await;
+        let lent = &self.agents.door.lent;
+        match self.write_grant(&loan.by, who, &loan.before(), None).await {
+            // Without a majority it is tried again.
+            Err(error) if error.code != ErrorCode::InvalidArguments => {
+                tracing::warn!(%error, "what was allowed for a while is still in the log");
+            }
+            // One that has left the cluster took its rights along.
+            Ok(()) | Err(_) if lent.until(who) == Some(loan.until) => lent.set(who, None),
+            // It was lent anew meanwhile.
+            Ok(()) | Err(_) => {}
+        }
+    }
+}
+
+fn key(who: &Who) -> String {
+    match who {
+        Who::Everybody => ALL.to_owned(),
+        Who::Member(node) => node.to_string(),
+        Who::Person(person) => person.clone(),
+    }
+}
+
+fn of_key(key: &str) -> Option<Who> {
+    match key {
+        ALL => Some(Who::Everybody),
+        _ if key.starts_with(PERSON) => Some(Who::Person(key.to_owned())),
+        _ => key.parse().ok().map(Who::Member),
     }
 }
 
@@ -136,15 +195,31 @@ mod tests {
     #[test]
     fn a_loan_outlives_the_node_and_ends() {
         let folder = tempfile::tempdir().unwrap();
-        let loan = |until| Some(Loan { until, before: None, by: "person:anna".to_owned() });
+        let before = Terms { folders: vec!["/srv".into()], ..Access::Send.into() };
+        let loan = |until| {
+            let before = Some(Before::Terms(before.clone()));
+            Some(Loan { until, before, by: "person:anna".to_owned() })
+        };
+        let guests = [Who::Member(1), Who::Person("person:ben".into()), Who::Everybody];
         let lent = Lent::open(folder.path());
-        lent.set(1, loan(50));
-        lent.set(2, loan(70));
+        guests.iter().zip([50, 55, 70]).for_each(|(who, until)| lent.set(who, loan(until)));
         let lent = Lent::open(folder.path());
-        assert_eq!(lent.until(1), Some(50));
-        let over: Vec<_> = lent.over(60).into_iter().map(|(machine, _)| machine).collect();
-        assert_eq!(over, [1]);
-        lent.set(1, None);
-        assert_eq!(Lent::open(folder.path()).until(1), None);
+        let over: Vec<_> = lent.over(60).into_iter().map(|(who, _)| who).collect();
+        assert_eq!((&over[..], lent.next_end(60)), (&guests[..2], Some(Duration::from_millis(10))));
+        assert_eq!(lent.instead(&guests[0], 49), None);
+        assert_eq!(lent.instead(&guests[0], 50).as_ref(), Some(&before));
+        lent.set(&guests[0], None);
+        assert_eq!(Lent::open(folder.path()).until(&guests[0]), None);
+    }
+
+    #[test]
+    fn loans_of_older_programs_are_read() {
+        let folder = tempfile::tempdir().unwrap();
+        let written = r#"{"7":{"until":5,"before":"read","by":"person:anna"},
+            "9":{"until":5,"before":null,"by":"person:anna"}}"#;
+        std::fs::write(folder.path().join("lent.json"), written).unwrap();
+        let lent = Lent::open(folder.path());
+        assert_eq!(lent.instead(&Who::Member(7), 5), Some(Access::Read.into()));
+        assert_eq!(lent.instead(&Who::Member(9), 5), Some(Terms::default()));
     }
 }

@@ -5,27 +5,26 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use nexus_agents::runs::{Order, Prior, RunError};
-use nexus_agents::sessions::{self, Origin, Page, Sessions};
+use nexus_agents::sessions::{self, Page, Sessions};
 use nexus_contract::agents::{
-    AgentKind, Changes, Freedom, Run, RunStatus, Session, SessionStatus, Transcript,
+    AgentKind, Changes, Hit, Run, RunStatus, Session, SessionStatus, Transcript,
 };
-use nexus_contract::coding::{
-    Access, AgentsView, CodingError, Followed, Reason, SendRequest, Stopped,
-};
+use nexus_contract::coding::{AgentsView, CodingError, Followed, Reason, Stopped};
+use nexus_contract::rights::Access;
 use serde::Serialize;
 use serde_json::Value;
 use tokio::time::{Instant, timeout};
 
 use super::parcels::failed;
-use super::{Agents, Asker, Question, Wanted, log};
+use super::rights::Rights;
+use super::{Agents, Asker, Question, Wanted};
 
 /// How many runs a list has.
-const RUNS: usize = 20;
+pub(crate) const RUNS: usize = 20;
 /// How much of a run's output a list shows.
 const OUTPUT_CHARS: usize = 4_000;
 /// How many messages of a session are sent at a time.
-const MESSAGES: usize = 100;
+const MESSAGES: usize = 400;
 /// How many sessions a list has at most.
 const SESSIONS_MAX: usize = 500;
 /// How long a question waits for news; whoever wants to know more asks again.
@@ -45,62 +44,133 @@ impl Agents {
         asker: Asker<'_>,
         question: Question,
     ) -> Result<Value, CodingError> {
-        self.door.check(asker, question.needs())?;
+        let rights = self.door.check(asker, question.needs())?;
         match question {
-            Question::Overview { fresh } => {
-                let runs = self.runs.list(RUNS).into_iter().map(shortened).collect();
-                let (agents, endpoints) =
-                    (self.programs.agents(fresh).await, self.endpoint_views());
-                json(&AgentsView { agents, endpoints, runs, device: None })
-            }
-            Question::Sessions(wanted) => json(&self.list(wanted).await?),
+            Question::Overview { fresh } => json(&self.overview(asker, rights, fresh).await),
+            Question::Sessions(wanted) => json(&self.list(rights, wanted).await?),
             Question::Session { agent, id, before, limit, since } => {
+                let page = Page { before, limit: limit.unwrap_or(MESSAGES).min(MESSAGES) };
                 if let Some(since) = since {
-                    self.wait_for_change(agent, &self.latest(agent, id.clone()), since).await;
-                    // It may have been taken back meanwhile.
-                    self.door.check(asker, Access::Read)?;
+                    let id = self.latest(agent, id.clone());
+                    self.check_session(asker, Access::Read, agent, &id).await?;
+                    self.wait_for_change(agent, &id, since).await;
                 }
-                let limit = limit.unwrap_or(MESSAGES).min(MESSAGES);
-                json(&self.transcript(agent, self.latest(agent, id), Page { before, limit }).await?)
+                // It may have been taken back meanwhile.
+                let id = self.latest(agent, id);
+                let rights = self.check_session(asker, Access::Read, agent, &id).await?;
+                let mut found = self.transcript(agent, id, page).await?;
+                found.runs.retain(|run| rights.covers(Access::Read, run.agent, &run.workspace));
+                json(&found)
             }
             Question::Search { words, agent, limit } => {
-                let limit = limit.min(SESSIONS_MAX);
-                let mut hits =
-                    self.look(move |all, now| all.search(&words, agent, limit, now)).await?;
-                self.note_present(hits.iter_mut().map(|hit| &mut hit.session).collect()).await?;
-                json(&hits)
+                json(&self.hits(rights, words, agent, limit).await?)
             }
             Question::Run { id, after } => {
                 let events = match after {
                     Some(after) => self.runs.follow(&id, after, WAIT).await.unwrap_or_default(),
                     None => Vec::new(),
                 };
-                self.door.check(asker, Access::Read)?;
                 let run = self.runs.get(&id).ok_or_else(|| no_run(&id))?;
+                self.check_run(asker, Access::Read, &run).await?;
                 json(&Followed { run, events })
             }
             Question::Send { id, order } => json(&self.take_order(asker, id, order).await?),
             Question::Approval { id } => json(&self.approvals.contents(&id).unwrap_or_default()),
             Question::Choose { id, answers } => json(&self.approvals.keep(&id, asker.by, answers)?),
-            Question::Stop { run } => {
-                self.check_own(asker, &run)?;
-                json(&Stopped { stopped: self.runs.stop(&run) })
-            }
+            Question::Stop { run } => json(&self.stop(asker, &run).await?),
             Question::Interrupt { agent, id, close } => {
-                self.origin_of(agent, &id).await?;
-                if !asker.is_person() {
-                    let text = "only people may stop what somebody else has begun";
-                    return Err(CodingError::new(Reason::NotAllowed, text));
-                }
-                let id = self.successor(agent, &id).unwrap_or(id);
-                let Stopped { stopped } = self.interrupt(asker, (agent, &id)).await?;
-                let is_closed = close && self.close(agent, &id).await;
-                json(&Stopped { stopped: stopped || is_closed })
+                json(&self.stop_turn(asker, agent, id, close).await?)
             }
-            Question::Changes { agent, id } => json(&self.changes(agent, &id).await?),
+            Question::Changes { agent, id } => {
+                self.check_session(asker, Access::Read, agent, &id).await?;
+                let changes = self.changes(agent, &id).await?;
+                // They are those of the whole repository.
+                if !rights.covers(Access::Read, agent, &changes.folder) {
+                    return Err(self.door.beyond(asker, &rights, Access::Read));
+                }
+                json(&changes)
+            }
+            Question::Usage { .. } if !rights.has_everywhere(Access::Read) => {
+                Err(self.door.beyond(asker, &rights, Access::Read))
+            }
             Question::Usage { per, days } => json(&self.usage_here(per, days).await?),
             Question::Move(step) => self.step(asker, step).await,
+            Question::Admit(request) => json(&self.admit(asker, request).await?),
+            Question::AtWork { agent, id } => json(&self.is_at_work(agent, &id)),
         }
+    }
+
+    async fn overview(&self, asker: Asker<'_>, rights: Rights, fresh: bool) -> AgentsView {
+        let mut runs = Vec::new();
+        for run in self.runs.list(usize::MAX) {
+            if runs.len() < RUNS && self.reaches(asker, &rights, Access::Read, &run).await {
+                runs.push(shortened(run));
+            }
+        }
+        let (agents, endpoints) = (self.programs.agents(fresh).await, self.endpoint_views());
+        let requests = self.guests_for(asker);
+        AgentsView { agents, endpoints, runs, may: rights.0, requests, device: None }
+    }
+
+    /// Returns the rights of somebody who has this one with a session.
+    async fn check_session(
+        &self,
+        asker: Asker<'_>,
+        access: Access,
+        agent: AgentKind,
+        id: &str,
+    ) -> Result<Rights, CodingError> {
+        let rights = self.door.check(asker, &[access])?;
+        let is_covered = rights.has_everywhere(access)
+            || rights.covers(access, agent, &self.origin_of(agent, id).await?.session.workspace);
+        if is_covered { Ok(rights) } else { Err(self.door.beyond(asker, &rights, access)) }
+    }
+
+    /// Checks that somebody has a right with a run now.
+    async fn check_run(
+        &self,
+        asker: Asker<'_>,
+        access: Access,
+        run: &Run,
+    ) -> Result<(), CodingError> {
+        let rights = self.door.check(asker, &[access, Access::Send])?;
+        let is_covered = self.reaches(asker, &rights, access, run).await;
+        if is_covered { Ok(()) } else { Err(self.door.beyond(asker, &rights, access)) }
+    }
+
+    /// Returns whether rights reach a run: who may send also follows and stops their own.
+    async fn reaches(&self, asker: Asker<'_>, rights: &Rights, access: Access, run: &Run) -> bool {
+        rights.covers(access, run.agent, &run.workspace)
+            || (rights.has(Access::Send) && self.has_ordered(asker, &run.id).await)
+    }
+
+    async fn stop(&self, asker: Asker<'_>, id: &str) -> Result<Stopped, CodingError> {
+        let Some(run) = self.runs.get(id) else { return Ok(Stopped { stopped: false }) };
+        self.check_run(asker, Access::Stop, &run).await?;
+        if run.by != asker.by && !asker.is_person() {
+            let text = "somebody else has begun this run: only people may stop it";
+            return Err(CodingError::new(Reason::NotAllowed, text));
+        }
+        Ok(Stopped { stopped: self.runs.stop(id) })
+    }
+
+    async fn stop_turn(
+        &self,
+        asker: Asker<'_>,
+        agent: AgentKind,
+        id: String,
+        close: bool,
+    ) -> Result<Stopped, CodingError> {
+        self.origin_of(agent, &id).await?;
+        self.check_session(asker, Access::Stop, agent, &id).await?;
+        if !asker.is_person() {
+            let text = "only people may stop what somebody else has begun";
+            return Err(CodingError::new(Reason::NotAllowed, text));
+        }
+        let id = self.successor(agent, &id).unwrap_or(id);
+        let Stopped { stopped } = self.interrupt(asker, (agent, &id)).await?;
+        let is_closed = close && self.close(agent, &id).await;
+        Ok(Stopped { stopped: stopped || is_closed })
     }
 
     /// Returns what has changed in the folder of a session since its last commit.
@@ -125,22 +195,43 @@ impl Agents {
         read.map_err(|error| CodingError::new(Reason::Failed, error))
     }
 
-    async fn list(&self, wanted: Wanted) -> Result<Vec<Session>, CodingError> {
-        let id = wanted.id.map(|id| self.written_as(id));
+    async fn list(&self, rights: Rights, wanted: Wanted) -> Result<Vec<Session>, CodingError> {
+        let (id, limit) = (wanted.id.map(|id| self.written_as(id)), wanted.limit);
         let wanted = sessions::Wanted {
             agent: wanted.agent,
             workspace: wanted.workspace.map(PathBuf::from),
-            limit: wanted.limit.min(SESSIONS_MAX),
+            limit: looked_at(&rights, limit),
         };
-        let mut found = self
-            .look(move |all, now| all.list_named(own_part(id.as_deref()), &wanted, now))
-            .await?;
+        let list = move |all: &Sessions, now| {
+            let found = all.list_named(own_part(id.as_deref()), &wanted, now);
+            readable(found, &rights, limit, |session| session)
+        };
+        let mut found = self.look(list).await?;
         self.note_present(found.iter_mut().collect()).await?;
         Ok(found)
     }
 
+    async fn hits(
+        &self,
+        rights: Rights,
+        words: String,
+        agent: Option<AgentKind>,
+        limit: usize,
+    ) -> Result<Vec<Hit>, CodingError> {
+        let search = move |all: &Sessions, now| {
+            let found = all.search(&words, agent, looked_at(&rights, limit), now);
+            readable(found, &rights, limit, |hit| &hit.session)
+        };
+        let mut hits = self.look(search).await?;
+        self.note_present(hits.iter_mut().map(|hit| &mut hit.session).collect()).await?;
+        Ok(hits)
+    }
+
     /// Notes in sessions what their files do not tell: who works there, and which have moved.
-    async fn note_present(&self, mut sessions: Vec<&mut Session>) -> Result<(), CodingError> {
+    pub(super) async fn note_present(
+        &self,
+        mut sessions: Vec<&mut Session>,
+    ) -> Result<(), CodingError> {
         let (open, turns) = (self.in_terminals().await?, self.look(|all, _| all.turns()).await?);
         let runs = self.runs.list(usize::MAX);
         for session in &mut sessions {
@@ -192,81 +283,23 @@ impl Agents {
             }
         }
     }
+}
 
-    /// Returns where a session comes from, if it can go on here.
-    async fn origin(&self, agent: AgentKind, id: &str) -> Result<Origin, CodingError> {
-        if let Some(why) = self.closed(agent, &self.latest(agent, id.to_owned())) {
-            return Err(CodingError::new(Reason::Busy, why));
-        }
-        let mut origin = self.origin_of(agent, id).await?;
-        self.note_present(vec![&mut origin.session]).await?;
-        if origin.session.open {
-            let text = format!(
-                "this session is open in a terminal, and would have two ends: write to the \
-                 conversation {}:{id}, which gets your message there, or close it first",
-                agent.id()
-            );
-            return Err(CodingError::new(Reason::Busy, text));
-        }
-        Ok(origin)
-    }
+/// Returns how many sessions to look at for a list of so many: some may be none to show.
+fn looked_at(rights: &Rights, limit: usize) -> usize {
+    if rights.has_everywhere(Access::Read) { limit.min(SESSIONS_MAX) } else { usize::MAX }
+}
 
-    /// Checks that an agent stops nobody's runs but its own.
-    fn check_own(&self, asker: Asker<'_>, run: &str) -> Result<(), CodingError> {
-        let is_foreign = self.runs.get(run).is_some_and(|run| run.by != asker.by);
-        if is_foreign && !asker.is_person() {
-            let text = "somebody else has begun this run: only people may stop it";
-            return Err(CodingError::new(Reason::NotAllowed, text));
-        }
-        Ok(())
-    }
-
-    /// Gives an agent a message.
-    pub(super) async fn send(
-        self: &Arc<Self>,
-        asker: Asker<'_>,
-        request: SendRequest,
-    ) -> Result<Run, CodingError> {
-        let (agent, endpoint) = self.called(&request.agent)?;
-        let session_id = request.session_id.filter(|id| !id.is_empty());
-        // An agent that reads only must not have another one do more.
-        if let Some(session) = session_id.as_ref().filter(|_| request.now && asker.is_person())
-            && let Some(run) = self.runs.add(agent, session, &request.text).await
-        {
-            return Ok(run);
-        }
-        let prior = match &session_id {
-            Some(id) => Some(self.origin(agent, id).await?),
-            None => None,
-        };
-        let order = Order {
-            agent,
-            endpoint: self.endpoint_for(endpoint, prior.as_ref().map(|prior| &prior.session))?,
-            text: request.text,
-            session_id: session_id.map(|id| self.successor(agent, &id).unwrap_or(id)),
-            workspace: request.workspace.filter(|folder| !folder.is_empty()).map(PathBuf::from),
-            within: Vec::new(),
-            freedom: if asker.is_person() { request.freedom } else { Freedom::ReadOnly },
-            by: asker.by.to_owned(),
-            prior: prior.map(|origin| Prior {
-                folder: origin.folder,
-                title: origin.session.title,
-                resumable: origin.session.resumable,
-                last: origin.last,
-            }),
-        };
-        let run = self.runs.start(order).map_err(refused)?;
-        let (agents, begun) = (Arc::clone(self), run.clone());
-        self.jobs.spawn("log run", async move {
-            let (token, id) = (agents.jobs.token(), begun.id.clone());
-            let log = log::follow_run(agents.cluster.clone(), agents.runs.clone(), begun);
-            token.run_until_cancelled(log).await;
-            if let Some(run) = agents.runs.get(&id) {
-                agents.renew_soon(agent, &run.session_id);
-            }
-        });
-        Ok(run)
-    }
+/// Returns the first of what was found in sessions that somebody may read.
+fn readable<T>(
+    mut found: Vec<T>,
+    rights: &Rights,
+    limit: usize,
+    session: impl Fn(&T) -> &Session,
+) -> Vec<T> {
+    found.retain(|it| rights.covers(Access::Read, session(it).agent, &session(it).workspace));
+    found.truncate(limit.min(SESSIONS_MAX));
+    found
 }
 
 /// Returns an id without the program's name that conversations have before it.
@@ -304,7 +337,7 @@ fn note_work(session: &mut Session, runs: &[Run], open: &BTreeSet<String>) {
 }
 
 /// Returns a run with the end of its output only.
-fn shortened(mut run: Run) -> Run {
+pub(super) fn shortened(mut run: Run) -> Run {
     let count = run.output.chars().count();
     if count > OUTPUT_CHARS {
         run.output = run.output.chars().skip(count - OUTPUT_CHARS).collect();
@@ -327,16 +360,4 @@ fn no_run(id: &str) -> CodingError {
         Reason::NoRun,
         format!("this machine knows no run {id:?}: the last 50 are kept"),
     )
-}
-
-fn refused(error: RunError) -> CodingError {
-    let reason = match error {
-        RunError::NoProgram(_) => Reason::NotInstalled,
-        RunError::TooLong(_) => Reason::TooLarge,
-        RunError::NoSession(_) => Reason::NoSession,
-        RunError::Outside(_) => Reason::NotAllowed,
-        RunError::TooManyLive | RunError::TooManyWaiting | RunError::Stopping => Reason::Busy,
-        RunError::NoText(_) | RunError::NoFolder(_) | RunError::OtherUser(_) => Reason::Usage,
-    };
-    CodingError::new(reason, error)
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use nexus_contract::agents::{AgentKind, Hit, Session, SessionStatus};
+use nexus_contract::audit::AuditEntry;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::{
     AgentMachine, AgentsView, CodingError, Reason, SearchResult, SessionList,
@@ -19,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::local::own_part;
-use super::{Agents, Asker, Question, Wanted};
+use super::{Agents, Asker, Question, Wanted, audit, twins};
 use crate::service::{questions, time};
 
 /// How long a machine may take for an answer: some wait for news.
@@ -51,7 +52,9 @@ impl Said {
         self.sessions.retain(|old| !now.sessions.iter().any(|new| is_same(old, new)));
         self.sessions.splice(..0, now.sessions.iter().cloned());
         self.sessions.truncate(KEPT);
-        (self.at, self.view) = (now.at, now.view.clone());
+        // Rights and requests are those of one asker, and of that moment.
+        let view = AgentsView { may: Vec::new(), requests: Vec::new(), ..now.view.clone() };
+        (self.at, self.view) = (now.at, view);
     }
 }
 
@@ -140,7 +143,12 @@ impl Agents {
         let Asked { by, question, insists } = asked;
         // It is kept, and shown.
         let by: String = by.chars().take(BY_CHARS).collect();
+        let entry = audit::of_question(&question);
         let answer = self.answer(Asker { node: from, by: &by, insists }, question).await;
+        if let Some(entry) = entry {
+            let entry = AuditEntry { by, ..audit::answered(entry, &answer) };
+            self.note(entry, self.door.name(from), self.name());
+        }
         serde_json::to_vec(&answer).map(Bytes::from).map_err(|error| error.to_string())
     }
 
@@ -156,6 +164,10 @@ impl Agents {
             let answers = async { tokio::join!(overview, sessions) };
             let said = match tokio::time::timeout(LIST_LIMIT, answers).await {
                 Ok((Ok(view), Ok(sessions))) => Ok((view, sessions)),
+                // Some may send or approve there, and not read.
+                Ok((Ok(view), Err(error))) if error.code == Reason::NotAllowed => {
+                    Ok((view, Vec::new()))
+                }
                 Ok((Err(error), _) | (_, Err(error))) => Err(error),
                 Err(_elapsed) => {
                     let text = format!("{} does not answer in time", member.name);
@@ -173,6 +185,7 @@ impl Agents {
             by_time.then_with(|| (one.agent, &one.id).cmp(&(other.agent, &other.id)))
         };
         leave_out_moved(&mut list.sessions, |session| session);
+        twins::mark(&mut list.sessions, &self.name());
         list.sessions.sort_by(newest_first);
         list.sessions.truncate(wanted.limit);
         list
@@ -227,18 +240,15 @@ impl Agents {
         };
         self.note_moves(member.id, list.sessions.iter_mut().filter(of_member));
         list.machines.push(AgentMachine {
-            name: member.name.clone(),
             is_this: is_own,
-            agents: said.view.agents,
-            endpoints: said.view.endpoints,
-            runs: said.view.runs,
             as_of: (trouble.is_some() && said.at > 0).then(|| time::text(said.at)),
             is_refused: trouble.as_ref().is_some_and(|error| error.code == Reason::NotAllowed),
             trouble: trouble.map(|error| error.message),
+            ..AgentMachine::of(member.name.clone(), said.view)
         });
     }
 
-    /// Returns whether the log lets somebody see the agents of another machine.
+    /// Returns whether the log lets somebody see all agents of another machine.
     fn may_see(&self, machine: NodeId, by: &str) -> bool {
         let (own, person) = (self.cluster.node(), Some(by).filter(|by| by.starts_with(PERSON)));
         let level = self.cluster.read_local(|view| agents::level(view, machine, own, person));

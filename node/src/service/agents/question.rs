@@ -3,7 +3,8 @@
 use data_encoding::HEXLOWER;
 use nexus_agents::handover::Offer;
 use nexus_contract::agents::{AgentKind, Session};
-use nexus_contract::coding::{Access, SendRequest};
+use nexus_contract::coding::SendRequest;
+use nexus_contract::rights::{Access, RightsRequest};
 use nexus_contract::usage::Per;
 use nexus_domain::NodeId;
 use serde::{Deserialize, Serialize};
@@ -100,6 +101,15 @@ pub(crate) enum Question {
     },
     /// A step by which a session moves to another machine, or a copy of it.
     Move(Step),
+    /// Answers what a third machine has asked there: [`nexus_contract::rights::GrantList`].
+    Admit(RightsRequest),
+    /// Whether a run works in a session: a boolean. The log tells every member as much.
+    AtWork {
+        /// Whose it is.
+        agent: AgentKind,
+        /// The session.
+        id: String,
+    },
 }
 
 /// A step of a session's way to another machine. The first ones are for the machine that has it,
@@ -221,22 +231,23 @@ impl Question {
         if let Self::Run { id: run, .. } | Self::Stop { run } = self { Some(run) } else { None }
     }
 
-    /// Returns what whoever asks it must be allowed.
-    pub(super) fn needs(&self) -> Access {
+    /// Returns the rights of which whoever asks it must have one; with which sessions and runs is
+    /// checked when it is answered.
+    pub(super) fn needs(&self) -> &'static [Access] {
         match self {
-            Self::Overview { .. }
-            | Self::Sessions(_)
+            Self::Overview { .. } => &[Access::Read, Access::Send, Access::Stop, Access::Approve],
+            Self::Sessions(_)
             | Self::Session { .. }
             | Self::Search { .. }
             | Self::Changes { .. }
-            | Self::Usage { .. }
-            | Self::Run { .. } => Access::Read,
-            Self::Send { .. }
-            | Self::Stop { .. }
-            | Self::Interrupt { .. }
-            | Self::Move(_)
-            | Self::Approval { .. }
-            | Self::Choose { .. } => Access::Steer,
+            | Self::Usage { .. } => &[Access::Read],
+            Self::Run { .. } => &[Access::Read, Access::Send],
+            Self::Send { .. } => &[Access::Send],
+            Self::Stop { .. } => &[Access::Stop, Access::Send],
+            Self::Interrupt { .. } => &[Access::Stop],
+            Self::Move(_) | Self::Approval { .. } | Self::Choose { .. } => &[Access::Steer],
+            Self::Admit(_) => &[Access::Approve],
+            Self::AtWork { .. } => &[],
         }
     }
 }

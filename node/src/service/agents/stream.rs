@@ -9,7 +9,7 @@ use nexus_contract::coding::{Followed, Reason};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
-use super::orders::Sent;
+use super::shadows::Sent;
 use super::{Agents, Question};
 
 /// How many messages wait for a slow reader; then the runs' followers wait for it.
@@ -36,11 +36,11 @@ impl Agents {
         // Of what was there before the reader, only the rest is told.
         let mut is_new = false;
         loop {
-            let own = |run: Run| Sent { run: run.id, machine: String::new(), by: run.by };
+            let own = |run: Run| Sent { machine: String::new(), by: run.by.clone(), run };
             let mut runs: Vec<_> = self.runs.list(RUNS).into_iter().map(own).collect();
             runs.extend(sent.borrow_and_update().iter().take(RUNS).cloned());
-            known.retain(|known| runs.iter().any(|run| run.run == *known));
-            for run in runs.into_iter().filter(|run| known.insert(run.run.clone())) {
+            known.retain(|known| runs.iter().any(|run| run.run.id == *known));
+            for run in runs.into_iter().filter(|run| known.insert(run.run.id.clone())) {
                 let (agents, sender, token) =
                     (Arc::clone(&self), sender.clone(), self.jobs.token());
                 self.jobs.spawn("coding run", async move {
@@ -91,7 +91,7 @@ impl Agents {
         sender: &mpsc::Sender<Value>,
     ) -> Option<Followed> {
         while !sender.is_closed() {
-            let question = Question::Run { id: of.run.clone(), after };
+            let question = Question::Run { id: of.run.id.clone(), after };
             match self.put::<Followed>(&of.by, Some(&of.machine), question, false).await {
                 Ok(mut found) => {
                     found.run.device = Some(of.machine.clone()).filter(|name| !name.is_empty());

@@ -42,6 +42,7 @@ async fn act(
     request: Option<&str>,
     input: CodingAgentsInput,
 ) -> Result<CodingAgentsOutput, ApiError> {
+    agents.confirm(by, request, &input).await?;
     let device = input.device.as_deref();
     let limit = |default: u32| usize::try_from(input.limit.unwrap_or(default)).unwrap_or(1);
     let mut output = CodingAgentsOutput { action: input.action, ..Default::default() };

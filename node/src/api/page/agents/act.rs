@@ -2,32 +2,31 @@
 
 use maud::html;
 use nexus_contract::agents::{AgentKind, Freedom, Run};
-use nexus_contract::coding::{Access, AgentsView, GrantQuestion, Reason, SendRequest, Stopped};
+use nexus_contract::coding::{AgentsView, Reason, SendRequest, Stopped};
 use nexus_contract::mail::{Send, SendInput};
 use nexus_contract::moving::{MoveRequest, Moved};
+use nexus_contract::rights::{Access, GrantQuestion, RightsRequest};
 use nexus_contract::{ApiError, ErrorCode};
 use serde_json::Value;
 
 use super::super::act::{Outcome, unknown};
 use super::super::address::{Form, link};
 use super::super::visit::Visit;
-use super::approval;
 use super::place::{Place, What};
+use super::{approval, rights};
 use crate::service::agents::{Question, Step};
+
+/// For how long somebody is let in once.
+const ONCE_SECONDS: u32 = 3_600;
 
 /// Begins a session, or says who may see and steer the agents of this machine.
 pub(in super::super) async fn on_list(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
-    let access = match form.get("do") {
+    let request = match form.get("do") {
         "start" => return start(visit, form).await,
         "ask" => return ask(visit, form).await,
-        "read" => Some(Access::Read),
-        "steer" => Some(Access::Steer),
-        "deny" => None,
-        what => return Err(unknown(what)),
+        what => rights::request(form)?.ok_or_else(|| unknown(what))?,
     };
-    let request = form.request("access");
-    let service = &visit.node().service;
-    service.grant(visit.person, form.get("who"), access, request.as_deref()).await?;
+    visit.node().service.grant(visit.person, request, form.request("access").as_deref()).await?;
     Ok(Outcome::Go(visit.address.path()))
 }
 
@@ -185,7 +184,7 @@ async fn session_of(
     }
 }
 
-/// Answers an agent, or somebody who wants to see or steer the agents of this machine.
+/// Answers an agent, or somebody who wants to see or steer the agents of a machine.
 pub(in super::super) async fn let_in(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
     if form.given("approval").is_some() {
         return approval::answer(visit, form).await;
@@ -193,19 +192,17 @@ pub(in super::super) async fn let_in(visit: &Visit<'_>, form: &Form) -> Result<(
     let access =
         if form.get("access") == Access::Steer.word() { Access::Steer } else { Access::Read };
     let (machine, by) = (form.get("machine").to_owned(), form.get("by").to_owned());
-    let question = GrantQuestion { machine, by, access };
-    let service = &visit.node().service;
-    match form.get("do") {
-        "always" => {
-            let request = form.request("access");
-            let who = &question.machine;
-            service.grant(visit.person, who, Some(access), request.as_deref()).await
-        }
-        "once" => service.lend(visit.person, &question, form.request("access").as_deref()).await,
+    let (service, device) = (&visit.node().service, form.given("on"));
+    let (rights, seconds) = match form.get("do") {
+        "always" => (vec![access], None),
+        "once" => (vec![access], Some(ONCE_SECONDS)),
+        "never" if device.is_some() => (Vec::new(), None),
         "never" => {
-            service.agents().door.refuse(&question);
-            Ok(())
+            service.agents().door.refuse(&GrantQuestion { machine, by, access });
+            return Ok(());
         }
-        what => Err(unknown(what)),
-    }
+        what => return Err(unknown(what)),
+    };
+    let request = RightsRequest { who: machine, rights, seconds, device, ..Default::default() };
+    service.grant(visit.person, request, form.request("access").as_deref()).await.map(drop)
 }

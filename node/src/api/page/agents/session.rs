@@ -15,6 +15,9 @@ use super::super::{markdown, parts};
 use super::place::{Place, What};
 use crate::service::agents::{Follows, Question};
 
+/// How many messages a page has: it is made anew with each word of an agent.
+const MESSAGES: usize = 100;
+
 /// `/agents/{place}`
 pub(in super::super) async fn one(visit: &Visit<'_>, place: &str) -> Result<View, ApiError> {
     let refused = match found(visit, place).await {
@@ -84,7 +87,8 @@ async fn session(
     place: &str,
 ) -> Result<View, ApiError> {
     let before = visit.address.number("before").and_then(|before| before.try_into().ok());
-    let question = Question::Session { agent, id: id.to_owned(), before, since: None, limit: None };
+    let limit = Some(MESSAGES);
+    let question = Question::Session { agent, id: id.to_owned(), before, since: None, limit };
     let found: Transcript = ask(visit, machine, question).await?;
     let live = found.runs.iter().rfind(|run| run.status == RunStatus::Running);
     visit.follow(match live {

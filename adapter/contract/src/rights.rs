@@ -1,0 +1,325 @@
+//! What a machine lets others do with its coding agents.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::path::Path;
+use std::str::FromStr;
+use std::sync::LazyLock;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use crate::agents::AgentKind;
+use crate::http::Body;
+use crate::marks::is_false;
+use crate::schema;
+
+/// `GET` the [`GrantList`] of this machine. `POST` a [`GrantRequest`]; returns the new list.
+pub const PATH_GRANTS: &str = "/api/coding/grants";
+/// `POST` a [`RightsRequest`]; returns the new [`GrantList`]. It has a path of its own, since an
+/// older node would pass over its limits, and allow more than was meant.
+pub const PATH_RIGHTS: &str = "/api/coding/rights";
+
+/// Something that somebody may do with the coding agents of a machine.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "lowercase")]
+pub enum Access {
+    /// See the sessions, and what is said in them.
+    Read,
+    /// Give agents something to do, follow that, and stop it.
+    Send,
+    /// Stop what others have begun.
+    Stop,
+    /// Have an agent do everything without asking.
+    Full,
+    /// Let others in who ask, from another machine.
+    Approve,
+    /// All of these but the last; also answer what agents ask, and move sessions.
+    Steer,
+}
+
+impl Access {
+    /// All of them.
+    pub const ALL: [Self; 6] =
+        [Self::Read, Self::Send, Self::Stop, Self::Full, Self::Approve, Self::Steer];
+
+    /// Returns its word.
+    #[must_use]
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Read => "read",
+            Self::Send => "send",
+            Self::Stop => "stop",
+            Self::Full => "full",
+            Self::Approve => "approve",
+            Self::Steer => "steer",
+        }
+    }
+
+    /// Returns whether who has this right has the other one.
+    #[must_use]
+    pub fn includes(self, other: Self) -> bool {
+        self == other || (self == Self::Steer && other != Self::Approve)
+    }
+}
+
+impl FromStr for Access {
+    type Err = String;
+
+    fn from_str(word: &str) -> Result<Self, String> {
+        let is_it = |access: &Self| access.word().eq_ignore_ascii_case(word.trim());
+        let found = Self::ALL.into_iter().find(is_it);
+        found.ok_or_else(|| "give read or steer, or some of read,send,stop,full,approve".to_owned())
+    }
+}
+
+/// Rights, and where they hold.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Terms {
+    /// The rights.
+    pub rights: BTreeSet<Access>,
+    /// The agents; none means all. An added model counts as Codex.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub agents: BTreeSet<AgentKind>,
+    /// The folders, with their links resolved, and all below them; none means all.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub folders: Vec<String>,
+}
+
+impl From<Access> for Terms {
+    fn from(access: Access) -> Self {
+        Self { rights: BTreeSet::from([access]), ..Self::default() }
+    }
+}
+
+impl Terms {
+    /// Returns whether they have a right, wherever that holds.
+    #[must_use]
+    pub fn has(&self, access: Access) -> bool {
+        self.rights.iter().any(|right| right.includes(access))
+    }
+
+    /// Returns whether they hold only for some agents or folders.
+    #[must_use]
+    pub fn is_limited(&self) -> bool {
+        !self.agents.is_empty() || !self.folders.is_empty()
+    }
+
+    /// Returns whether they hold for an agent.
+    #[must_use]
+    pub fn is_for(&self, agent: AgentKind) -> bool {
+        self.agents.is_empty() || self.agents.contains(&agent)
+    }
+
+    /// Returns whether they hold in a folder without links; `None` is one that is not there.
+    #[must_use]
+    pub fn is_in(&self, folder: Option<&Path>) -> bool {
+        let is_below = |root: &String| folder.is_some_and(|folder| folder.starts_with(root));
+        self.folders.is_empty() || self.folders.iter().any(is_below)
+    }
+
+    /// Checks that they mean something, and promise no limit that would not hold.
+    ///
+    /// # Errors
+    /// What is wrong, and what would be right.
+    pub fn check(&self) -> Result<(), &'static str> {
+        if self.has(Access::Full) && !self.has(Access::Send) {
+            Err("full is the freedom of what somebody sends: give send with it")
+        } else if self.is_limited() && (self.has(Access::Steer) || self.has(Access::Approve)) {
+            Err("steer and approve open all agents and folders: to limit them, give read,send,stop")
+        } else if self.is_limited() && self.rights.is_empty() {
+            Err("agents and folders limit rights: name some, such as read,send")
+        } else {
+            Ok(())
+        }
+    }
+}
+
+impl fmt::Display for Terms {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let rights: Vec<_> = self.rights.iter().map(|right| right.word()).collect();
+        let agents: Vec<_> = self.agents.iter().map(|agent| agent.name()).collect();
+        formatter.write_str(&rights.join(", "))?;
+        if !agents.is_empty() {
+            write!(formatter, " with {}", agents.join(", "))?;
+        }
+        if !self.folders.is_empty() {
+            write!(formatter, " in {}", self.folders.join(", "))?;
+        }
+        Ok(())
+    }
+}
+
+/// Gives somebody one right, or takes all back.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct GrantRequest {
+    /// A machine, a person as `person:NAME`, or `all`.
+    pub who: String,
+    /// What they may do from now on; nothing without it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access: Option<Access>,
+    /// Who allows it, as `person:NAME`; without that, whoever the node belongs to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by: Option<String>,
+}
+
+impl Body for GrantRequest {
+    const EXAMPLE: &'static str = "{\"who\": \"laptop\", \"access\": \"read\"}";
+
+    fn schema() -> &'static Map<String, Value> {
+        static SCHEMA: LazyLock<Map<String, Value>> = LazyLock::new(schema::input::<GrantRequest>);
+        &SCHEMA
+    }
+}
+
+/// Says what somebody may do from now on, instead of what they were allowed before.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RightsRequest {
+    /// A machine, a person as `person:NAME`, or `all`.
+    pub who: String,
+    /// The rights; none takes all back.
+    pub rights: Vec<Access>,
+    /// Only with these agents.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub agents: Vec<AgentKind>,
+    /// Only in these folders, and below them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub folders: Vec<String>,
+    /// Only for so long; then they may do what they could before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 2_592_000))]
+    pub seconds: Option<u32>,
+    /// Another machine, on which `who` has asked: this is the answer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub device: Option<String>,
+    /// Who allows it, as in [`GrantRequest::by`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by: Option<String>,
+}
+
+impl RightsRequest {
+    /// Returns its terms, with the folders as they were given.
+    #[must_use]
+    pub fn terms(&self) -> Terms {
+        Terms {
+            rights: self.rights.iter().copied().collect(),
+            agents: self.agents.iter().copied().collect(),
+            folders: self.folders.clone(),
+        }
+    }
+}
+
+impl From<GrantRequest> for RightsRequest {
+    fn from(GrantRequest { who, access, by }: GrantRequest) -> Self {
+        Self { who, rights: access.into_iter().collect(), by, ..Self::default() }
+    }
+}
+
+impl Body for RightsRequest {
+    const EXAMPLE: &'static str =
+        "{\"who\": \"laptop\", \"rights\": [\"read\", \"send\"], \"folders\": [\"/srv/shop\"]}";
+    const IS_STRICT: bool = true;
+
+    fn schema() -> &'static Map<String, Value> {
+        static SCHEMA: LazyLock<Map<String, Value>> = LazyLock::new(schema::input::<RightsRequest>);
+        &SCHEMA
+    }
+}
+
+/// Who may do what with the coding agents of a machine.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GrantList {
+    /// What was allowed.
+    pub grants: Vec<Grant>,
+    /// Who asks now.
+    pub requests: Vec<GrantQuestion>,
+}
+
+/// What somebody may do.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Grant {
+    /// A machine, a person as `person:NAME`, or `all`.
+    pub who: String,
+    /// The last of their rights.
+    pub access: Access,
+    /// All of them, and where they hold.
+    #[serde(flatten)]
+    pub terms: Terms,
+    /// Until when, if not for good.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<String>,
+    /// Whether it stands in the machine's settings, and can be taken back only there.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub in_settings: bool,
+}
+
+impl Grant {
+    /// Returns one that holds for good; `None` without any right.
+    #[must_use]
+    pub fn new(who: String, terms: Terms) -> Option<Self> {
+        Some(Self { who, access: *terms.rights.last()?, terms, until: None, in_settings: false })
+    }
+
+    /// Returns what they may do, in words. An older node names one right, and no terms.
+    #[must_use]
+    pub fn words(&self) -> String {
+        if self.terms.rights.is_empty() {
+            self.access.word().into()
+        } else {
+            self.terms.to_string()
+        }
+    }
+}
+
+/// Somebody who wants to see or steer the coding agents of a machine.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GrantQuestion {
+    /// The machine from which they ask.
+    pub machine: String,
+    /// Who asks there, as that machine says.
+    pub by: String,
+    /// What they want: to read or to steer.
+    pub access: Access,
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_steer_includes_other_rights_and_never_approve() {
+        for one in Access::ALL {
+            assert_eq!(format!(" {} ", one.word().to_uppercase()).parse(), Ok(one));
+            let included = Access::ALL.into_iter().filter(|other| one.includes(*other)).count();
+            assert_eq!(included, if one == Access::Steer { 5 } else { 1 }, "{one:?}");
+        }
+        assert!(!Access::Steer.includes(Access::Approve));
+    }
+
+    #[test]
+    fn a_folder_holds_what_is_below_it_and_not_its_namesakes() {
+        let terms = Terms { folders: vec!["/srv/shop".into()], ..Access::Read.into() };
+        let is_in = |folder| terms.is_in(Some(Path::new(folder)));
+        assert!(is_in("/srv/shop") && is_in("/srv/shop/cart"));
+        assert!(!is_in("/srv/shopping") && !is_in("/srv") && !terms.is_in(None));
+        assert!(Terms::from(Access::Read).is_in(None));
+    }
+
+    #[test]
+    fn a_limit_that_is_misspelt_or_would_not_hold_is_refused() {
+        let read = |body| RightsRequest::read(body);
+        let misspelt = read(json!({"who": "a", "rights": ["read"], "folder": "/srv"}));
+        assert!(misspelt.unwrap_err().contains("folder is no field"));
+        assert!(read(json!({"who": "a", "rights": ["read"], "seconds": 0})).is_err());
+        for rights in [json!(["steer"]), json!(["approve"]), json!(["full"]), json!([])] {
+            let request = read(json!({"who": "a", "rights": rights, "agents": ["codex"]}));
+            assert!(request.unwrap().terms().check().is_err(), "{rights}");
+        }
+    }
+}

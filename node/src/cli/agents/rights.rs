@@ -1,0 +1,154 @@
+//! `nexus agents allow` and `deny`: who may do what with the agents of a machine.
+
+use nexus_contract::agents::AgentKind;
+use nexus_contract::coding::AgentMachine;
+use nexus_contract::rights::{
+    Access, GrantList, GrantRequest, PATH_GRANTS, PATH_RIGHTS, RightsRequest,
+};
+
+use super::super::machine::MachineArgs;
+use super::super::{Exit, Failure};
+use crate::config::value;
+use crate::out::{Out, local_text};
+
+const AFTER_HELP: &str = "\
+Rights:
+  read      see sessions and runs
+  send      give agents messages; follow and stop those runs
+  stop      stop the work of others
+  full      with send: have agents do everything without asking
+  steer     all of those; also answer what agents ask, and move sessions
+  approve   let other machines in that ask, with --on from their own machine
+
+The rights take the place of those that WHO had. With --for, the old ones come back afterwards.
+
+Examples:
+  nexus agents allow laptop steer
+  nexus agents allow ci read,send --agent codex --folder /srv/shop --for 7d
+  nexus agents allow laptop read --on server    answers what laptop has asked on server";
+
+/// Arguments of `nexus agents allow`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub(super) struct AllowArgs {
+    /// A machine, person:NAME, or all
+    who: String,
+    /// What they may do: read, steer, or single rights with commas between them
+    #[arg(required = true, value_parser = rights)]
+    rights: Vec<Chosen>,
+    /// Only with claude, codex or cursor; can be given several times
+    #[arg(long = "agent", value_name = "AGENT", value_delimiter = ',')]
+    agents: Vec<AgentKind>,
+    /// Only in this folder, and below it; can be given several times
+    #[arg(long = "folder", value_name = "DIR")]
+    folders: Vec<String>,
+    /// Only for so long: a number followed by s, m, h or d
+    #[arg(long = "for", value_name = "TIME", value_parser = value::seconds)]
+    seconds: Option<u64>,
+    #[command(flatten)]
+    machine: MachineArgs,
+}
+
+/// Arguments of `nexus agents deny`.
+#[derive(Debug, clap::Args)]
+pub(super) struct DenyArgs {
+    /// A machine, person:NAME, or all
+    who: String,
+    #[command(flatten)]
+    machine: MachineArgs,
+}
+
+/// The rights in one word of the command line.
+#[derive(Debug, Clone)]
+struct Chosen(Vec<Access>);
+
+/// Gives somebody rights.
+pub(super) async fn allow(args: AllowArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let whole = |folder: String| match std::path::absolute(&folder) {
+        Ok(path) if args.machine.on.is_none() => path.display().to_string(),
+        Ok(_) | Err(_) => folder,
+    };
+    let request = RightsRequest {
+        who: args.who,
+        rights: args.rights.into_iter().flat_map(|chosen| chosen.0).collect(),
+        agents: args.agents,
+        folders: args.folders.into_iter().map(whole).collect(),
+        seconds: args.seconds.map(|seconds| seconds.try_into().unwrap_or(u32::MAX)),
+        ..RightsRequest::default()
+    };
+    grant(&args.machine, request, out).await
+}
+
+/// Takes them back.
+pub(super) async fn deny(args: DenyArgs, out: &mut Out) -> Result<Exit, Failure> {
+    grant(&args.machine, RightsRequest { who: args.who, ..RightsRequest::default() }, out).await
+}
+
+/// Shows what a machine allows, and who asks there; `place` is `here`, or says which one it is.
+pub(super) fn show(list: &GrantList, place: &str, out: &mut Out) {
+    for grant in &list.grants {
+        let end = match &grant.until {
+            Some(until) => format!(", until {}", local_text(until)),
+            None if grant.in_settings => ", by agentRights in settings.json".to_owned(),
+            None => String::new(),
+        };
+        out.line(&match grant.terms.is_limited() {
+            true => format!("{} may {place}: {}{end}", grant.who, grant.words()),
+            false => format!("{} may {} {place}{end}", grant.who, grant.words()),
+        });
+    }
+    for question in list.requests.iter().filter(|_| place == "here") {
+        let (by, machine, word) = (&question.by, &question.machine, question.access.word());
+        out.hint(&format!(
+            "{by} at {machine} wants to {word} the agents of this machine: \
+             nexus agents allow {machine} {word}"
+        ));
+    }
+}
+
+/// Shows what one may do on other machines, and whom one can let in there.
+pub(super) fn show_elsewhere(machines: &[AgentMachine], out: &mut Out) {
+    for there in machines.iter().filter(|machine| !machine.is_this) {
+        let name = &there.name;
+        for terms in &there.may {
+            out.line(&format!("on {name} you may {terms}"));
+        }
+        for question in &there.requests {
+            let (by, machine, word) = (&question.by, &question.machine, question.access.word());
+            out.hint(&format!(
+                "{by} at {machine} wants to {word} the agents of {name}: \
+                 nexus agents allow {machine} {word} --on {name}"
+            ));
+        }
+    }
+}
+
+async fn grant(
+    machine: &MachineArgs,
+    request: RightsRequest,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    let (node, by) = (machine.local.node()?, Some(machine.person.id()));
+    let request = RightsRequest { device: machine.on.clone(), by: by.clone(), ..request };
+    let plain =
+        GrantRequest { who: request.who.clone(), access: request.rights.first().copied(), by };
+    // A node that was not started again since the upgrade knows only this one.
+    let list: GrantList = match RightsRequest::from(plain.clone()) == request {
+        true => node.post(PATH_GRANTS, &plain).await?,
+        false => node.post(PATH_RIGHTS, &request).await?,
+    };
+    if out.is_json() {
+        out.value(&list);
+    } else if list.grants.is_empty() {
+        out.line("only the people of this machine may see and steer its agents");
+    } else {
+        let place = machine.on.as_ref().map(|name| format!("on {name}"));
+        show(&list, place.as_deref().unwrap_or("here"), out);
+    }
+    Ok(Exit::Done)
+}
+
+fn rights(word: &str) -> Result<Chosen, String> {
+    let rights = word.trim().trim_end_matches(',').split(',').map(str::parse);
+    rights.collect::<Result<_, _>>().map(Chosen)
+}
