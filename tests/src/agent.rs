@@ -13,8 +13,9 @@ use crate::process::Setup;
 pub const SESSION: &str = "5f0c1d2e-0000-4000-8000-0000000000a1";
 
 /// Says its first word at once, and the rest when the file `go` is there, if it is told to wait.
-/// Told `clock`, it says the time until then; given a task, it notes that in `done.txt`, uses 100
-/// tokens, and waits. What was said goes into the session's file, as the real program does it.
+/// Told `clock`, it says the time until then; told `tools`, it uses two; given a task, it notes
+/// that in `done.txt`, uses 100 tokens, and waits. What was said goes into the session's file, as
+/// the real program does it.
 const AGENT: &str = r#"#!/bin/sh
 home=$(dirname "$0")/..
 if [ "$1" = --version ]; then echo "2.1.0 (Claude Code)"; exit; fi
@@ -52,6 +53,10 @@ case "$told" in
       echo "{\"type\":\"stream_event\",\"event\":{$now},$same}"
       sleep 0.03
     done
+    ;;
+  tools*)
+    use='"message":{"content":[{"type":"tool_use","name":"Read"}]}'
+    for _ in 1 2; do echo "{\"type\":\"assistant\",$use,$same}"; done
     ;;
   ask*)
     wish='"subtype":"can_use_tool","tool_name":"Bash","input":{"command":"make"}'

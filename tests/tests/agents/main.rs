@@ -2,9 +2,12 @@
 //! the page. The agent is a script that prints what Claude Code prints.
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "all of this file is a test")]
 
+mod faces;
+mod guests;
 mod measure;
 mod moves;
 mod remote;
+mod rights;
 
 use std::path::PathBuf;
 
@@ -23,9 +26,15 @@ struct Desk {
 
 impl Desk {
     async fn found() -> Self {
+        Self::with(json!({})).await
+    }
+
+    async fn with(settings: Value) -> Self {
         let home = Home::new();
         home.say(home.path(), "why does the kiln test flake", "It reads the clock **twice**.");
-        let mut node = Node::with("desk", home.setup());
+        let mut setup = home.setup();
+        setup.settings.as_object_mut().unwrap().extend(settings.as_object().unwrap().clone());
+        let mut node = Node::with("desk", setup);
         node.start(&[]).await;
         Self { home, node }
     }
@@ -37,15 +46,25 @@ impl Desk {
 
 /// Joins a machine without agents.
 async fn sofa(desk: &Node) -> Node {
+    guest("sofa", desk).await
+}
+
+async fn guest(name: &str, desk: &Node) -> Node {
     let nowhere = ("NEXUS_AGENTS_HOME".to_owned(), "/nonexistent".to_owned());
     let setup = Setup { variables: vec![nowhere], ..Setup::default() };
-    let mut node = Node::with("sofa", setup);
+    let mut node = Node::with(name, setup);
     node.join_at(desk, &["--learner"]).await;
     node
 }
 
 async fn get(node: &Node, path: &str) -> Value {
     node.http().get(path).await.unwrap_or_else(|failed| panic!("{path}: {failed}"))
+}
+
+/// Posts something, and returns the code of its refusal, or `ok`.
+async fn outcome(node: &Node, path: &str, body: Value) -> String {
+    let answer = node.http().post(&format!("/api/coding/{path}"), &body).await;
+    answer.map_or_else(|failed| failed.code().to_owned(), |_| "ok".to_owned())
 }
 
 /// Waits until a run is so, and returns it.
@@ -180,12 +199,18 @@ async fn what_is_wrong_is_refused_with_the_codes_that_programs_know() {
         ("/api/coding?device=nowhere".to_owned(), 404, "no_device"),
         ("/api/coding/runs/run_none".to_owned(), 404, "no_run"),
         ("/api/coding/search".to_owned(), 400, "usage"),
+        (format!("{sessions}?agent=aider"), 404, "unknown_agent"),
+        ("/api/coding/restart".to_owned(), 400, "unknown_action"),
     ] {
         let failed = desk.node.http().get(&path).await.unwrap_err().to_string();
         assert!(failed.contains(code) && failed.contains(&status.to_string()), "{path}: {failed}");
     }
     for (body, code) in [
         (json!({"agent": "claude", "text": "  "}), "usage"),
+        (json!({"agent": "claude"}), "usage"),
+        (json!({"agent": "aider", "text": " "}), "unknown_agent"),
+        (json!({"agent": "cursor", "text": " "}), "usage"),
+        (json!({"agent": "claude", "text": "x", "workspace": "/".repeat(1_001)}), "too_large"),
         (json!({"agent": "claude", "text": "x", "workspace": "relative"}), "usage"),
         (json!({"agent": "claude", "text": "x", "session_id": "../x"}), "no_session"),
         (json!({"agent": "cursor", "text": "x"}), "not_installed"),
@@ -196,6 +221,10 @@ async fn what_is_wrong_is_refused_with_the_codes_that_programs_know() {
     }
     let stopped = desk.node.http().post("/api/coding/stop", &json!({"run_id": "run_none"})).await;
     assert_eq!(stopped.unwrap(), json!({"stopped": false}));
+    for body in [json!({}), json!({"run": ""})] {
+        assert_eq!(outcome(&desk.node, "stop", body).await, "usage");
+    }
+    assert_eq!(get(&desk.node, "/api/coding").await["runs"], json!([]), "no run is made");
 }
 
 #[tokio::test(flavor = "multi_thread")]
