@@ -83,6 +83,8 @@ struct Server {
     /// The turn that goes on.
     turn: String,
     text: String,
+    /// What the thread may do at most; one that terminals share has its own.
+    freedom: Freedom,
     /// How the last turn ended, until the server has let the thread go.
     over: Option<Result<String, String>>,
     is_interrupted: bool,
@@ -124,6 +126,7 @@ impl Server {
             thread: String::new(),
             turn: String::new(),
             text: turn.text.to_owned(),
+            freedom: if turn.is_shared { Freedom::Full } else { turn.freedom },
             over: None,
             is_interrupted: false,
             is_shared: turn.is_shared,
@@ -164,6 +167,11 @@ impl Server {
                     Said::Expects(hello),
                     Said::Expects(self.request(Request::Thread, method, &params)),
                 ]
+            }
+            (Request::Thread, Ok(answer)) if is_wider(answer, self.freedom) => {
+                let asked = sandbox(self.freedom);
+                let text = format!("Codex would do more than {asked} here, so it was told nothing");
+                vec![Said::Over(Err(text))]
             }
             (Request::Thread, Ok(answer)) => {
                 text_at(answer, "/thread/id").clone_into(&mut self.thread);
@@ -305,6 +313,16 @@ pub(super) fn sandbox(freedom: Freedom) -> &'static str {
         Freedom::ReadOnly => "read-only",
         Freedom::Edit => "workspace-write",
         Freedom::Full => "danger-full-access",
+    }
+}
+
+/// Returns whether a thread that was opened may do more than was asked: one that goes on may keep
+/// an earlier sandbox.
+fn is_wider(opened: &Value, asked: Freedom) -> bool {
+    match text_at(opened, "/sandbox/type") {
+        "dangerFullAccess" => asked != Freedom::Full,
+        "workspaceWrite" => asked == Freedom::ReadOnly,
+        _ => false,
     }
 }
 

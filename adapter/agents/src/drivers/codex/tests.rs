@@ -262,3 +262,26 @@ proptest::proptest! {
         }
     }
 }
+
+#[test]
+fn a_thread_with_a_wider_sandbox_than_was_asked_is_told_nothing() {
+    let (folder, kinds) =
+        (std::path::Path::new("/w"), ["readOnly", "workspaceWrite", "dangerFullAccess"]);
+    for (freedom, is_shared, widest) in [
+        (Freedom::ReadOnly, false, 0),
+        (Freedom::Edit, false, 1),
+        (Freedom::Full, false, 2),
+        (Freedom::Edit, true, 2),
+    ] {
+        for (width, kind) in kinds.into_iter().enumerate() {
+            let mut talk =
+                Codex.talk(&Turn { session: Some("t"), folder, freedom, text: "x", is_shared });
+            talk.begin();
+            talk.hear(&json!({"id": 1, "result": {}}));
+            let opened = json!({"thread": {"id": "t"}, "sandbox": {"type": kind}});
+            let said = talk.hear(&json!({"id": 2, "result": opened}));
+            let is_refused = matches!(said[..], [Said::Over(Err(_))]);
+            assert_eq!(is_refused, width > widest, "{freedom:?} {kind}: {said:?}");
+        }
+    }
+}
