@@ -181,6 +181,7 @@ impl Runs {
             error: String::new(),
             tools: 0,
             by: order.by.clone(),
+            from_node: order.from_node,
             device: None,
             steps: Vec::new(),
             seq: 0,

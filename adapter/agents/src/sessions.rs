@@ -84,6 +84,9 @@ pub struct Wanted {
     pub limit: usize,
 }
 
+/// Says by their program and their folder which sessions somebody may see.
+pub type Visible<'a> = &'a dyn Fn(AgentKind, &str) -> bool;
+
 /// Which messages of a session are wanted.
 #[derive(Debug, Clone, Copy)]
 pub struct Page {
@@ -178,12 +181,27 @@ impl Sessions {
     /// Returns sessions, those first in which something was written last.
     #[must_use]
     pub fn list(&self, wanted: &Wanted, now: SystemTime) -> Vec<Session> {
-        self.list_named("", wanted, now)
+        self.list_named("", wanted, None, now)
     }
 
-    /// Returns those of them whose ids begin so, however old they are.
+    /// Returns those of them whose ids begin so, however old they are. Of one that is not visible,
+    /// only the first lines are read.
     #[must_use]
-    pub fn list_named(&self, begin: &str, wanted: &Wanted, now: SystemTime) -> Vec<Session> {
+    pub fn list_named(
+        &self,
+        begin: &str,
+        wanted: &Wanted,
+        visible: Option<Visible<'_>>,
+        now: SystemTime,
+    ) -> Vec<Session> {
+        let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+        let workspace = wanted.workspace.as_deref().map(real);
+        let is_visible = |agent, folder: &str| visible.is_none_or(|visible| visible(agent, folder));
+        let fits = |agent, folder: &str| {
+            workspace.as_ref().is_none_or(|only| real(Path::new(folder)) == *only)
+                && is_visible(agent, folder)
+        };
+        let is_picky = workspace.is_some() || visible.is_some();
         let beside = Beside::new(&self.homes, &self.folders);
         let mut files = self.files(wanted.agent);
         files.retain(|file| file.id.starts_with(begin));
@@ -191,16 +209,15 @@ impl Sessions {
         let mut sessions = Vec::new();
         while sessions.len() < wanted.limit && !files.is_empty() {
             let missing = wanted.limit - sessions.len();
-            let together = if wanted.workspace.is_some() { missing.max(TOGETHER) } else { missing };
+            let together = if is_picky { missing.max(TOGETHER) } else { missing };
             let (some, later) = files.split_at(together.min(files.len()));
             files = later;
-            let some = match &wanted.workspace {
-                Some(folder) => &self.about(folder, some, &beside),
-                None => some,
-            };
+            let some = if is_picky { &self.about(&fits, some, &beside) } else { some };
             let known = self.known.read_all(some, Depth::Whole);
             let known = known.iter().filter(|known| !known.scan.notes.is_hidden);
-            sessions.extend(known.map(|known| beside.session(&known.file, &known.scan, now)));
+            let read = known.map(|known| beside.session(&known.file, &known.scan, now));
+            // Its last lines may name another folder.
+            sessions.extend(read.filter(|session| is_visible(session.agent, &session.workspace)));
         }
         sessions.truncate(wanted.limit);
         sessions
@@ -248,6 +265,19 @@ impl Sessions {
         limit: usize,
         now: SystemTime,
     ) -> Vec<Hit> {
+        self.search_visible(words, agent, limit, &|_, _| true, now)
+    }
+
+    /// Does the same in those that are visible.
+    #[must_use]
+    pub fn search_visible(
+        &self,
+        words: &str,
+        agent: Option<AgentKind>,
+        limit: usize,
+        visible: Visible<'_>,
+        now: SystemTime,
+    ) -> Vec<Hit> {
         let Some(words) = Words::new(words) else { return Vec::new() };
         let beside = Beside::new(&self.homes, &self.folders);
         let mut bytes = 0;
@@ -269,6 +299,7 @@ impl Sessions {
                     place: found.place,
                 });
             }
+            hits.retain(|hit| visible(hit.session.agent, &hit.session.workspace));
             if hits.len() >= limit {
                 break;
             }
@@ -318,15 +349,13 @@ impl Sessions {
         Some(known).filter(|known| !known.scan.notes.is_hidden)
     }
 
-    /// Returns those of the files that are about a folder, by their first lines.
-    fn about(&self, folder: &Path, files: &[Found], beside: &Beside<'_>) -> Vec<Found> {
-        let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
-        let wanted = real(folder);
+    /// Returns those of the files whose folder fits, by their first lines.
+    fn about(&self, fits: Visible<'_>, files: &[Found], beside: &Beside<'_>) -> Vec<Found> {
         let about = |file: &Found| {
             let is_named = drivers::of(file.agent).reader().names_folder();
             let known = is_named.then(|| self.known.read(file, Depth::Head)).flatten();
             let noted = known.map(|known| known.scan.notes.folder.clone()).unwrap_or_default();
-            real(Path::new(&beside.folder(file, &noted))) == wanted
+            fits(file.agent, &beside.folder(file, &noted))
         };
         files.iter().filter(|file| about(file)).cloned().collect()
     }

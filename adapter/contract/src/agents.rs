@@ -272,6 +272,9 @@ pub struct Run {
     /// Who gave the message: a person, a conversation or a machine.
     #[serde(default)]
     pub by: String,
+    /// The id of the member from which they gave it, if that is another one than its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from_node: Option<u64>,
     /// The machine on which it runs, if that is another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device: Option<String>,

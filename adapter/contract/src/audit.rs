@@ -44,6 +44,6 @@ pub struct AuditEntry {
     /// The SHA-256 of the whole message.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub text_sha256: String,
-    /// `ok`, the code of a refusal, or how a run ended.
+    /// `ok`, the code of a refusal, `idle` if there was nothing to stop, or how a run ended.
     pub outcome: String,
 }

@@ -27,7 +27,7 @@ use nexus_contract::http::{Body, Done};
 use nexus_contract::moving::{CopyList, CopyRequest, MoveRequest, Moved, PATH_COPIES, PATH_MOVE};
 use nexus_contract::rights::{GrantList, GrantRequest, PATH_GRANTS, PATH_RIGHTS, RightsRequest};
 use nexus_contract::usage::{DAYS, PATH_SPENT, PATH_USAGE, Per, Spent, UsageReport};
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, ErrorCode, json};
 use serde_json::Value;
 
 use super::Shared;
@@ -409,6 +409,13 @@ async fn grant(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<GrantList>, Refusal> {
+    // Unknown fields are passed over here, but a limit must never be.
+    let fields = body.as_ref().ok().and_then(|body| json::parse(&json::decode(body)).ok());
+    let has = |name: &&&str| fields.as_ref().is_some_and(|fields| fields.get(**name).is_some());
+    if let Some(name) = ["rights", "agents", "folders", "seconds"].iter().find(has) {
+        let text = format!("{name} is no field here, and nothing was changed: POST {PATH_RIGHTS}");
+        return Err(CodingError::new(Reason::Usage, text).into());
+    }
     let mut request = RightsRequest::from(parse_body::<GrantRequest>(body)?);
     let by = asker(request.by.take());
     Ok(Json(shared.node.service.grant(&by, request, None).await?))

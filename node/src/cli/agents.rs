@@ -147,6 +147,9 @@ async fn show(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
     troubles(&machines, out);
     rights::show_elsewhere(&machines, out);
     rights::show(&grants, "here", out);
+    if machine.on.is_none() {
+        rights::warn_of_idle(&grants, &machines, out);
+    }
     for approval in &asked.approvals {
         show_wish(approval, out);
     }

@@ -9,6 +9,9 @@ use nexus_contract::{ApiError, ErrorCode};
 use super::person::PersonArgs;
 use super::{Failure, Local, percent_encoded};
 
+/// How long the whole id of a run is.
+const RUN_ID_BYTES: usize = 12;
+
 /// Which machine, and who asks.
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct MachineArgs {
@@ -59,6 +62,10 @@ impl MachineArgs {
         match (found.next(), found.next()) {
             (Some(run), None) if !name.is_empty() => Ok(run),
             (Some(_), _) => Err(Failure::Usage(format!("{name:?} may be several runs: give more"))),
+            // Who may stop runs there need not see them.
+            (None, _) if self.on.is_some() && name.len() == RUN_ID_BYTES => {
+                Ok((name.to_owned(), self.on.clone().unwrap_or_default()))
+            }
             (None, _) => {
                 let text = format!("no run is called {name:?}: `nexus runs` lists them");
                 Err(ApiError::new(ErrorCode::NotFound, text).into())

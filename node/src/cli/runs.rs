@@ -178,8 +178,13 @@ async fn stop(args: StopArgs, out: &mut Out) -> Result<Exit, Failure> {
         let request = StopRequest { run, device, by };
         args.machine.local.node()?.post::<_, Stopped>(PATH_STOP_RUN, &request).await?
     } else {
-        let session = args.machine.find(&args.what).await?;
-        interrupt(&args.machine, &session, args.close).await?
+        match (args.machine.find(&args.what).await, whole_name(&args)) {
+            (Ok(session), _) => interrupt(&args.machine, &session, args.close).await?,
+            (Err(_), Some(request)) => {
+                args.machine.local.node()?.post(PATH_INTERRUPT, &request).await?
+            }
+            (Err(failure), None) => return Err(failure),
+        }
     };
     if out.is_json() {
         out.value(&answer);
@@ -187,6 +192,14 @@ async fn stop(args: StopArgs, out: &mut Out) -> Result<Exit, Failure> {
         out.line(if answer.stopped { "stopped" } else { "nothing goes on there" });
     }
     Ok(Exit::Done)
+}
+
+/// Returns the request for `AGENT:ID --on MACHINE`: who may stop a turn need not see its session.
+fn whole_name(args: &StopArgs) -> Option<InterruptRequest> {
+    let (agent, id) = args.what.split_once(':')?;
+    let (device, by) = (Some(args.machine.on.clone()?), Some(args.machine.person.id()));
+    let (agent, session_id) = (agent.parse().ok()?, id.to_owned());
+    Some(InterruptRequest { agent, session_id, close: args.close, device, by })
 }
 
 /// Ends the turn that goes on in a session.
@@ -241,6 +254,8 @@ async fn follow(
         said.finish(out);
         if out.is_json() {
             out.value(&found.run);
+        } else if found.run.error == found.run.status.word() {
+            out.note(&found.run.error);
         } else if found.run.status != RunStatus::Done {
             out.note(&format!("{}: {}", found.run.status.word(), found.run.error));
         } else if let Some(usage) = found.run.usage {

@@ -35,6 +35,7 @@ mod terminals;
 pub(super) mod tool;
 mod twins;
 mod usage;
+mod wishes;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};

@@ -33,6 +33,8 @@ pub struct Order {
     pub stays_held: bool,
     /// Who gives the message.
     pub by: String,
+    /// The id of the member from which it comes, if that is another machine.
+    pub from_node: Option<u64>,
     /// What the session's file says; none if it was not read.
     pub prior: Option<Prior>,
 }

@@ -169,6 +169,7 @@ pub(crate) fn order(agent: AgentKind, text: &str) -> Order {
         workspace: None,
         within: Vec::new(),
         stays_held: false,
+        from_node: None,
         freedom: Freedom::Edit,
         by: "a test".to_owned(),
         prior: None,

@@ -1,14 +1,19 @@
 //! `nexus agents allow` and `deny`: who may do what with the agents of a machine.
 
+use std::path::{Path, PathBuf};
+
+use nexus_adapter::ClientError;
+use nexus_contract::ErrorCode;
 use nexus_contract::agents::AgentKind;
+use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::AgentMachine;
 use nexus_contract::rights::{
-    Access, GrantList, GrantRequest, PATH_GRANTS, PATH_RIGHTS, RightsRequest,
+    Access, Grant, GrantList, GrantRequest, PATH_GRANTS, PATH_RIGHTS, RightsRequest,
 };
 
 use super::super::machine::MachineArgs;
 use super::super::{Exit, Failure};
-use crate::config::value;
+use crate::config::{self, value};
 use crate::out::{Out, local_text};
 
 const AFTER_HELP: &str = "\
@@ -42,7 +47,7 @@ pub(super) struct AllowArgs {
     /// Only in this folder, and below it; can be given several times
     #[arg(long = "folder", value_name = "DIR")]
     folders: Vec<String>,
-    /// Only for so long: a number followed by s, m, h or d
+    /// Only for so long: a number followed by s, m, h or d; 30d at most
     #[arg(long = "for", value_name = "TIME", value_parser = value::seconds)]
     seconds: Option<u64>,
     #[command(flatten)]
@@ -64,10 +69,7 @@ struct Chosen(Vec<Access>);
 
 /// Gives somebody rights.
 pub(super) async fn allow(args: AllowArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let whole = |folder: String| match std::path::absolute(&folder) {
-        Ok(path) if args.machine.on.is_none() => path.display().to_string(),
-        Ok(_) | Err(_) => folder,
-    };
+    let whole = |folder: String| if args.machine.on.is_none() { whole(folder) } else { folder };
     let request = RightsRequest {
         who: args.who,
         rights: args.rights.into_iter().flat_map(|chosen| chosen.0).collect(),
@@ -106,6 +108,21 @@ pub(super) fn show(list: &GrantList, place: &str, out: &mut Out) {
     }
 }
 
+/// Warns of rights in the settings that hold for nobody, or nowhere.
+pub(super) fn warn_of_idle(list: &GrantList, machines: &[AgentMachine], out: &mut Out) {
+    for Grant { who, terms, .. } in list.grants.iter().filter(|grant| grant.in_settings) {
+        let is_known = machines.iter().any(|machine| machine.name.eq_ignore_ascii_case(who));
+        if !is_known && who != "all" && !who.starts_with(PERSON) {
+            out.warning(&format!("agentRights in settings.json names {who}, which is no machine"));
+        }
+        for folder in terms.folders.iter().filter(|folder| !Path::new(folder).is_dir()) {
+            out.warning(&format!(
+                "agentRights in settings.json names {folder}, which is no folder"
+            ));
+        }
+    }
+}
+
 /// Shows what one may do on other machines, and whom one can let in there.
 pub(super) fn show_elsewhere(machines: &[AgentMachine], out: &mut Out) {
     for there in machines.iter().filter(|machine| !machine.is_this) {
@@ -135,7 +152,7 @@ async fn grant(
     // A node that was not started again since the upgrade knows only this one.
     let list: GrantList = match RightsRequest::from(plain.clone()) == request {
         true => node.post(PATH_GRANTS, &plain).await?,
-        false => node.post(PATH_RIGHTS, &request).await?,
+        false => node.post(PATH_RIGHTS, &request).await.map_err(too_old)?,
     };
     if out.is_json() {
         out.value(&list);
@@ -144,8 +161,29 @@ async fn grant(
     } else {
         let place = machine.on.as_ref().map(|name| format!("on {name}"));
         show(&list, place.as_deref().unwrap_or("here"), out);
+        let stays = |it: &Grant| it.in_settings && it.who.eq_ignore_ascii_case(request.who.trim());
+        if list.grants.iter().any(stays) {
+            out.warning("what agentRights gives stays: change settings.json, then `nexus restart`");
+        }
     }
     Ok(Exit::Done)
+}
+
+/// Returns the whole path of a folder of this machine; shells leave a `~` in quotes as it is.
+fn whole(folder: String) -> String {
+    let in_home = Path::new(&folder).strip_prefix("~").ok().zip(config::home().ok());
+    let path = in_home.map_or_else(|| PathBuf::from(&folder), |(below, home)| home.join(below));
+    std::path::absolute(path).map_or(folder, |path| path.display().to_string())
+}
+
+/// Says what to do if the node lacks the path.
+fn too_old(error: ClientError) -> Failure {
+    let mut error = error.into_api_error(None);
+    if error.message.contains(PATH_RIGHTS) && error.code == ErrorCode::NotFound {
+        "the node runs an older nexus than this one: type `nexus restart` first"
+            .clone_into(&mut error.message);
+    }
+    error.into()
 }
 
 fn rights(word: &str) -> Result<Chosen, String> {

@@ -2,7 +2,8 @@
 //!
 //! The notes are lines of JSON in a file that only the user reads. They have the beginning and the
 //! hash of a message, and nothing that an agent said. Each order is noted; a look or a refusal that
-//! comes again is noted once in a while, or an open page would push everything else out.
+//! comes again is noted once in a while, and a machine has only so many of them, or it could push
+//! everything else out.
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
@@ -12,22 +13,23 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use data_encoding::HEXLOWER;
-use nexus_contract::agents::Run;
+use nexus_contract::agents::{AgentKind, Run};
 use nexus_contract::audit::AuditEntry;
 use nexus_contract::coding::CodingError;
 use nexus_contract::limits::FOLDER_CHARS_MAX;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-use super::Question;
+use super::{Question, Step};
 use crate::service::time;
 
 /// How long the file gets; then it takes the place of the one before it.
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// For how long the same look or refusal is not noted again, in milliseconds.
 const AGAIN_MILLIS: u64 = 600_000;
-/// How many of them are remembered; beyond that, all are noted anew.
-const RECENT_MAX: usize = 1_000;
+/// How many looks and how many refusals of one machine are noted in that time.
+const LOOKS_MAX: usize = 200;
+const REFUSALS_MAX: usize = 20;
 /// How much is noted of a session's id, of a message, and of other names.
 const SESSION_CHARS: usize = 12;
 const TEXT_CHARS: usize = 100;
@@ -53,9 +55,12 @@ impl Audit {
     pub(super) fn note(&self, entry: AuditEntry, now: u64) {
         let mut recent = nexus_rt::lock(&self.recent);
         if entry.action != END && !(entry.outcome == OK && is_order(&entry)) {
-            let is_full = recent.len() >= RECENT_MAX;
-            recent.retain(|_, at| !is_full && now.abs_diff(*at) < AGAIN_MILLIS);
-            if recent.contains_key(&entry) {
+            recent.retain(|_, at| now.abs_diff(*at) < AGAIN_MILLIS);
+            let is_look = entry.outcome == OK;
+            let is_alike =
+                |it: &&AuditEntry| it.from == entry.from && (it.outcome == OK) == is_look;
+            let most = if is_look { LOOKS_MAX } else { REFUSALS_MAX };
+            if recent.contains_key(&entry) || recent.keys().filter(is_alike).count() >= most {
                 return;
             }
             recent.insert(entry.clone(), now);
@@ -97,7 +102,8 @@ const END: &str = "end";
 
 /// Returns whether a note is about something that changes what agents do, or who may use them.
 pub(super) fn is_order(entry: &AuditEntry) -> bool {
-    ["send", "stop", "interrupt", "answer", "admit"].contains(&entry.action.as_str())
+    ["send", "stop", "interrupt", "answer", "admit", "leave", "arrive"]
+        .contains(&entry.action.as_str())
 }
 
 /// Returns what is noted of a question, without who asks and what comes of it.
@@ -113,7 +119,10 @@ pub(super) fn of_question(question: &Question) -> Option<AuditEntry> {
         Question::Sessions(_) => of("sessions"),
         Question::Search { .. } => of("search"),
         Question::Usage { .. } => of("usage"),
-        Question::Move(_) => of("move"),
+        Question::Move(step) => {
+            let (action, session) = of_step(step);
+            session.map_or_else(|| of(action), |(agent, id)| about(action, agent.id(), id))
+        }
         Question::Approval { .. } => of("question"),
         Question::Choose { .. } => of("answer"),
         Question::Session { agent, id, .. } => about("session", agent.id(), id),
@@ -136,6 +145,24 @@ pub(super) fn of_question(question: &Question) -> Option<AuditEntry> {
     })
 }
 
+/// Returns what a step of a move is called here, and its session.
+fn of_step(step: &Step) -> (&'static str, Option<(AgentKind, &str)>) {
+    match step {
+        Step::Leave { agent, id } => ("leave", Some((*agent, id))),
+        Step::TakeCopy { agent, id, .. } => ("arrive", Some((*agent, id))),
+        Step::Take { packed, .. } => {
+            ("arrive", Some((packed.manifest.agent, &packed.manifest.session)))
+        }
+        Step::Keep { session, .. } => ("copy", Some((session.agent, &session.id))),
+        Step::Copy { agent, id, .. } | Step::Drop { agent, id } => ("copy", Some((*agent, id))),
+        Step::Pack { agent, id, .. }
+        | Step::Stay { agent, id }
+        | Step::Await { agent, id, .. }
+        | Step::Awaited { agent, id } => ("move", Some((*agent, id))),
+        Step::Copies | Step::Know(_) => ("move", None),
+    }
+}
+
 /// Adds what has come of a question.
 pub(super) fn answered(mut entry: AuditEntry, answer: &Result<Value, CodingError>) -> AuditEntry {
     let text = |value: Option<&Value>| value.and_then(Value::as_str).unwrap_or_default().to_owned();
@@ -144,6 +171,7 @@ pub(super) fn answered(mut entry: AuditEntry, answer: &Result<Value, CodingError
             (entry.run, entry.workspace) = (text(run.get("id")), text(run.get("workspace")));
             OK.to_owned()
         }
+        Ok(answer) if answer.get("stopped") == Some(&Value::Bool(false)) => "idle".to_owned(),
         Ok(_) => OK.to_owned(),
         Err(error) => text(error.to_json().get("code")),
     };
@@ -213,6 +241,17 @@ mod tests {
         let outcomes: Vec<_> = audit.last(9).into_iter().map(|entry| entry.outcome).collect();
         assert_eq!(outcomes, ["not_allowed", "ok", "ok", "not_allowed", "ok"]);
         assert_eq!(fs::metadata(&audit.file).unwrap().permissions().mode() & 0o777, 0o600);
+    }
+
+    #[test]
+    fn a_flood_of_refusals_hides_neither_orders_nor_other_machines() {
+        let folder = tempfile::tempdir().unwrap();
+        let (audit, no) =
+            (Audit::new(folder.path()), Err(CodingError::new(Reason::NotAllowed, "")));
+        (0..500).for_each(|number| audit.note(sent(&number.to_string(), &no), 0));
+        audit.note(AuditEntry { from: "other".into(), ..sent("x", &no) }, 0);
+        audit.note(sent("x", &Ok(json!({}))), 0);
+        assert_eq!(audit.last(999).len(), REFUSALS_MAX + 2);
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! A person's yes before a conversation has an agent do something, or stop (`confirmOrders`).
 //!
 //! What a conversation has read may have talked it into that. The question is an approval like any
-//! other. A call cannot wait as long as people take, so the answer is kept for the same call again.
+//! other, and a yes does what it says. A call cannot wait as long as people take, so what has come
+//! of it is kept for the same call again.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -9,23 +10,31 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nexus_agents::runs::{Answers as _, Asked, Decision};
+use nexus_contract::ApiError;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::coding::{CodingError, Reason};
-use nexus_contract::steering::{Action, CodingAgents, CodingAgentsInput};
+use nexus_contract::steering::{Action, CodingAgents, CodingAgentsInput, CodingAgentsOutput};
 use nexus_contract::tool::Tool as _;
 use serde_json::json;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout};
 
 use super::Agents;
 use super::asked::People;
 
-/// How long a question stands, and its answer counts.
+/// How long a question stands.
 const STANDS: Duration = Duration::from_secs(600);
-/// How long a call waits for the answer.
+/// How long after it was asked it is known what has come of it.
+const KEPT: Duration = Duration::from_secs(1_200);
+/// How long a call waits for that.
 const WAIT: Duration = Duration::from_secs(8);
 /// How many questions and answers there are at most; further orders are refused.
 const KEPT_MAX: usize = 32;
+
+const NOT_YET: &str = "Not done yet: a person is asked under \"Needs you\" for ten minutes, and it \
+                       is done when they say yes. The same call again says what has come of it.";
+
+type Outcome = Result<CodingAgentsOutput, ApiError>;
 
 /// What people were asked, by the words of the question.
 #[derive(Debug, Default)]
@@ -33,74 +42,81 @@ pub(super) struct Consents(Mutex<BTreeMap<String, Consent>>);
 
 #[derive(Debug)]
 struct Consent {
-    until: Instant,
-    answer: watch::Receiver<Option<Decision>>,
-    /// The call that has used the yes, if one has: only the same one may have it again.
-    used_by: Option<Option<String>>,
+    asked: Instant,
+    outcome: watch::Receiver<Option<Outcome>>,
+    /// The call that was told the outcome, if one was: any other one is a new order.
+    told: Option<Option<String>>,
 }
 
 impl Agents {
-    /// Returns when a person has allowed this call, if the settings want that.
-    pub(super) async fn confirm(
+    /// Does a call of the tool; first asks a person, if the settings want that for such a call.
+    pub(super) async fn act_with_consent(
         self: &Arc<Self>,
         by: &str,
         request: Option<&str>,
-        input: &CodingAgentsInput,
-    ) -> Result<(), CodingError> {
-        let Some(consents) = &self.consents else { return Ok(()) };
-        let Some(words) = sentence(by, input, &self.name()) else { return Ok(()) };
-        let is_free = |consent: &Consent| match &consent.used_by {
-            Some(user) => request.is_some() && user.as_deref() == request,
-            None => true,
+        input: CodingAgentsInput,
+    ) -> Outcome {
+        let words = sentence(by, &input, &self.name());
+        let Some((consents, words)) = self.consents.as_ref().zip(words) else {
+            return super::tool::act(self, by, request, input).await;
         };
-        let mut answer = {
+        let action = input.action;
+        let is_same = |consent: &Consent| {
+            consent.told.as_ref().is_none_or(|told| request.is_some() && told.as_deref() == request)
+        };
+        let mut outcome = {
             let mut all = nexus_rt::lock(&consents.0);
-            all.retain(|_, consent| consent.until > Instant::now());
-            match all.get(&words).filter(|consent| is_free(consent)) {
-                Some(consent) => consent.answer.clone(),
-                None if all.len() >= KEPT_MAX && !all.contains_key(&words) => {
-                    let text = "people were asked too much in the last minutes: try again later";
-                    return Err(CodingError::new(Reason::Busy, text));
-                }
-                None => {
-                    let consent = self.ask_people(by, input, &words);
-                    let answer = consent.answer.clone();
-                    all.insert(words.clone(), consent);
-                    answer
-                }
+            all.retain(|known, it| it.asked.elapsed() < KEPT && (*known != words || is_same(it)));
+            if all.len() >= KEPT_MAX && !all.contains_key(&words) {
+                let text = "people were asked too much in the last minutes: try again later";
+                return Err(CodingError::new(Reason::Busy, text).into());
             }
+            let ask = || self.ask_people(by, request, input, &words);
+            all.entry(words.clone()).or_insert_with(ask).outcome.clone()
         };
-        // Without an answer in time, the caller is told to come again.
-        timeout(WAIT, answer.wait_for(Option::is_some)).await.ok();
-        let decision = answer.borrow().clone();
-        let mut all = nexus_rt::lock(&consents.0);
-        let text = match (decision, all.get_mut(&words).filter(|consent| is_free(consent))) {
-            (Some(Decision::Allow(_)), Some(consent)) => {
-                consent.used_by = Some(request.map(str::to_owned));
-                return Ok(());
-            }
-            (Some(Decision::Deny(why)), _) => why,
-            _ => "a person has to allow this first, and is asked under \"Needs you\" for ten \
-                  minutes: call again with the same arguments when they have"
-                .to_owned(),
+        let came = timeout(WAIT, outcome.wait_for(Option::is_some)).await;
+        let Some(outcome) = came.ok().and_then(|came| came.ok()?.clone()) else {
+            return Ok(CodingAgentsOutput {
+                action,
+                note: Some(NOT_YET.into()),
+                ..Default::default()
+            });
         };
-        Err(CodingError::new(Reason::NotAllowed, text))
+        if let Some(consent) = nexus_rt::lock(&consents.0).get_mut(&words) {
+            consent.told = Some(request.map(str::to_owned));
+        }
+        outcome
     }
 
-    fn ask_people(self: &Arc<Self>, by: &str, input: &CodingAgentsInput, words: &str) -> Consent {
+    fn ask_people(
+        self: &Arc<Self>,
+        by: &str,
+        request: Option<&str>,
+        input: CodingAgentsInput,
+        words: &str,
+    ) -> Consent {
         // The question is shown with the session that asks, if that is one.
         let (agent, session_id) = super::usage::session(by)
             .unwrap_or_else(|| (input.agent.unwrap_or(AgentKind::Claude), by.to_owned()));
-        let (tool, input) = (CodingAgents::NAME.to_owned(), json!({"command": words}));
-        let asked = Asked { agent, session_id, folder: PathBuf::new(), tool, input };
+        let (tool, wish) = (CodingAgents::NAME.to_owned(), json!({"command": words}));
+        let asked = Asked { agent, session_id, folder: PathBuf::new(), tool, input: wish };
         let asking = People(Arc::downgrade(self)).answer(asked);
-        let ((tell, answer), token) = (watch::channel(None), self.jobs.token());
-        let until = Instant::now() + STANDS;
+        let (agents, by, request) = (Arc::clone(self), by.to_owned(), request.map(str::to_owned));
+        let work = async move {
+            let why = match timeout(STANDS, asking).await {
+                Ok(Decision::Allow(_)) => {
+                    return super::tool::act(&agents, &by, request.as_deref(), input).await;
+                }
+                Ok(Decision::Deny(why)) => why,
+                Err(_elapsed) => "nobody has allowed this in time, and nothing was done".to_owned(),
+            };
+            Err(CodingError::new(Reason::NotAllowed, why).into())
+        };
+        let ((tell, outcome), token) = (watch::channel(None), self.jobs.token());
         self.jobs.spawn("coding consent", async move {
-            let decision = token.run_until_cancelled(timeout_at(until, asking)).await;
-            tell.send_replace(decision.and_then(Result::ok));
+            tell.send_replace(Box::pin(token.run_until_cancelled(work)).await);
         });
-        Consent { until, answer, used_by: None }
+        Consent { asked: Instant::now(), outcome, told: None }
     }
 }
 

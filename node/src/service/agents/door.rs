@@ -4,10 +4,8 @@
 //! machine says so; that is in the log, under this machine's name, or in its settings. Who is not
 //! allowed yet becomes a question on this machine's pages; silence is no.
 
-use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::sync::Arc;
 
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::{CodingError, Reason};
@@ -16,20 +14,13 @@ use nexus_domain::command::agents::Who;
 use nexus_domain::{NodeId, agents};
 use nexus_raft::Cluster;
 use nexus_rt::Clock;
-use tokio::time::Instant;
 
 use super::Asker;
 use super::grants::{ALL, of_log};
 use super::lending::Lent;
 use super::rights::Rights;
+use super::wishes::{Wish, Wishes};
 use crate::service::conversations::Machines;
-
-/// How long a question stays after it was last asked.
-const ASKS: Duration = Duration::from_secs(120);
-/// How long a no lasts before the question may come again.
-const NO: Duration = Duration::from_secs(600);
-/// How many questions there are at most; others are refused without one.
-const QUESTIONS_MAX: usize = 50;
 
 /// Who may see and steer the agents of this machine.
 #[derive(Debug)]
@@ -40,22 +31,8 @@ pub(crate) struct Door {
     pub(super) settled: Vec<(String, Terms)>,
     /// What is allowed for a while.
     pub(super) lent: Lent,
-    asked: Mutex<BTreeMap<Wish, Word>>,
-}
-
-/// What somebody wants.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Wish {
-    node: NodeId,
-    by: String,
-    access: Access,
-}
-
-/// Whether somebody has said no, and until when it is kept.
-#[derive(Debug, Clone, Copy)]
-struct Word {
-    is_no: bool,
-    until: Instant,
+    /// Who has asked for more.
+    pub(super) wishes: Wishes,
 }
 
 impl Door {
@@ -66,7 +43,7 @@ impl Door {
         data: &Path,
         settled: Vec<(String, Terms)>,
     ) -> Self {
-        Self { cluster, clock, settled, lent: Lent::open(data), asked: Mutex::default() }
+        Self { cluster, clock, settled, lent: Lent::open(data), wishes: Wishes::default() }
     }
 
     /// Returns what somebody may do here now.
@@ -113,7 +90,7 @@ impl Door {
         let (access, verb) =
             if missing == Access::Read { (missing, "see") } else { (Access::Steer, "steer") };
         let wish = Wish { node: asker.node, by: asker.by.to_owned(), access };
-        let refused = match self.is_refused(&wish, asker.insists) {
+        let refused = match self.wishes.is_refused(&wish, asker.insists) {
             true => format!("whoever uses {here} does not let you {verb} its coding agents"),
             false if !asker.insists => format!("{here} has not let you {verb} its coding agents"),
             false => format!(
@@ -144,54 +121,19 @@ impl Door {
         name.unwrap_or_else(|_unreadable| format!("node {node}"))
     }
 
-    /// Returns whether somebody has said no; if nobody has said anything, it is asked.
-    fn is_refused(&self, wish: &Wish, insists: bool) -> bool {
-        let mut asked = nexus_rt::lock(&self.asked);
-        let now = Instant::now();
-        asked.retain(|_, word| word.until > now);
-        if let Some(word) = asked.get_mut(wish) {
-            if !word.is_no && insists {
-                word.until = now + ASKS;
-            }
-            return word.is_no;
-        }
-        if insists && asked.len() < QUESTIONS_MAX {
-            asked.insert(wish.clone(), Word { is_no: false, until: now + ASKS });
-        }
-        false
-    }
-
     /// Returns who asks, and was not answered yet.
     pub(crate) fn questions(&self) -> Vec<GrantQuestion> {
-        let now = Instant::now();
-        let asked = nexus_rt::lock(&self.asked).clone();
-        let open = asked.into_iter().filter(|(_, word)| !word.is_no && word.until > now);
-        open.map(|(wish, _)| GrantQuestion {
-            machine: self.name(wish.node),
-            by: wish.by,
-            access: wish.access,
-        })
-        .collect()
+        let named =
+            |Wish { node, by, access }| GrantQuestion { machine: self.name(node), by, access };
+        self.wishes.open().into_iter().map(named).collect()
     }
 
     /// Says no to a question, for a while.
     pub(crate) fn refuse(&self, question: &GrantQuestion) {
-        let until = Instant::now() + NO;
         let members = self.cluster.local_status().members;
         if let Some(member) = members.iter().find(|member| member.name == question.machine) {
             let (node, by, access) = (member.id, question.by.clone(), question.access);
-            nexus_rt::lock(&self.asked)
-                .insert(Wish { node, by, access }, Word { is_no: true, until });
+            self.wishes.refuse(Wish { node, by, access });
         }
-    }
-
-    /// Forgets the questions of those about whom something was decided.
-    pub(super) fn forget(&self, who: &Who) {
-        let concerns = |wish: &Wish| match who {
-            Who::Everybody => true,
-            Who::Member(node) => wish.node == *node,
-            Who::Person(person) => wish.by == *person,
-        };
-        nexus_rt::lock(&self.asked).retain(|wish, _| !concerns(wish));
     }
 }

@@ -79,13 +79,11 @@ impl Service {
         request_id: Option<&str>,
     ) -> Result<GrantList, ApiError> {
         let (who, terms) = (self.who(&request.who)?, resolved(request.terms())?);
-        match request.seconds {
-            Some(seconds) => self.lend(by, &who, &terms, seconds, request_id).await?,
-            None => {
-                self.write_grant(by, &who, &terms, request_id).await?;
-                self.agents.door.lent.set(&who, None);
-            }
+        if terms.rights.is_empty() && request.seconds.is_some() {
+            let text = "seconds: only rights can be given for a while; name some";
+            return Err(ApiError::new(ErrorCode::InvalidArguments, text));
         }
+        self.change_rights(by, &who, &terms, request.seconds, request_id).await?;
         self.agents.stop_forbidden().await;
         self.grants()
     }
@@ -102,7 +100,7 @@ impl Service {
         let call =
             Call { request_id, id_is_optional: true, ..Call::new("nexus agents allow", caller) };
         self.propose(&call, Command::Agents(command(who.clone(), terms))).await?;
-        self.agents.door.forget(who);
+        self.agents.door.wishes.forget(who);
         Ok(())
     }
 
@@ -169,7 +167,7 @@ fn resolved(mut terms: Terms) -> Result<Terms, ApiError> {
     for folder in &mut terms.folders {
         let whole = Some(Path::new(folder)).filter(|path| path.is_absolute() && path.is_dir());
         let real = whole.and_then(|path| path.canonicalize().ok()?.to_str().map(str::to_owned));
-        let text = || format!("folders: {folder:?} is none on that machine; give a whole path");
+        let text = || format!("folders: there is no folder {folder:?}; give the whole path of one");
         *folder = real.ok_or_else(|| invalid(text()))?;
     }
     terms.folders.sort();

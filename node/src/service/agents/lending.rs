@@ -30,10 +30,12 @@ const LOOK: Duration = Duration::from_secs(30);
 pub(super) struct Lent {
     all: Notebook<BTreeMap<String, Loan>>,
     changed: Notify,
+    /// Held while rights change, so that the end of a loan undoes nothing that came later.
+    changing: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Loan {
+struct Loan {
     /// Until when, milliseconds since 1970.
     until: u64,
     /// What they may do afterwards, as before.
@@ -63,7 +65,8 @@ impl Loan {
 impl Lent {
     /// Reads what was lent before the last stop.
     pub(super) fn open(folder: &Path) -> Self {
-        Self { all: Notebook::open(folder.join("lent.json")), changed: Notify::new() }
+        let all = Notebook::open(folder.join("lent.json"));
+        Self { all, changed: Notify::new(), changing: tokio::sync::Mutex::default() }
     }
 
     /// Returns until when something is lent to somebody.
@@ -77,7 +80,7 @@ impl Lent {
     }
 
     /// Notes a loan, or its end.
-    pub(super) fn set(&self, who: &Who, loan: Option<Loan>) {
+    fn set(&self, who: &Who, loan: Option<Loan>) {
         match loan {
             Some(loan) => {
                 self.all.change(|all| all.insert(key(who), loan));
@@ -92,10 +95,10 @@ impl Lent {
         self.all.read().get(&key(who)).cloned()
     }
 
-    fn over(&self, now: u64) -> Vec<(Who, Loan)> {
+    fn over(&self, now: u64) -> Vec<Who> {
         let all = self.all.read();
         let over = all.iter().filter(|(_, loan)| loan.until <= now);
-        over.filter_map(|(key, loan)| Some((of_key(key)?, loan.clone()))).collect()
+        over.filter_map(|(key, _)| of_key(key)).collect()
     }
 
     /// Returns how long it is until the next one ends.
@@ -106,32 +109,30 @@ impl Lent {
 }
 
 impl Service {
-    /// Allows somebody something for a while.
-    pub(super) async fn lend(
+    /// Has somebody's rights be these, for a while or for good.
+    pub(super) async fn change_rights(
         &self,
         by: &str,
         who: &Who,
         terms: &Terms,
-        seconds: u32,
+        seconds: Option<u32>,
         request_id: Option<&str>,
     ) -> Result<(), ApiError> {
-        if terms.rights.is_empty() {
-            let text = "seconds: only rights can be given for a while; name some";
-            return Err(ApiError::new(ErrorCode::InvalidArguments, text));
-        }
         let (lent, own) = (&self.agents.door.lent, self.cluster.node());
+        let _one_at_a_time = lent.changing.lock().await;
         let allowed = self.cluster.read_local(|view| agents::permits(view, own));
-        let allowed = allowed.map_err(errors::read_failed)?;
+        let lasting = allowed.map_err(errors::read_failed)?.get(who).map(of_log);
         let earlier = lent.get(who);
-        let before = earlier.as_ref().map(Loan::before).or_else(|| allowed.get(who).map(of_log));
-        // It is noted first: whatever happens next, it is taken back.
-        let until = self.clock.wall_millis().saturating_add(u64::from(seconds) * 1_000);
-        lent.set(who, Some(Loan { until, before: before.map(Before::Terms), by: by.to_owned() }));
-        self.write_grant(by, who, terms, request_id).await.inspect_err(|error| {
-            if error.code != ErrorCode::UnknownOutcome {
-                lent.set(who, earlier);
-            }
-        })
+        let until = seconds.map(|seconds| self.clock.wall_millis() + u64::from(seconds) * 1_000);
+        let (meanwhile, afterwards) = loans(earlier.as_ref(), lasting, (terms, until), by);
+        lent.set(who, meanwhile);
+        let written = self.write_grant(by, who, terms, request_id).await;
+        match &written {
+            Ok(()) => lent.set(who, afterwards),
+            Err(error) if error.code == ErrorCode::UnknownOutcome => {}
+            Err(_) => lent.set(who, earlier),
+        }
+        written
     }
 
     /// Writes what other machines have decided for this one, and takes back what was lent whenever
@@ -144,8 +145,8 @@ impl Service {
                 let now = self.clock.wall_millis();
                 let end = lent.next_end(now).filter(|end| *end < LOOK);
                 let next = end.map_or_else(|| next_beat(LOOK), |end| Instant::now() + end);
-                for (who, loan) in lent.over(now) {
-                    Box::pin(self.take_back(&who, &loan)).await;
+                for who in lent.over(now) {
+                    Box::pin(self.take_back(&who)).await;
                 }
                 self.agents.mark_taken_over();
                 // Either is a reason to look again.
@@ -156,20 +157,44 @@ impl Service {
         Box::pin(token.run_until_cancelled(both)).await;
     }
 
-    async fn take_back(&self, who: &Who, loan: &Loan) {
+    async fn take_back(&self, who: &Who) {
         self.agents.stop_forbidden().await;
         let lent = &self.agents.door.lent;
+        let _one_at_a_time = lent.changing.lock().await;
+        let now = self.clock.wall_millis();
+        let Some(loan) = lent.get(who).filter(|loan| loan.until <= now) else { return };
         match self.write_grant(&loan.by, who, &loan.before(), None).await {
             // Without a majority it is tried again.
             Err(error) if error.code != ErrorCode::InvalidArguments => {
                 tracing::warn!(%error, "what was allowed for a while is still in the log");
             }
             // One that has left the cluster took its rights along.
-            Ok(()) | Err(_) if lent.until(who) == Some(loan.until) => lent.set(who, None),
-            // It was lent anew meanwhile.
-            Ok(()) | Err(_) => {}
+            Ok(()) | Err(_) => lent.set(who, None),
         }
     }
+}
+
+/// Returns what is noted while new terms are written to the log, and what when they are there.
+///
+/// The first is right whether or not the write arrives: nothing lent lasts longer than it was to,
+/// and nothing that was taken back returns.
+fn loans(
+    earlier: Option<&Loan>,
+    in_log: Option<Terms>,
+    (terms, until): (&Terms, Option<u64>),
+    by: &str,
+) -> (Option<Loan>, Option<Loan>) {
+    let loan = |until, before: Option<Terms>| Loan {
+        until,
+        before: before.map(Before::Terms),
+        by: by.to_owned(),
+    };
+    let Some(until) = until else {
+        return (earlier.map(|earlier| loan(earlier.until, Some(terms.clone()))), None);
+    };
+    let before = earlier.map(Loan::before).or(in_log);
+    let sooner = earlier.map_or(until, |earlier| earlier.until.min(until));
+    (Some(loan(sooner, before.clone())), Some(loan(until, before)))
 }
 
 fn key(who: &Who) -> String {
@@ -204,12 +229,27 @@ mod tests {
         let lent = Lent::open(folder.path());
         guests.iter().zip([50, 55, 70]).for_each(|(who, until)| lent.set(who, loan(until)));
         let lent = Lent::open(folder.path());
-        let over: Vec<_> = lent.over(60).into_iter().map(|(who, _)| who).collect();
+        let over = lent.over(60);
         assert_eq!((&over[..], lent.next_end(60)), (&guests[..2], Some(Duration::from_millis(10))));
         assert_eq!(lent.instead(&guests[0], 49), None);
         assert_eq!(lent.instead(&guests[0], 50).as_ref(), Some(&before));
         lent.set(&guests[0], None);
         assert_eq!(Lent::open(folder.path()).until(&guests[0]), None);
+    }
+
+    #[test]
+    fn a_write_that_may_be_lost_prolongs_no_loan_and_brings_back_nothing_that_was_denied() {
+        let (read, steer) = (Terms::from(Access::Read), Terms::from(Access::Steer));
+        let shown = |(meanwhile, afterwards): (Option<Loan>, Option<Loan>)| {
+            [meanwhile, afterwards].map(|loan| loan.map(|loan| (loan.until, loan.before())))
+        };
+        let (_, hour) = loans(None, Some(read.clone()), (&steer, Some(60)), "anna");
+        let next =
+            |terms, until| shown(loans(hour.as_ref(), Some(steer.clone()), (terms, until), "anna"));
+        assert_eq!(next(&read, Some(900)), [Some((60, read.clone())), Some((900, read.clone()))]);
+        let nothing = Terms::default();
+        assert_eq!(next(&nothing, None), [Some((60, Terms::default())), None]);
+        assert_eq!(shown(loans(None, None, (&steer, None), "anna")), [None, None]);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use nexus_agents::sessions::{self, Page, Sessions};
+use nexus_agents::sessions::{self, Page, Sessions, Visible};
 use nexus_contract::agents::{
     AgentKind, Changes, Hit, Run, RunStatus, Session, SessionStatus, Transcript,
 };
@@ -71,13 +71,13 @@ impl Agents {
                     None => Vec::new(),
                 };
                 let run = self.runs.get(&id).ok_or_else(|| no_run(&id))?;
-                self.check_run(asker, Access::Read, &run).await?;
+                self.check_run(asker, Access::Read, &run)?;
                 json(&Followed { run, events })
             }
             Question::Send { id, order } => json(&self.take_order(asker, id, order).await?),
             Question::Approval { id } => json(&self.approvals.contents(&id).unwrap_or_default()),
             Question::Choose { id, answers } => json(&self.approvals.keep(&id, asker.by, answers)?),
-            Question::Stop { run } => json(&self.stop(asker, &run).await?),
+            Question::Stop { run } => json(&self.stop(asker, &run)?),
             Question::Interrupt { agent, id, close } => {
                 json(&self.stop_turn(asker, agent, id, close).await?)
             }
@@ -101,12 +101,9 @@ impl Agents {
     }
 
     async fn overview(&self, asker: Asker<'_>, rights: Rights, fresh: bool) -> AgentsView {
-        let mut runs = Vec::new();
-        for run in self.runs.list(usize::MAX) {
-            if runs.len() < RUNS && self.reaches(asker, &rights, Access::Read, &run).await {
-                runs.push(shortened(run));
-            }
-        }
+        let runs = self.runs.list(usize::MAX).into_iter();
+        let runs = runs.filter(|run| reaches(asker, &rights, Access::Read, run));
+        let runs = runs.take(RUNS).map(shortened).collect();
         let (agents, endpoints) = (self.programs.agents(fresh).await, self.endpoint_views());
         let requests = self.guests_for(asker);
         AgentsView { agents, endpoints, runs, may: rights.0, requests, device: None }
@@ -127,26 +124,15 @@ impl Agents {
     }
 
     /// Checks that somebody has a right with a run now.
-    async fn check_run(
-        &self,
-        asker: Asker<'_>,
-        access: Access,
-        run: &Run,
-    ) -> Result<(), CodingError> {
+    fn check_run(&self, asker: Asker<'_>, access: Access, run: &Run) -> Result<(), CodingError> {
         let rights = self.door.check(asker, &[access, Access::Send])?;
-        let is_covered = self.reaches(asker, &rights, access, run).await;
+        let is_covered = reaches(asker, &rights, access, run);
         if is_covered { Ok(()) } else { Err(self.door.beyond(asker, &rights, access)) }
     }
 
-    /// Returns whether rights reach a run: who may send also follows and stops their own.
-    async fn reaches(&self, asker: Asker<'_>, rights: &Rights, access: Access, run: &Run) -> bool {
-        rights.covers(access, run.agent, &run.workspace)
-            || (rights.has(Access::Send) && self.has_ordered(asker, &run.id).await)
-    }
-
-    async fn stop(&self, asker: Asker<'_>, id: &str) -> Result<Stopped, CodingError> {
+    fn stop(&self, asker: Asker<'_>, id: &str) -> Result<Stopped, CodingError> {
         let Some(run) = self.runs.get(id) else { return Ok(Stopped { stopped: false }) };
-        self.check_run(asker, Access::Stop, &run).await?;
+        self.check_run(asker, Access::Stop, &run)?;
         if run.by != asker.by && !asker.is_person() {
             let text = "somebody else has begun this run: only people may stop it";
             return Err(CodingError::new(Reason::NotAllowed, text));
@@ -196,15 +182,16 @@ impl Agents {
     }
 
     async fn list(&self, rights: Rights, wanted: Wanted) -> Result<Vec<Session>, CodingError> {
-        let (id, limit) = (wanted.id.map(|id| self.written_as(id)), wanted.limit);
+        let id = wanted.id.map(|id| self.written_as(id));
         let wanted = sessions::Wanted {
             agent: wanted.agent,
             workspace: wanted.workspace.map(PathBuf::from),
-            limit: looked_at(&rights, limit),
+            limit: wanted.limit.min(SESSIONS_MAX),
         };
         let list = move |all: &Sessions, now| {
-            let found = all.list_named(own_part(id.as_deref()), &wanted, now);
-            readable(found, &rights, limit, |session| session)
+            let visible: Visible<'_> = &|agent, folder| rights.covers(Access::Read, agent, folder);
+            let visible = Some(visible).filter(|_| !rights.has_everywhere(Access::Read));
+            all.list_named(own_part(id.as_deref()), &wanted, visible, now)
         };
         let mut found = self.look(list).await?;
         self.note_present(found.iter_mut().collect()).await?;
@@ -219,8 +206,8 @@ impl Agents {
         limit: usize,
     ) -> Result<Vec<Hit>, CodingError> {
         let search = move |all: &Sessions, now| {
-            let found = all.search(&words, agent, looked_at(&rights, limit), now);
-            readable(found, &rights, limit, |hit| &hit.session)
+            let visible: Visible<'_> = &|agent, folder| rights.covers(Access::Read, agent, folder);
+            all.search_visible(&words, agent, limit.min(SESSIONS_MAX), visible, now)
         };
         let mut hits = self.look(search).await?;
         self.note_present(hits.iter_mut().map(|hit| &mut hit.session).collect()).await?;
@@ -285,21 +272,10 @@ impl Agents {
     }
 }
 
-/// Returns how many sessions to look at for a list of so many: some may be none to show.
-fn looked_at(rights: &Rights, limit: usize) -> usize {
-    if rights.has_everywhere(Access::Read) { limit.min(SESSIONS_MAX) } else { usize::MAX }
-}
-
-/// Returns the first of what was found in sessions that somebody may read.
-fn readable<T>(
-    mut found: Vec<T>,
-    rights: &Rights,
-    limit: usize,
-    session: impl Fn(&T) -> &Session,
-) -> Vec<T> {
-    found.retain(|it| rights.covers(Access::Read, session(it).agent, &session(it).workspace));
-    found.truncate(limit.min(SESSIONS_MAX));
-    found
+/// Returns whether rights reach a run: who may send also follows and stops their own.
+fn reaches(asker: Asker<'_>, rights: &Rights, access: Access, run: &Run) -> bool {
+    let is_own = run.from_node == Some(asker.node) && run.by == asker.by;
+    (is_own && rights.has(Access::Send)) || rights.covers(access, run.agent, &run.workspace)
 }
 
 /// Returns an id without the program's name that conversations have before it.

@@ -75,12 +75,11 @@ impl Asked {
 }
 
 impl Agents {
-    /// Returns the machine of this name; `None` if it is this one.
+    /// Returns the machine of this name or id; `None` if it is this one.
     pub(super) fn member(&self, name: Option<&str>) -> Result<Option<MemberStatus>, CodingError> {
         let Some(name) = name.filter(|name| !name.is_empty()) else { return Ok(None) };
         let members = self.cluster.local_status().members;
-        let is_called = |member: &&MemberStatus| member.name.eq_ignore_ascii_case(name);
-        if let Some(member) = members.iter().find(is_called) {
+        if let Some(member) = called(&members, name) {
             return Ok((member.id != self.cluster.node()).then(|| member.clone()));
         }
         let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
@@ -112,20 +111,7 @@ impl Agents {
             // It may have arrived; under the same id it is done once.
             answer = put().await;
         }
-        let answer = answer.map_err(|text| {
-            let reason = if text.contains("older nexus") || text.contains("cannot answer that") {
-                Reason::NotSupported
-            } else {
-                Reason::DeviceOffline
-            };
-            tracing::debug!(name, "no answer about agents: {text}");
-            let why = if reason == Reason::NotSupported {
-                format!("{text}; type `nexus upgrade` there")
-            } else {
-                "try again".to_owned()
-            };
-            CodingError::new(reason, format!("{name} does not answer now: {why}"))
-        })?;
+        let answer = answer.map_err(|text| unanswered(name, &text))?;
         let answer: Result<Value, CodingError> =
             serde_json::from_slice(&answer).map_err(|error| {
                 let text = format!("the answer of {name} cannot be read: {error}");
@@ -155,6 +141,20 @@ impl Agents {
     /// Lists the sessions of all machines, with what each has. Of one that does not answer, there
     /// is what it said last.
     pub(crate) async fn everywhere(self: &Arc<Self>, by: &str, wanted: &Wanted) -> SessionList {
+        self.among(by, wanted, None).await
+    }
+
+    /// Does the same with one machine, if one is named.
+    pub(super) async fn among(
+        self: &Arc<Self>,
+        by: &str,
+        wanted: &Wanted,
+        only: Option<&str>,
+    ) -> SessionList {
+        let mut machines = self.machines();
+        if let Some(name) = only {
+            machines = called(&machines, name).cloned().into_iter().collect();
+        }
         let ask = |member: MemberStatus| async move {
             let name = Some(member.name.as_str());
             let overview = Question::Overview { fresh: false };
@@ -177,7 +177,7 @@ impl Agents {
             (member, said)
         };
         let mut list = SessionList::default();
-        for (member, said) in join_all(self.machines().into_iter().map(ask)).await {
+        for (member, said) in join_all(machines.into_iter().map(ask)).await {
             self.add(&mut list, &member, said, (by, wanted));
         }
         let newest_first = |one: &Session, other: &Session| {
@@ -321,10 +321,37 @@ impl Agents {
     }
 }
 
+fn called<'a>(members: &'a [MemberStatus], name: &str) -> Option<&'a MemberStatus> {
+    let by_name = members.iter().find(|member| member.name.eq_ignore_ascii_case(name));
+    by_name.or_else(|| members.iter().find(|member| name.parse() == Ok(member.id)))
+}
+
+/// Returns the refusal for a machine that has given no answer, by the words for why not.
+fn unanswered(name: &str, text: &str) -> CodingError {
+    tracing::debug!(name, "no answer about agents: {text}");
+    let (reason, why) = match text.contains("older nexus") || text.contains("cannot answer that") {
+        true => (Reason::NotSupported, format!("{text}; type `nexus upgrade` there")),
+        false => (Reason::DeviceOffline, "try again".to_owned()),
+    };
+    CodingError::new(reason, format!("{name} does not answer now: {why}"))
+}
+
 /// Leaves out what stayed behind of sessions that have moved, if they are listed where they go on.
 fn leave_out_moved<T>(found: &mut Vec<T>, session: impl Fn(&T) -> &Session) {
     let key = |found: &T| (session(found).agent, session(found).id.clone());
     let goes_on: BTreeSet<_> =
         found.iter().filter(|found| session(found).moved_to.is_none()).map(key).collect();
     found.retain(|found| session(found).moved_to.is_none() || !goes_on.contains(&key(found)));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_machine_that_lacks_a_question_is_told_from_one_that_is_silent() {
+        let older = unanswered("desk", "it runs nexus 0.4.0, which cannot answer that");
+        assert!(older.code == Reason::NotSupported && older.message.contains("nexus upgrade"));
+        assert_eq!(unanswered("desk", "the connection was lost").code, Reason::DeviceOffline);
+    }
 }

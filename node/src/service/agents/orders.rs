@@ -1,7 +1,7 @@
 //! Orders for the agents of this machine: who may give which, and who has given which run.
 
 use std::collections::VecDeque;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use nexus_contract::agents::{AgentKind, Freedom, Run, Session, SessionStatus};
 use nexus_contract::coding::{CodingError, Reason, SendRequest};
 use nexus_contract::rights::Access;
 use nexus_domain::NodeId;
-use tokio::time::Instant;
 
+use super::copies::key;
 use super::rights::{Rights, needed_for};
 use super::{Agents, Asker, audit, log};
 use crate::service::time;
@@ -30,10 +30,7 @@ const RATE_SPAN: Duration = Duration::from_secs(60);
 pub(super) struct Begun {
     order: String,
     run: String,
-    /// From where it came.
-    node: NodeId,
     by: String,
-    at: Instant,
 }
 
 impl Agents {
@@ -51,60 +48,78 @@ impl Agents {
         if let Some(run) = known.and_then(|known| self.runs.get(&known.run)) {
             return Ok(run);
         }
-        self.check_room(asker, &rights, &begun)?;
+        self.check_room(asker, &rights)?;
         let run = self.send(asker, &rights, order).await?;
-        begun.retain(|known| known.at.elapsed() < RATE_SPAN || self.runs.get(&known.run).is_some());
-        let (node, by, at) = (asker.node, asker.by.to_owned(), Instant::now());
-        remember(&mut begun, Begun { order: id, run: run.id.clone(), node, by, at });
+        begun.retain(|known| self.runs.get(&known.run).is_some());
+        remember(&mut begun, Begun { order: id, run: run.id.clone(), by: asker.by.to_owned() });
         Ok(run)
-    }
-
-    /// Returns whether somebody has ordered a run, from the machine from which they ask.
-    pub(super) async fn has_ordered(&self, asker: Asker<'_>, run: &str) -> bool {
-        let is_it =
-            |it: &Begun| it.run == run && (it.node, it.by.as_str()) == (asker.node, asker.by);
-        self.begun.lock().await.iter().any(is_it)
     }
 
     /// Stops the runs that those who have ordered them could not order any more.
     pub(super) async fn stop_forbidden(&self) {
-        let begun = self.begun.lock().await;
-        for Begun { run, node, by, .. } in begun.iter() {
-            let Some(run) = self.runs.get(run).filter(|run| run.ended_at.is_none()) else {
-                continue;
-            };
-            let rights = self.door.rights(Asker { node: *node, by, insists: false });
-            let rights = rights.unwrap_or_default();
+        // An order that was let in before has its run by then.
+        let _no_order = self.begun.lock().await;
+        for (run, rights) in self.of_others() {
             if !rights.covers(needed_for(run.freedom), run.agent, &run.workspace) {
                 self.runs.stop(&run.id);
             }
         }
     }
 
+    /// Checks that a conversation here does not work for a guest, who would come to all that this
+    /// machine may do through it.
+    pub(super) fn check_not_for_guest(&self, caller: &str) -> Result<(), CodingError> {
+        let session = self.presence.session_of(caller);
+        // Only Codex names its conversation in any case.
+        let is_unknown = caller.starts_with("mcp-");
+        let may_be = |run: &Run| {
+            key(run.agent, &run.session_id) == session
+                || (is_unknown && run.agent != AgentKind::Codex)
+        };
+        if self.of_others().any(|(run, rights)| may_be(&run) && !rights.has(Access::Steer)) {
+            let text = "this call may come from an agent that works for a machine with single \
+                        rights here, and such an agent uses no others: go on without them";
+            return Err(CodingError::new(Reason::NotAllowed, text));
+        }
+        Ok(())
+    }
+
+    /// Returns the runs of other machines that have not ended, each with the present rights of
+    /// whoever has ordered it.
+    fn of_others(&self) -> impl Iterator<Item = (Run, Rights)> {
+        let live = self.runs.list(usize::MAX).into_iter().filter(|run| run.ended_at.is_none());
+        live.filter_map(|run| {
+            let asker = Asker { node: run.from_node?, by: &run.by, insists: false };
+            let rights = self.door.rights(asker).unwrap_or_default();
+            Some((run, rights))
+        })
+    }
+
     /// Checks the limits of guests: conversations, and machines that do not steer here. Such a
     /// machine counts as one, whatever names it gives.
-    fn check_room(
-        &self,
-        asker: Asker<'_>,
-        rights: &Rights,
-        begun: &VecDeque<Begun>,
-    ) -> Result<(), CodingError> {
+    fn check_room(&self, asker: Asker<'_>, rights: &Rights) -> Result<(), CodingError> {
         let steers = rights.has(Access::Steer);
         if steers && asker.is_person() {
             return Ok(());
         }
-        let is_own = |it: &&Begun| if steers { it.by == asker.by } else { it.node == asker.node };
-        let own = || begun.iter().filter(is_own);
-        let is_live =
-            |it: &&Begun| self.runs.get(&it.run).is_some_and(|run| run.ended_at.is_none());
-        let text = if own().filter(is_live).count() >= OF_GUEST_MAX {
+        let mut own = self.runs.list(usize::MAX);
+        own.retain(
+            |run| if steers { run.by == asker.by } else { run.from_node == Some(asker.node) },
+        );
+        let lately = own.iter().filter(|run| self.age(run.started_at) < RATE_SPAN);
+        let text = if own.iter().filter(|run| run.ended_at.is_none()).count() >= OF_GUEST_MAX {
             format!("you have {OF_GUEST_MAX} runs there: wait for one, or stop it")
-        } else if !steers && own().filter(|it| it.at.elapsed() < RATE_SPAN).count() >= RATE_MAX {
+        } else if !steers && lately.count() >= RATE_MAX {
             format!("you have begun {RATE_MAX} runs there within a minute: wait a little")
         } else {
             return Ok(());
         };
         Err(CodingError::new(Reason::Busy, text))
+    }
+
+    /// Returns how long ago a time of the records is, or how far ahead after the clock was set.
+    fn age(&self, seconds: f64) -> Duration {
+        Duration::from_millis(self.clock.wall_millis().abs_diff(time::from_seconds(seconds)))
     }
 
     /// Gives an agent a message.
@@ -126,28 +141,22 @@ impl Agents {
             return Ok(run);
         }
         let mut workspace = request.workspace.filter(|folder| !folder.is_empty());
-        let (needed, mut stays_held) = (needed_for(freedom), false);
-        let within = rights.roots(needed, agent);
+        let within = rights.roots(needed_for(freedom), agent);
+        if session_id.is_none() && workspace.is_none() {
+            workspace = within.first().map(|root| root.display().to_string());
+        }
+        let mut stays_held = false;
         if !rights.has(Access::Steer) {
-            let home = match &session_id {
-                Some(id) => self.origin_of(agent, id).await?.session.workspace,
-                None => {
-                    let first = || Some(within.first()?.display().to_string());
-                    workspace = workspace.or_else(first);
-                    workspace.clone().unwrap_or_default()
-                }
-            };
-            // A session tells its history, wherever it goes on.
-            let folders = [workspace.as_ref().unwrap_or(&home), &home];
+            let folders = self.touched(agent, session_id.as_deref(), workspace.as_deref()).await?;
             let covers = |access| folders.iter().all(|folder| rights.covers(access, agent, folder));
-            if !covers(needed) {
-                return Err(self.door.beyond(asker, rights, needed));
+            if !covers(needed_for(freedom)) {
+                return Err(self.door.beyond(asker, rights, needed_for(freedom)));
             }
             stays_held = !covers(Access::Full);
         }
-        let (prior, _claimed) = match &session_id {
+        let (_claimed, prior) = match &session_id {
             Some(id) => {
-                (Some(self.origin(agent, id).await?), Some(self.claim(asker, agent, id).await?))
+                (Some(self.claim(asker, agent, id).await?), Some(self.origin(agent, id).await?))
             }
             None => (None, None),
         };
@@ -161,6 +170,7 @@ impl Agents {
             freedom,
             stays_held,
             by: asker.by.to_owned(),
+            from_node: Some(asker.node).filter(|node| *node != self.cluster.node()),
             prior: prior.map(|origin| Prior {
                 is_in_turn: self.is_in_turn(&origin.session),
                 folder: origin.folder,
@@ -174,6 +184,29 @@ impl Agents {
         let run = self.runs.start(order).map_err(refused)?;
         self.follow_to_end(run.clone(), asker.node);
         Ok(run)
+    }
+
+    /// Returns the folders for which an order needs a right, one at least: that which is named, and
+    /// that of its session, which tells its history wherever it goes on.
+    async fn touched(
+        &self,
+        agent: AgentKind,
+        session: Option<&str>,
+        workspace: Option<&str>,
+    ) -> Result<Vec<String>, CodingError> {
+        let mut folders = Vec::new();
+        if let Some(named) = workspace.map(Path::new) {
+            // One that is missing is refused as that later, if what is above it is allowed.
+            let there = named.ancestors().find(|part| part.is_absolute() && part.exists());
+            let there = there.ok_or_else(|| refused(RunError::NoFolder(named.to_owned())))?;
+            folders.push(there.display().to_string());
+        }
+        match session {
+            Some(id) => folders.push(self.origin_of(agent, id).await?.session.workspace),
+            None if folders.is_empty() => folders.push(String::new()),
+            None => {}
+        }
+        Ok(folders)
     }
 
     /// Returns where a session comes from, if it can go on here.
@@ -196,9 +229,8 @@ impl Agents {
 
     /// Returns whether only its file says that a turn goes on in a session.
     fn is_in_turn(&self, session: &Session) -> bool {
-        let age = self.clock.wall_millis().saturating_sub(time::from_seconds(session.updated_at));
         session.status == SessionStatus::Running
-            && Duration::from_millis(age) < FRESH
+            && self.age(session.updated_at) < FRESH
             && !self.runs.is_live(session.agent, &session.id)
             // One that has moved here was stopped in the middle of its turn.
             && self.holder(session.agent, &session.id).is_none()

@@ -32,17 +32,19 @@ pub(in crate::service) async fn coding_agents(
     input: CodingAgentsInput,
 ) -> ToolResult {
     let by = call.require_caller()?.id.clone();
-    let output = act(service.agents(), &by, call.request_id, input).await?;
+    let agents = service.agents();
+    agents.check_not_for_guest(&by)?;
+    let output = Box::pin(agents.act_with_consent(&by, call.request_id, input)).await?;
     ReadMarks::default().stamp(&output)
 }
 
-async fn act(
+/// Does what a call says.
+pub(super) async fn act(
     agents: &Arc<Agents>,
     by: &str,
     request: Option<&str>,
     input: CodingAgentsInput,
 ) -> Result<CodingAgentsOutput, ApiError> {
-    agents.confirm(by, request, &input).await?;
     let device = input.device.as_deref();
     let limit = |default: u32| usize::try_from(input.limit.unwrap_or(default)).unwrap_or(1);
     let mut output = CodingAgentsOutput { action: input.action, ..Default::default() };
@@ -56,6 +58,7 @@ async fn act(
             output.sessions = found.sessions.iter().map(session_line).collect();
             let silent = found.machines.iter().filter(|machine| machine.trouble.is_some());
             output.machines = silent.map(machine_line).collect();
+            output.note = Some(QUOTED.to_owned());
         }
         Action::Runs => {
             let found = everywhere(agents, by, &input, 1).await;
@@ -64,6 +67,7 @@ async fn act(
                 output.runs.extend(machine.runs.iter().map(|run| run_line(run, name)));
             }
             output.runs.truncate(limit(RUNS));
+            output.note = Some(QUOTED.to_owned());
         }
         Action::Session => {
             let (Some(agent), Some(id)) = (input.agent, input.session_id) else {
@@ -115,16 +119,7 @@ async fn everywhere(
     limit: usize,
 ) -> SessionList {
     let wanted = Wanted { agent: input.agent, workspace: input.workspace.clone(), id: None, limit };
-    let mut found = agents.everywhere(by, &wanted).await;
-    if let Some(device) = &input.device {
-        found.machines.retain(|machine| machine.name == *device);
-        let is_this = found.machines.first().is_some_and(|machine| machine.is_this);
-        found.sessions.retain(|session| match &session.device {
-            Some(name) => name == device,
-            None => is_this,
-        });
-    }
-    found
+    agents.among(by, &wanted, input.device.as_deref()).await
 }
 
 fn machine_line(machine: &AgentMachine) -> MachineLine {

@@ -20,6 +20,7 @@ fn record() -> Record {
         error: String::new(),
         tools: 0,
         by: String::new(),
+        from_node: None,
         device: None,
         steps: Vec::new(),
         seq: 0,
