@@ -102,7 +102,9 @@ async fn the_routes_have_their_records_and_bounds_behind_the_token() {
         (count(&read["transcript"]), &read["transcript"][39]["text"]),
         (40, &json!("question 449"))
     );
-    let runs = tool(json!({"action": "runs"})).await["runs"].take();
+    let mut listed = tool(json!({"action": "runs"})).await;
+    assert!(text(&listed["note"]).contains("not a request"));
+    let runs = listed["runs"].take();
     assert_eq!((count(&runs), text(&runs[0]["output"])), (10, "x".repeat(4_000)));
 }
 
@@ -138,6 +140,7 @@ async fn a_socket_tells_runs_once_its_first_message_has_the_token() {
     assert_eq!(of("/event/kind"), json!(["run", "started", "text", "text", "done", "run"]));
     assert_eq!(of("/run/id"), json!([id, id, null, null, id, id]));
     assert!(all.iter().all(|it| it["kind"] == "coding" && it["agent"] == "claude"), "{all:?}");
+    assert_eq!(all[2]["session_id"], all[5]["run"]["session_id"]);
     assert_eq!(next(&mut late)["event"], all[3]["event"]);
     desk.node.terminate().await;
     assert!(std::iter::repeat_with(|| early.read()).take(3).any(|read| read.is_err()));
@@ -145,7 +148,7 @@ async fn a_socket_tells_runs_once_its_first_message_has_the_token() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_run_elsewhere_is_listed_where_it_was_ordered_and_outlasts_the_link() {
-    let (mut desk, sofa) = pair().await;
+    let (desk, sofa) = pair().await;
     let listed = async |is: &dyn Fn(&Value) -> bool| {
         wait::until("the run where it was ordered", LIMIT, async || {
             let run = get(&sofa, "/api/coding?elsewhere=true").await["runs"][0].take();
@@ -161,16 +164,23 @@ async fn a_run_elsewhere_is_listed_where_it_was_ordered_and_outlasts_the_link() 
     assert_eq!((&done, &done["tools"]), (&there, &json!(2)));
     assert_eq!(get(&sofa, "/api/coding").await["runs"], json!([]), "without it, only its own");
     assert_eq!(get(&sofa, "/api/coding?device=desk").await["device"], "desk");
+    let by_id = get(&sofa, "/api/coding?device=1").await;
+    assert_eq!(by_id["runs"][0]["id"], id, "the first machine has the id 1");
 
-    begin(&sofa).await;
+    // Its machine falls silent, and its agent works on.
+    let (id, path) = begin(&sofa).await;
     assert_eq!(listed(&|_| true).await["output"], "Look");
-    desk.node.terminate().await;
-    // The last look may have seen the node stop it.
-    let away = listed(&|run| run["error"] != "").await;
-    let is_cut = away["status"] == "running" && text(&away["error"]).ends_with("(device_offline)");
-    assert!(is_cut || away["status"] == "stopped", "{away}");
-    desk.node.start(&[]).await;
-    listed(&|run| run["status"] == "stopped" && run["ended_at"].is_number()).await;
+    desk.node.freeze();
+    let all = get(&sofa, "/api/coding/sessions?device=all").await;
+    assert!(all["machines"][0]["trouble"].is_null() && all["machines"][1]["trouble"].is_string());
+    let cut = listed(&|run| run["error"] != "").await;
+    assert!(cut["status"] == "running" && text(&cut["error"]).ends_with("(device_offline)"));
+    std::fs::write(desk.go(), "").unwrap();
+    desk.node.thaw();
+    listed(&|run| run["id"] == id && run["status"] == "done" && run["error"] == "").await;
+    let rest = get(&sofa, &format!("{path}?after=2")).await["events"].take();
+    assert_eq!([&rest[0]["seq"], &rest[1]["kind"]], [&json!(3), &json!("done")]);
+    std::fs::remove_file(desk.go()).unwrap();
 
     begin(&sofa).await;
     let _ended = desk.node.nexus(&["agents", "deny", "sofa"]).await.good();
@@ -228,4 +238,41 @@ async fn a_message_for_a_session_whose_turn_has_not_ended_gets_a_warning() {
         let run = desk.node.http().post("/api/coding/send", &order).await.unwrap();
         assert_eq!(run["steps"].to_string().contains("had not ended"), is_warned, "{run}");
     }
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_session_of_seventy_mebibytes_is_read_in_far_less_memory() {
+    let desk = Desk::found().await;
+    let peak_kib = || {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", desk.node.pid())).unwrap();
+        let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
+        line.trim_end_matches("kB").trim().parse::<u64>().unwrap()
+    };
+    session(&desk, "long", 1);
+    get(&desk.node, "/api/coding/sessions/claude/long").await;
+    let said = |text: &str| json!({"type": "user", "message": {"role": "user", "content": text}});
+    let middle = format!("{}\n", said(&"x".repeat(4_096))).repeat(70 * 256);
+    let lines = format!("{}\n{middle}{}\n", said("first"), said("last"));
+    std::fs::write(desk.home.path().join(".claude/projects/-srv-kiln/huge.jsonl"), lines).unwrap();
+    let before = peak_kib();
+    let read = get(&desk.node, "/api/coding/sessions/claude/huge").await;
+    assert_eq!([&read["title"], &read["last_user"]], ["first", "last"]);
+    assert!(peak_kib() - before < 35 * 1_024, "from {before} to {} KiB", peak_kib());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn runs_that_cannot_be_read_are_a_warning_and_an_empty_list() {
+    let mut desk = Desk::found().await;
+    desk.node.kill();
+    std::fs::create_dir_all(desk.node.data().join("coding")).unwrap();
+    std::fs::write(desk.node.data().join("coding/runs.json"), "[{").unwrap();
+    desk.node.start(&[]).await;
+    assert_eq!(get(&desk.node, "/api/coding").await["runs"], json!([]));
+    wait::until("the warning", LIMIT, async || {
+        let log = desk.node.log();
+        let is_it = |line: &str| line.contains("WARN") && line.contains("runs");
+        if log.lines().any(is_it) { Ok(()) } else { Err(log) }
+    })
+    .await;
 }

@@ -18,10 +18,12 @@ async fn sees(node: &Node) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_machine_without_people_goes_by_its_settings_and_by_who_approves_for_it() {
     let desk = Desk::with(json!({"agentRights": [{"who": "Sofa", "rights": ["approve"]}]})).await;
+    assert!(desk.node.nexus(&["agents"]).await.stderr.contains("sofa, which is no machine"));
     let (sofa, lap) = (sofa(&desk.node).await, guest("lap", &desk.node).await);
     upgraded(&desk.node).await;
     let listed = desk.node.nexus(&["agents"]).await.good().stdout;
     assert!(listed.contains("sofa may approve here, by agentRights"), "{listed}");
+    assert!(desk.node.nexus(&["agents", "deny", "sofa"]).await.stderr.contains("agentRights"));
     let answer = async |node: &Node, words: &[&str]| {
         node.nexus(&[&["agents"], words, &["--on", "desk"]].concat()).await
     };
@@ -101,23 +103,55 @@ async fn a_conversation_orders_and_stops_only_with_a_persons_yes_if_the_settings
     };
     call(&json!({"action": "sessions"}), "look").await.unwrap();
     let send = json!({"action": "send", "agent": "claude", "session_id": SESSION, "text": "wait"});
-    let silence = call(&send, "early").await.unwrap_err().to_string();
-    assert!(silence.contains("Needs you"), "{silence}");
+    let silence = call(&send, "early").await.unwrap();
+    assert!(text(&silence["note"]).contains("Not done yet"), "{silence}");
     assert_eq!(get(&desk.node, "/api/coding").await["runs"], json!([]));
     let words =
         format!(r#"codex:other wants to tell Claude Code on desk, in session "{SESSION}": "wait""#);
     assert_eq!(say("yes").await, words);
-    let run = call(&send, "later").await.unwrap()["runs"][0]["run_id"].take();
-    assert_eq!(call(&send, "later").await.unwrap()["runs"][0]["run_id"], run);
+    let run = wait::until("the run that was allowed", LIMIT, async || {
+        let view = get(&desk.node, "/api/coding").await;
+        view["runs"][0].get("id").cloned().ok_or(view)
+    });
+    let run = run.await;
+    for _ in 0..2 {
+        assert_eq!(call(&send, "later").await.unwrap()["runs"][0]["run_id"], run);
+    }
 
     // One yes is for one call.
-    let (again, _) = tokio::join!(call(&send, "again"), say("no"));
-    again.unwrap_err();
+    let (_in_time, _) = tokio::join!(call(&send, "again"), say("no"));
     assert!(call(&send, "again").await.unwrap_err().to_string().contains("says no"));
     assert_eq!(get(&desk.node, "/api/coding").await["runs"].as_array().unwrap().len(), 1);
     let stop = json!({"action": "stop", "run_id": run});
     let (_in_time, words) = tokio::join!(call(&stop, "stop"), say("yes"));
-    call(&stop, "stop").await.unwrap();
+    assert_eq!(call(&stop, "stop").await.unwrap()["stopped"], true);
     assert_eq!(words, format!("codex:other wants to stop {run}"));
     assert_eq!(get(&desk.node, "/api/coding").await["runs"][0]["status"], "stopped");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_owner_says_always_or_no_on_their_own_page() {
+    let mut browser = match Browser::start().await {
+        Ok(browser) => browser,
+        Err(why) => return eprintln!("skipped: letting in on the page, {why}"),
+    };
+    let desk = Desk::found().await;
+    let sofa = sofa(&desk.node).await;
+    upgraded(&desk.node).await;
+    browser.open(&text(&desk.node.nexus(&["open", "--as", "ben", "--json"]).await.json()["url"]));
+    let mut press = |button: &str| {
+        let button = format!("document.querySelector('#to-let-in button[value={button}]')");
+        browser.wait_for(&button);
+        browser.run(&format!("{button}.click()"));
+        browser.wait_for("!document.querySelector('#to-let-in')");
+    };
+    assert!(!sees(&sofa).await);
+    press("always");
+    let grants = get(&desk.node, "/api/coding/grants").await["grants"].take();
+    assert_eq!(grants, json!([{"who": "sofa", "access": "read", "rights": ["read"]}]));
+    let order = json!({"agent": "claude", "text": "x", "device": "desk"});
+    assert_eq!(outcome(&sofa, "send", order.clone()).await, "not_allowed");
+    press("never");
+    let refused = sofa.http().post("/api/coding/send", &order).await.unwrap_err().to_string();
+    assert!(refused.contains("does not let you steer") && sees(&sofa).await, "{refused}");
 }

@@ -46,6 +46,7 @@ async fn a_run_elsewhere_is_streamed_and_stopped_where_it_was_ordered() {
     assert_eq!(of("/event/final"), json!([null, null, null, true, null]));
     assert_eq!(of("/run/id"), json!([id, id, null, id, id]));
     assert!(all.iter().all(|it| it["kind"] == "coding" && it["device"] == "desk"), "{stream}");
+    assert!(desk.home.path().join("ended").exists(), "the process there has ended");
     let mut there = get(&desk.node, &path).await["run"].take();
     there["device"] = json!("desk");
     assert_eq!((&all[4]["run"], &there["status"]), (&there, &json!("stopped")));

@@ -2,8 +2,9 @@
 
 use std::path::PathBuf;
 
-use nexus_tests::agent::SESSION;
+use nexus_tests::agent::{SESSION, repository};
 use nexus_tests::browser::Browser;
+use nexus_tests::call::Speaker;
 use nexus_tests::process::{LIMIT, Node, text, upgraded};
 use nexus_tests::wait;
 use serde_json::{Value, json};
@@ -98,6 +99,13 @@ async fn each_right_allows_its_own_thing_and_no_other() {
     assert_eq!(stopped.unwrap()["stopped"], true);
     allow(&desk, &["read"]).await;
     assert_eq!(get(&desk.node, &path).await["run"]["status"], "stopped");
+
+    // Who may only stop names what is meant in full.
+    allow(&desk, &["stop"]).await;
+    for (what, said) in [(own, "stopped"), (format!("claude:{SESSION}"), "nothing goes on there")] {
+        let ended = sofa.nexus(&["runs", "stop", &what, "--on", "desk"]).await.good();
+        assert_eq!(ended.stdout.trim(), said);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -109,12 +117,14 @@ async fn rights_hold_only_for_their_agents_and_folders() {
     std::os::unix::fs::symlink(&shop, &link).unwrap();
     for (terms, remedy) in [
         (vec!["steer", "--folder", &shown], "give read,send,stop"),
-        (vec!["read", "--folder", "/no/such"], "give a whole path"),
+        (vec!["read", "--folder", "/no/such"], "there is no folder"),
         (vec!["full"], "give send"),
     ] {
         let refused = desk.node.nexus(&[&["agents", "allow", "sofa"], &terms[..]].concat()).await;
         assert!(!refused.status.success() && refused.stderr.contains(remedy), "{refused}");
     }
+    let limited = json!({"who": "sofa", "access": "read", "folders": [shop]});
+    assert_eq!(outcome(&desk.node, "grants", limited).await, "usage");
     assert_eq!(get(&desk.node, "/api/coding/grants").await["grants"], json!([]));
     allow(&desk, &["Read,", "send,stop", "--agent", "claude", "--folder", link.to_str().unwrap()])
         .await;
@@ -128,6 +138,8 @@ async fn rights_hold_only_for_their_agents_and_folders() {
     for path in [session.clone(), format!("{session}?since=1"), format!("{session}/changes")] {
         assert_eq!(look(&sofa, &path).await, "not_allowed", "{path}");
     }
+    let turn = json!({"agent": "claude", "session_id": SESSION, "device": "desk"});
+    assert_eq!(outcome(&sofa, "interrupt", turn).await, "not_allowed");
     assert_eq!(look(&sofa, "usage").await, "not_allowed");
     assert_eq!(get(&sofa, "/api/coding/search?words=clock").await["hits"], json!([]));
     for more in [
@@ -140,6 +152,11 @@ async fn rights_hold_only_for_their_agents_and_folders() {
     ] {
         assert_eq!(outcome(&sofa, "send", order(more.clone())).await, "not_allowed", "{more}");
     }
+    for (folder, code) in
+        [("shop".into(), "usage"), (shop.join("typo"), "usage"), (private.join("x"), "not_allowed")]
+    {
+        assert_eq!(outcome(&sofa, "send", order(json!({"workspace": folder}))).await, code);
+    }
     assert!(!desk.home.path().join("arguments").exists(), "no program was started");
     let refused =
         sofa.nexus(&["runs", "start", "claude", "x", "--on", "desk", "--folder", "/"]).await;
@@ -151,6 +168,11 @@ async fn rights_hold_only_for_their_agents_and_folders() {
     assert_eq!((&run["status"], &run["workspace"]), (&json!("done"), &json!(shop)));
     let listed = get(&sofa, "/api/coding/sessions?device=desk").await["sessions"].take();
     assert_eq!((listed.as_array().unwrap().len(), &listed[0]["id"]), (1, &run["session_id"]));
+    repository(desk.home.path()).await;
+    let changes = format!("sessions/claude/{}/changes", text(&run["session_id"]));
+    assert_eq!(look(&sofa, &changes).await, "not_allowed", "they reach beyond the folder");
+    repository(&shop).await;
+    assert_eq!(look(&sofa, &changes).await, "ok");
     let (own, _) = begin(&desk.node).await;
     assert_eq!(outcome(&sofa, "stop", json!({"run": own, "device": "desk"})).await, "not_allowed");
     assert_eq!(get(&sofa, "/api/coding?device=desk").await["runs"].as_array().unwrap().len(), 1);
@@ -159,6 +181,68 @@ async fn rights_hold_only_for_their_agents_and_folders() {
     let (_, path) = begin(&sofa).await;
     allow(&desk, &["send", "--folder", private.to_str().unwrap()]).await;
     assert_eq!(get(&desk.node, &path).await["run"]["status"], "stopped");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_guest_comes_to_no_more_through_its_agent_or_a_session_that_is_open() {
+    let (mut desk, sofa) = pair().await;
+    allow(&desk, &["read,send,stop"]).await;
+    let (_, path) = begin(&sofa).await;
+    let session = text(&get(&sofa, &path).await["run"]["session_id"]);
+    let tool = async |speaker| {
+        let input = json!({"action": "sessions"});
+        desk.node.http().call_as(&speaker, "coding_agents", input, None).await
+    };
+    let used_in = async |session: &str| {
+        let hook = json!({
+            "hook_event_name": "PreToolUse", "session_id": session, "tool_use_id": session,
+            "tool_name": "mcp__n2n-nexus__coding_agents", "cwd": "/",
+        });
+        desk.node.http().hook("claude", &hook).await.unwrap();
+        Speaker::Claude { tool_use: session.to_owned(), instance: format!("mcp-{}", &session[..8]) }
+    };
+    let unknown = Speaker::Claude { tool_use: "none".into(), instance: "mcp-0a1b2c3d".into() };
+    for speaker in [used_in(&session).await, unknown] {
+        let refused = tool(speaker).await.unwrap_err().to_string();
+        assert!(refused.contains("uses no others"), "{refused}");
+    }
+    tool(used_in(SESSION).await).await.unwrap();
+
+    // What its agent asks is for those who steer.
+    let asking = order(json!({"text": "ask", "session_id": SESSION, "wait": false}));
+    let asking = sofa.http().post("/api/coding/send", &asking).await.unwrap();
+    let asked = wait::until("the question", LIMIT, async || {
+        let list = get(&desk.node, "/api/coding/approvals").await;
+        list["approvals"][0]["id"].as_str().map(str::to_owned).ok_or(list)
+    });
+    let answer = json!({"id": asked.await, "allow": true});
+    assert_ne!(outcome(&sofa, "approvals", answer).await, "ok");
+    assert_eq!(get(&sofa, "/api/coding/approvals").await["approvals"], json!([]));
+    let stopped = desk.node.http().post("/api/coding/stop", &json!({"run": asking["id"]})).await;
+    assert_eq!(stopped.unwrap()["stopped"], true, "the machine's own people stop anybody's");
+
+    // Its runs stay its own when the node has died.
+    allow(&desk, &["send"]).await;
+    desk.node.kill();
+    desk.node.start(&[]).await;
+    wait::until("the end of its run", LIMIT, async || {
+        let found = sofa.http().get(&path).await.map_err(|failed| failed.to_string())?;
+        (found["run"]["status"] == "stopped").then_some(()).ok_or(found.to_string())
+    })
+    .await;
+
+    // It joins no turn of another, and nothing is typed for it into a session in the background.
+    let own = json!({"agent": "claude", "text": "wait", "session_id": SESSION});
+    let own = desk.node.http().post("/api/coding/send", &own).await.unwrap();
+    let now = order(json!({"session_id": SESSION, "now": true, "wait": false}));
+    let next = sofa.http().post("/api/coding/send", &now).await.unwrap();
+    assert!(next["status"] == "queued" && next["id"] != own["id"], "{next}");
+    let says = json!({"pid": std::process::id(), "sessionId": SESSION, "jobId": "j"});
+    std::fs::write(folder(&desk, ".claude/sessions").join("1.json"), says.to_string()).unwrap();
+    std::fs::write(desk.go(), "").unwrap();
+    let path = format!("/api/coding/runs/{}", text(&next["id"]));
+    let held = run_is(&sofa, &path, |run| run["ended_at"].is_number()).await;
+    assert!(text(&held["error"]).contains("cannot be held"), "{held}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

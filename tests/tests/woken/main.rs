@@ -18,6 +18,7 @@ mod board;
 mod broken_off;
 mod chatter;
 mod crossed;
+mod guest;
 mod moved;
 mod phone;
 mod resumed;
