@@ -40,6 +40,9 @@ use crate::ways_back::backup::{Backup, BackupError};
 const HAND_OVER_LIMIT: Duration = Duration::from_millis(1500);
 /// How long saying goodbye may take.
 const GOODBYE_LIMIT: Duration = Duration::from_millis(500);
+/// How long a successor may take to know that it leads, and how often it is asked meanwhile.
+const SUCCESSOR_LIMIT: Duration = Duration::from_millis(250);
+const SUCCESSOR_PAUSE: Duration = Duration::from_millis(10);
 /// How long Raft, and after it the log, may take to stop.
 const CLOSE_LIMIT: Duration = Duration::from_secs(3);
 
@@ -404,7 +407,7 @@ impl Cluster {
         let begun = tokio::time::Instant::now();
         let ready = async {
             self.leave_to_others(limit, true).await;
-            if let Err(error) = core.ask_leader(&Call::Sleep, limit).await {
+            if let Err(error) = self.say_goodbye(&Call::Sleep, limit).await {
                 tracing::debug!("the sleep is not announced: {error}");
             }
             core.log.flusher().all_on_disk().await
@@ -443,13 +446,26 @@ impl Cluster {
         }
     }
 
+    /// Tells the leader that this node goes. One that has just taken over from it may not know yet
+    /// that it leads, so that is tried again for a moment.
+    async fn say_goodbye(&self, call: &Call, limit: Duration) -> Result<(), String> {
+        let until = tokio::time::Instant::now() + SUCCESSOR_LIMIT;
+        loop {
+            let told = self.core.ask_leader(call, limit).await.map(drop);
+            if told.is_ok() || self.core.leads() || tokio::time::Instant::now() >= until {
+                return told;
+            }
+            tokio::time::sleep(SUCCESSOR_PAUSE).await;
+        }
+    }
+
     /// Stops the node: hands leadership over, with the vote if it is the only one, flushes the log
     /// and closes the connections.
     pub async fn shutdown(&self) {
         let core = &self.core;
         self.leave_to_others(HAND_OVER_LIMIT, false).await;
         if core.leader().is_some_and(|leader| leader != core.node) {
-            let goodbye = core.ask_leader(&Call::Stop, GOODBYE_LIMIT);
+            let goodbye = self.say_goodbye(&Call::Stop, GOODBYE_LIMIT);
             let _in_time = tokio::time::timeout(GOODBYE_LIMIT, goodbye).await;
         }
         core.stopping.send_replace(true);
