@@ -83,8 +83,12 @@ fn read_process(folder: &Path) -> Option<Process> {
 }
 
 async fn ps(columns: &str) -> String {
-    let mut command = Command::new("ps");
-    command.args(["-xo", columns]).stdin(Stdio::null()).kill_on_drop(true);
+    printed(Command::new("ps").args(["-xo", columns])).await
+}
+
+/// Returns the table that a command prints; an empty one if it fails or hangs.
+async fn printed(command: &mut Command) -> String {
+    command.stdin(Stdio::null()).kill_on_drop(true);
     let table = match timeout(PS_LIMIT, command.output()).await {
         Ok(Ok(output)) => output.stdout,
         Ok(Err(_)) | Err(_) => Vec::new(),
@@ -257,6 +261,13 @@ mod tests {
             let names = ["codex", command].map(str::to_owned);
             assert_eq!(agent(&Process { names, ..Process::default() }), Some(AgentKind::Codex));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_table_that_does_not_come_in_eight_seconds_is_an_empty_one() {
+        let begun = tokio::time::Instant::now();
+        let table = printed(Command::new("sleep").arg("600")).await;
+        assert_eq!((table.as_str(), begun.elapsed().as_secs()), ("", 8));
     }
 
     #[tokio::test]
