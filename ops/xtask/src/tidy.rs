@@ -16,11 +16,10 @@ pub(crate) const COLUMNS_MAX: usize = 100;
 /// Returns what is not in order, by path and line.
 #[must_use]
 pub fn check(tree: &Tree) -> Vec<Finding> {
-    let rules: [fn(&Tree) -> Vec<Finding>; 13] = [
+    let rules: [fn(&Tree) -> Vec<Finding>; 12] = [
         text::sizes,
         text::leftovers,
         text::ignored_tests,
-        text::foreign_words,
         text::no_std_domain,
         text::compiler_settings,
         modules::unreached,

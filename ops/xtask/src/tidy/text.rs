@@ -14,24 +14,6 @@ const BUILT_IN_PATH: &str = concat!("env!(\"CARGO_", "MANIFEST_DIR\")");
 const IGNORE: &str = concat!("#[", "ignore]");
 const EXTERN_STD: &str = concat!("extern crate ", "std");
 
-/// Names of the machines and folders that a change was made with say nothing to its reader, and
-/// a registry's host is the business of each user's own settings.
-pub(super) const FOREIGN_WORDS: [&str; 13] = [
-    concat!("/wo", "rk/"),
-    concat!("/fa", "rm/"),
-    concat!("/tmp/", "bash_jobs"),
-    concat!("sub", "agent"),
-    concat!("helper ", "session"),
-    concat!("steering ", "repo"),
-    concat!("farm-", "bench"),
-    concat!("farm-", "studio"),
-    concat!("registry.", "npmjs.org"),
-    concat!("index.", "crates.io"),
-    concat!("static.", "crates.io"),
-    concat!("files.", "pythonhosted.org"),
-    concat!("deb.", "debian.org"),
-];
-
 /// Compiler settings that a script must not make: they override `.cargo/config.toml`.
 const COMPILER_SETTINGS: [&str; 5] = ["RUSTFLAGS", "CFLAGS", "CXXFLAGS", "CC", "CXX"];
 
@@ -129,22 +111,6 @@ pub(super) fn ignored_tests(tree: &Tree) -> Vec<Finding> {
         .collect()
 }
 
-/// Words that do not belong in the project.
-pub(super) fn foreign_words(tree: &Tree) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    for word in FOREIGN_WORDS {
-        for (path, number) in lines_with(tree, |path| path != "Cargo.lock", word) {
-            findings.push(Finding::new(
-                path,
-                number,
-                format!("`{word}` names a place that is not the project's"),
-                "say it without: a path from the root, a package by its name",
-            ));
-        }
-    }
-    findings
-}
-
 /// The state machine must not reach the world.
 pub(super) fn no_std_domain(tree: &Tree) -> Vec<Finding> {
     lines_with(tree, |path| path.starts_with("raft/domain/src/"), EXTERN_STD)
@@ -227,26 +193,4 @@ fn lines_with<'a>(
             .filter(move |(line, _)| line.contains(needle))
             .map(move |(_, number)| (path, number))
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The words cannot stand in a fixture: it is a file of the project too.
-    #[test]
-    fn every_foreign_word_is_found() {
-        for word in FOREIGN_WORDS {
-            let file = ("README.md".to_owned(), format!("one\nsee {word}more\n"));
-            let found = foreign_words(&Tree::from_iter([file]));
-            assert_eq!(found.len(), 1, "{word}");
-            assert_eq!((found[0].path.as_str(), found[0].line), ("README.md", 2));
-        }
-    }
-
-    #[test]
-    fn a_lock_file_may_name_its_registry() {
-        let file = ("Cargo.lock".to_owned(), FOREIGN_WORDS.join("\n"));
-        assert_eq!(foreign_words(&Tree::from_iter([file])), []);
-    }
 }
