@@ -16,5 +16,8 @@ pub mod network;
 pub mod process;
 pub mod scripted;
 pub mod sdks;
+mod skip;
 pub mod terminal;
 pub mod wait;
+
+pub use skip::skip;

@@ -18,7 +18,7 @@ use nexus_tests::call::Speaker;
 use nexus_tests::command::{self, Running};
 use nexus_tests::process::{LIMIT, Node};
 use nexus_tests::scripted::{Clients, Home, Model};
-use nexus_tests::wait;
+use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -140,7 +140,7 @@ async fn reads_everything(client: Client) {
     let clients = match Clients::find() {
         Ok(clients) => clients,
         Err(why) => {
-            eprintln!("skipped: what the models of real clients see, {why}");
+            skip("what the models of real clients see", why);
             return;
         }
     };
@@ -217,7 +217,7 @@ async fn without_a_node_claude_code_has_the_tools_at_once_and_says_how_to_start_
     let clients = match Clients::find() {
         Ok(clients) => clients,
         Err(why) => {
-            eprintln!("skipped: Claude Code without a node, {why}");
+            skip("Claude Code without a node", why);
             return;
         }
     };

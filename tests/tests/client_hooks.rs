@@ -2,12 +2,7 @@
 //! see it, and what they send is their conversation's.
 //!
 //! Skipped, with a line that says why, where the clients are not installed.
-#![expect(
-    clippy::unwrap_used,
-    clippy::print_stderr,
-    clippy::indexing_slicing,
-    reason = "all of this file is a test"
-)]
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "all of this file is a test")]
 
 use std::path::Path;
 use std::time::Duration;
@@ -16,7 +11,7 @@ use nexus_tests::call::Speaker;
 use nexus_tests::command::{self, Running};
 use nexus_tests::process::{LIMIT, Node, three_voters};
 use nexus_tests::scripted::{Clients, Home, Model};
-use nexus_tests::wait;
+use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
 /// How long the client may take from its start to a point of the script.
@@ -114,7 +109,7 @@ async fn writes_as_its_conversation(way: Way) {
     let clients = match Clients::find() {
         Ok(clients) => clients,
         Err(why) => {
-            eprintln!("skipped: the hooks of the real clients, {why}");
+            skip("the hooks of the real clients", why);
             return;
         }
     };

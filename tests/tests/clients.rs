@@ -16,7 +16,7 @@ use std::time::Duration;
 use nexus_tests::command::{self, Running};
 use nexus_tests::process::{LIMIT, Node, agree, three_voters};
 use nexus_tests::scripted::{Clients, Home, Model};
-use nexus_tests::wait;
+use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -191,7 +191,7 @@ async fn converse(way: Way, victim: Victim) {
     let clients = match Clients::find() {
         Ok(clients) => clients,
         Err(why) => {
-            eprintln!("skipped: the conversation of the real clients, {why}");
+            skip("the conversation of the real clients", why);
             return;
         }
     };

@@ -10,6 +10,7 @@ use std::time::Duration;
 use nexus_tests::command::{self, Running};
 use nexus_tests::process::{Node, Setup};
 use nexus_tests::sdks::Sdks;
+use nexus_tests::skip;
 
 /// How long one revision may take.
 const SUITE: Duration = Duration::from_secs(240);
@@ -20,7 +21,7 @@ async fn the_conformance_suite_passes_but_for_what_is_listed() {
     let (sdks, binary) = match found {
         Ok(found) => found,
         Err(why) => {
-            eprintln!("skipped: the conformance suite, {why}");
+            skip("the conformance suite", why);
             return;
         }
     };
@@ -36,7 +37,7 @@ async fn the_conformance_suite_passes_but_for_what_is_listed() {
         let suite = match sdks.conformance(follower.http(), revision, &list, &output) {
             Ok(suite) => suite,
             Err(why) => {
-                eprintln!("skipped: the conformance suite, {why}");
+                skip("the conformance suite", why);
                 return;
             }
         };

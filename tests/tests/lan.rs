@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use nexus_tests::network::Network;
 use nexus_tests::process::{LIMIT, Node, Setup, text};
-use nexus_tests::wait;
+use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -96,7 +96,7 @@ async fn machines_join_by_code_alone_and_a_cable_is_pulled() {
     let mut lan = match Lan::new() {
         Ok(lan) => lan,
         Err(why) => {
-            eprintln!("skipped: three machines on a LAN, which needs root and ip: {why}");
+            skip("three machines on a LAN, which needs root and ip", why);
             return;
         }
     };

@@ -4,7 +4,7 @@
 //! a namespace as one of the ignored tests below, and spoken to by lines.
 
 #![cfg(target_os = "linux")]
-#![expect(clippy::unwrap_used, clippy::print_stderr, reason = "all of this file is a test")]
+#![expect(clippy::unwrap_used, reason = "all of this file is a test")]
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, Command, Stdio};
@@ -17,6 +17,7 @@ use nexus_discovery::{
 };
 use nexus_rt::{Jobs, SystemClock};
 use nexus_tests::network::Network;
+use nexus_tests::skip;
 
 /// A finding on a quiet switch takes well under a second; a busy machine may take longer.
 const LIMIT: Duration = Duration::from_secs(40);
@@ -128,7 +129,7 @@ fn a_joiner_on_another_machine_finds_its_inviter_by_the_code_alone() {
 fn link_local_addresses_of_ipv6_come_with_their_interface() {
     let Some(mut switch) = switch('b') else { return };
     if !std::path::Path::new("/proc/sys/net/ipv6").exists() {
-        eprintln!("skipped: this system has no IPv6");
+        skip("link-local addresses", "this system has no IPv6");
         return;
     }
     let (first, second) = (switch.bare_host(1).unwrap(), switch.bare_host(2).unwrap());
@@ -144,7 +145,7 @@ fn switch(letter: char) -> Option<Network> {
     match Network::new(letter) {
         Ok(switch) => Some(switch),
         Err(reason) => {
-            eprintln!("skipped: network namespaces are not possible here: {reason}");
+            skip("network namespaces", reason);
             None
         }
     }

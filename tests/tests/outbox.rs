@@ -4,7 +4,7 @@
 
 use nexus_tests::call::{Failed, Speaker};
 use nexus_tests::process::{LIMIT, Node, Setup, text, three_voters};
-use nexus_tests::{command, wait};
+use nexus_tests::{command, skip, wait};
 use serde_json::{Value, json};
 
 fn codex(name: &str) -> Speaker {
@@ -174,7 +174,7 @@ async fn who_has_no_request_ids_left_is_not_forgotten() {
 async fn after_a_day_a_message_ends_and_its_sender_is_told() {
     let binary = match command::conformance_binary() {
         Ok(binary) => Some(binary),
-        Err(why) => return eprintln!("skipped: a clock that can be set forward: {why}"),
+        Err(why) => return skip("a clock that can be set forward", why),
     };
     let one = Node::found("one").await;
     let mut two = Node::with("two", Setup { binary, ..Setup::default() });

@@ -11,7 +11,7 @@ use std::process::Command;
 
 use nexus_tests::command::{Ended, binary, clients, run, scratch};
 use nexus_tests::process::{LIMIT, Node, text};
-use nexus_tests::wait;
+use nexus_tests::{skip, wait};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -112,7 +112,7 @@ async fn each_package_installs_runs_and_goes_again() {
             run(command)
         };
         if step(&format!("command -v {needs}")).await.code() != 0 {
-            eprintln!("skipped: the package for {name}, {needs} is missing");
+            skip(&format!("the package for {name}"), format!("{needs} is missing"));
             continue;
         }
         let installed = step(&install).await;
@@ -150,7 +150,7 @@ async fn paste(home: &Path, before: &str, line: &str) -> Ended {
 async fn a_pasted_line_brings_a_machine_that_has_nothing() {
     let can = Command::new("unshare").args(["--mount", "true"]).output();
     if !can.is_ok_and(|ended| ended.status.success()) {
-        eprintln!("skipped: the pasted line, which needs root for a folder of its own");
+        skip("the pasted line", "a mount namespace needs root");
         return;
     }
     let node = Node::found("desk").await;

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 
 use nexus_tests::browser::Browser;
 use nexus_tests::call::Speaker;
-use nexus_tests::command;
 use nexus_tests::process::{LIMIT, Node, text, three_voters};
 use nexus_tests::wait;
+use nexus_tests::{command, skip};
 use serde_json::{Value, json};
 
 /// What somebody may write anywhere.
@@ -104,7 +104,7 @@ fn axe() -> Result<String, String> {
 async fn every_page_is_clean_in_every_size_and_colour() {
     let (mut browser, axe) = match (Browser::start().await, axe()) {
         (Ok(browser), Ok(axe)) => (browser, axe),
-        (Err(why), _) | (_, Err(why)) => return eprintln!("skipped: the look of the pages, {why}"),
+        (Err(why), _) | (_, Err(why)) => return skip("the look of the pages", why),
     };
     let node = Node::found("desk").await;
     let meeting = fill(&node).await;
@@ -169,7 +169,7 @@ async fn every_page_is_clean_in_every_size_and_colour() {
 async fn a_person_takes_part_while_the_leader_is_killed() {
     let mut browser = match Browser::start().await {
         Ok(browser) => browser,
-        Err(why) => return eprintln!("skipped: a person on the pages, {why}"),
+        Err(why) => return skip("a person on the pages", why),
     };
     let mut nodes = three_voters(["one", "two", "three"]).await;
     let leader = text(&nodes[0].status().await["leader"]);
@@ -243,7 +243,7 @@ async fn a_person_takes_part_while_the_leader_is_killed() {
 async fn what_somebody_types_outlives_the_changes_of_others() {
     let mut browser = match Browser::start().await {
         Ok(browser) => browser,
-        Err(why) => return eprintln!("skipped: typing on the pages, {why}"),
+        Err(why) => return skip("typing on the pages", why),
     };
     let node = Node::found("desk").await;
     browser.open(&link(&node, "anna").await);
@@ -350,12 +350,12 @@ async fn a_page_is_for_those_who_were_let_in() {
 async fn a_phone_is_served_over_tls_until_it_is_shut_out() {
     let mut browser = match Browser::start().await {
         Ok(browser) => browser,
-        Err(why) => return eprintln!("skipped: a phone, {why}"),
+        Err(why) => return skip("a phone", why),
     };
     let mut node = Node::found("desk").await;
     let made = node.nexus(&["open", "--phone", "--as", "anna", "--json"]).await;
     if made.stdout.contains("is in no network") {
-        return eprintln!("skipped: a phone, for which this machine has no network");
+        return skip("a phone", "this machine has no network");
     }
     let made = made.good().json();
     let link = text(&made["url"]);
@@ -403,7 +403,7 @@ async fn a_phone_is_served_over_tls_until_it_is_shut_out() {
 async fn two_who_write_one_document_lose_nothing() {
     let mut browser = match Browser::start().await {
         Ok(browser) => browser,
-        Err(why) => return eprintln!("skipped: writing on the pages, {why}"),
+        Err(why) => return skip("writing on the pages", why),
     };
     let node = Node::found("desk").await;
     browser.open(&link(&node, "anna").await);

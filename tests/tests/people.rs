@@ -11,7 +11,7 @@ use nexus_tests::browser::Browser;
 use nexus_tests::command::{self, Running};
 use nexus_tests::process::{LIMIT, Node, text, three_voters};
 use nexus_tests::scripted::{Clients, Home, Model};
-use nexus_tests::wait;
+use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
 /// How long Claude Code may take for all of it.
@@ -69,7 +69,7 @@ async fn a_person_and_claude_code_decide_and_finish_a_task() {
     let (clients, mut browser) = match (Clients::find(), Browser::start().await) {
         (Ok(clients), Ok(browser)) => (clients, browser),
         (Err(why), _) | (_, Err(why)) => {
-            eprintln!("skipped: a person and Claude Code, {why}");
+            skip("a person and Claude Code", why);
             return;
         }
     };

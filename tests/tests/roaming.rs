@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use nexus_tests::network::Network;
 use nexus_tests::process::{LIMIT, Node, Setup, text};
-use nexus_tests::wait;
+use nexus_tests::{skip, wait};
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -67,7 +67,7 @@ async fn a_machine_that_roams_keeps_nobody_waiting() {
     let mut network = match Network::new('r') {
         Ok(network) => network,
         Err(why) => {
-            eprintln!("skipped: machines that roam, which needs root and ip: {why}");
+            skip("machines that roam, which needs root and ip", why);
             return;
         }
     };

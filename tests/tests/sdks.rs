@@ -10,6 +10,7 @@ use nexus_contract::catalog;
 use nexus_tests::command::{self, Running};
 use nexus_tests::process::{Node, three_voters};
 use nexus_tests::sdks::{Sdk, Sdks};
+use nexus_tests::skip;
 use serde_json::{Value, json};
 
 /// How long a client may take for all that it does.
@@ -54,7 +55,7 @@ async fn the_official_sdks_list_and_call_on_both_wires_over_stdio_and_http() {
     let sdks = match Sdks::find() {
         Ok(sdks) => sdks,
         Err(why) => {
-            eprintln!("skipped: the clients of the official SDKs, {why}");
+            skip("the clients of the official SDKs", why);
             return;
         }
     };
@@ -75,4 +76,27 @@ async fn the_official_sdks_list_and_call_on_both_wires_over_stdio_and_http() {
     let history = nodes[0].http().history().await.unwrap();
     let texts: Vec<&str> = history.iter().map(|it| it["text"].as_str().unwrap()).collect();
     assert_eq!(texts, sent);
+}
+
+/// Runs the test above without the SDKs.
+#[tokio::test]
+async fn a_missing_prerequisite_fails_in_ci_and_is_recorded_elsewhere() {
+    let name = "the_official_sdks_list_and_call_on_both_wires_over_stdio_and_http";
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let skips = folder.path().join("skips");
+    let run_with_ci = |ci: &str| {
+        let mut test = std::process::Command::new(std::env::current_exe().unwrap());
+        test.args(["--exact", name]).env("CI", ci);
+        test.env("NEXUS_TEST_SDKS", folder.path()).env("NEXUS_TEST_SKIPS", &skips);
+        command::run(test)
+    };
+
+    let in_ci = run_with_ci("true").await;
+    assert!(in_ci.code() != 0 && in_ci.stdout.contains("CI skips no test"), "{in_ci}");
+    assert!(!skips.exists());
+
+    let _passed = run_with_ci("false").await.good();
+    let recorded = std::fs::read_to_string(&skips).unwrap();
+    assert_eq!(recorded.lines().count(), 1, "{recorded}");
+    assert!(recorded.contains("\tthe clients of the official SDKs: "), "{recorded}");
 }

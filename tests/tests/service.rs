@@ -9,6 +9,7 @@
 use std::process::Command;
 
 use nexus_tests::command::{binary, run, scratch};
+use nexus_tests::skip;
 use serde_json::json;
 
 const SYSTEMD: &str = "/lib/systemd/systemd";
@@ -65,7 +66,7 @@ async fn systemd_starts_the_node_again_unless_it_was_told_to_stop() {
     let namespaces = ["--mount", "--pid", "--fork", "--mount-proc"];
     let can = Command::new("unshare").args(namespaces).arg("true").output();
     if !std::path::Path::new(SYSTEMD).exists() || !can.is_ok_and(|ended| ended.status.success()) {
-        eprintln!("skipped: a service under systemd, which needs root and systemd");
+        skip("the systemd service", "it needs root and systemd");
         return;
     }
     let data = home.path().join(".local/share/n2n-nexus");

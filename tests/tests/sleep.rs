@@ -19,7 +19,7 @@ use nexus_rt::Jobs;
 use nexus_tests::call::As;
 use nexus_tests::network::Network;
 use nexus_tests::process::{LIMIT, Node, Setup, text};
-use nexus_tests::{command, wait};
+use nexus_tests::{command, skip, wait};
 use serde_json::{Value, json};
 use zbus::OwnedFd;
 use zbus::object_server::SignalEmitter;
@@ -151,7 +151,7 @@ async fn shows(node: &Node, name: &str, state: &str) {
 async fn either_of_two_lids_closes_and_the_other_machine_goes_on() {
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let Some(one) = node("one", &folder.path().join("one"), None).await else {
-        return eprintln!("skipped: dbus-daemon is missing");
+        return skip("machines that sleep", "dbus-daemon is missing");
     };
     let two = node("two", &folder.path().join("two"), Some(&one.0)).await.unwrap();
     say(&one.0, "both are awake").await;
@@ -273,7 +273,7 @@ async fn said(node: &Node) -> BTreeMap<String, usize> {
 async fn two_machines_lose_nothing_at_any_lid_nor_one_disk() {
     let mut network = match Network::new('z') {
         Ok(network) => network,
-        Err(why) => return eprintln!("skipped: network namespaces, which need root and ip: {why}"),
+        Err(why) => return skip("network namespaces, which need root and ip", why),
     };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let mut setup = |number| Setup {
@@ -283,7 +283,7 @@ async fn two_machines_lose_nothing_at_any_lid_nor_one_disk() {
     };
     let (here, there) = (setup(1), setup(2));
     let Some(one) = node_with("one", &folder.path().join("one"), None, here).await else {
-        return eprintln!("skipped: dbus-daemon is missing");
+        return skip("machines that sleep", "dbus-daemon is missing");
     };
     let two = node_with("two", &folder.path().join("two"), Some(&one.0), there).await.unwrap();
     let written = Written::default();

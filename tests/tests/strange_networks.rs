@@ -3,23 +3,17 @@
 //!
 //! Skipped, with a line that says why, where network namespaces cannot be made.
 #![cfg(target_os = "linux")]
-#![expect(
-    clippy::unwrap_used,
-    clippy::print_stderr,
-    clippy::indexing_slicing,
-    reason = "all of this file is a test"
-)]
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "all of this file is a test")]
 
 use nexus_tests::network::Network;
 use nexus_tests::process::{LIMIT, Node, Setup, text};
-use nexus_tests::wait;
+use nexus_tests::{skip, wait};
 use serde_json::Value;
 
 /// Makes the network of a test, or says why the test is skipped.
 fn network(letter: char) -> Option<Network> {
     let made = Network::new(letter);
-    made.inspect_err(|why| eprintln!("skipped: network namespaces, which need root and ip: {why}"))
-        .ok()
+    made.inspect_err(|why| skip("network namespaces, which need root and ip", why)).ok()
 }
 
 fn node(number: usize, namespace: String, arguments: &[&str]) -> Node {

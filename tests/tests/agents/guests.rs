@@ -5,7 +5,7 @@ use nexus_tests::agent::SESSION;
 use nexus_tests::browser::Browser;
 use nexus_tests::call::Speaker;
 use nexus_tests::process::{LIMIT, Node, text, upgraded};
-use nexus_tests::wait;
+use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
 use crate::{Desk, get, guest, outcome, sofa};
@@ -58,7 +58,7 @@ async fn a_machine_without_people_goes_by_its_settings_and_by_who_approves_for_i
 async fn a_person_who_approves_lets_others_in_on_the_page_and_never_themselves() {
     let mut browser = match Browser::start().await {
         Ok(browser) => browser,
-        Err(why) => return eprintln!("skipped: approving on the page, {why}"),
+        Err(why) => return skip("approving on the page", why),
     };
     let desk = Desk::found().await;
     let (sofa, lap) = (sofa(&desk.node).await, guest("lap", &desk.node).await);
@@ -133,7 +133,7 @@ async fn a_conversation_orders_and_stops_only_with_a_persons_yes_if_the_settings
 async fn the_owner_says_always_or_no_on_their_own_page() {
     let mut browser = match Browser::start().await {
         Ok(browser) => browser,
-        Err(why) => return eprintln!("skipped: letting in on the page, {why}"),
+        Err(why) => return skip("letting in on the page", why),
     };
     let desk = Desk::found().await;
     let sofa = sofa(&desk.node).await;

@@ -15,7 +15,7 @@ use nexus_tests::agent::{Home, SESSION as KNOWN};
 use nexus_tests::browser::Browser;
 use nexus_tests::call::Speaker;
 use nexus_tests::process::{LIMIT, Node, Setup, text};
-use nexus_tests::wait;
+use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
 /// A machine whose user has Claude Code, and a session of it.
@@ -231,7 +231,7 @@ async fn what_is_wrong_is_refused_with_the_codes_that_programs_know() {
 async fn a_phone_reads_and_steers_an_agent_on_another_machine() {
     let mut browser = match Browser::start().await {
         Ok(browser) => browser,
-        Err(why) => return eprintln!("skipped: agents on a phone, {why}"),
+        Err(why) => return skip("agents on a phone", why),
     };
     let desk = Desk::found().await;
     let sofa = sofa(&desk.node).await;

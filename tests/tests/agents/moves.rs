@@ -8,7 +8,7 @@ use nexus_tests::agent::{Home, SESSION};
 use nexus_tests::browser::Browser;
 use nexus_tests::command::Running;
 use nexus_tests::process::{LIMIT, Node, text};
-use nexus_tests::wait;
+use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
 /// Two machines whose users have Claude Code, and one that only votes. The first has a session in a
@@ -177,7 +177,7 @@ async fn a_copy_goes_on_when_a_lid_has_closed_without_warning() {
 async fn the_page_goes_on_from_a_copy_in_the_folder_that_is_named() {
     let mut browser = match Browser::start().await {
         Ok(browser) => browser,
-        Err(why) => return eprintln!("skipped: a copy on the page, {why}"),
+        Err(why) => return skip("a copy on the page", why),
     };
     let mut team = Team::found().await;
     let _ended = team.desk.nexus(&["move", "5f0c", "--keep-copy", "sofa"]).await.good();

@@ -6,7 +6,7 @@ use nexus_tests::agent::{SESSION, repository};
 use nexus_tests::browser::Browser;
 use nexus_tests::call::Speaker;
 use nexus_tests::process::{LIMIT, Node, text, upgraded};
-use nexus_tests::wait;
+use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
 use crate::remote::begin;
@@ -338,7 +338,7 @@ async fn both_machines_note_who_has_asked_what_and_nothing_that_was_answered() {
 async fn single_rights_are_given_and_taken_back_on_a_phone() {
     let mut browser = match Browser::start().await {
         Ok(browser) => browser,
-        Err(why) => return eprintln!("skipped: rights on a phone, {why}"),
+        Err(why) => return skip("rights on a phone", why),
     };
     let (desk, sofa) = pair().await;
     let shop = folder(&desk, "<i>shop");

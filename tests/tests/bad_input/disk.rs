@@ -6,7 +6,7 @@ use std::process::Command;
 use nexus_tests::call::As;
 use nexus_tests::command::{run, scratch};
 use nexus_tests::process::{LIMIT, Node, Setup, agree};
-use nexus_tests::wait;
+use nexus_tests::{skip, wait};
 use serde_json::json;
 
 use super::{Intact, refused};
@@ -56,7 +56,7 @@ fn disk(options: &str) -> Option<Disk> {
     match Disk::new(options) {
         Ok(disk) => Some(disk),
         Err(why) => {
-            eprintln!("skipped: disks that are full or read-only, which need root: {why}");
+            skip("disks that are full or read-only, which need root", why);
             None
         }
     }

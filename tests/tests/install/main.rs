@@ -2,12 +2,7 @@
 //! the hooks; and what it says to those whose home or settings are not as they should be.
 //!
 //! The first two are skipped, with a line that says why, where the clients are not installed.
-#![expect(
-    clippy::unwrap_used,
-    clippy::print_stderr,
-    clippy::indexing_slicing,
-    reason = "all of this file is a test"
-)]
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "all of this file is a test")]
 
 mod doctor;
 mod homes;
@@ -24,7 +19,7 @@ use nexus_tests::call::Speaker;
 use nexus_tests::command::{self, Ended, Running};
 use nexus_tests::process::{LIMIT, Node};
 use nexus_tests::scripted::{Clients, Home, Model};
-use nexus_tests::wait;
+use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
 /// How long a client may take for two steps of a script.
@@ -66,7 +61,7 @@ async fn calls_from_an_empty_home(
     let clients = match Clients::find() {
         Ok(clients) => clients,
         Err(why) => {
-            eprintln!("skipped: installing into the real clients, {why}");
+            skip("installing into the real clients", why);
             return None;
         }
     };
@@ -345,7 +340,7 @@ async fn ten_homes_are_byte_for_byte_as_before_when_nexus_has_gone() {
 async fn a_codex_that_is_started_again_takes_its_name_again() {
     let clients = match Clients::find() {
         Ok(clients) => clients,
-        Err(why) => return eprintln!("skipped: Codex that starts again, {why}"),
+        Err(why) => return skip("Codex that starts again", why),
     };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let node = Node::found("beside").await;

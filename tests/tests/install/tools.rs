@@ -8,6 +8,7 @@ use std::process::Command;
 use nexus_tests::command::{self, Running};
 use nexus_tests::process::Node;
 use nexus_tests::scripted::{Clients, Home, Model};
+use nexus_tests::skip;
 use serde_json::{Value, json};
 
 use super::{CLIENT, nexus};
@@ -22,7 +23,7 @@ async fn offered(
     let clients = match Clients::find() {
         Ok(clients) => clients,
         Err(why) => {
-            eprintln!("skipped: the tools that real clients offer, {why}");
+            skip("the tools that real clients offer", why);
             return None;
         }
     };
@@ -88,7 +89,7 @@ fn asking(clients: &Clients, home: &Home, model: &Model) -> Command {
 async fn claude_code_asks_nobody_once_the_named_rule_is_in_its_settings() {
     let clients = match Clients::find() {
         Ok(clients) => clients,
-        Err(why) => return eprintln!("skipped: a rule of the real Claude Code, {why}"),
+        Err(why) => return skip("a rule of the real Claude Code", why),
     };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let node = Node::found("beside").await;

@@ -2,7 +2,7 @@
 
 use nexus_tests::browser::Browser;
 use nexus_tests::process::{LIMIT, text};
-use nexus_tests::wait;
+use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
 use crate::{Agent, anna, desk, has, is_in};
@@ -78,7 +78,7 @@ async fn tools_renew_a_lease_and_silence_passes_it_on() {
 async fn cards_are_dragged_and_moved_with_keys() {
     let mut browser = match Browser::start().await {
         Ok(browser) => browser,
-        Err(why) => return eprintln!("skipped: the board's page, {why}"),
+        Err(why) => return skip("the board's page", why),
     };
     let node = desk().await;
     let one = Agent::start(&node, "one").await;

@@ -27,11 +27,11 @@ mod steered;
 
 use std::path::Path;
 
-use nexus_tests::command;
 use nexus_tests::process::{LIMIT, Node, three_voters};
 use nexus_tests::scripted::Clients;
 use nexus_tests::terminal::Terminal;
 use nexus_tests::wait;
+use nexus_tests::{command, skip};
 use serde_json::{Value, json};
 
 use broken_off::Cut;
@@ -71,7 +71,7 @@ fn answers(of: Program, folder: &Path) -> Value {
 /// Returns the clients, or says why there are none.
 fn clients() -> Option<Clients> {
     let found = Terminal::missing().map_or_else(Clients::find, Err);
-    found.map_err(|why| eprintln!("skipped: clients that wake each other, {why}")).ok()
+    found.map_err(|why| skip("clients that wake each other", why)).ok()
 }
 
 /// What happens before the message is read.

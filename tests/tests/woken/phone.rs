@@ -4,6 +4,7 @@ use std::path::Path;
 
 use nexus_tests::browser::Browser;
 use nexus_tests::process::{Node, text};
+use nexus_tests::skip;
 use serde_json::json;
 
 /// A browser of that size, with the pages of one node.
@@ -16,7 +17,7 @@ impl Phone {
     /// Opens the pages as anna, or says why there is no browser.
     pub(crate) async fn at(node: &Node) -> Option<Self> {
         let started = Browser::start().await;
-        let mut browser = started.map_err(|why| eprintln!("skipped: a phone, {why}")).ok()?;
+        let mut browser = started.map_err(|why| skip("a phone", why)).ok()?;
         browser.look((390, 800), false);
         browser.open(&text(&node.nexus(&["open", "--as", "anna", "--json"]).await.json()["url"]));
         Some(Self { browser, url: node.http().url().to_owned() })

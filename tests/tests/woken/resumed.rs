@@ -5,9 +5,9 @@
 
 use std::path::Path;
 
-use nexus_tests::command;
 use nexus_tests::process::{Node, Setup, text};
 use nexus_tests::scripted::Home;
+use nexus_tests::{command, skip};
 use serde_json::{Value, json};
 
 use crate::seat::{Program, Seat, reached, step};
@@ -41,7 +41,7 @@ async fn is_resumed(answerer: Program) {
     let binary = match command::conformance_binary() {
         Ok(binary) => Some(binary),
         Err(why) => {
-            eprintln!("skipped: a day passes, {why}");
+            skip("a day passes", why);
             return;
         }
     };

@@ -13,6 +13,9 @@ mod namesake;
 mod processes;
 mod queue;
 mod records;
+#[expect(unreachable_pub, reason = "the file is public in the crate that it belongs to")]
+#[path = "../../../../tests/src/skip.rs"]
+mod skip;
 mod stopping;
 mod stubborn;
 mod support;

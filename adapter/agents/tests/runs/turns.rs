@@ -5,6 +5,7 @@ use std::process::Command;
 use nexus_agents::runs::{Order, Prior, RunError};
 use nexus_contract::agents::{AgentKind, Freedom, RunEventKind, RunStatus};
 
+use crate::skip::skip;
 use crate::support::{LIMIT, Machine, SESSION, assert_done, further, order};
 
 /// Writes down what it is told, and ends well.
@@ -160,7 +161,7 @@ async fn an_order_that_cannot_be_done_is_refused_with_what_would_help() {
 #[tokio::test]
 async fn root_does_not_write_into_the_files_of_somebody_else() {
     if !rustix::process::geteuid().is_root() {
-        println!("skipped: only root can give a folder to somebody else");
+        skip("files of another user", "chown needs root");
         return;
     }
     let machine = Machine::new("success");
