@@ -76,7 +76,7 @@ pub struct HookInput {
     /// names it. What it does says nothing of the conversation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent_id: Option<Value>,
-    /// The title that the program shows. The hook reads it from the program's own files.
+    /// The title that the user gave the session. Every machine in the cluster sees it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
     /// Whether the prompt was written by a program, such as a notice that woke the conversation.

@@ -20,7 +20,7 @@ use crate::{claude_status, process};
 
 /// How many bytes of an event are read: results of tools come along, and may be long.
 const EVENT_BYTES_MAX: u64 = 64 * 1024 * 1024;
-/// How many bytes of a prompt count: as much as a title has, whatever the script.
+/// Bytes of a prompt that are read: enough to recognise one that a program wrote.
 const PROMPT_BYTES_MAX: usize = 1024;
 /// How many bytes at the end of a file are searched for a title.
 const TAIL_BYTES: u64 = 64 * 1024;
@@ -30,6 +30,12 @@ const HEAD_BYTES: u64 = 2 * 1024;
 const TASK_NOTIFICATION: &str = "<task-notification>";
 /// The source of a start with a copy of what was said in another session.
 const FORK: &str = "fork";
+/// Claude Code names a branch of a session after its first prompt, followed by this.
+const BRANCH_SUFFIX: &str = " (Branch";
+/// The file in a Claude Code session's folder that records who set its title.
+const TITLE_FILE: &str = "custom-title.json";
+/// Authors in [`TITLE_FILE`] that stand for a title which the user chose.
+const USER_AUTHORS: [&str; 5] = ["user", "command", "hook", "collision", "carried"];
 /// What Codex's record says of a program that runs without a terminal.
 const CODEX_EXEC: &str = "\"source\":\"exec\"";
 
@@ -76,12 +82,8 @@ pub(super) fn read(
         let transcript = event.transcript_path.as_deref();
         about = match client {
             ClientKind::Claude => About::claude(surroundings, transcript),
-            ClientKind::Codex => About::codex(surroundings, transcript, &event.session_id),
+            ClientKind::Codex => About::codex(surroundings, transcript),
         };
-        // Until Codex names a conversation itself, it shows its first prompt.
-        if client == ClientKind::Codex && about.title.is_none() && automatic == Some(false) {
-            about.title = Some(prompt);
-        }
     }
     let has_run = [POST_TOOL_USE, POST_TOOL_USE_FAILURE].contains(&name);
     let is_copy = client == ClientKind::Claude && event.source.as_deref() == Some(FORK);
@@ -133,9 +135,11 @@ impl About {
         }
     }
 
-    fn codex(surroundings: &Surroundings, transcript: Option<&Path>, session: &str) -> Self {
+    fn codex(surroundings: &Surroundings, transcript: Option<&Path>) -> Self {
         Self {
-            title: codex_title(surroundings, session),
+            // Codex generates thread names from the first prompt, and its index does not tell
+            // those from names that the user chose.
+            title: None,
             unattended: is_codex_exec(transcript),
             // Codex starts its hooks itself.
             process: surroundings.parent,
@@ -159,24 +163,23 @@ fn is_automatic(client: ClientKind, prompt: &str) -> bool {
     is_task || prompt.starts_with(NOTICE)
 }
 
-/// Returns the title of a conversation of Claude Code: the one that its user gave, else the one
-/// that the program made. It repeats them towards the end of its record.
+/// Returns the title that the user gave a Claude Code session.
+///
+/// Every machine in the cluster sees a title, so one that was generated from the prompts is never
+/// returned. Claude Code repeats the title near the end of its transcript.
 fn claude_title(transcript: Option<&Path>) -> Option<String> {
-    let tail = tail(transcript?)?;
-    let last = |kind: &str, field: &str| {
-        let marked = |line: &&str| line.contains(kind);
-        let line: Value = serde_json::from_str(tail.lines().rev().find(marked)?).ok()?;
-        line.get(field)?.as_str().map(str::to_owned)
-    };
-    last("\"custom-title\"", "customTitle").or_else(|| last("\"ai-title\"", "aiTitle"))
-}
-
-/// Returns the title of a conversation of Codex, from the program's index.
-fn codex_title(surroundings: &Surroundings, session: &str) -> Option<String> {
-    let tail = tail(&surroundings.codex_folder()?.join("session_index.jsonl"))?;
-    let line: Value =
-        serde_json::from_str(tail.lines().rev().find(|line| line.contains(session))?).ok()?;
-    line.get("thread_name")?.as_str().map(str::to_owned)
+    let transcript = transcript?;
+    let lines = tail(transcript)?;
+    let title = lines.lines().rev().filter(|line| line.contains("\"custom-title\""));
+    let title = title
+        .filter_map(|line| serde_json::from_str::<Value>(line).ok())
+        .find_map(|line| line.get("customTitle")?.as_str().map(str::to_owned))?;
+    // Older versions write no such file.
+    let record = tail(&transcript.with_extension("").join(TITLE_FILE));
+    let record = record.and_then(|text| serde_json::from_str::<Value>(&text).ok());
+    let author = record.as_ref().and_then(|record| record.get("by")?.as_str());
+    let is_chosen = author.is_none_or(|author| USER_AUTHORS.contains(&author));
+    (is_chosen && !title.contains(BRANCH_SUFFIX)).then_some(title)
 }
 
 fn is_codex_exec(transcript: Option<&Path>) -> bool {
@@ -264,37 +267,39 @@ mod tests {
             (Claude, "[{\"type\": \"text\"}]", false),
             (Claude, &notice, true),
             (Codex, &notice, true),
+            (Codex, "\"fix it\"", false),
         ] {
             assert_eq!(told(client, prompt), (Some(automatic), None), "{prompt}");
         }
-        // Codex shows the first prompt as the title.
-        assert_eq!(told(Codex, "\"mend it\""), (Some(false), Some("mend it".to_owned())));
     }
 
     #[test]
-    fn titles_come_from_the_clients_files() {
+    fn only_titles_that_the_user_chose_are_reported() {
         let folder = tempfile::tempdir().unwrap();
         let transcript = folder.path().join("s.jsonl");
-        let long = "x".repeat(usize::try_from(TAIL_BYTES).unwrap());
-        let lines = [
-            r#"{"type":"custom-title","customTitle":"too early"}"#,
-            &format!(r#"{{"type":"user","message":"{long}"}}"#),
-            r#"{"type":"ai-title","aiTitle":"made"}"#,
-        ];
-        std::fs::write(&transcript, lines.join("\n")).unwrap();
-        assert_eq!(claude_title(Some(&transcript)).as_deref(), Some("made"));
+        let title = |lines: &[&str]| {
+            std::fs::write(&transcript, lines.join("\n")).unwrap();
+            claude_title(Some(&transcript))
+        };
+        let generated = r#"{"type":"ai-title","aiTitle":"Migrate with password hunter2"}"#;
+        let branch = r#"{"type":"custom-title","customTitle":"use password hunter2 (Branch 2)"}"#;
         let given = r#"{"type":"custom-title","customTitle":"given","sessionId":"s"}"#;
-        std::fs::write(&transcript, [lines[2], given, "{\"half\": "].join("\n")).unwrap();
-        assert_eq!(claude_title(Some(&transcript)).as_deref(), Some("given"));
+        assert_eq!(title(&[generated]), None);
+        assert_eq!(title(&[given, branch]), None);
+        assert_eq!(title(&[given, generated, "{\"half\": "]).as_deref(), Some("given"));
+        std::fs::create_dir(folder.path().join("s")).unwrap();
+        for (author, expected) in [("user", Some("given")), ("auto", None), ("host", None)] {
+            let record = serde_json::json!({"customTitle": "given", "by": author});
+            std::fs::write(folder.path().join("s").join(TITLE_FILE), record.to_string()).unwrap();
+            assert_eq!(title(&[given]).as_deref(), expected, "{author}");
+        }
 
-        let names = [("s-1", "one"), ("s-2", "two"), ("s-1", "one again")];
-        let line = |(id, name)| format!("{{\"id\":\"{id}\",\"thread_name\":\"{name}\"}}\n");
-        let index: String = names.into_iter().map(line).collect();
+        let index = r#"{"id":"s","thread_name":"Migrate with password hunter2"}"#;
         std::fs::write(folder.path().join("session_index.jsonl"), index).unwrap();
         let surroundings =
             Surroundings { codex_home: Some(folder.path().into()), ..Surroundings::default() };
-        assert_eq!(codex_title(&surroundings, "s-1").as_deref(), Some("one again"));
-        assert_eq!(codex_title(&surroundings, "s-3"), None);
+        let stop = br#"{"hook_event_name": "Stop", "session_id": "s"}"#;
+        assert_eq!(read(&stop[..], ClientKind::Codex, &surroundings).unwrap().title, None);
     }
 
     #[test]

@@ -272,7 +272,7 @@ pub(crate) fn handle(
     reaction.answer
 }
 
-/// Returns the first line of a title that says something. The title may be a whole first prompt.
+/// Returns the first line of a title that is not blank.
 fn title(given: &str) -> String {
     let line = given.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
     line.chars().filter(|letter| !letter.is_control()).take(limits::TITLE_CHARS_MAX).collect()

@@ -21,6 +21,7 @@ mod crossed;
 mod guest;
 mod moved;
 mod phone;
+mod private;
 mod resumed;
 mod seat;
 mod steered;
