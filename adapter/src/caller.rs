@@ -20,7 +20,11 @@ const CODEX_SESSION_ID: &str = "sessionId";
 /// The key under which Codex gives the id of the call.
 const CODEX_CALL_ID: &str = "callId";
 /// Programs without hooks that name their conversation in `_meta`: the key, and the program.
-const OTHERS: [(&str, &str); 2] = [("sessionID", "opencode"), ("vscode.conversationId", "vscode")];
+const OTHERS: [(&str, &str); 3] = [
+    ("ai.opencode/sessionID", "opencode"),
+    ("sessionID", "opencode"),
+    ("vscode.conversationId", "vscode"),
+];
 /// The key under which any client may give the id of a call, over HTTP.
 pub(crate) const IDEMPOTENCY_KEY: &str = "idempotencyKey";
 /// The key under which any client may give its instance id, over HTTP.
@@ -217,6 +221,8 @@ mod tests {
         let named = |meta: &Value| claim_of(meta).conversation;
         let opencode = json!({"sessionID": "ses_5c1", "progressToken": 1});
         assert_eq!(named(&opencode).as_deref(), Some("opencode:ses_5c1"));
+        let namespaced = json!({"ai.opencode/sessionID": "ses_5c1"});
+        assert_eq!(named(&namespaced).as_deref(), Some("opencode:ses_5c1"));
         let vscode =
             |id: &str| named(&json!({"vscode.conversationId": id, "vscode.requestId": "r"}));
         assert_eq!(vscode("3f1c-2b").as_deref(), Some("vscode:3f1c-2b"));
