@@ -67,6 +67,15 @@ pub fn claim(meta: &Map<String, Value>) -> Claim {
     }
 }
 
+/// Returns whether an MCP client, by its `clientInfo`, is known to name a session in its calls.
+pub(crate) fn has_sessions(name: &str, version: &str) -> bool {
+    const PREFIXES: [&str; 4] = ["claude-code", "codex", "visual studio code", "code - oss"];
+    let name = name.to_ascii_lowercase();
+    let major = version.split('.').next().and_then(|major| major.parse::<u32>().ok());
+    PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+        || (name == "opencode" && major.is_some_and(|major| major >= 2))
+}
+
 /// Returns the conversation of a program without hooks.
 fn other_conversation(meta: &Map<String, Value>) -> Option<String> {
     let named = |(key, program): (&str, &str)| {

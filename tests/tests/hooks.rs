@@ -131,7 +131,7 @@ async fn codex_names_itself_and_its_hooks_say_what_it_does() {
     assert_eq!(own["self"]["name"], "codex@app", "{own}");
     // Its uses of tools are bound to nobody: who names one is no conversation of Claude Code.
     told("PreToolUse").await;
-    let other = nodes[1].http().call_as(&claude("call_1"), "peers", json!({}), None).await;
+    let other = nodes[1].http().call_as(&claude("call_1"), "read", json!({}), None).await;
     assert_eq!(other.unwrap_err().code(), "unidentified");
 }
 
@@ -177,7 +177,7 @@ async fn a_call_that_lost_its_conversation_is_not_taken_for_its_instance() {
     let unknown = claude("toolu_unknown");
     let said = node.http().call_as(&unknown, "send_message", json!({"message": "x"}), None).await;
     assert_eq!(said.unwrap()["identity"], "instance");
-    let none = node.http().call_as(&unknown, "peers", json!({}), None).await.unwrap_err();
+    let none = node.http().call_as(&unknown, "read", json!({}), None).await.unwrap_err();
     // As when the conversation began before nexus was installed.
     let said = none.to_string();
     assert!(said.contains("This call carries no agent session"), "{said}");
@@ -316,7 +316,7 @@ async fn a_conversation_is_at_home_where_its_last_event_came() {
     assert_eq!((&own["name"], &own["status"]), (&json!("roamer"), &json!("working")), "{own}");
     // A use of a tool is known where it was bound and nowhere else.
     let by = using(&nodes[1], "a").await;
-    let elsewhere = nodes[2].http().call_as(&by, "peers", json!({}), None).await.unwrap_err();
+    let elsewhere = nodes[2].http().call_as(&by, "read", json!({}), None).await.unwrap_err();
     assert_eq!(elsewhere.code(), "unidentified", "{elsewhere}");
     nodes[1].http().call_as(&by, "peers", json!({}), None).await.unwrap();
 }

@@ -6,7 +6,7 @@ use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::{Child, ChildStdin, Stdio};
 
-use nexus_tests::process::{LIMIT, Node};
+use nexus_tests::process::{LIMIT, Node, upgraded};
 use nexus_tests::{command, wait};
 use serde_json::{Value, json};
 
@@ -274,6 +274,27 @@ async fn a_use_of_a_tool_that_a_hook_bound_is_its_conversations() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn peers_works_without_a_session_and_lists_opencode() {
+    both_wires(async |stateless| {
+        let node = Node::found("desk").await;
+        upgraded(&node).await;
+        let mut opencode = Mcp::ready(&node, stateless).await;
+        let mut plain = Mcp::ready(&node, stateless).await;
+        let listed = plain.call("peers", json!({})).await["structuredContent"].clone();
+        assert_eq!((&listed["self"], &listed["peers"]), (&Value::Null, &json!([])), "{listed}");
+        assert!(listed["note"].as_str().unwrap().contains("send_message"), "{listed}");
+        let meta = json!({"ai.opencode/sessionID": "ses_1"});
+        let own = opencode.call_with("peers", json!({}), meta).await;
+        assert_eq!(own["structuredContent"]["self"]["id"], "opencode:ses_1", "{own}");
+        let typed = node.nexus(&["call", "peers"]).await.good();
+        assert!(typed.stdout.contains("opencode:ses_1"), "{typed}");
+        opencode.close().await;
+        plain.close().await;
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn refusals_are_results_and_never_retried() {
     both_wires(async |stateless| {
         let node = Node::found("strict").await;
@@ -284,9 +305,9 @@ async fn refusals_are_results_and_never_retried() {
         let right = "Invalid arguments for send_message: message: ";
         assert!(said.starts_with(right), "{said}");
         // An instance is no conversation, here and on the command line.
-        let result = mcp.call("peers", json!({})).await;
+        let result = mcp.call("read", json!({})).await;
         assert!(text(&result).starts_with("unidentified: This call carries no agent session"));
-        let typed = node.nexus(&["call", "peers"]).await;
+        let typed = node.nexus(&["call", "read"]).await;
         assert_eq!(typed.code(), 1, "{typed}");
         assert!(typed.stderr.contains("This call carries no agent session"), "{typed}");
         let shown = node.nexus(&["peers"]).await.good();

@@ -205,7 +205,7 @@ async fn a_use_of_a_tool_is_its_conversations_on_the_node_that_a_hook_told() {
         let spoke = here.call("send_message", json!({"message": wire}), meta(&uses[1])).await;
         assert_eq!(spoke["structuredContent"]["identity"], "session", "{spoke}");
         // The hook is known there alone: elsewhere, and to other words, it is an instance's.
-        let other = elsewhere.call("peers", json!({}), meta(&uses[0])).await;
+        let other = elsewhere.call("read", json!({}), meta(&uses[0])).await;
         assert!(said(&other).starts_with("unidentified: "), "{other}");
         let told = elsewhere.call("send_message", json!({"message": "i"}), meta(&uses[2])).await;
         assert_eq!(told["structuredContent"]["identity"], "instance", "{told}");

@@ -1,6 +1,6 @@
 //! Conversations: who is there, and what each one says about itself.
 //!
-//! These tools need an identified conversation; an instance is refused with `unidentified`.
+//! All but `peers` need an identified conversation; an instance is refused with `unidentified`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -128,7 +128,7 @@ pub struct PeersInput {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PeersOutput {
-    /// The caller; null if it is a person, or not known to this node yet.
+    /// The caller; null if it has no session, or is not known to this node yet.
     #[serde(rename = "self")]
     pub own: Option<Profile>,
     /// The others, most recently active first.

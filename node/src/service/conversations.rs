@@ -15,7 +15,7 @@ use nexus_domain::{Command, Fault, NodeId, Read, Reply, clock, cluster, limits, 
 use nexus_raft::{MemberState, MemberStatus, View};
 
 use super::caller::{Caller, CallerState};
-use super::{AfterWrite, Call, Service, ToolResult, errors, time, write_marks};
+use super::{AfterWrite, Call, Service, ToolResult, dispatch, errors, time, write_marks};
 
 /// How long conversations that went offline are still listed, in milliseconds of the cluster's
 /// clock.
@@ -24,6 +24,10 @@ const OFFLINE_LISTED_MILLIS: u64 = 24 * 60 * 60 * 1_000;
 /// How many bytes of text one list of conversations may have, so that clients can still read it, as
 /// for tasks. The list says if anything was left out.
 const PEERS_BYTES_MAX: usize = 1024 * 1024;
+
+/// The note of `peers` for a client that names no session.
+const NO_SESSION_NOTE: &str = "This client has no agent session, so it is not listed and has no \
+                               direct messages. Use send_message and read_messages.";
 
 /// The names and states of the machines, which are part of a conversation's profile.
 #[derive(Default)]
@@ -84,9 +88,17 @@ impl Machines {
     }
 }
 
-/// `peers`: a read.
+/// `peers`: a read, open to every client.
 pub(super) async fn peers(service: &Service, call: &Call<'_>, input: PeersInput) -> ToolResult {
-    let caller = require_conversation(call)?;
+    let caller = match require_conversation(call) {
+        Ok(caller) => caller,
+        // An agent whose hook was late must not conclude that it has no session.
+        Err(error) if matches!(call.caller, CallerState::LostSession(_)) => return Err(error),
+        Err(_no_session) => {
+            let list = list_peers(service, call, None, &input).await?;
+            return Ok(dispatch::with_note(list, Some(NO_SESSION_NOTE.to_owned())));
+        }
+    };
     // A conversation that only looks is there too, and others should see it. Without a quorum it
     // still gets its answer.
     match service.ensure_registered(call, caller).await {
@@ -257,8 +269,8 @@ pub(super) fn require_conversation<'a>(call: &'a Call<'_>) -> Result<&'a Caller,
         let text = format!(
             "This call carries no agent session, and {} needs one. Claude Code and Codex have one \
              once `nexus install` has connected them, in conversations that began after that. \
-             Other clients have none: they can use send_message and read_messages, and people \
-             see who is there with `nexus peers`",
+             Other clients have none: they can use peers, send_message and read_messages, and \
+             people see who is there with `nexus peers`",
             call.tool
         );
         ApiError::new(ErrorCode::Unidentified, text)

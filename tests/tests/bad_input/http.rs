@@ -201,7 +201,7 @@ const ARGUMENTS: &[Case] = &[
     },
     Case {
         name: "an instance that wants to be a peer",
-        request: |http| tool(http, &json!({"tool": "peers", "instanceId": "cli-writer"})),
+        request: |http| tool(http, &json!({"tool": "read", "instanceId": "cli-writer"})),
         status: 403,
         code: "unidentified",
         words: &["no agent session", "nexus peers"],

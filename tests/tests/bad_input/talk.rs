@@ -25,7 +25,7 @@ async fn talk_is_refused_in_words() {
         args
     };
     let own = [
-        Table::of("peers").spoken(),
+        Table::of("peers"),
         Table::of("set_profile")
             .spoken()
             .row("nothing", json!({}), InvalidArguments, &["name", "note", "title", "give"])
