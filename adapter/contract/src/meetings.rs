@@ -552,7 +552,7 @@ impl Tool for Stance {
     const DESCRIPTION: &'static str = "Endorses or objects to a proposal. A draft is decided once \
         all required approvers, including its author, endorse it.";
     const HINTS: Hints = Hints::REPLACES;
-    const PUBLISHES_OUTPUT: bool = false;
+    const PUBLISHES_OUTPUT: bool = true;
     type Input = StanceInput;
     type Output = StanceOutput;
 

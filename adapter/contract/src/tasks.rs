@@ -255,7 +255,7 @@ impl Tool for GetTask {
     const TITLE: &'static str = "Get Task";
     const DESCRIPTION: &'static str = "Returns a single task.";
     const HINTS: Hints = Hints::READ_ONLY;
-    const PUBLISHES_OUTPUT: bool = false;
+    const PUBLISHES_OUTPUT: bool = true;
     type Input = GetTaskInput;
     type Output = Task;
 }

@@ -123,9 +123,9 @@ const TABLE: [(&str, &str, [bool; 3], bool); 43] = {
         ("reopen_meeting", "Reopen Meeting", REPLACES, false),
         ("join_meeting", "Join Meeting", ADDS_ONCE, false),
         ("leave_meeting", "Leave Meeting", REPLACES, false),
-        ("stance", "Take Stance", REPLACES, false),
+        ("stance", "Take Stance", REPLACES, true),
         ("create_task", "Create Task", ADDS, false),
-        ("get_task", "Get Task", READS, false),
+        ("get_task", "Get Task", READS, true),
         ("list_tasks", "List Tasks", READS, true),
         ("update_task", "Update Task", ADDS_ONCE, false),
         ("cancel_task", "Cancel Task", REPLACES, false),
@@ -170,7 +170,7 @@ fn the_contract_is_the_table() {
     assert_eq!(count(|hints| hints[0]), 12, "tools that only read");
     assert_eq!(count(|hints| !hints[0] && !hints[1]), 14, "tools that only add");
     assert_eq!(count(|hints| hints[1]), 17, "tools that replace or remove");
-    assert_eq!(whole.iter().filter(|(_, _, _, listed)| *listed).count(), 13);
+    assert_eq!(whole.iter().filter(|(_, _, _, listed)| *listed).count(), 15);
 }
 
 #[test]
