@@ -2,13 +2,14 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
-use crate::limits;
 use crate::mail::Receipt;
 use crate::marks::is_false;
 use crate::schema::{KnownId, no_description};
 use crate::tool::{Hints, Tool, ToolSpec};
 use crate::validate::Violation;
+use crate::{conversion, limits};
 
 /// What `meetingId` says for the global chat, to those who have joined a meeting. No meeting has
 /// this id.
@@ -116,6 +117,10 @@ impl Tool for SendMessage {
     const PUBLISHES_OUTPUT: bool = false;
     type Input = SendMessageInput;
     type Output = SendMessageOutput;
+
+    fn expand_aliases(arguments: &mut Map<String, Value>) -> Result<(), Violation> {
+        expand_global(arguments)
+    }
 
     fn check(input: &SendMessageInput) -> Result<(), Violation> {
         let is_proposal = matches!(input.category, None | Some(Category::Proposal));
@@ -246,6 +251,10 @@ impl Tool for ReadMessages {
     type Input = ReadMessagesInput;
     type Output = ReadMessagesOutput;
 
+    fn expand_aliases(arguments: &mut Map<String, Value>) -> Result<(), Violation> {
+        expand_global(arguments)
+    }
+
     fn check(input: &ReadMessagesInput) -> Result<(), Violation> {
         if input.latest == Some(true) && input.after_id.is_some() {
             return Err(Violation::new(
@@ -260,4 +269,22 @@ impl Tool for ReadMessages {
         }
         Ok(())
     }
+}
+
+/// Turns n2n-nexus's `global: true` into `meetingId: "global"`.
+fn expand_global(arguments: &mut Map<String, Value>) -> Result<(), Violation> {
+    let Some(mut given) = arguments.remove("global") else { return Ok(()) };
+    conversion::convert(&Map::from_iter([("type".to_owned(), "boolean".into())]), &mut given);
+    if given.is_null() || given == false {
+        return Ok(());
+    }
+    if given != true {
+        return Err(Violation::new("global", "is not a boolean; give true or false"));
+    }
+    let named = ["meetingId", "meeting_id"].map(|key| arguments.remove(key));
+    if named.iter().flatten().any(|id| !id.is_null() && id != GLOBAL) {
+        return Err(Violation::new("global, meetingId", "both are given; give one of them"));
+    }
+    arguments.insert("meetingId".to_owned(), GLOBAL.into());
+    Ok(())
 }

@@ -67,6 +67,15 @@ pub trait Tool {
     /// The result.
     type Output: DeserializeOwned + Serialize + JsonSchema;
 
+    /// Rewrites unlisted arguments of n2n-nexus into listed ones, before they are checked.
+    ///
+    /// # Errors
+    /// If such an argument is invalid or contradicts another one.
+    fn expand_aliases(arguments: &mut Map<String, Value>) -> Result<(), Violation> {
+        let _ = arguments;
+        Ok(())
+    }
+
     /// Checks the rules that a schema cannot express, such as two arguments that exclude each
     /// other.
     ///
@@ -96,6 +105,8 @@ pub struct ToolSpec {
     pub output_schema: Map<String, Value>,
     /// Whether the result's schema is listed.
     pub publishes_output: bool,
+    /// See [`Tool::expand_aliases`].
+    pub(crate) expand_aliases: fn(&mut Map<String, Value>) -> Result<(), Violation>,
     /// Checks arguments that match the schema by the tool's own rules.
     pub(crate) check_rules: fn(Value) -> Result<(), ApiError>,
 }
@@ -115,6 +126,7 @@ impl ToolSpec {
             input_schema,
             output_schema: schema::output::<T::Output>(),
             publishes_output: T::PUBLISHES_OUTPUT,
+            expand_aliases: T::expand_aliases,
             check_rules: |arguments| validate::parse::<T>(arguments).map(drop),
         }
     }

@@ -104,6 +104,11 @@ fn check_schema(
     if arguments.is_null() {
         arguments = Value::Object(Map::new());
     }
+    conversion::convert(&spec.input_schema, &mut arguments);
+    if let Some(fields) = arguments.as_object_mut() {
+        (spec.expand_aliases)(fields)
+            .map_err(|violation| ApiError::invalid_arguments(spec.name, violation))?;
+    }
     let remarks =
         check_and_clean(ValueKind::Arguments, &spec.input_schema, &mut arguments, "arguments")
             .map_err(|violations| ApiError::invalid_arguments(spec.name, violations))?;

@@ -144,3 +144,18 @@ fn a_field_that_a_tool_does_not_have_is_named() {
     assert!(error.starts_with("Invalid arguments for get_task: taskId: is missing; "), "{error}");
     assert!(error.ends_with("; there is no field id"), "{error}");
 }
+
+#[test]
+fn global_true_means_the_global_chat() {
+    for given in [json!(true), json!("True")] {
+        let sent = clean("send_message", json!({"message": "x", "global": given}));
+        assert_eq!(sent, json!({"message": "x", "meetingId": "global"}));
+        assert_eq!(clean("read_messages", json!({"global": given}))["meetingId"], "global");
+    }
+    let sent = clean("send_message", json!({"message": "x", "global": false}));
+    assert_eq!(sent, json!({"message": "x"}));
+    for wrong in [json!({"global": true, "meetingId": "m-1"}), json!({"global": "maybe"})] {
+        let error = validate::arguments(catalog::find("read_messages").unwrap(), wrong);
+        assert!(error.unwrap_err().message.contains(": global"));
+    }
+}

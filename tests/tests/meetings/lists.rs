@@ -163,3 +163,13 @@ async fn without_a_majority_a_meeting_is_read_as_it_was_and_not_changed() {
     assert!(["no_quorum", "unknown_outcome"].contains(&code.as_str()), "{code}: {said}");
     assert!(said.contains("two") && said.contains("three"), "{said}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn global_true_posts_to_the_global_chat_during_a_meeting() {
+    let node = Node::found("desk").await;
+    nexus_tests::process::upgraded(&node).await;
+    let by = Speaker::Codex("a".to_owned());
+    call(&node, &by, "start_meeting", json!({"topic": "Release"})).await;
+    let sent = call(&node, &by, "send_message", json!({"message": "x", "global": true})).await;
+    assert_eq!((&sent["sentTo"], sent.get("note")), (&json!("global"), None), "{sent}");
+}
