@@ -21,7 +21,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use nexus_domain::command::{Client, Status};
-use nexus_domain::conversations::{CallerRow, caller_row};
+use nexus_domain::conversations::{CallerRow, caller_row, is_awaited};
 use nexus_domain::{SECOND_VERSION, mail, system};
 use nexus_raft::{Cluster, View};
 use nexus_rt::Clock;
@@ -70,6 +70,14 @@ struct Inner {
 }
 
 impl Inner {
+    /// Queues a report that may end a turn. `awaited` is [`Presence::awaited_status`].
+    fn add_status(&mut self, id: &str, report: PendingReport, awaited: Option<Status>) {
+        match awaited {
+            Some(logged) => self.queue.add_awaited(id, report, logged),
+            None => self.queue.add(id, report),
+        }
+    }
+
     fn go_on(&mut self, session: &str, earlier: &str, now: u64) {
         self.past.leave(&self.sessions, earlier, now);
         self.sessions.go_on(session, earlier);
@@ -130,6 +138,7 @@ impl Presence {
         let look =
             |view: &View<'_>| Ok((mail::handed(view, &id)?, caller_row(view, &id)?.is_some()));
         let (unconfirmed, is_known) = self.cluster.read_local(look).unwrap_or((None, true));
+        let awaited = self.awaited_status(&id);
         let mut inner = self.lock();
         inner.liveness.touch(&id, now);
         if starts_run {
@@ -153,7 +162,7 @@ impl Presence {
             runs_anew: starts_run && is_known,
             ..PendingReport::new(activity)
         };
-        inner.queue.add(&id, report);
+        inner.add_status(&id, report, awaited);
         drop(inner);
         if !is_known {
             self.newcomer.notify_one();
@@ -166,14 +175,22 @@ impl Presence {
     /// ended does not come back because nobody waits for it any more.
     pub(crate) fn record_status(&self, id: &str, status: Status) {
         let now = self.clock.boot_millis();
+        let awaited = self.awaited_status(id);
         let mut inner = self.lock();
         if status == Status::Idle && !inner.liveness.is_watched(id) {
             return;
         }
         inner.liveness.touch(id, now);
-        inner.queue.add(id, PendingReport::new(Activity::Status(status)));
+        inner.add_status(id, PendingReport::new(Activity::Status(status)), awaited);
         drop(inner);
         self.reports_added.notify_one();
+    }
+
+    /// Returns a conversation's status in the state, if somebody waits for the end of its turn.
+    fn awaited_status(&self, id: &str) -> Option<Status> {
+        let look =
+            |view: &View<'_>| if is_awaited(view, id)? { caller_row(view, id) } else { Ok(None) };
+        self.cluster.read_local(look).ok().flatten().map(|row| row.status)
     }
 
     /// Records that the program of a conversation has gone without a word.

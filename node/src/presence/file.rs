@@ -53,6 +53,8 @@ pub(super) struct SavedReport {
     announced: u64,
     #[serde(default)]
     noticed: u64,
+    #[serde(default)]
+    has_awaited_end: bool,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,7 +92,17 @@ impl SavedReport {
             Some(Client::Instance | Client::Other) | None => None,
         };
         let PendingReport { cwd, title, arrived, announced, noticed, .. } = pending.clone();
-        Some(Self { id: id.to_owned(), activity, client, cwd, title, arrived, announced, noticed })
+        Some(Self {
+            id: id.to_owned(),
+            activity,
+            client,
+            cwd,
+            title,
+            arrived,
+            announced,
+            noticed,
+            has_awaited_end: pending.awaited_end.is_some(),
+        })
     }
 
     /// Returns the conversation and its pending report.
@@ -106,7 +118,7 @@ impl SavedReport {
             SavedClient::Claude => Client::Claude,
             SavedClient::Codex => Client::Codex,
         });
-        let Self { id, cwd, title, arrived, announced, noticed, .. } = self;
+        let Self { id, cwd, title, arrived, announced, noticed, has_awaited_end, .. } = self;
         let pending = PendingReport {
             client,
             cwd,
@@ -114,6 +126,7 @@ impl SavedReport {
             arrived,
             announced,
             noticed,
+            awaited_end: has_awaited_end.then_some(0),
             is_old: true,
             ..PendingReport::new(activity)
         };

@@ -11,6 +11,8 @@ use nexus_domain::limits;
 /// How many conversations may have a pending report. One machine never has that many. Beyond that,
 /// new ones are dropped, and their next event reports the same again.
 const PENDING_MAX: usize = 4_096;
+/// The most reports that [`PendingReport::to_reports`] returns.
+pub(super) const REPORTS_PER_CONVERSATION_MAX: usize = 3;
 
 /// What is known about the activity of a conversation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +62,9 @@ pub(crate) struct PendingReport {
     pub(crate) noticed: u64,
     /// Whether the client has started to run it again, in a process that has not called yet.
     pub(crate) runs_anew: bool,
+    /// The queue's revision when a turn ended that somebody waits for. That end is written even if
+    /// later facts replace the status.
+    pub(crate) awaited_end: Option<u64>,
     /// Whether all of this is from before the node's last start. The conversation may have moved to
     /// another node since.
     pub(crate) is_old: bool,
@@ -78,6 +83,7 @@ impl PendingReport {
             announced: 0,
             noticed: 0,
             runs_anew: false,
+            awaited_end: None,
             is_old: false,
         }
     }
@@ -117,11 +123,46 @@ impl PendingReport {
         }
     }
 
+    /// Returns the statuses to write before this report, so that the log sees a turn end that
+    /// began or ended between two writes. `logged` is the status that the state has.
+    fn skipped_statuses(&self, logged: Status) -> &'static [Status] {
+        if self.awaited_end.is_none() {
+            return &[];
+        }
+        match self.activity {
+            Activity::Status(Status::Working) => &[Status::Working, Status::Idle],
+            Activity::Status(_) | Activity::Ended if logged != Status::Working => {
+                &[Status::Working]
+            }
+            Activity::Status(_)
+            | Activity::Ended
+            | Activity::Told
+            | Activity::Seen
+            | Activity::Silent { .. } => &[],
+        }
+    }
+
+    /// Returns the reports for the log, in order: skipped statuses, then [`Self::to_report`].
+    pub(super) fn to_reports(
+        &self,
+        row: &CallerRow,
+        is_stale: bool,
+        has_unconfirmed_mail: bool,
+    ) -> Vec<Report> {
+        let (mut row, mut reports) = (row.clone(), Vec::new());
+        for &status in self.skipped_statuses(row.status) {
+            reports.extend(Self::new(Activity::Status(status)).to_report(&row, false, false));
+            row.status = status;
+        }
+        reports.extend(self.to_report(&row, is_stale, has_unconfirmed_mail));
+        reports
+    }
+
     /// Returns the report for the log about a conversation that is at home here, or `None` if the
     /// state already says the same. `is_stale` says that its last activity was written long ago;
     /// `has_unconfirmed_mail`, that it was given messages that the state does not know to have
     /// arrived.
-    pub(super) fn to_report(
+    fn to_report(
         &self,
         row: &CallerRow,
         is_stale: bool,
@@ -182,6 +223,26 @@ impl Queue {
         }
     }
 
+    /// Adds a report, and keeps the end of a turn in it from being replaced. `logged` is the status
+    /// that the state has.
+    pub(super) fn add_awaited(&mut self, id: &str, pending: PendingReport, logged: Status) {
+        let queued = self.reports.get(id).map(|(_, before)| before.activity);
+        let was_working = if let Some(Activity::Status(status)) = queued {
+            status == Status::Working
+        } else {
+            logged == Status::Working
+        };
+        let rests = matches!(
+            pending.activity,
+            Activity::Status(Status::Idle | Status::Listening) | Activity::Ended
+        );
+        self.add(id, pending);
+        if let Some((revision, report)) = self.reports.get_mut(id).filter(|_| was_working && rests)
+        {
+            report.awaited_end = Some(*revision);
+        }
+    }
+
     /// Returns the working directory in the pending report of a conversation; empty if there is
     /// none.
     pub(super) fn cwd(&self, id: &str) -> &str {
@@ -201,6 +262,8 @@ impl Queue {
     pub(super) fn mark_written(&mut self, id: &str, revision: u64) {
         if self.reports.get(id).is_some_and(|(stored, _)| *stored == revision) {
             self.reports.remove(id);
+        } else if let Some((_, report)) = self.reports.get_mut(id) {
+            report.awaited_end.take_if(|ended| *ended <= revision);
         }
     }
 
@@ -383,6 +446,34 @@ mod tests {
         assert_eq!((id.as_str(), pending.activity), ("a", IDLE));
         queue.mark_written(id, *revision);
         assert!(queue.is_empty());
+    }
+
+    #[test]
+    fn an_awaited_turn_end_is_written_once_however_short_the_turn() {
+        use Status::{Idle, Listening, Offline, Working};
+        let listening = Activity::Status(Listening);
+        for (logged, events, expected) in [
+            (Idle, &[WORKING, IDLE][..], &[Working, Idle][..]),
+            (Listening, &[WORKING, IDLE, listening], &[Working, Listening]),
+            (Working, &[IDLE], &[Idle]),
+            (Working, &[IDLE, WORKING], &[Idle, Working]),
+            (Idle, &[WORKING, IDLE, WORKING], &[Working, Idle, Working]),
+            (Offline, &[WORKING, Activity::Ended], &[Working, Offline]),
+            // Waking a listener is no turn end.
+            (Listening, &[IDLE, WORKING], &[Working]),
+        ] {
+            let mut queue = Queue::default();
+            for &activity in events {
+                queue.add_awaited("a", PendingReport::new(activity), logged);
+            }
+            let (_, revision, pending) = queue.pending().remove(0);
+            let reports = pending.to_reports(&row(logged), false, false);
+            let statuses: Vec<Status> = reports.iter().map(|report| report.status).collect();
+            assert_eq!(statuses, expected, "{logged:?}, then {events:?}");
+            queue.add("a", PendingReport::new(Activity::Told));
+            queue.mark_written("a", revision);
+            assert_eq!(queue.pending().remove(0).2.awaited_end, None);
+        }
     }
 
     #[test]

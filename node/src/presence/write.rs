@@ -13,7 +13,7 @@ use nexus_rt::{Backoff, Jobs};
 use tokio_util::sync::CancellationToken;
 
 use super::Presence;
-use super::queue::PendingReport;
+use super::queue::{PendingReport, REPORTS_PER_CONVERSATION_MAX};
 
 /// The shortest time between two writes to the log, and between two to the file (decision 57): a
 /// use of a tool lasts only a moment.
@@ -39,8 +39,8 @@ enum Step {
     /// Register the conversation here first: it is unknown, at home elsewhere, or has no working
     /// directory.
     Register { client: Client, cwd: String },
-    /// Write this report.
-    Report(Report),
+    /// Write these reports, in order.
+    Report(Vec<Report>),
 }
 
 impl Presence {
@@ -169,7 +169,8 @@ impl Presence {
         let (mut reports, mut registered) = (Vec::new(), 0);
         let mut written = Vec::new();
         for (id, revision, pending) in pending_reports {
-            if reports.len() >= limits::REPORTS_MAX || registered >= REGISTERED_MAX {
+            let is_full = reports.len() + REPORTS_PER_CONVERSATION_MAX > limits::REPORTS_MAX;
+            if is_full || registered >= REGISTERED_MAX {
                 break;
             }
             let mut step = self.step(&id, &pending)?;
@@ -183,8 +184,8 @@ impl Presence {
                 // Another node took the conversation meanwhile, or this node is behind: try again
                 // in the next round.
                 Step::Register { .. } => {}
-                Step::Report(report) => {
-                    reports.push(report);
+                Step::Report(own) => {
+                    reports.extend(own);
                     written.push((id, revision));
                 }
             }
@@ -234,8 +235,8 @@ impl Presence {
             let mut pending = pending.clone();
             pending.runs_anew &= is_uncalled && system::state_version(view)? >= SECOND_VERSION;
             let has_unconfirmed_mail = mail::handed(view, id)?.is_some();
-            let report = pending.to_report(&row, is_stale, has_unconfirmed_mail);
-            Ok(report.map_or(Step::Nothing, Step::Report))
+            let reports = pending.to_reports(&row, is_stale, has_unconfirmed_mail);
+            Ok(if reports.is_empty() { Step::Nothing } else { Step::Report(reports) })
         };
         self.cluster
             .read_local(look)

@@ -1,6 +1,7 @@
-//! How many turns nexus begins by itself between two inputs of the user, if the user sets a limit.
+//! Turns: the limit on those that nexus starts by itself, and the notice when one ends.
 
-use nexus_tests::process::{Node, Setup, text};
+use nexus_tests::process::{LIMIT, Node, Setup, text};
+use nexus_tests::wait;
 use serde_json::json;
 
 use super::{Talker, stays_silent};
@@ -73,4 +74,23 @@ async fn at_the_users_limit_only_meetings_wake() {
     assert!(b.prompt().await.contains("\"two\""));
     a.send("b", "three", json!({})).await;
     assert!(b.told("Stop").await.contains("three"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn notify_when_idle_fires_after_a_short_turn() {
+    let node = Node::found("desk").await;
+    let (a, b) = (Talker::start(&node, "a").await, Talker::start(&node, "b").await);
+    a.until("idle").await;
+    for round in 0..3 {
+        b.prompt().await;
+        b.send("a", "quick question", json!({"wake": false, "notifyWhenIdle": true})).await;
+        a.call("read", json!({})).await;
+        a.prompt().await;
+        a.told("Stop").await;
+        wait::until(&format!("notice {round}"), LIMIT, async || {
+            let shown = b.told("PostToolUse").await;
+            if shown.contains("a has ended its turn") { Ok(()) } else { Err(shown) }
+        })
+        .await;
+    }
 }

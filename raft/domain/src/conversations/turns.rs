@@ -65,6 +65,15 @@ fn ends_turn(before: Status, after: Status) -> bool {
     }
 }
 
+/// Returns whether anybody waits for the end of a conversation's turn.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn is_awaited(state: &impl Read, conversation: &str) -> Result<bool, Fault> {
+    let range = tables::WATCHES.beginning::<String>(conversation);
+    Ok(state.scan(range, Direction::Forward).next().transpose()?.is_some())
+}
+
 /// Adds the end of a turn to `turns`, if somebody waits for it.
 pub(super) fn collect_end(
     state: &impl Read,
@@ -72,9 +81,7 @@ pub(super) fn collect_end(
     after: &CallerRow,
     turns: &mut Vec<Turn>,
 ) -> Result<(), Fault> {
-    let ends = ends_turn(before.status, after.status);
-    let range = tables::WATCHES.beginning::<String>(&after.id);
-    if ends && state.scan(range, Direction::Forward).next().transpose()?.is_some() {
+    if ends_turn(before.status, after.status) && is_awaited(state, &after.id)? {
         turns.push(Turn { conversation: after.id.clone(), status: after.status });
     }
     Ok(())
