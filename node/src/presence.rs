@@ -11,6 +11,7 @@
 mod bindings;
 mod file;
 mod liveness;
+mod previews;
 mod queue;
 mod sessions;
 mod told;
@@ -30,6 +31,8 @@ use tokio::sync::Notify;
 use bindings::Bindings;
 use file::{PresenceFile, SavedReport, SavedState};
 use liveness::Liveness;
+pub(crate) use previews::Position;
+use previews::Previews;
 pub(crate) use queue::Activity;
 use queue::{PendingReport, Queue};
 use sessions::{Past, Sessions, Spoken};
@@ -53,8 +56,8 @@ pub(crate) struct Presence {
     newcomer: Notify,
     /// Signals that something is not in the file yet.
     unsaved: Notify,
-    /// Signals that a binding is not in the file yet.
-    binding_added: Notify,
+    /// Signals that a binding or a preview must be saved without the usual pause.
+    save_now: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -67,6 +70,7 @@ struct Inner {
     processes: BTreeMap<String, String>,
     sessions: Sessions,
     past: Past,
+    previews: Previews,
 }
 
 impl Inner {
@@ -111,6 +115,7 @@ impl Presence {
             processes: saved.processes,
             sessions: Sessions::restore(saved.sessions),
             past: saved.past,
+            previews: saved.previews,
             ..Inner::default()
         };
         for (id, pending) in saved.waiting.into_iter().map(SavedReport::into_pending) {
@@ -124,7 +129,7 @@ impl Presence {
             reports_added: Notify::new(),
             newcomer: Notify::new(),
             unsaved: Notify::new(),
-            binding_added: Notify::new(),
+            save_now: Notify::new(),
         };
         presence.reports_added.notify_one();
         presence
@@ -235,6 +240,18 @@ impl Presence {
         self.unsaved.notify_one();
     }
 
+    /// Returns the newest message that was returned without a quorum, for a reader and source.
+    pub(crate) fn previewed(&self, key: &str) -> Option<Position> {
+        self.lock().previews.get(key)
+    }
+
+    /// Records that messages up to a position were returned without moving the cursor.
+    pub(crate) fn record_preview(&self, key: &str, newest: Position) {
+        self.lock().previews.record(key, newest);
+        self.unsaved.notify_one();
+        self.save_now.notify_one();
+    }
+
     /// Notes which conversation a process of a client runs now, and returns the one before it.
     pub(crate) fn note_process(&self, process: &str, id: &str) -> Option<String> {
         let mut inner = self.lock();
@@ -305,7 +322,7 @@ impl Presence {
         let now = self.clock.boot_millis();
         self.lock().bindings.bind(tool_use, process, id, now);
         self.unsaved.notify_one();
-        self.binding_added.notify_one();
+        self.save_now.notify_one();
     }
 
     /// Returns the conversation that a use of a tool belongs to.
@@ -418,6 +435,7 @@ impl Presence {
             processes: inner.processes.clone(),
             sessions: inner.sessions.to_saved(),
             past: inner.past.clone(),
+            previews: inner.previews.clone(),
         }
     }
 

@@ -43,6 +43,7 @@ mod revisions;
 mod rooms;
 mod tasks;
 pub(crate) mod time;
+mod unread;
 pub(crate) mod upgrade;
 pub(crate) mod uploads;
 pub(crate) mod verdict;
@@ -471,20 +472,6 @@ impl Service {
             ..ReadMarks::default()
         }
     }
-}
-
-/// Takes unread messages, or looks at those that this node has while no majority answers. If one is
-/// back by then, the reader need not get these messages twice.
-async fn take_or_look<T: Future<Output = Result<Option<ToolOutput>, ApiError>>>(
-    take: impl Fn() -> T,
-    look: impl Future<Output = Result<(ToolOutput, bool), ApiError>>,
-) -> ToolResult {
-    if let Some(taken) = take().await? {
-        return Ok(taken);
-    }
-    let (seen, is_stale) = look.await?;
-    let taken = if is_stale { None } else { take().await? };
-    Ok(taken.unwrap_or(seen))
 }
 
 /// Returns whether a write was refused because its caller is at home on another node.

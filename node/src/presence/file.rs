@@ -11,6 +11,7 @@ use nexus_domain::command::{Client, Status};
 use serde::{Deserialize, Serialize};
 
 use super::bindings::SavedBindings;
+use super::previews::Previews;
 use super::queue::{Activity, PendingReport};
 use super::sessions::Past;
 
@@ -36,6 +37,9 @@ pub(super) struct SavedState {
     /// Which ones they have spoken for before.
     #[serde(default)]
     pub(super) past: Past,
+    /// Messages that were returned without a quorum.
+    #[serde(default)]
+    pub(super) previews: Previews,
 }
 
 /// The pending report about one conversation.

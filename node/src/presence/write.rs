@@ -128,7 +128,7 @@ impl Presence {
             // A use of a tool is bound just before its call arrives, so bindings are saved at once.
             // If the node was killed between the two, the call would otherwise count as somebody
             // else's.
-            let pause = tokio::time::timeout(WRITE_EVERY, self.binding_added.notified());
+            let pause = tokio::time::timeout(WRITE_EVERY, self.save_now.notified());
             token.run_until_cancelled(pause).await;
         }
         // The latest reports are written to the log after the next start.

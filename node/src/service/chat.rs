@@ -21,9 +21,7 @@ use nexus_raft::{Committed, View};
 use super::caller::Caller;
 use super::meetings::{REMEDY, explain_error, reasons};
 use super::posting::{Posted, when_sent};
-use super::{
-    Call, Service, ToolOutput, ToolResult, errors, parts, rooms, take_or_look, time, write_marks,
-};
+use super::{Call, Service, ToolOutput, ToolResult, errors, parts, rooms, time, write_marks};
 use crate::outbox::{Address, Post, QueuedMessage};
 
 /// How long a node that is behind waits for messages that were just taken.
@@ -269,7 +267,8 @@ async fn read_unread(
     input: &ReadMessagesInput,
 ) -> ToolResult {
     let look = peek(service, call, source, input);
-    take_or_look(|| take(service, call, source, input), look).await
+    let key = (call.require_caller()?.id.as_str(), source.meeting_id().unwrap_or(GLOBAL));
+    service.read_unread(key, || take(service, call, source, input), look).await
 }
 
 /// Returns the unread messages and moves the reader's cursor; `None` if no majority answers.

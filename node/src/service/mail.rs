@@ -25,7 +25,7 @@ use super::caller::Caller;
 use super::conversations::{Machines, require_conversation};
 use super::posting::{Posted, when_sent};
 use super::receipts::{self, from_state};
-use super::{Call, Service, ToolOutput, ToolResult, errors, parts, take_or_look, time};
+use super::{Call, Service, ToolOutput, ToolResult, errors, parts, time};
 use crate::outbox::{Address, Post, QueuedMessage};
 
 /// The prefix of message ids, so that nobody takes one for the number of a chat message.
@@ -95,7 +95,7 @@ pub(super) async fn read(service: &Service, call: &Call<'_>, input: ReadInput) -
         return read_again(service, call, caller, id).await;
     }
     let look = peek(service, call, caller, &input);
-    take_or_look(|| take(service, call, caller, &input), look).await
+    service.read_unread((&caller.id, ""), || take(service, call, caller, &input), look).await
 }
 
 /// Returns the unread messages and moves the reader's cursor; `None` if no majority answers.
