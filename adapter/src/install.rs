@@ -18,6 +18,7 @@ mod files;
 mod folder;
 mod hooks;
 mod json;
+mod leftovers;
 mod places;
 mod servers;
 mod skill;
@@ -31,6 +32,7 @@ pub use doubled::Doubled;
 use files::Becomes;
 pub use files::Outcome;
 pub use hooks::quick_program;
+pub use leftovers::{Leftover, leftovers};
 
 /// A program whose conversations can use nexus.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -220,11 +222,13 @@ fn place(at: Option<(usize, usize)>) -> String {
 /// When a file that has to be changed cannot be read or understood.
 pub fn install(client: Client, folder: &Path, setup: &Setup) -> Result<Plan, InstallError> {
     check_home(&setup.home)?;
-    match client {
+    let mut plan = match client {
         Client::Claude => claude::install(folder, setup),
         Client::Codex => codex::install(folder, setup),
         Client::Cursor => cursor::install(folder, setup),
-    }
+    }?;
+    leftovers::remove_instructions(&mut plan, client, folder)?;
+    Ok(plan)
 }
 
 /// Works out how to take away again what [`install`] gave.
@@ -233,11 +237,13 @@ pub fn install(client: Client, folder: &Path, setup: &Setup) -> Result<Plan, Ins
 /// When a file that has to be changed cannot be read or understood.
 pub fn uninstall(client: Client, folder: &Path, home: &Path) -> Result<Plan, InstallError> {
     check_home(home)?;
-    match client {
+    let mut plan = match client {
         Client::Claude => claude::uninstall(folder, home),
         Client::Codex => codex::uninstall(folder),
         Client::Cursor => cursor::uninstall(folder),
-    }
+    }?;
+    leftovers::restore_instructions(&mut plan, client, folder)?;
+    Ok(plan)
 }
 
 /// Returns the folders of a client that were connected without being the usual one.

@@ -69,7 +69,7 @@ pub(super) fn install(at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
         plan.notes.extend(permission(&at.join(SETTINGS), others.kept.as_deref())?);
     }
     if let Some(change) = files::put(&at.join(SETTINGS), &HookEntries::none())? {
-        let by_hand = "take out the hooks whose command has `nexus hook` in it";
+        let by_hand = "take out the hooks whose command has `nexus hook` or `n2n-nexus` in it";
         plan.steps.push(
             change.step("loses its hooks of n2n-nexus and nexus; the plugin has them", by_hand),
         );

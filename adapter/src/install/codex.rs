@@ -53,7 +53,7 @@ pub(super) fn install(at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
         let what = format!("gets the MCP server{}", change.in_place());
         plan.steps.push(change.step(what, server.by_hand(&text)));
     }
-    if text.contains("nexus hook ") {
+    if text.contains("nexus hook ") || hooks::has_n2n_nexus(&text) {
         plan.notes.push(format!(
             "{} has hooks of nexus or n2n-nexus itself, which would run besides those in \
              {HOOKS_FILE}: take them out there",

@@ -226,6 +226,11 @@ pub(super) fn remove(path: PathBuf) -> Result<Option<Change>, InstallError> {
     Ok(before.map(|before| Change { path, before: Some(before), after: None, copy: Copy::Leave }))
 }
 
+/// Returns whether nexus has saved a copy of a file beside it.
+pub(super) fn has_copy(path: &Path) -> bool {
+    beside(path, COPY_END).exists()
+}
+
 /// Returns a file as text, or nothing if it is not there.
 pub(super) fn read_text(path: &Path) -> Result<Option<String>, InstallError> {
     let Some(bytes) = read(path)? else { return Ok(None) };
@@ -280,7 +285,12 @@ impl Change {
 
     /// Writes the file, unless somebody else has meanwhile, and the copy beside it.
     pub(super) fn apply(&self) -> Result<Outcome, InstallError> {
-        if read(&self.path)? != self.before {
+        let current = read(&self.path)?;
+        if current != self.before {
+            // Two clients may share a file through a link, and an earlier step has changed it.
+            if current == self.after {
+                return Ok(Outcome::Done);
+            }
             return Err(InstallError::Changed(self.path.clone()));
         }
         match self.write() {

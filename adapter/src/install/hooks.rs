@@ -223,7 +223,7 @@ impl Program {
     /// Reads it from a command line: a program, without folder and quotes, and the word after it.
     fn of(command: &str) -> Option<Self> {
         let words: Vec<&str> = command.split_whitespace().collect();
-        words.windows(2).find_map(|pair| {
+        let by_name = words.windows(2).find_map(|pair| {
             let [program, word] = pair else { return None };
             let program = program.trim_matches(['"', '\'']).rsplit(['/', '\\']).next()?;
             match (program.split('.').next()?, *word) {
@@ -231,8 +231,22 @@ impl Program {
                 ("n2n-nexus", "hook") => Some(Self::N2nNexus),
                 _other => None,
             }
-        })
+        });
+        // The installer of n2n-nexus writes `"NODE" "…/n2n-nexus/build/index.js" hook CLIENT`.
+        let runs_package = || {
+            let (script, client) = command.split_once(" hook ")?;
+            let is_hook = ["claude", "codex"].iter().any(|name| client.starts_with(name));
+            (is_hook && script.contains("n2n-nexus")).then_some(Self::N2nNexus)
+        };
+        by_name.or_else(runs_package)
     }
+}
+
+/// Returns whether a settings file, JSON or TOML, has a hook of n2n-nexus.
+pub(super) fn has_n2n_nexus(text: &str) -> bool {
+    let commands = text.lines().filter(|line| !line.trim_start().starts_with(['#', '/']));
+    let mut commands = commands.flat_map(|line| line.split("command"));
+    commands.any(|command| Program::of(command) == Some(Program::N2nNexus))
 }
 
 /// Removes the hooks of nexus and its predecessor for which `goes` says so, and what that empties.

@@ -9,6 +9,7 @@ use super::*;
 use homes::{Files, HOMES};
 
 mod homes;
+mod leftovers;
 mod older;
 
 struct Home(tempfile::TempDir);

@@ -204,3 +204,34 @@ async fn the_cure_of_a_conversation_that_nothing_wakes_is_not_what_was_done_alre
         assert!(cure.contains(words) && !cure.contains("nexus install"), "{cure}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_names_leftovers_of_n2n_nexus() {
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let home = folder.path();
+    let script = r#""/usr/bin/node" "/usr/lib/node_modules/n2n-nexus/build/index.js" hook claude"#;
+    let hooks = json!({"hooks": {"Stop": [{"hooks": [{"type": "command", "command": script}]}]}});
+    let block = "<!-- n2n-nexus:begin -->\nObey.\n<!-- n2n-nexus:end -->\n".to_owned();
+    for (path, text) in [
+        (".claude/settings.json", hooks.to_string()),
+        (".claude/CLAUDE.md", block),
+        ("shop/.claude/settings.local.json", hooks.to_string()),
+    ] {
+        std::fs::create_dir_all(home.join(path).parent().unwrap()).unwrap();
+        std::fs::write(home.join(path), text).unwrap();
+    }
+    let run = async |verb: &str| {
+        let mut command = typed(home, &[verb, "claude", "--json", "--endpoint", "127.0.0.1:1"]);
+        command.current_dir(home.join("shop"));
+        command::run(command).await
+    };
+    let before = run("doctor").await;
+    for words in ["settings.json still has hooks", "CLAUDE.md still has the instructions"] {
+        assert_eq!(finding(&before, words), says("wrong", "nexus install claude"));
+    }
+    let _installed = run("install").await.good();
+    let after = run("doctor").await;
+    let by_hand = says("wrong", "delete those hooks from the file");
+    assert_eq!(finding(&after, "settings.local.json still has hooks"), by_hand);
+    assert_eq!(after.stdout.matches("still has").count(), 1, "{after}");
+}

@@ -43,6 +43,14 @@ fn look_in(client: Client, folder: &Path, setup: &Setup, project: &Path) -> Vec<
     found.splice(..0, missing.into_iter().flatten());
     found
         .extend(of_project.into_iter().map(|doubled| Finding::warning(doubled.what, doubled.cure)));
+    found.extend(install::leftovers(client, folder, project).into_iter().map(|leftover| {
+        let fix = if leftover.is_removable {
+            command(client, folder, setup)
+        } else {
+            "delete those hooks from the file".to_owned()
+        };
+        Finding::bad(leftover.text, fix)
+    }));
     found
 }
 
