@@ -279,7 +279,7 @@ impl Config {
         let mut seeds: Vec<GivenSeed> = flags.seeds.into_iter().map(of_flag).collect();
         seeds.extend(settings.seeds);
         let name = flags.name.or(settings.name);
-        let warnings = settings.warning.into_iter().chain(former_database(&folder)).collect();
+        let warnings = settings.warnings.into_iter().chain(former_database(&folder)).collect();
         Ok(Self {
             name_given: name.is_some(),
             name: name.unwrap_or_else(host_name),

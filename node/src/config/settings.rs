@@ -2,16 +2,20 @@
 //!
 //! Every key is checked by name, so that a typo is an error that shows the right spelling, never a
 //! default that is silently kept. The folder may have been that of n2n-nexus: its `host` and `port`
-//! are taken over into `http`, and what has no meaning here is ignored with a warning.
+//! are taken over into `http`, and what has no meaning here is ignored with a warning. A value may
+//! have another form if it can mean only one thing: `"30"`, `30.0`, `"True"`, `" CORE "`.
 
 mod agents;
+mod file;
+#[cfg(test)]
+mod tests;
 
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use nexus_contract::catalog::ToolSet;
-use nexus_contract::json::{self, JsonError};
+use nexus_contract::json::JsonError;
 use nexus_contract::spelling;
 use nexus_domain::command::Timing;
 use nexus_domain::limits;
@@ -19,7 +23,8 @@ use serde_json::{Map, Value};
 
 use super::folder::{FolderError, advice as advice_for, write_whole};
 use super::{
-    Advertised, AgentRules, Bus, GivenSeed, HTTP_DEFAULT, LocalTrust, check_cluster, check_name,
+    Advertised, AgentRules, Bus, FORMER_DATABASE, GivenSeed, HTTP_DEFAULT, LocalTrust,
+    check_cluster, check_name,
 };
 
 /// Every key, in the order of the documentation.
@@ -55,7 +60,10 @@ const KEYS: &[&str] = &[
 
 /// Keys of n2n-nexus that mean nothing here. The others have a meaning, or are [`HOST`] and
 /// [`PORT`].
-const FORMER: &[&str] = &["discoveryPort"];
+const FORMER: &[&str] = &["discoveryPort", "retentionDays", "meetingRetentionDays"];
+/// Keys for which n2n-nexus accepts more values than nexus does. Each has a safe default.
+const SHARED: &[&str] =
+    &[HOST, "allowedHosts", "rateLimit", "rateBurst", "maxAutoTurns", "stanceReminderMinutes"];
 /// Where n2n-nexus served: an address without a port, or `localhost`.
 const HOST: &str = "host";
 /// The port on which n2n-nexus served.
@@ -108,22 +116,50 @@ pub(crate) struct Settings {
     pub(crate) seeds: Vec<GivenSeed>,
     pub(crate) agents: AgentRules,
     /// What the user should know about them.
-    pub(crate) warning: Option<String>,
+    pub(crate) warnings: Vec<String>,
 }
 
 impl Settings {
     /// Reads the file; if there is none, that is the same as an empty one.
     pub(crate) fn read(path: &Path) -> Result<Self, SettingsError> {
-        Self::of(path, &read_object(path)?)
+        let object = parse_object(path, &read_bytes(path)?)?;
+        let is_inherited = FORMER.iter().any(|key| object.contains_key(*key))
+            || path.with_file_name(FORMER_DATABASE).exists();
+        if is_inherited { Self::inherited(path, object) } else { Self::of(path, &object) }
+    }
+
+    /// Reads a file of n2n-nexus. Keys and values that only n2n-nexus accepts become warnings.
+    fn inherited(path: &Path, mut object: Map<String, Value>) -> Result<Self, SettingsError> {
+        let mut warnings = Vec::new();
+        object.retain(|key, _| {
+            // A misspelled setting of nexus stays an error.
+            let stays = is_known(key) || spelling::nearest(key, KEYS.iter().copied()).is_some();
+            if !stays {
+                warnings.push(format!("settings {}: ignoring unknown key {key:?}", path.display()));
+            }
+            stays
+        });
+        // Each round removes a key or returns.
+        loop {
+            let error = match Self::of(path, &object) {
+                Ok(mut settings) => {
+                    settings.warnings.append(&mut warnings);
+                    return Ok(settings);
+                }
+                Err(error) => error,
+            };
+            let SettingsError::Wrong { key, .. } = &error else { return Err(error) };
+            let key = key.split('[').next().unwrap_or(key);
+            if !SHARED.contains(&key) || object.remove(key).is_none() {
+                return Err(error);
+            }
+            warnings.push(format!("{error}; using the default for {key}"));
+        }
     }
 
     fn of(path: &Path, object: &Map<String, Value>) -> Result<Self, SettingsError> {
-        let former = |key: &str| FORMER.contains(&key) || key == HOST || key == PORT;
-        let unknown: Vec<String> = object
-            .keys()
-            .filter(|key| !KEYS.contains(&key.as_str()) && !former(key))
-            .map(|key| describe_unknown(key))
-            .collect();
+        let unknown: Vec<String> =
+            object.keys().filter(|key| !is_known(key)).map(|key| describe_unknown(key)).collect();
         if !unknown.is_empty() {
             let unknown = unknown.join("; ");
             return Err(SettingsError::Unknown { path: path.into(), unknown });
@@ -138,7 +174,7 @@ impl Settings {
             allowed_hosts: keys.allowed_hosts()?,
             local_trust: keys.local_trust()?,
             lan: keys.switch("lan")?.unwrap_or(false),
-            cluster_id: keys.text("clusterId")?,
+            cluster_id: keys.trimmed("clusterId")?,
             mdns: keys.switch("mdns")?.unwrap_or(true),
             timing: keys.timing()?,
             rate_limit: keys.number(
@@ -161,13 +197,14 @@ impl Settings {
             bus: keys.bus()?,
             seeds: keys.seeds()?,
             agents: keys.agents()?,
-            warning: keys.warning(),
+            warnings: keys.warning().into_iter().collect(),
         })
     }
 
     /// Writes keys into the file and leaves the others as they are.
     pub(crate) fn change(path: &Path, changes: &[(&str, Value)]) -> Result<(), SettingsError> {
-        let before = read_object(path)?;
+        let bytes = read_bytes(path)?;
+        let before = parse_object(path, &bytes)?;
         let mut after = before.clone();
         for (key, value) in changes {
             if value.is_null() {
@@ -180,22 +217,45 @@ impl Settings {
             return Ok(());
         }
         let mode = if after.contains_key("busToken") { 0o600 } else { 0o644 };
-        let text = format!("{:#}\n", Value::Object(after));
+        let text = file::edit(&bytes, changes);
+        let text = text.unwrap_or_else(|| format!("{:#}\n", Value::Object(after)));
         write_whole(path, text.as_bytes(), mode).map_err(SettingsError::Write)
     }
 }
 
-fn read_object(path: &Path) -> Result<Map<String, Value>, SettingsError> {
-    let text = match std::fs::read(path) {
-        Ok(text) => text,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Map::new()),
-        Err(source) => return Err(SettingsError::Unreadable { path: path.into(), source }),
-    };
-    match json::parse(&text) {
+/// Reads the file; a missing one is empty.
+fn read_bytes(path: &Path) -> Result<Vec<u8>, SettingsError> {
+    match std::fs::read(path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
+        read => read.map_err(|source| SettingsError::Unreadable { path: path.into(), source }),
+    }
+}
+
+fn parse_object(path: &Path, bytes: &[u8]) -> Result<Map<String, Value>, SettingsError> {
+    match file::parse(bytes) {
         Ok(Value::Object(object)) => Ok(object),
         Ok(_) => Err(SettingsError::NotAnObject { path: path.into() }),
         Err(source) => Err(SettingsError::Malformed { path: path.into(), source }),
     }
+}
+
+fn is_known(key: &str) -> bool {
+    KEYS.contains(&key) || FORMER.contains(&key) || key == HOST || key == PORT
+}
+
+/// Returns a string value as a keyword: trimmed and in lower case.
+fn keyword(value: &Value) -> Option<String> {
+    value.as_str().map(|text| text.trim().to_ascii_lowercase())
+}
+
+/// Returns a whole number that is written as `30`, `30.0` or `"30"`.
+fn whole_number(value: &Value) -> Option<u32> {
+    let number = match value.as_str() {
+        Some(text) => text.trim().parse::<serde_json::Number>().ok()?.as_f64()?,
+        None => value.as_f64()?,
+    };
+    // A whole float is printed without a fraction.
+    number.to_string().parse().ok()
 }
 
 fn describe_unknown(key: &str) -> String {
@@ -241,16 +301,18 @@ impl Keys<'_> {
         let instead = "as in \"http\": \"127.0.0.1:5688\"";
         let ip = match self.get(HOST) {
             None => HTTP_DEFAULT.ip(),
-            Some(host) if host == "localhost" => HTTP_DEFAULT.ip(),
-            Some(host) => host.as_str().and_then(|host| host.parse().ok()).ok_or_else(|| {
+            Some(host) if keyword(host).as_deref() == Some("localhost") => HTTP_DEFAULT.ip(),
+            Some(host) => keyword(host).and_then(|host| host.parse().ok()).ok_or_else(|| {
                 self.wrong(HOST, host, &format!("an IP address, or use http instead, {instead}"))
             })?,
         };
         let port = match self.get(PORT) {
             None => HTTP_DEFAULT.port(),
-            Some(port) => port.as_u64().and_then(|port| port.try_into().ok()).ok_or_else(|| {
-                self.wrong(PORT, port, &format!("0 to 65535, or use http instead, {instead}"))
-            })?,
+            Some(port) => {
+                whole_number(port).and_then(|port| port.try_into().ok()).ok_or_else(|| {
+                    self.wrong(PORT, port, &format!("0 to 65535, or use http instead, {instead}"))
+                })?
+            }
         };
         Ok(Some(SocketAddr::new(ip, port)))
     }
@@ -296,7 +358,7 @@ impl Keys<'_> {
     }
 
     fn name(&self) -> Result<Option<String>, SettingsError> {
-        let Some(name) = self.text("name")? else { return Ok(None) };
+        let Some(name) = self.trimmed("name")? else { return Ok(None) };
         let shown = || Value::from(name.as_str());
         check_name(&name).map_err(|right| self.against("name", &shown(), right))?;
         Ok(Some(name))
@@ -357,7 +419,7 @@ impl Keys<'_> {
         right: &str,
     ) -> Result<Option<T>, SettingsError> {
         let Some(value) = self.get(key) else { return Ok(None) };
-        match value.as_str().and_then(|text| text.parse().ok()) {
+        match value.as_str().and_then(|text| text.trim().parse().ok()) {
             Some(parsed) => Ok(Some(parsed)),
             None => Err(self.wrong(key, value, right)),
         }
@@ -371,17 +433,25 @@ impl Keys<'_> {
         }
     }
 
+    fn trimmed(&self, key: &str) -> Result<Option<String>, SettingsError> {
+        Ok(self.text(key)?.map(|text| text.trim().to_owned()))
+    }
+
     fn texts(&self, key: &str, right: &str) -> Result<Vec<String>, SettingsError> {
         let Some(value) = self.get(key) else { return Ok(Vec::new()) };
         let texts = value.as_array().and_then(|items| {
-            items.iter().map(|item| item.as_str().map(str::to_owned)).collect::<Option<Vec<_>>>()
+            items
+                .iter()
+                .map(|item| Some(item.as_str()?.trim().to_owned()))
+                .collect::<Option<Vec<_>>>()
         });
         texts.ok_or_else(|| self.wrong(key, value, right))
     }
 
     fn switch(&self, key: &str) -> Result<Option<bool>, SettingsError> {
         let Some(value) = self.get(key) else { return Ok(None) };
-        value.as_bool().map(Some).ok_or_else(|| self.wrong(key, value, "true or false"))
+        let switch = value.as_bool().or_else(|| keyword(value)?.parse().ok());
+        switch.map(Some).ok_or_else(|| self.wrong(key, value, "true or false"))
     }
 
     fn reminder(&self) -> Result<Option<u32>, SettingsError> {
@@ -397,8 +467,7 @@ impl Keys<'_> {
         right: &str,
     ) -> Result<Option<u32>, SettingsError> {
         let Some(value) = self.get(key) else { return Ok(None) };
-        let number = value.as_u64().and_then(|number| u32::try_from(number).ok());
-        match number.filter(|number| range.contains(number)) {
+        match whole_number(value).filter(|number| range.contains(number)) {
             Some(number) => Ok(Some(number)),
             None => Err(self.wrong(key, value, right)),
         }
@@ -406,7 +475,7 @@ impl Keys<'_> {
 
     fn local_trust(&self) -> Result<LocalTrust, SettingsError> {
         let Some(value) = self.get("localTrust") else { return Ok(LocalTrust::default()) };
-        match value.as_str() {
+        match keyword(value).as_deref() {
             Some("open") => Ok(LocalTrust::Open),
             Some("token") => Ok(LocalTrust::Token),
             _ => Err(self.wrong("localTrust", value, "\"open\" or \"token\"")),
@@ -415,13 +484,13 @@ impl Keys<'_> {
 
     fn tools(&self) -> Result<ToolSet, SettingsError> {
         let Some(value) = self.get("tools") else { return Ok(ToolSet::default()) };
-        let set = value.as_str().and_then(ToolSet::from_name);
+        let set = keyword(value).as_deref().and_then(ToolSet::from_name);
         set.ok_or_else(|| self.wrong("tools", value, "\"all\" or \"core\""))
     }
 
     fn keeps_votes(&self) -> Result<bool, SettingsError> {
         let Some(value) = self.get("availability") else { return Ok(false) };
-        match value.as_str() {
+        match keyword(value).as_deref() {
             Some("prefer") => Ok(false),
             Some("keep") => Ok(true),
             _ => Err(self.wrong("availability", value, "\"prefer\" or \"keep\"")),
@@ -430,7 +499,7 @@ impl Keys<'_> {
 
     fn timing(&self) -> Result<Option<Timing>, SettingsError> {
         let Some(value) = self.get("timing") else { return Ok(None) };
-        match value.as_str() {
+        match keyword(value).as_deref() {
             Some("wifi") => Ok(Some(Timing::Wifi)),
             Some("wired") => Ok(Some(Timing::Wired)),
             Some("relaxed") => Ok(Some(Timing::Relaxed)),

@@ -134,7 +134,7 @@ fn a_wrong_setting_is_named_with_what_is_right() {
             "stanceReminderMinutes is 43201: give a whole number of minutes from 0 (no reminders) \
              to 43200",
         ),
-        (r#"{"stanceReminderMinutes": "10"}"#, "stanceReminderMinutes is \"10\": give a whole"),
+        (r#"{"stanceReminderMinutes": "ten"}"#, "stanceReminderMinutes is \"ten\": give a whole"),
         (r#"{"advertise": "desk"}"#, "advertise is \"desk\": give a list of \"ADDRESS\" or"),
         (r#"{"advertise": ["::1", "desk"]}"#, "advertise[1] is \"desk\": give \"ADDRESS\" or"),
         (r#"{"advertise": ["0.0.0.0"]}"#, "advertise[0] is \"0.0.0.0\": nobody can be reached"),

@@ -79,7 +79,7 @@ pub(crate) fn person(text: &str) -> Result<String, String> {
 
 /// Reads the name of a set of tools.
 pub(crate) fn tools(text: &str) -> Result<ToolSet, String> {
-    ToolSet::from_name(text)
+    ToolSet::from_name(&text.trim().to_ascii_lowercase())
         .ok_or_else(|| format!("give one of {}", ToolSet::VARIANTS.map(ToolSet::as_str).join(", ")))
 }
 
