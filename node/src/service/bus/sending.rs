@@ -3,6 +3,7 @@
 //! A response to the gateway names a letter in the agent's own inbox. Task and epoch, or decision
 //! and round, are taken from that letter, so a late one changes nothing.
 
+use nexus_contract::text::remove_terminal_codes;
 use nexus_domain::command::board::{Evidence, Move, When};
 use nexus_domain::command::bus::Deed;
 use nexus_domain::command::{BusCommand, DecisionCommand, ReminderCommand, Room};
@@ -16,10 +17,16 @@ use sha2::{Digest as _, Sha256};
 use super::names::{self, EVERYBODY, GATEWAY, LETTER};
 use super::{Answer, Failure, Registry, channel_in, cut, envelopes, text, with};
 
+/// Shown in place of an answer without text.
+const EMPTY_ANSWER: &str = "(empty answer)";
+/// Ends a text that was too long.
+const CUT_MARK: &str = "… [cut: nexus keeps at most 32,000 characters of a message]";
+
 /// An envelope from a member of its channel.
 struct Sent<'a> {
     envelope: &'a Value,
-    payload: &'a Value,
+    /// The envelope's payload without terminal codes.
+    payload: Value,
     /// The sender's conversation.
     from: String,
     /// The conversations in the channel.
@@ -30,7 +37,7 @@ impl Registry {
     /// `POST /broadcast`.
     pub(crate) async fn broadcast(&self, envelope: &Value) -> Answer {
         let sent = self.admit(envelope).await?;
-        if is_true(sent.payload, "online") && sent.payload.get("text").is_none() {
+        if is_true(&sent.payload, "online") && sent.payload.get("text").is_none() {
             // The greeting of an agent that starts would use up its turn in the round.
             return Ok(json!({"queued": 0}));
         }
@@ -49,7 +56,7 @@ impl Registry {
             return Err(Failure::new(400, "Invalid target"));
         }
         let sent = self.admit(envelope).await?;
-        match (to, text(envelope, "type"), text(sent.payload, "kind")) {
+        match (to, text(envelope, "type"), text(&sent.payload, "kind")) {
             (GATEWAY, "response", _) => self.respond(&sent).await?,
             (GATEWAY, "request", "reminder") => self.remind(&sent).await?,
             (GATEWAY, "event", "chat") => self.say(&sent, sent.room()).await?,
@@ -66,8 +73,9 @@ impl Registry {
         if !members.contains(&from) || !self.attend(&from).await? {
             return Err(Failure::new(403, "Sender not in channel"));
         }
-        let payload = envelope.get("payload").unwrap_or(&Value::Null);
-        if is_true(payload, "human") {
+        let mut payload = envelope.get("payload").cloned().unwrap_or_default();
+        remove_control_characters(&mut payload);
+        if is_true(&payload, "human") {
             return Err(Failure::new(403, "An agent is not human: people speak through nexus"));
         }
         Ok(Sent { envelope, payload, from, members })
@@ -89,7 +97,7 @@ impl Registry {
         let message = named.and_then(|id| id.parse().ok()).unwrap_or_default();
         let letter = self.read(|view| mail::message(view, &sent.from, message)).await?;
         let unknown = || Failure::new(404, "Request not found");
-        let (letter, payload) = (letter.ok_or_else(unknown)?.envelope, sent.payload);
+        let (letter, payload) = (letter.ok_or_else(unknown)?.envelope, &sent.payload);
         let deed = match letter.subject {
             Some(Subject::Mention(room, _)) => return self.say(sent, room).await,
             Some(Subject::Reminder(_)) => return self.say(sent, sent.room()).await,
@@ -158,7 +166,7 @@ impl Registry {
     }
 
     async fn set_reminder(&self, sent: &Sent<'_>, now: u64) -> Answer {
-        let (agent, prompt) = (text(sent.payload, "agent"), text(sent.payload, "prompt"));
+        let (agent, prompt) = (text(&sent.payload, "agent"), text(&sent.payload, "prompt"));
         let millis = sent.payload.get("at").and_then(Value::as_u64);
         let millis =
             millis.ok_or_else(|| Failure::new(400, "at: must be milliseconds since 1970"))?;
@@ -169,7 +177,7 @@ impl Registry {
         };
         Ok(json!({
             "id": format!("rem-{id:08x}"),
-            "room": text(sent.payload, "room"),
+            "room": text(&sent.payload, "room"),
             "agentId": agent,
             "prompt": prompt,
             "scheduledFor": millis,
@@ -205,19 +213,30 @@ impl Sent<'_> {
 
     /// Returns what conversations and people read.
     fn words(&self) -> String {
-        let said = self.payload.as_str().unwrap_or(text(self.payload, "text"));
-        match (said, text(self.payload, "error")) {
-            ("", "") => self.payload.to_string(),
-            ("", error) => format!("Error: {error}"),
-            _ => said.to_owned(),
-        }
+        let said = self.payload.as_str().or_else(|| self.payload.get("text")?.as_str());
+        let error = text(&self.payload, "error");
+        let words = match said {
+            Some(said) if !said.trim().is_empty() => said.to_owned(),
+            _ if !error.is_empty() => format!("Error: {error}"),
+            None if !self.payload.is_null() => self.payload.to_string(),
+            Some(_) | None => EMPTY_ANSWER.to_owned(),
+        };
+        shorten(&words, excess(&words))
     }
 
-    /// Returns what other agents get.
+    /// Returns what other agents get. A response that is too long is cut, because no agent sends it
+    /// again.
     fn kept(&self) -> Result<String, Failure> {
-        let channel = channel_in(self.envelope).into();
-        let kept = with(self.envelope.clone(), "channel", channel).to_string();
-        if kept.chars().count() > limits::TEXT_CHARS_MAX {
+        let mut kept = with(self.envelope.clone(), "channel", channel_in(self.envelope).into());
+        if text(self.envelope, "type") == "response" {
+            let over = excess(&kept.to_string());
+            let pointer = if self.payload.is_string() { "/payload" } else { "/payload/text" };
+            if let Some(Value::String(said)) = kept.pointer_mut(pointer) {
+                *said = shorten(said, over);
+            }
+        }
+        let kept = kept.to_string();
+        if excess(&kept) > 0 {
             return Err(Failure::new(413, "Message too large: send at most 32,000 characters"));
         }
         Ok(kept)
@@ -244,6 +263,33 @@ fn delivery(task: u64, epoch: u64, payload: &Value) -> Result<Deed, Failure> {
     };
     let text = cut(text(payload, "error"), team::NOTE_CHARS_MAX);
     Ok(Deed::Move { task, epoch: Some(epoch), text, what })
+}
+
+/// Returns the number of characters by which a text exceeds the limit of a message.
+fn excess(text: &str) -> usize {
+    text.chars().count().saturating_sub(limits::TEXT_CHARS_MAX)
+}
+
+/// Makes a text `excess` characters shorter, including the mark that says so.
+fn shorten(text: &str, excess: usize) -> String {
+    if excess == 0 {
+        return text.to_owned();
+    }
+    let kept = text.chars().count().saturating_sub(excess + CUT_MARK.chars().count());
+    text.chars().take(kept).chain(CUT_MARK.chars()).collect()
+}
+
+/// Removes terminal codes, and control characters other than white space, from all strings.
+fn remove_control_characters(value: &mut Value) {
+    match value {
+        Value::String(text) => {
+            remove_terminal_codes(text);
+            text.retain(|letter| !letter.is_control() || letter.is_ascii_whitespace());
+        }
+        Value::Array(items) => items.iter_mut().for_each(remove_control_characters),
+        Value::Object(fields) => fields.values_mut().for_each(remove_control_characters),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
 }
 
 fn is_true(object: &Value, field: &str) -> bool {
