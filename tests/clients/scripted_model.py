@@ -11,6 +11,7 @@ it "says" comes from a file with a JSON list of steps, one for each request that
   {"error": 400}                                                      refuses, with this HTTP status
 
 Any step may also have
+  "finish": "length"       the finish reason of a chat completion
   "expect": "REGEX"        the newest tool result must match, or the step is not taken and the
                            script is over: the model says so, and the log has "mismatch"
   "wait_file": "PATH"      answer only once this file exists, at most "wait_seconds" (120): so a
@@ -304,7 +305,8 @@ def chat_chunks(step):
         deltas += [{"content": step["text"][:1]}, {"content": step["text"][1:]}]
     for delta in deltas:
         yield {"choices": [{"delta": delta, "finish_reason": None}], "usage": None}
-    yield {"choices": [{"delta": {}, "finish_reason": "tool_calls" if calls else "stop"}]}
+    finish = step.get("finish", "tool_calls" if calls else "stop")
+    yield {"choices": [{"delta": {}, "finish_reason": finish}]}
     yield {"choices": [], "usage": {"prompt_tokens": 1, "completion_tokens": 1}}
 
 

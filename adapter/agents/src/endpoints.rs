@@ -9,6 +9,7 @@
 mod call;
 mod chat;
 pub(crate) mod relay;
+mod thinking;
 
 #[cfg(test)]
 mod tests;
@@ -30,6 +31,11 @@ const PATIENCE_SECONDS_MAX: u32 = 3_000;
 const WHOLE: u32 = 6;
 /// How long the first word may take when an endpoint is added; the model may have to be loaded.
 pub const PROBE_LIMIT: Duration = Duration::from_secs(120);
+/// The smallest context in which a run has room to work: Codex's first request, with the core tools
+/// of nexus, has about 11,000 tokens.
+pub const CONTEXT_TOKENS_MIN: u32 = 16_000;
+/// A model with a smaller context gets only the core tools of nexus, saving about 4,000 tokens.
+const ALL_TOOLS_TOKENS_MIN: u32 = 32_000;
 const NAME_BYTES_MAX: usize = 32;
 /// For the URL and the model, which are shown in lists.
 const WORD_BYTES_MAX: usize = 200;

@@ -100,3 +100,33 @@ async fn is_removed_with_its_offer(desk: &Node) {
     let _ended = desk.nexus(&["agents", "remove", "kiln"]).await.good();
     assert_eq!(desk.nexus(&["task", "machines", "--json"]).await.json()["machines"], json!([]));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_small_model_gets_core_tools_and_its_quirks_are_handled() {
+    let Some(clients) = clients() else { return };
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let (folder, codex) = (folder.path(), Program::CodexOfServer);
+    let steps = json!([{"text": "<think>hm</think>\nfired"}, {"text": "half", "finish": "length"}]);
+    let model = Model::start(folder, "added", &steps).await;
+    let (home, usual) = (Home::new(folder, "desk"), Model::start(folder, "own", &json!([])).await);
+    let mut desk = machine("desk", &clients, &home, &usual);
+    desk.start(&[]).await;
+    let _command = codex.command(&clients, &home, &usual);
+    codex.connect(&desk, &home).await;
+    let url = format!("{}/v2", model.url());
+    let add = ["agents", "add", "kiln", "--url", &url, "--model", "clay", "--context", "15000"];
+    let added = desk.nexus(&add).await.good();
+    assert!(added.stderr.contains("15000 tokens is too small"), "{added}");
+
+    let project = home.path().join("project").display().to_string();
+    let start = ["runs", "start", "kiln", "fire", "--full", "--json", "--folder", &project];
+    let run = desk.nexus(&start).await.good().json();
+    assert_eq!(run["output"], "fired", "{run}");
+    let tools = model.requests().last().unwrap()["tools"].to_string();
+    assert!(tools.contains("__peers") && !tools.contains("host_maintenance"), "{tools}");
+
+    let before = model.requests().len();
+    let failed = go_on(&desk, &run).await.unwrap();
+    assert!(text(&failed["error"]).contains("stopped the answer at its token limit"), "{failed}");
+    assert_eq!(model.requests().len(), before + 1, "the request is not retried");
+}

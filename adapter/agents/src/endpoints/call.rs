@@ -36,6 +36,10 @@ pub(super) enum Trouble {
     Reported(String),
     #[error("sends what is no answer of a model: {0}")]
     Nonsense(String),
+    #[error("stopped the answer at its token limit: raise the server's output limit or context")]
+    TokenLimit,
+    #[error("stopped the answer with its content filter")]
+    Filtered,
     #[error("has broken off its answer")]
     BrokenOff,
     #[error("has said nothing for {} s", .0.as_secs())]
@@ -45,12 +49,27 @@ pub(super) enum Trouble {
 }
 
 impl Trouble {
+    /// Returns the failure that a finish reason of either API stands for, if any.
+    pub(super) fn of_finish(reason: &str) -> Option<Self> {
+        match reason {
+            "length" | "max_tokens" | "max_output_tokens" | "model_length" => {
+                Some(Self::TokenLimit)
+            }
+            "content_filter" => Some(Self::Filtered),
+            _ => None,
+        }
+    }
+
     /// Returns whether the same request may do better in a moment.
     pub(super) fn may_pass(&self) -> bool {
         match self {
             Self::Status(status, _) => matches!(status, 408 | 429 | 500..),
             Self::Unreachable(_) | Self::Reported(_) | Self::Nonsense(_) | Self::BrokenOff => true,
-            Self::Start(_) | Self::Silent(_) | Self::Slow(_) => false,
+            Self::Start(_)
+            | Self::Silent(_)
+            | Self::Slow(_)
+            | Self::TokenLimit
+            | Self::Filtered => false,
         }
     }
 }

@@ -8,6 +8,7 @@ use std::mem;
 use serde_json::{Value, json};
 
 use super::call::Trouble;
+use super::thinking::Splitter;
 
 /// How many tools a model may call at once: more is nonsense.
 const CALLS_MAX: usize = 128;
@@ -16,6 +17,7 @@ const CALLS_MAX: usize = 128;
 pub(super) struct Reply<'a> {
     tools: BTreeMap<String, Tool<'a>>,
     id: String,
+    splitter: Splitter,
     thought: String,
     text: String,
     calls: Vec<Called>,
@@ -87,8 +89,8 @@ pub(super) fn request(asked: &Value) -> Value {
 impl<'a> Reply<'a> {
     pub(super) fn to(asked: &'a Value) -> Self {
         let id = format!("{:x}", u128::from_ne_bytes(nexus_rt::unique_bytes()));
-        let (thought, text, calls, usage, finish) = Default::default();
-        Self { tools: tools(asked), id, thought, text, calls, usage, finish }
+        let (splitter, thought, text, calls, usage, finish) = Default::default();
+        Self { tools: tools(asked), id, splitter, thought, text, calls, usage, finish }
     }
 
     /// Takes in a chunk, and returns the events that it stands for.
@@ -97,30 +99,44 @@ impl<'a> Reply<'a> {
         if self.finish.is_empty() {
             text(chunk, "/choices/0/finish_reason").clone_into(&mut self.finish);
         }
-        self.thought.push_str(text(chunk, "/choices/0/delta/reasoning_content"));
+        // Servers use either name, and some send both.
+        let names = ["/choices/0/delta/reasoning_content", "/choices/0/delta/reasoning"];
+        self.thought.extend(names.iter().map(|name| text(chunk, name)).find(|it| !it.is_empty()));
         for part in list(chunk, "/choices/0/delta/tool_calls") {
             self.hear_call(part)?;
         }
-        let (words, mut events) = (text(chunk, "/choices/0/delta/content"), Vec::new());
-        if !words.is_empty() {
+        let content = words(chunk, "/choices/0/delta/content");
+        let mut answer = self.splitter.push(&content, &mut self.thought);
+        if !self.finish.is_empty() {
+            // Reasoning that was never closed is all there is to show, unless a tool is called.
+            let rest = if self.calls.is_empty() { &mut answer } else { &mut self.thought };
+            rest.push_str(&self.splitter.finish());
+        }
+        let mut events = Vec::new();
+        if !answer.is_empty() {
             if self.text.is_empty() {
                 events.extend(self.take_thought().map(done));
                 events.push(json!({"type": "response.output_item.added", "item": self.message()}));
             }
-            self.text.push_str(words);
-            events.push(json!({"type": "response.output_text.delta", "delta": words}));
+            self.text.push_str(&answer);
+            events.push(json!({"type": "response.output_text.delta", "delta": answer}));
         }
         Ok(events)
     }
 
+    /// Returns the event that keeps the text of an answer which the server cut off.
+    pub(super) fn partial_text(&self) -> Option<Value> {
+        let is_cut = Trouble::of_finish(&self.finish).is_some();
+        (is_cut && !self.text.is_empty()).then(|| done(self.message()))
+    }
+
     /// Returns the last events. No tool is called by an answer that is not whole.
     pub(super) fn end(mut self) -> Result<Vec<Value>, Trouble> {
-        match self.finish.as_str() {
-            "" => return Err(Trouble::BrokenOff),
-            why @ ("length" | "content_filter") => {
-                return Err(Trouble::Reported(format!("the answer was cut off ({why})")));
-            }
-            _ => {}
+        if self.finish.is_empty() {
+            return Err(Trouble::BrokenOff);
+        }
+        if let Some(trouble) = Trouble::of_finish(&self.finish) {
+            return Err(trouble);
         }
         let mut items = Vec::from_iter((!self.text.is_empty()).then(|| self.message()));
         items.extend(self.take_thought());
@@ -144,7 +160,13 @@ impl<'a> Reply<'a> {
         if call.name.is_empty() {
             text(part, "/function/name").clone_into(&mut call.name);
         }
-        call.arguments.push_str(text(part, "/function/arguments"));
+        match part.pointer("/function/arguments") {
+            Some(Value::String(piece)) => call.arguments.push_str(piece),
+            // Some servers send the arguments as an object, and an empty one before they are known.
+            Some(Value::Object(fields)) if fields.is_empty() => {}
+            None | Some(Value::Null) => {}
+            Some(whole) => call.arguments = whole.to_string(),
+        }
         Ok(())
     }
 

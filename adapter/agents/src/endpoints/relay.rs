@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use nexus_contract::catalog::{self, ToolSet};
 use nexus_contract::endpoints::Api;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
@@ -18,9 +19,9 @@ use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
-use super::Endpoint;
 use super::call::{Call, Trouble, without_proxy};
 use super::chat::{Reply, text};
+use super::{ALL_TOOLS_TOKENS_MIN, Endpoint};
 
 /// Where Codex finds the token.
 pub(crate) const ENV_TOKEN: &str = "NEXUS_RELAY_TOKEN";
@@ -119,7 +120,11 @@ impl<'a> Relay<'a> {
         let mut request: serde_json::Map<_, _> = serde_json::from_slice(&body).ok()?;
         // A session remembers the name that the model had where and when it began.
         request.insert("model".to_owned(), json!(self.endpoint.view.model));
-        Some(request.into())
+        let mut request = Value::Object(request);
+        if self.endpoint.context_tokens.is_some_and(|tokens| tokens < ALL_TOOLS_TOKENS_MIN) {
+            keep_core_tools(&mut request);
+        }
+        Some(request)
     }
 
     async fn pass(&self, request: &Value, to: &mut WriteHalf<'_>) -> Result<(), Trouble> {
@@ -129,9 +134,15 @@ impl<'a> Relay<'a> {
             while let Some(chunk) = call.next().await? {
                 send(to, &reply.hear(&chunk)?).await?;
             }
+            send(to, reply.partial_text().as_slice()).await?;
             return Ok(send(to, &reply.end()?).await?);
         }
         while let Some(event) = call.next().await? {
+            // Codex would retry an incomplete response, with the same result.
+            let reason = text(&event, "/response/incomplete_details/reason");
+            if let Some(trouble) = Trouble::of_finish(reason) {
+                return Err(trouble);
+            }
             let is_last =
                 matches!(text(&event, "/type"), "response.completed" | "response.incomplete");
             send(to, &[event]).await?;
@@ -140,6 +151,19 @@ impl<'a> Relay<'a> {
             }
         }
         Err(Trouble::BrokenOff)
+    }
+}
+
+/// Removes the tools of nexus that are not in the core set from a request.
+fn keep_core_tools(request: &mut Value) {
+    let groups = request.get_mut("tools").and_then(Value::as_array_mut).into_iter().flatten();
+    for group in groups.filter(|group| text(group, "/name").ends_with("nexus")) {
+        if let Some(tools) = group.get_mut("tools").and_then(Value::as_array_mut) {
+            tools.retain(|tool| {
+                let name = text(tool, "/name");
+                ToolSet::Core.contains(name) || catalog::find(name).is_none()
+            });
+        }
     }
 }
 

@@ -132,3 +132,41 @@ fn calls_in_pieces_reach_their_tools_and_come_back_as_they_were_made() {
     assert_eq!(request["messages"], messages);
     assert_eq!(request["tools"].as_array().unwrap().len(), 2);
 }
+
+/// Returns the finished items for a stream of deltas.
+fn items(deltas: &[Value]) -> Vec<Value> {
+    let asked = json!({});
+    let mut reply = chat::Reply::to(&asked);
+    let chunks = deltas.iter().map(|delta| json!({"choices": [{"delta": delta}]}));
+    let chunks = chunks.chain([json!({"choices": [{"finish_reason": "stop"}]})]);
+    let mut events: Vec<Value> = chunks.flat_map(|chunk| reply.hear(&chunk).unwrap()).collect();
+    events.extend(reply.end().unwrap());
+    let done = events.iter().filter(|event| event["type"] == "response.output_item.done");
+    done.map(|event| event["item"].clone()).collect()
+}
+
+#[test]
+fn reasoning_is_kept_out_of_the_answer_in_every_form() {
+    for deltas in [
+        [json!({"content": "<thi"}), json!({"content": "nk>hm</think>\n\nok"})],
+        [json!({"reasoning": "hm"}), json!({"content": [{"type": "text", "text": "ok"}]})],
+        [json!({"reasoning": "hm", "reasoning_content": "hm"}), json!({"content": "ok"})],
+    ] {
+        let found = items(&deltas);
+        let shown: Value =
+            found.iter().map(|it| json!([it["type"], it["content"][0]["text"]])).collect();
+        assert_eq!(shown, json!([["reasoning", "hm"], ["message", "ok"]]), "{deltas:?}");
+    }
+}
+
+#[test]
+fn tool_arguments_may_be_an_object() {
+    let part = |arguments: Value| {
+        let function = json!({"name": "run", "arguments": arguments});
+        json!({"tool_calls": [{"index": 0, "function": function}]})
+    };
+    for last in [json!({"cmd": "ls"}), json!(r#"{"cmd":"ls"}"#)] {
+        let found = items(&[part(json!({})), part(last)]);
+        assert_eq!(found[0]["arguments"], r#"{"cmd":"ls"}"#);
+    }
+}

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::PathBuf;
 
-use nexus_agents::endpoints::PROBE_LIMIT;
+use nexus_agents::endpoints::{CONTEXT_TOKENS_MIN, PROBE_LIMIT};
 use nexus_contract::endpoints::{Api, EndpointRequest, EndpointView, Key, PATH_ENDPOINTS};
 
 use super::super::{Exit, Failure, Local, percent_encoded};
@@ -70,6 +70,13 @@ pub(super) async fn add(args: AddArgs, out: &mut Out) -> Result<Exit, Failure> {
     // The node may try both APIs.
     let node = args.local.node()?.with_limit(PROBE_LIMIT * 3);
     let added: EndpointView = node.post(PATH_ENDPOINTS, &request).await?;
+    if let Some(tokens) = args.context.filter(|tokens| *tokens < CONTEXT_TOKENS_MIN) {
+        out.warning(&format!(
+            "a context of {tokens} tokens is too small for most runs: Codex's instructions and \
+             tools alone take about 11,000. Start the server with at least {CONTEXT_TOKENS_MIN}, \
+             and add the model again"
+        ));
+    }
     if out.is_json() {
         out.value(&added);
     } else {
