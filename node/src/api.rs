@@ -28,6 +28,7 @@ mod receipts;
 mod respond;
 pub(crate) mod socket;
 mod spool;
+mod tokenless;
 mod tools;
 mod workshops;
 

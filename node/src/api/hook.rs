@@ -8,11 +8,12 @@ use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::BytesRejection;
 use axum::extract::{ConnectInfo, State};
+use axum::http::HeaderMap;
 use nexus_contract::approvals::{AskAnswer, AskCall};
 use nexus_contract::hook::{HookAnswer, HookCall, HookStatus, WaitAnswer, WaitCall, WaitKind};
 use tokio::time::Instant;
 
-use super::Shared;
+use super::{Shared, tokenless};
 use super::respond::{ErrorResponse, parse_body};
 use crate::service::hook;
 
@@ -20,6 +21,7 @@ use crate::service::hook;
 pub(super) async fn receive(
     State(shared): State<Arc<Shared>>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<HookAnswer>, ErrorResponse> {
     let since = Instant::now();
@@ -28,9 +30,13 @@ pub(super) async fn receive(
     shared.hook_limiter.take(&event.id, peer.ip())?;
     let name = event.name();
     let agents = shared.node.service.agents();
-    agents.hear(&event);
+    // Without the token, a hook must not end an approval or name a process that gets signals.
+    let has_token = tokenless::has_token(&headers);
+    if has_token {
+        agents.hear(&event);
+    }
     shared.node.service.note_progress(&event);
-    let remark = agents.approvals.take_untold(&event);
+    let remark = has_token.then(|| agents.approvals.take_untold(&event)).flatten();
     let mut answer = match agents.gate(&event) {
         Some(answer) => answer,
         None => hook::handle(&shared.node.presence, &shared.node.delivery, event),

@@ -7,12 +7,13 @@ use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::BytesRejection;
 use axum::extract::{ConnectInfo, State};
+use axum::http::HeaderMap;
 use nexus_contract::http::{ToolAnswer, ToolCall, ToolList};
 use nexus_contract::{ApiError, catalog};
 use serde_json::{Map, Value};
 use tokio::time::Instant;
 
-use super::Shared;
+use super::{Shared, tokenless};
 use super::query::{self, Query};
 use super::respond::{ErrorResponse, parse_body};
 use crate::service::caller;
@@ -26,9 +27,13 @@ pub(super) async fn list() -> Json<ToolList> {
 pub(super) async fn call(
     State(shared): State<Arc<Shared>>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<ToolAnswer>, ErrorResponse> {
     let call: ToolCall = parse_body(body)?;
+    if !tokenless::has_token(&headers) {
+        tokenless::check(&call)?;
+    }
     Ok(Json(ToolAnswer::new(shared.call(call, peer.ip()).await?)))
 }
 

@@ -8,6 +8,7 @@ mod measure;
 mod moves;
 mod remote;
 mod rights;
+mod tokenless;
 
 use std::path::PathBuf;
 

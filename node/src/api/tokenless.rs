@@ -1,0 +1,71 @@
+//! Limits for requests without the token, which `localTrust: open` accepts from this machine.
+//!
+//! Any account on the machine can send such a request. It may take part as an agent, but it may not
+//! act as a person, use coding agents, or cause a worker to start an agent.
+
+use axum::http::HeaderMap;
+use axum::http::header::AUTHORIZATION;
+use nexus_contract::board::{Action, Board};
+use nexus_contract::browsers::PERSON;
+use nexus_contract::http::ToolCall;
+use nexus_contract::steering::CodingAgents;
+use nexus_contract::{ApiError, ErrorCode, Tool as _, validate};
+
+/// Returns whether a request that has passed the guard carried the token. The guard refuses every
+/// other value of the header.
+pub(super) fn has_token(headers: &HeaderMap) -> bool {
+    headers.contains_key(AUTHORIZATION)
+}
+
+/// Checks a tool call that came without the token.
+///
+/// Creating a task is allowed: a worker starts an agent only for a task that a person has written
+/// or confirmed.
+///
+/// # Errors
+/// `unauthorized` if the call needs the token.
+pub(super) fn check(call: &ToolCall) -> Result<(), ApiError> {
+    let names_person = |id: &str| id.trim().to_ascii_lowercase().starts_with(PERSON);
+    if call.conversation.as_deref().is_some_and(names_person) {
+        return Err(needs_token("acting as a person"));
+    }
+    if call.tool == CodingAgents::NAME {
+        return Err(needs_token("the tool coding_agents"));
+    }
+    if call.tool == Board::NAME {
+        let action = validate::input::<Board>(call.args.clone())?.input.action;
+        if can_start_agent(action) {
+            return Err(needs_token("this board action can start an agent, so it"));
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether an action can make a task ready for a worker, or change the prompt of its agent.
+fn can_start_agent(action: Action) -> bool {
+    match action {
+        Action::Accept
+        | Action::Assign
+        | Action::Confirm
+        | Action::Depend
+        | Action::Release
+        | Action::Reopen
+        | Action::Return => true,
+        Action::Cancel
+        | Action::Claim
+        | Action::Decline
+        | Action::HandIn
+        | Action::List
+        | Action::Promise
+        | Action::Renew
+        | Action::Show => false,
+    }
+}
+
+fn needs_token(what: &str) -> ApiError {
+    let text = format!(
+        "{what} needs the token, even with localTrust open: send \"Authorization: Bearer TOKEN\" \
+         with the contents of the file token in the node's data folder"
+    );
+    ApiError::new(ErrorCode::Unauthorized, text)
+}
