@@ -127,7 +127,7 @@ function connect() {
   url.hash = "";
   url.searchParams.set("live", live.dataset.version);
   url.searchParams.set("build", live.dataset.build);
-  source = new EventSource(url);
+  source = new EventSource(session.url(url.href));
   source.onopen = () => isConnected(true);
   source.onmessage = (event) => {
     const next = document.createElement("div");
@@ -139,6 +139,15 @@ function connect() {
     const isTyping = fieldsOf(document).some(isTyped);
     if (!isTyping) location.reload();
     else say("nexus was updated. Load the page again when you have sent what you typed.");
+  });
+  source.addEventListener("signed-out", () => {
+    // The browser may have signed in again in another tab.
+    fetch(session.url("/"), { method: "HEAD" }).then((answer) => {
+      if (answer.status !== 401) return;
+      disconnect();
+      if (!fieldsOf(document).some(isTyped)) location.reload();
+      else say("This browser is signed out. To sign in again, type: nexus open");
+    });
   });
   source.onerror = () => {
     isConnected(false);
@@ -181,7 +190,7 @@ async function send(form, button) {
     // A short one arrives even if its page is left before the answer.
     const keepalive = fields.toString().length < 60000;
     const to = form.getAttribute("action");
-    const response = await fetch(to, { method: "POST", body: fields, keepalive });
+    const response = await fetch(session.url(to), { method: "POST", body: fields, keepalive });
     const page = new DOMParser().parseFromString(await response.text(), "text/html");
     notice.replaceChildren(...(page.getElementById("notice")?.childNodes ?? []));
     const next = page.getElementById("live");
@@ -194,7 +203,7 @@ async function send(form, button) {
     delete form.dataset.kept;
     form.reset();
     const moved = place(response.url) !== place(location);
-    if (moved) history.pushState(null, "", response.url);
+    if (moved) history.pushState(null, "", session.plain(response.url));
     show(next, next.dataset.version);
     if (moved) {
       connect();
@@ -211,7 +220,7 @@ async function send(form, button) {
 
 // Returns which page an address leads to, whatever is filtered there.
 function place(address) {
-  const url = new URL(address);
+  const url = new URL(session.plain(String(address)), location.href);
   return `${url.pathname} ${url.searchParams.has("edit")}`;
 }
 

@@ -152,7 +152,10 @@ pub(crate) fn router(shared: Arc<Shared>) -> Router {
         }))
         .with_state(shared);
     // A layer of the routes themselves would run after a route was chosen.
-    Router::new().fallback_service(routes).layer(map_request(without_final_slash))
+    Router::new()
+        .fallback_service(routes)
+        .layer(map_request(without_final_slash))
+        .layer(map_request(page::session_path::strip))
 }
 
 /// Removes slashes at the end of the path, which people add and no route has.

@@ -233,6 +233,7 @@ impl App {
         jobs.spawn("wakes", follow_wakes(Arc::clone(&node), clock, jobs.token()));
         jobs.spawn("daily backups", daily.run(jobs.token()));
         jobs.spawn("metrics upkeep", upkeep(Arc::clone(&node), jobs.token()));
+        shared.withdraw_revoked_invites_later();
         if shared.browsers.has_phones() {
             jobs.spawn("phones", serve_phones(Arc::clone(&shared)));
         }

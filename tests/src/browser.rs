@@ -95,7 +95,11 @@ impl Browser {
     pub fn open(&mut self, url: &str) {
         let answer = self.ask("Page.navigate", json!({"url": url}));
         assert!(answer["errorText"].is_null(), "{url}: {answer}");
-        self.wait_for("document.readyState === 'complete' && location.href !== 'about:blank'");
+        // A signed-in browser goes on from a plain URL to the same one under its session's prefix.
+        self.wait_for(
+            "document.readyState === 'complete' && location.href !== 'about:blank' && \
+             !(document.querySelector('[data-state=unknown]') && localStorage.length > 0)",
+        );
     }
 
     /// Goes on to machines whose certificates nobody known vouches for, as people do who are told
@@ -196,12 +200,19 @@ impl Browser {
         let params = &event["params"];
         let trouble = match event["method"].as_str().unwrap_or_default() {
             "Runtime.exceptionThrown" => Some(&params["exceptionDetails"]),
+            "Log.entryAdded" if is_session_lookup(&params["entry"]) => None,
             "Log.entryAdded" if params["entry"]["level"] == "error" => Some(&params["entry"]),
             "Runtime.consoleAPICalled" if params["type"] == "error" => Some(&params["args"]),
             _ => None,
         };
         self.troubles.extend(trouble.map(Value::to_string));
     }
+}
+
+/// Returns whether a log entry is the 401 for a plain URL, whose page then finds the session.
+fn is_session_lookup(entry: &Value) -> bool {
+    let has = |field: &str, part: &str| entry[field].as_str().is_some_and(|it| it.contains(part));
+    has("source", "network") && has("text", "status of 401") && !has("url", "/session/")
 }
 
 /// Connects to the browser once it has written down where it listens.

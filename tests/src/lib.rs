@@ -19,5 +19,6 @@ pub mod sdks;
 mod skip;
 pub mod terminal;
 pub mod wait;
+pub mod web;
 
 pub use skip::skip;

@@ -298,15 +298,16 @@ async fn a_page_is_for_those_who_were_let_in() {
         .redirect(reqwest::redirect::Policy::none())
         .build()
         .unwrap();
-    let url = |path: &str| format!("{}{path}", node.http().url());
+    let link = link(&node, "anna").await;
+    let entered = client.get(&link).send().await.unwrap();
+    let prefix = entered.headers()["location"].to_str().unwrap().trim_end_matches('/');
+    let url = |path: &str| format!("{}{prefix}{path}", node.http().url());
     let get = async |path: &str, cookie: &str| {
         let answer = client.get(url(path)).header("cookie", cookie).send().await.unwrap();
         (answer.status().as_u16(), answer.text().await.unwrap())
     };
     let (status, page) = get("/", "").await;
     assert!(status == 401 && page.contains("nexus open"), "{status} {page}");
-    let link = link(&node, "anna").await;
-    let entered = client.get(&link).send().await.unwrap();
     let cookie = entered.headers()["set-cookie"].to_str().unwrap().to_owned();
     assert!(cookie.contains("HttpOnly") && cookie.contains("SameSite=Lax"), "{cookie}");
     assert_eq!(client.get(&link).send().await.unwrap().status(), 401, "a link works once");
@@ -376,7 +377,21 @@ async fn a_phone_is_served_over_tls_until_it_is_shut_out() {
     let closed = browser.run("fetch('/api/peers').then((answer) => answer.status)");
     assert_eq!(closed, json!(404));
 
-    // It is still let in after a restart, and gone when somebody says so.
+    // A phone gives nobody else access.
+    for (path, form) in [
+        ("/machines", "do=invite"),
+        ("/machines", "do=phone"),
+        ("/agents", "do=steer&who=all"),
+        ("/agents", "do=always&stays=yes&machine=desk&access=steer"),
+    ] {
+        let post = format!("fetch(session.url('{path}'), {{method: 'POST', body: '{form}'}})");
+        let page = text(&browser.run(&format!("{post}.then((answer) => answer.text())")));
+        assert!(page.contains("A phone cannot invite"), "{form}: {page}");
+    }
+
+    // It is still let in after a restart, and gone when somebody says so. The port changes here,
+    // and the browser keeps the session's prefix for each port.
+    let chat = text(&browser.run("session.url('/chat')"));
     node.terminate().await;
     node.start(&[]).await;
     let port = async || {
@@ -386,7 +401,7 @@ async fn a_phone_is_served_over_tls_until_it_is_shut_out() {
     };
     let port = wait::until("the port", LIMIT, async || port().await.ok_or("none")).await;
     let at = door.rsplit_once(':').unwrap().0;
-    browser.open(&format!("{at}:{port}/chat"));
+    browser.open(&format!("{at}:{port}{chat}"));
     browser.wait_for("document.querySelector('[role=log]').innerText.includes('from the train')");
     let list = node.nexus(&["open", "list", "--json"]).await.json();
     let id = text(&list["browsers"][0]["id"]);

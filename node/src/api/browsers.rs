@@ -1,19 +1,24 @@
 //! Which browsers may see the pages for people, as `nexus open` asks for it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::{BytesRejection, PathRejection};
 use axum::extract::{Path, State};
 use nexus_contract::browsers::{BrowserLink, BrowserList, BrowserRequest, PERSON};
-use nexus_contract::http::Done;
+use nexus_contract::http::{Done, InviteRequest, NewInvite};
 use nexus_contract::{ApiError, ErrorCode, ids};
 
 use super::Shared;
+use super::page::browsers::Browser;
 use super::respond::{ErrorResponse, parse_body, path_segment};
 use crate::config::check_name;
-use crate::service::time;
+use crate::service::{invites, time};
+
+/// The pause between attempts to withdraw the invites of a revoked session.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// `POST /api/browsers`: makes a link that lets in the browser that opens it.
 pub(super) async fn make(
@@ -22,18 +27,20 @@ pub(super) async fn make(
 ) -> Result<Json<BrowserLink>, ErrorResponse> {
     let BrowserRequest { person, phone } = parse_body(body)?;
     check_person(&person)?;
-    Ok(Json(shared.link(&person, phone).await?))
+    Ok(Json(shared.link(&person, phone, None).await?))
 }
 
 impl Shared {
     /// Makes a link that lets in the browser that opens it: one on this machine, or a phone, for
-    /// which the pages are served on the LAN.
+    /// which the pages are served on the LAN. `created_by` is the session that asks for the link.
     pub(super) async fn link(
         self: &Arc<Self>,
         person: &str,
         phone: bool,
+        created_by: Option<&str>,
     ) -> Result<BrowserLink, ApiError> {
-        let (key, ends) = self.browsers.invite(person, phone);
+        let (key, ends) =
+            self.browsers.create_link(person, phone, created_by).ok_or_else(signed_out)?;
         let (url, certificate) = if phone {
             let door = self.phones.open(self).await.map_err(|error| {
                 let text = format!("phones cannot be served: {}", nexus_rt::error_chain(&error));
@@ -47,6 +54,61 @@ impl Shared {
         let url = format!("{url}/enter/{key}");
         Ok(BrowserLink { url, expires_at: time::text(ends), certificate })
     }
+
+    /// Creates an invite that is withdrawn when the session is revoked.
+    pub(super) async fn invite_from(
+        self: &Arc<Self>,
+        session: &Browser,
+        request: &InviteRequest,
+    ) -> Result<NewInvite, ApiError> {
+        let made = self.invite(request).await?;
+        let is_valid = self.browsers.add_invite(session, &made.id);
+        self.browsers.save().await?;
+        if !is_valid {
+            self.withdraw_revoked_invites_later();
+            return Err(signed_out());
+        }
+        Ok(made)
+    }
+
+    /// Withdraws the open invites of revoked sessions, and returns a sentence for each that was
+    /// open or used.
+    async fn withdraw_revoked_invites(&self) -> Result<Vec<String>, ApiError> {
+        let (cluster, mut report) = (&self.node.cluster, Vec::new());
+        for id in self.browsers.revoked_invites() {
+            match invites::withdraw(cluster, &id).await {
+                Ok(done) => report.push(done.message),
+                Err(error) if error.status() >= 500 || error.status() == 429 => return Err(error),
+                Err(_closed) => {
+                    let mut all = invites::list(cluster).await?.invites.into_iter();
+                    let joined = all.find(|invite| invite.id == id).and_then(|it| it.joined);
+                    report.extend(joined.map(|name| {
+                        format!("{name} joined with invite {id} and is still a member.")
+                    }));
+                }
+            }
+            self.browsers.forget_invite(&id);
+            self.browsers.save().await?;
+        }
+        Ok(report)
+    }
+
+    /// Retries that in the background until it succeeds or the node stops: it needs a majority.
+    pub(crate) fn withdraw_revoked_invites_later(self: &Arc<Self>) {
+        let (shared, token) = (Arc::clone(self), self.jobs.token());
+        let retry = async move {
+            while shared.withdraw_revoked_invites().await.is_err() {
+                tokio::time::sleep(RETRY_INTERVAL).await;
+            }
+        };
+        self.jobs.spawn("withdraw invites", async move {
+            token.run_until_cancelled(Box::pin(retry)).await;
+        });
+    }
+}
+
+fn signed_out() -> ApiError {
+    ApiError::new(ErrorCode::Unauthorized, "this browser is signed out: type `nexus open`")
 }
 
 /// `GET /api/browsers`.
@@ -54,17 +116,31 @@ pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Json<BrowserList>
     Json(shared.browsers.list())
 }
 
-/// `DELETE /api/browsers/{id}`.
+/// `DELETE /api/browsers/{id}`: revokes a session with its phones, login links and invites.
 pub(super) async fn shut_out(
     State(shared): State<Arc<Shared>>,
     id: Result<Path<String>, PathRejection>,
 ) -> Result<Json<Done>, ErrorResponse> {
     let id = path_segment(id, "browser's id")?;
-    if shared.browsers.shut_out(&id).await {
-        return Ok(Json(Done::new(format!("Browser {id} is shut out."))));
+    let revoked = shared.browsers.revoke(&id);
+    if revoked.is_empty() {
+        let text = format!("browser {id} is not signed in; `nexus open list` shows those that are");
+        return Err(ApiError::new(ErrorCode::NotFound, text).into());
     }
-    let text = format!("browser {id} is not let in here; `nexus open list` shows those that are");
-    Err(ApiError::new(ErrorCode::NotFound, text).into())
+    let saved = shared.browsers.save().await;
+    let withdrawn = shared.withdraw_revoked_invites().await.map_err(|mut error| {
+        shared.withdraw_revoked_invites_later();
+        error.message = format!(
+            "browser {id} is revoked, but its invites are not withdrawn yet; the node keeps \
+             trying: {}",
+            error.message
+        );
+        error
+    });
+    saved?;
+    let mut report: Vec<_> = revoked.iter().map(|id| format!("Browser {id} is revoked.")).collect();
+    report.extend(withdrawn?);
+    Ok(Json(Done::new(report.join(" "))))
 }
 
 /// Checks the id of a person.

@@ -13,8 +13,8 @@ use nexus_contract::approvals::{AskAnswer, AskCall};
 use nexus_contract::hook::{HookAnswer, HookCall, HookStatus, WaitAnswer, WaitCall, WaitKind};
 use tokio::time::Instant;
 
-use super::{Shared, tokenless};
 use super::respond::{ErrorResponse, parse_body};
+use super::{Shared, tokenless};
 use crate::service::hook;
 
 /// `POST /api/hook`.

@@ -27,19 +27,21 @@ mod phone;
 mod picture;
 mod principles;
 mod projects;
+pub(super) mod session_path;
 mod tasks;
 mod visit;
 mod writing;
 
 use std::sync::Arc;
 
-use axum::body::Bytes;
+use axum::body::{Body, Bytes};
 use axum::extract::{Path, State};
 use axum::http::header::{ACCEPT, LOCATION, SET_COOKIE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
+use futures::StreamExt as _;
 use nexus_contract::{ApiError, ErrorCode};
 
 use super::{Shared, assets};
@@ -98,13 +100,15 @@ pub(super) fn routes() -> Router<Arc<Shared>> {
 
 /// `GET` of a page, or of its changes.
 async fn show(State(shared): State<Arc<Shared>>, headers: HeaderMap, uri: Uri) -> Response {
-    let Some(browser) = shared.browsers.find(&headers) else { return stranger(&shared, false) };
+    let Some(browser) = shared.browsers.find(&headers) else {
+        return no_session(&shared, &headers, &uri);
+    };
     let address = Address::of(&uri);
     let accepts = headers.get(ACCEPT).and_then(|accepts| accepts.to_str().ok());
     if accepts.is_some_and(|accepts| accepts.contains("text/event-stream")) {
         return live::stream(shared, browser, address, &headers);
     }
-    let visit = Visit::new(&shared, &browser.person, &address);
+    let visit = Visit::new(&shared, &browser, &address);
     match view(&visit).await {
         Ok(view) => frame::page(&visit, view, None).await.into_response(),
         Err(error) => refused(&visit, &error).await,
@@ -151,9 +155,11 @@ async fn submit(
     uri: Uri,
     body: Bytes,
 ) -> Response {
-    let Some(browser) = shared.browsers.find(&headers) else { return stranger(&shared, false) };
+    let Some(browser) = shared.browsers.find(&headers) else {
+        return no_session(&shared, &headers, &uri);
+    };
     let (address, form) = (Address::of(&uri), Form::parse(&body));
-    let visit = Visit::new(&shared, &browser.person, &address);
+    let visit = Visit::new(&shared, &browser, &address);
     let shown_to = form.given("as").filter(|person| *person != browser.person);
     let outcome = match shared.limiter.take(&browser.person, visit.client()) {
         Ok(()) if shown_to.is_some() => {
@@ -164,7 +170,7 @@ async fn submit(
         Err(error) => Err(error),
     };
     let (status, notice) = match outcome {
-        Ok(Outcome::Go(to)) => return go_to(&to),
+        Ok(Outcome::Go(to)) => return go_to(&format!("{}{to}", browser.prefix())),
         Ok(Outcome::Say(notice)) => (StatusCode::OK, notice),
         Ok(Outcome::Show(view)) => return frame::page(&visit, view, None).await.into_response(),
         Err(error) => (status(&error), frame::notice(&error)),
@@ -182,34 +188,42 @@ async fn enter(
     Path(key): Path<String>,
     headers: HeaderMap,
 ) -> Response {
-    let Some(mut cookie) = shared.browsers.enter(&key, &headers).await else {
+    let Some((browser, cookies)) = shared.browsers.enter(&key, is_phone, &headers).await else {
         // Browsers may ask twice, and the second time the link is used up.
-        return if shared.browsers.find(&headers).is_some() {
-            go_to("/")
-        } else {
-            stranger(&shared, true)
-        };
+        let is_signed_in = shared.browsers.remembers(&headers);
+        return if is_signed_in { go_to("/") } else { stranger(&shared, true) };
     };
-    if is_phone {
-        cookie.push_str("; Secure");
-    }
-    let mut response = go_to("/");
-    if let Ok(cookie) = HeaderValue::from_str(&cookie) {
-        response.headers_mut().insert(SET_COOKIE, cookie);
+    let mut response = go_to(&format!("{}/", browser.prefix()));
+    for cookie in cookies.iter().filter_map(|cookie| HeaderValue::from_str(cookie).ok()) {
+        response.headers_mut().append(SET_COOKIE, cookie);
     }
     response
 }
 
-/// `GET /projects/{id}/files/{name}`: the same file as for programs.
+/// `GET /projects/{id}/files/{name}`: the same file as for programs, until the session ends.
 async fn project_file(
     State(shared): State<Arc<Shared>>,
     headers: HeaderMap,
+    uri: Uri,
     path: Result<Path<(String, String)>, axum::extract::rejection::PathRejection>,
 ) -> Response {
-    if shared.browsers.find(&headers).is_none() {
-        return stranger(&shared, false);
+    let Some(browser) = shared.browsers.find(&headers) else {
+        return no_session(&shared, &headers, &uri);
+    };
+    let response = assets::get(State(Arc::clone(&shared)), path).await.into_response();
+    let is_valid = move |_: &Result<Bytes, axum::Error>| {
+        std::future::ready(shared.browsers.is_valid(&browser))
+    };
+    response.map(|body| Body::from_stream(body.into_data_stream().take_while(is_valid)))
+}
+
+/// Answers a request without a session. A signed-in browser that asked for a plain URL goes on to
+/// its own prefix: by a redirect if it names the prefix in its `Referer`, else by the page's script.
+fn no_session(shared: &Shared, headers: &HeaderMap, uri: &Uri) -> Response {
+    match session_path::from_referer(headers, uri) {
+        Some(to) => (StatusCode::TEMPORARY_REDIRECT, go_to(&to)).into_response(),
+        None => stranger(shared, false),
     }
-    assets::get(State(shared), path).await.into_response()
 }
 
 fn go_to(path: &str) -> Response {
@@ -226,11 +240,15 @@ fn stranger(shared: &Shared, had_link: bool) -> Response {
     (StatusCode::UNAUTHORIZED, page).into_response()
 }
 
-/// Answers a known browser that asks for what is not there; `None` if it is a program that asks.
+/// Answers a browser that asks for what is not there; `None` if it is a program that asks.
 pub(super) async fn lost(shared: &Arc<Shared>, headers: &HeaderMap, uri: &Uri) -> Option<Response> {
-    let browser = shared.browsers.find(headers)?;
+    let Some(browser) = shared.browsers.find(headers) else {
+        let accepts = headers.get(ACCEPT)?.to_str().ok()?;
+        let wants_page = accepts.contains("text/html") && !uri.path().starts_with("/api/");
+        return wants_page.then(|| no_session(shared, headers, uri));
+    };
     let address = Address::of(uri);
-    let visit = Visit::new(shared, &browser.person, &address);
+    let visit = Visit::new(shared, &browser, &address);
     let error = ApiError::new(ErrorCode::NotFound, "there is no such page");
     Some(Box::pin(refused(&visit, &error)).await)
 }

@@ -13,9 +13,9 @@ use nexus_contract::{ApiError, catalog};
 use serde_json::{Map, Value};
 use tokio::time::Instant;
 
-use super::{Shared, tokenless};
 use super::query::{self, Query};
 use super::respond::{ErrorResponse, parse_body};
+use super::{Shared, tokenless};
 use crate::service::caller;
 
 /// `GET /api/tools`.

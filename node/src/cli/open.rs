@@ -11,15 +11,15 @@ use crate::config;
 use crate::out::{Out, local_text};
 
 const AFTER_HELP: &str = "\
-The link works once, within ten minutes. The browser that opens it is known from then on, and sees
-everything that the conversations see; it writes as you.
+The link works once, within ten minutes. The browser that opens it is signed in for 30 days and can
+do what you can: start agents, grant permissions and invite machines. A phone cannot grant or invite.
 
 Examples:
   nexus open                    as your account is called
   nexus open --as anna
   nexus open --phone            on your phone
   nexus open list               which browsers were let in here
-  nexus open shut 1f3a09c2      shut one out";
+  nexus open revoke 1f3a09c2    sign one out, with its phones and invites";
 
 /// Arguments of `nexus open`.
 #[derive(Debug, clap::Args)]
@@ -47,7 +47,8 @@ pub(crate) struct OpenArgs {
 enum OpenVerb {
     /// List the browsers that were let in on this machine
     List(Local),
-    /// Shut a browser out
+    /// Sign a browser out, and revoke the phones, login links and invites that it created
+    #[command(name = "revoke", alias = "shut")]
     Shut(ShutArgs),
 }
 

@@ -93,7 +93,7 @@ struct Side {
     node: Whole,
     caller: Caller,
     /// Lets the caller see the pages.
-    cookie: String,
+    session: super::whole::WebSession,
     filled: Filled,
 }
 
@@ -108,8 +108,8 @@ impl Side {
         let caller = node.caller(data)?;
         let say = |text: &str| (options.progress)(&format!("{name}: {text}"));
         let filled = fill::fill(&caller, amounts, &say).await.with_context(|| name.to_owned())?;
-        let cookie = caller.let_in().await?;
-        Ok(Self { node, caller, cookie, filled })
+        let session = caller.let_in().await?;
+        Ok(Self { node, caller, session, filled })
     }
 
     fn resident(&self) -> anyhow::Result<u64> {

@@ -149,6 +149,12 @@ pub(crate) struct Caller {
     token: String,
 }
 
+/// A session of the web UI.
+pub(crate) struct WebSession {
+    prefix: String,
+    cookie: String,
+}
+
 impl Caller {
     /// Begins a request to a path.
     pub(crate) fn request(&self, method: reqwest::Method, path: &str) -> reqwest::RequestBuilder {
@@ -156,11 +162,11 @@ impl Caller {
     }
 
     /// Has the node let this caller in to its pages for people, as `nexus open` does for a browser;
-    /// returns the cookie.
+    /// returns the session.
     ///
     /// # Errors
     /// When it is not let in.
-    pub(crate) async fn let_in(&self) -> anyhow::Result<String> {
+    pub(crate) async fn let_in(&self) -> anyhow::Result<WebSession> {
         let asked = self.request(reqwest::Method::POST, "/api/browsers");
         let link = asked.json(&json!({"person": "person:bench"})).send().await?;
         let link: Value = link.error_for_status()?.json().await?;
@@ -169,15 +175,20 @@ impl Caller {
         let browser = reqwest::Client::builder().no_proxy().redirect(policy).build()?;
         let entered = browser.get(link).send().await?;
         let cookie = entered.headers().get("set-cookie").context("a cookie")?.to_str()?;
-        Ok(cookie.split(';').next().unwrap_or_default().to_owned())
+        let home = entered.headers().get("location").context("a redirect")?.to_str()?;
+        Ok(WebSession {
+            prefix: home.trim_end_matches('/').to_owned(),
+            cookie: cookie.split(';').next().unwrap_or_default().to_owned(),
+        })
     }
 
     /// Returns a page.
     ///
     /// # Errors
     /// When it is refused or not answered.
-    pub(crate) async fn page(&self, path: &str, cookie: &str) -> anyhow::Result<Bytes> {
-        let asked = self.http.get(format!("{}{path}", self.url)).header("cookie", cookie);
+    pub(crate) async fn page(&self, path: &str, session: &WebSession) -> anyhow::Result<Bytes> {
+        let WebSession { prefix, cookie } = session;
+        let asked = self.http.get(format!("{}{prefix}{path}", self.url)).header("cookie", cookie);
         Ok(asked.send().await?.error_for_status()?.bytes().await?)
     }
 

@@ -9,6 +9,7 @@ mod moves;
 mod remote;
 mod rights;
 mod tokenless;
+mod web_sessions;
 
 use std::path::PathBuf;
 

@@ -73,14 +73,11 @@ async fn measure_a_board_of_ten_thousand() {
         join_all((0..50).map(|number| timed(node.http(), &by, "create_task", task(number)))).await;
     }
     let link: Value = anna(&node, &["open", "--json"]).await.parse().unwrap();
-    let browser = reqwest::Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none());
-    let browser = browser.build().unwrap();
-    let cookie =
-        browser.get(text(&link["url"])).send().await.unwrap().headers()["set-cookie"].clone();
+    let session = nexus_tests::web::Session::sign_in(&text(&link["url"])).await;
     let (mut lists, mut pages) = (Vec::new(), Vec::new());
     for _ in 0..50 {
         lists.push(timed(node.http(), &Speaker::Nobody, "board", json!({"action": "list"})).await);
-        let page = browser.get(format!("{}/tasks", node.http().url())).header("cookie", &cookie);
+        let page = session.request(reqwest::Method::GET, "/tasks");
         let since = Instant::now();
         page.send().await.unwrap().error_for_status().unwrap().bytes().await.unwrap();
         pages.push(since.elapsed());

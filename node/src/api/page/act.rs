@@ -211,13 +211,15 @@ async fn manage(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let node = visit.node();
     match form.get("do") {
         "invite" => {
+            visit.check_may_grant()?;
             let role = form.is_on("voter").then_some(Role::Voter);
             let request = InviteRequest { role, ttl_seconds: None };
-            let made = visit.shared.invite(&request).await?;
+            let made = visit.shared.invite_from(visit.browser, &request).await?;
             return Ok(Outcome::Say(machines::invitation(&made)));
         }
         "phone" => {
-            let link = visit.shared.link(visit.person, true).await?;
+            visit.check_may_grant()?;
+            let link = visit.shared.link(visit.person, true, Some(&visit.browser.id)).await?;
             return Ok(Outcome::Say(phone::invitation(&link)?));
         }
         "withdraw" => drop(invites::withdraw(&node.cluster, form.get("id")).await?),

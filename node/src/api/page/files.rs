@@ -9,7 +9,8 @@ use axum::response::{IntoResponse as _, Response};
 use sha2::{Digest as _, Sha256};
 
 /// What they are called, of which type they are, and what is in them.
-const ALL: [(&str, &str, &str); 3] = [
+const ALL: [(&str, &str, &str); 4] = [
+    ("session.js", "text/javascript; charset=utf-8", include_str!("../../../page/session.js")),
     ("page.css", "text/css; charset=utf-8", include_str!("../../../page/page.css")),
     ("page.js", "text/javascript; charset=utf-8", include_str!("../../../page/page.js")),
     ("icon.svg", "image/svg+xml", include_str!("../../../page/icon.svg")),

@@ -67,6 +67,7 @@ pub(super) async fn page(visit: &Visit<'_>, view: View, notice: Option<Markup>) 
     };
     document(
         &title,
+        "signed-in",
         &html! {
             div #live data-version=(version(&content)) data-build=(files::build())
             data-person=(visit.person) {
@@ -153,6 +154,7 @@ fn why(error: &ApiError) -> String {
 pub(super) fn stranger(node: &str, had_link: bool) -> Document {
     document(
         "nexus",
+        if had_link { "used-link" } else { "unknown" },
         &html! {
             main #main.stranger {
                 h1 { "nexus" }
@@ -166,7 +168,8 @@ pub(super) fn stranger(node: &str, had_link: bool) -> Document {
     )
 }
 
-fn document(title: &str, body: &Markup) -> Document {
+/// Returns a whole page. `state` tells `session.js` whether the request had a session.
+fn document(title: &str, state: &str, body: &Markup) -> Document {
     Document(html! {
         (DOCTYPE)
         html lang="en" {
@@ -177,6 +180,7 @@ fn document(title: &str, body: &Markup) -> Document {
                 title { (title) " · nexus" }
                 link rel="icon" href=(files::address("icon.svg"));
                 link rel="stylesheet" href=(files::address("page.css"));
+                script src=(files::address("session.js")) data-state=(state) {}
                 script src=(files::address("page.js")) defer {}
             }
             body { (body) }

@@ -51,6 +51,8 @@ struct Live {
     hints: Receiver<Hint>,
     /// Until when to leave the page as it is.
     rests_until: Instant,
+    /// Whether the browser was told that its session has ended.
+    is_signed_out: bool,
     _open: OpenPage,
 }
 
@@ -76,6 +78,7 @@ pub(super) fn stream(
     let live = Live {
         version,
         seen: None,
+        is_signed_out: false,
         follows: None,
         hints: shared.node.cluster.hints(),
         rests_until: Instant::now(),
@@ -100,15 +103,16 @@ impl Live {
             return Some(Event::default().event("reload").data("now"));
         }
         loop {
-            if self.seen.is_some() {
+            if self.seen.is_some() && !self.is_signed_out {
                 self.change().await?;
             }
-            if !self.shared.browsers.knows(&self.browser.id) {
-                return None;
+            if !self.shared.browsers.is_valid(&self.browser) {
+                let is_told = std::mem::replace(&mut self.is_signed_out, true);
+                return (!is_told).then(|| Event::default().event("signed-out").data("now"));
             }
             let since = Instant::now();
             self.seen = Some(Surroundings::of(&self.shared.node));
-            let visit = Visit::new(&self.shared, &self.browser.person, &self.address);
+            let visit = Visit::new(&self.shared, &self.browser, &self.address);
             // A page that is gone stays as it was.
             let Ok(view) = super::view(&visit).await else { continue };
             let content = frame::content(&visit, &view).await;
@@ -132,7 +136,7 @@ impl Live {
         let rests_until = self.rests_until;
         let seen = &self.seen;
         let (agents, person) = (node.service.agents(), &self.browser.person);
-        let follows = &self.follows;
+        let (follows, browser, browsers) = (&self.follows, &self.browser, &self.shared.browsers);
         let hints = &mut self.hints;
         let news = async {
             match follows {
@@ -152,7 +156,8 @@ impl Live {
                     },
                     () = &mut news => return Some(()),
                     () = tokio::time::sleep_until(nexus_rt::next_beat(LOOK)) => {
-                        if seen.as_ref() != Some(&Surroundings::of(&node)) {
+                        let has_changed = seen.as_ref() != Some(&Surroundings::of(&node));
+                        if has_changed || !browsers.is_valid(browser) {
                             return Some(());
                         }
                     }

@@ -6,11 +6,12 @@ use std::sync::{Arc, Mutex};
 use maud::Markup;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::http::ToolCall;
-use nexus_contract::{ApiError, Tool};
+use nexus_contract::{ApiError, ErrorCode, Tool};
 use serde_json::{Map, Value};
 use tokio::sync::OnceCell;
 
 use super::address::Address;
+use super::browsers::Browser;
 use super::home::Needs;
 use super::parts;
 use crate::api::Shared;
@@ -23,6 +24,8 @@ pub(super) struct Visit<'a> {
     pub(super) shared: &'a Arc<Shared>,
     /// Who looks: `person:NAME`.
     pub(super) person: &'a str,
+    /// The session of the browser.
+    pub(super) browser: &'a Browser,
     /// The page.
     pub(super) address: &'a Address,
     /// As of when the page is, if something on it is stale.
@@ -34,15 +37,26 @@ pub(super) struct Visit<'a> {
 
 impl<'a> Visit<'a> {
     /// Begins a visit.
-    pub(super) fn new(shared: &'a Arc<Shared>, person: &'a str, address: &'a Address) -> Self {
+    pub(super) fn new(shared: &'a Arc<Shared>, browser: &'a Browser, address: &'a Address) -> Self {
         Self {
             shared,
-            person,
+            person: &browser.person,
+            browser,
             address,
             stale: Mutex::default(),
             follows: Mutex::default(),
             needs: OnceCell::new(),
         }
+    }
+
+    /// Checks that this session may give others access, which a phone may not.
+    pub(super) fn check_may_grant(&self) -> Result<(), ApiError> {
+        if self.browser.phone {
+            let text = "a phone cannot invite machines, add phones or grant permissions: use \
+                        `nexus open` or the command line on the machine";
+            return Err(ApiError::new(ErrorCode::Unidentified, text));
+        }
+        Ok(())
     }
 
     /// Returns the node.

@@ -157,7 +157,7 @@ impl Samples {
         }
         let begun = Instant::now();
         let answer = match asked.page {
-            Some(path) => side.caller.page(path, &side.cookie).await?,
+            Some(path) => side.caller.page(path, &side.session).await?,
             None => side.caller.send(&asked.body).await?,
         };
         let took = micros(begun.elapsed());

@@ -26,6 +26,9 @@ pub(in super::super) async fn on_list(visit: &Visit<'_>, form: &Form) -> Result<
         "ask" => return ask(visit, form).await,
         what => rights::request(form)?.ok_or_else(|| unknown(what))?,
     };
+    if !request.rights.is_empty() {
+        visit.check_may_grant()?;
+    }
     visit.node().service.grant(visit.person, request, form.request("access").as_deref()).await?;
     Ok(Outcome::Go(visit.address.path()))
 }
@@ -204,5 +207,8 @@ pub(in super::super) async fn let_in(visit: &Visit<'_>, form: &Form) -> Result<(
         what => return Err(unknown(what)),
     };
     let request = RightsRequest { who: machine, rights, seconds, device, ..Default::default() };
+    if !request.rights.is_empty() {
+        visit.check_may_grant()?;
+    }
     service.grant(visit.person, request, form.request("access").as_deref()).await.map(drop)
 }

@@ -1,0 +1,45 @@
+//! A session of the web UI without a browser.
+
+use reqwest::{Client, Method, RequestBuilder};
+
+/// A signed-in client that follows no redirects.
+#[derive(Debug)]
+pub struct Session {
+    /// The client, which has no cookies of its own.
+    pub client: Client,
+    /// The node's address with the session's path prefix.
+    pub base: String,
+    /// The session cookie, as `NAME=VALUE`.
+    pub cookie: String,
+}
+
+impl Session {
+    /// Opens a login link.
+    ///
+    /// # Panics
+    /// When the link is refused.
+    pub async fn sign_in(link: &str) -> Self {
+        let client = Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none());
+        let client = client.build().expect("a client can be built");
+        let entered = client.get(link).send().await.expect("the node answers");
+        let header = |name: &str| entered.headers()[name].to_str().expect("a header is text");
+        let (node, _key) = link.split_once("/enter/").expect("it is a login link");
+        let base = format!("{node}{}", header("location").trim_end_matches('/'));
+        let cookie = header("set-cookie").split(';').next().unwrap_or_default().to_owned();
+        Self { client, base, cookie }
+    }
+
+    /// Begins a request for a page.
+    pub fn request(&self, method: Method, path: &str) -> RequestBuilder {
+        self.client.request(method, format!("{}{path}", self.base)).header("cookie", &self.cookie)
+    }
+
+    /// Returns the status and the text of a page.
+    ///
+    /// # Panics
+    /// When the node does not answer.
+    pub async fn get(&self, path: &str) -> (u16, String) {
+        let answer = self.request(Method::GET, path).send().await.expect("the node answers");
+        (answer.status().as_u16(), answer.text().await.expect("the page arrives"))
+    }
+}
