@@ -23,6 +23,10 @@ fn program(folder: &Path, digit: Option<u8>) -> PathBuf {
         bytes[place + 2] = digit.unwrap_or(bytes[place + 2]);
     }
     std::fs::write(&to, bytes).unwrap();
+    if digit.is_some() {
+        let hook = command::binary().with_file_name("nexus-hook");
+        std::fs::copy(hook, folder.join("nexus-hook")).unwrap();
+    }
     let allowed = std::os::unix::fs::PermissionsExt::from_mode(0o755);
     std::fs::set_permissions(&to, allowed).unwrap();
     to
@@ -61,9 +65,10 @@ async fn a_machine_takes_the_newer_program_of_another_one() {
     assert_eq!(version(&desk).await, before, "nothing was changed");
 
     let process = desk_node.pid();
-    let done = desk_node.nexus(&["upgrade"]).await.good();
+    let done = desk_node.nexus(&["upgrade", "--yes"]).await.good();
     assert_eq!(done.stdout, format!("this machine runs nexus {after} now, from lap\n"));
     assert_eq!((version(&desk).await, desk_node.pid()), (after.clone(), process));
+    assert!(old.join("nexus-hook").is_file());
     let left: Vec<_> = std::fs::read_dir(&old).unwrap().map(|it| it.unwrap().file_name()).collect();
     assert!(left.iter().all(|name| !name.to_string_lossy().starts_with('.')), "{left:?}");
     wait::until("both as they were", LIMIT, async || {
@@ -83,4 +88,39 @@ async fn a_machine_takes_the_newer_program_of_another_one() {
     let back = desk_node.nexus(&["restart"]).await.good();
     assert_eq!(back.stdout, format!("the node serves again, as nexus {before}\n"));
     assert_eq!(desk_node.pid(), process);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_runs_before_consent_and_a_bad_hook_installs_nothing() {
+    use std::os::unix::fs::MetadataExt as _;
+
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let (own, other) = (folder.path().join("own"), folder.path().join("other"));
+    let with = |binary: PathBuf| Setup { binary: Some(binary), ..Setup::default() };
+    let mut desk = Node::with("desk", with(program(&own, None)));
+    desk.start(&[]).await;
+    let mut lap = Node::with("lap", with(program(&other, None)));
+    let mark = folder.path().join("has-run");
+    let hook = format!("#!/bin/sh\n: > '{}'\n", mark.display());
+    std::fs::write(other.join("nexus-hook"), hook).unwrap();
+    lap.join_at(&desk, &["--learner"]).await;
+    let installed = || std::fs::metadata(own.join("nexus")).unwrap().ino();
+    let before = installed();
+    let hash = wait::until("the offer", LIMIT, async || {
+        let offered = desk.nexus(&["upgrade", "--from", "lap", "--check", "--json"]).await.json();
+        offered["offer"]["hash"].as_str().map(str::to_owned).ok_or(offered)
+    });
+    let hash = hash.await;
+
+    let unasked = desk.nexus(&["upgrade", "--from", "lap"]).await;
+    assert_eq!(unasked.code(), 2, "{unasked}");
+    for part in ["\"lap\"", env!("CARGO_PKG_VERSION"), &hash, "  nexus\n", "  nexus-hook\n"] {
+        assert!(unasked.stderr.contains(part), "{part}: {unasked}");
+    }
+    let wrong = desk.nexus(&["upgrade", "--from", "lap", "--yes", "--sha256", "00"]).await;
+    assert!(wrong.code() == 1 && !mark.exists(), "{wrong}");
+
+    let accepted = desk.nexus(&["upgrade", "--from", "lap", "--sha256", &hash]).await;
+    assert!(accepted.stderr.contains("nexus-hook from lap does not run here"), "{accepted}");
+    assert!(mark.exists() && !own.join("nexus-hook").exists() && installed() == before);
 }

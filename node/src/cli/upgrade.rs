@@ -1,22 +1,19 @@
 //! `nexus upgrade`: takes the newer program of another machine, and has the node go on with it.
 
-use std::fs::{self, File};
-use std::io::{BufReader, Read, Write as _};
+mod staging;
+
+use std::fs::File;
+use std::io::{IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use data_encoding::HEXLOWER;
-use flate2::read::GzDecoder;
 use nexus_contract::ErrorCode;
 use nexus_contract::http::{ClusterView, MemberState, PATH_CLUSTER, Role};
 use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, ProgramOffer, ProgramView};
 use nexus_rt::{Clock as _, SystemClock};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::json;
-use sha2::{Digest as _, Sha256};
-use tempfile::TempDir;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -24,6 +21,7 @@ use super::{Exit, Failure, Local, progress, restart};
 use crate::out::Out;
 use crate::service::cluster::join_names;
 use crate::service::time;
+use staging::{Binary, Staging};
 
 /// How long to wait for machines that are just being started again.
 const OTHERS_LIMIT: Duration = Duration::from_secs(20);
@@ -31,19 +29,21 @@ const OTHERS_LIMIT: Duration = Duration::from_secs(20);
 const JUST_LEFT_MILLIS: u64 = 2 * 60 * 1_000;
 /// How often to look for them.
 const LOOK: Duration = Duration::from_millis(500);
-/// What the programs are called in the archive.
-const PROGRAM: &str = "nexus";
-const HOOK: &str = "nexus-hook";
 
 const AFTER_HELP: &str = "\
 Each machine upgrades itself: type this on one after the other, or on all at once, since each waits
 for those that are just starting again. Machines of different versions work together meanwhile.
 `nexus status` shows who has which version.
 
+Any member can offer a binary, and that binary then runs with your permissions. So nexus shows the
+machine, the version and the hashes, and runs nothing until you accept them. Scripts accept with
+--sha256 or --yes.
+
 Examples:
   nexus upgrade                 take the newest program of any machine that is awake
   nexus upgrade --check         only say whether there is a newer one
-  nexus upgrade --from desk     take that of desk, even if it is older";
+  nexus upgrade --from desk     take that of desk, even if it is older
+  nexus upgrade --from desk --yes       do not ask";
 
 /// Arguments of `nexus upgrade`.
 #[derive(Debug, clap::Args)]
@@ -55,6 +55,12 @@ pub(crate) struct UpgradeArgs {
     /// Only say what there is
     #[arg(long)]
     check: bool,
+    /// Install without asking; combine it with --from to choose the machine that you trust
+    #[arg(long, short)]
+    yes: bool,
+    /// Install without asking, but only the archive with this hash, which --check shows
+    #[arg(long, value_name = "HASH")]
+    sha256: Option<String>,
     #[command(flatten)]
     local: Local,
     /// Print the answer as JSON
@@ -86,17 +92,31 @@ pub(crate) async fn run(args: UpgradeArgs, out: &mut Out) -> Result<Exit, Failur
                 "{} has nexus {}, and this machine {}",
                 offer.from, offer.version, view.version
             ));
+            out.note(&format!("archive SHA-256: {}", offer.hash));
         }
         return Ok(Exit::Done);
     }
-    let place = Place::of(Path::new(&view.path), &args.local)?;
-    let archive = fetch(&args.local, &offer, &place, out).await?;
-    place.take(&archive, &offer)?;
+    if let Some(hash) =
+        args.sha256.as_ref().filter(|it| !it.trim().eq_ignore_ascii_case(&offer.hash))
+    {
+        let (from, offered) = (&offer.from, &offer.hash);
+        let text = format!("{from} offers the archive {offered}, not {hash}: nothing was changed");
+        return Err(anyhow::anyhow!(text).into());
+    }
+    let staging = Staging::beside(Path::new(&view.path), &args.local)?;
+    let archive = fetch(&args.local, &offer, &staging, out).await?;
+    let binaries = staging.unpack(&archive, &offer)?;
+    confirm(&args, &offer, &binaries, out)?;
+    staging.test(&binaries, &offer)?;
+    staging.install(&binaries)?;
     await_others(&args.local, out).await?;
     let version = restart::restart(&args.local).await?.map(|health| health.version);
     let now = version.unwrap_or_else(|| offer.version.clone());
     if out.is_json() {
-        out.value(&json!({"ok": true, "version": now, "before": view.version, "from": offer.from}));
+        out.value(&json!({
+            "ok": true, "version": now, "before": view.version, "from": offer.from,
+            "hash": offer.hash, "binaries": binaries,
+        }));
     } else {
         out.line(&format!("this machine runs nexus {now} now, from {}", offer.from));
     }
@@ -122,86 +142,49 @@ fn encoded(name: &str) -> impl std::fmt::Display {
     utf8_percent_encode(name, NON_ALPHANUMERIC)
 }
 
-/// Where the node's program is, with a folder beside it for the new one.
-struct Place {
-    program: PathBuf,
-    new: TempDir,
-}
-
-impl Place {
-    /// Finds out whether the program can be replaced, before anything is fetched.
-    fn of(program: &Path, local: &Local) -> Result<Self, Failure> {
-        let folder = program.parent().unwrap_or_else(|| Path::new("/"));
-        let new = tempfile::Builder::new().prefix(".nexus-").tempdir_in(folder);
-        let new = new.map_err(|error| {
-            let data = local.folder().map(|folder| folder.path().display().to_string());
-            anyhow::anyhow!(
-                "{} cannot be replaced ({error}): upgrade the package that it came with, then \
-                 type: nexus restart; or type: sudo nexus upgrade --data '{}'",
-                program.display(),
-                data.unwrap_or_default()
-            )
-        })?;
-        Ok(Self { program: program.to_owned(), new })
+/// Shows where the binaries come from, and asks the user unless a flag has accepted them.
+fn confirm(
+    args: &UpgradeArgs,
+    offer: &ProgramOffer,
+    binaries: &[Binary],
+    out: &mut Out,
+) -> Result<(), Failure> {
+    // Quoted, because the other machine chooses both texts.
+    out.note(&format!("The machine {:?} offers nexus {:?}. SHA-256:", offer.from, offer.version));
+    out.note(&format!("  {}  archive", offer.hash));
+    for Binary { name, sha256 } in binaries {
+        out.note(&format!("  {sha256}  {name}"));
     }
-
-    /// Unpacks the archive, tries the program, and puts it in the place of the old one.
-    fn take(&self, archive: &Path, offer: &ProgramOffer) -> anyhow::Result<()> {
-        let from = &offer.from;
-        let packed = File::open(archive).context("the program cannot be read")?;
-        let mut read =
-            Hashed { inner: GzDecoder::new(BufReader::new(packed)), hash: Sha256::new() };
-        let unpacked = tar::Archive::new(&mut read).unpack(self.new.path());
-        // What follows the last file belongs to the archive, too.
-        let whole = unpacked.and_then(|()| std::io::copy(&mut read, &mut std::io::sink()));
-        let hash = HEXLOWER.encode(&read.hash.finalize());
-        anyhow::ensure!(
-            whole.is_ok() && hash == offer.hash,
-            "what arrived is not the program of {from}, and nothing was changed: try again"
-        );
-        let new = self.new.path().join(PROGRAM);
-        let tried = Command::new(&new).arg("version").output();
-        let runs = tried.as_ref().is_ok_and(|tried| tried.status.success());
-        if !runs {
-            let why = tried.map_or_else(
-                |error| error.to_string(),
-                |tried| String::from_utf8_lossy(&tried.stderr).trim().to_owned(),
-            );
-            anyhow::bail!(
-                "the program of {from} does not run here, and nothing was changed: {why}"
-            );
-        }
-        let hook = self.new.path().join(HOOK);
-        if hook.is_file() {
-            fs::rename(&hook, self.program.with_file_name(HOOK))?;
-        }
-        fs::rename(&new, &self.program)
-            .with_context(|| format!("{} cannot be replaced", self.program.display()))
+    if binaries.len() == 1 {
+        out.warning("the archive has no nexus-hook: an installed one keeps its version");
     }
-}
-
-/// Hashes what is read through it.
-struct Hashed<R> {
-    inner: R,
-    hash: Sha256,
-}
-
-impl<R: Read> Read for Hashed<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
-        let length = self.inner.read(buffer)?;
-        self.hash.update(buffer.get(..length).unwrap_or_default());
-        Ok(length)
+    if args.yes || args.sha256.is_some() {
+        return Ok(());
     }
+    if !std::io::stdin().is_terminal() {
+        return Err(Failure::Usage(format!(
+            "the upgrade needs your confirmation, and nothing was changed: run it in a terminal, \
+             or add --sha256 {} or --yes",
+            offer.hash
+        )));
+    }
+    out.note("They will run with your permissions. Trust that machine and install them? [y/N]");
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer).context("cannot read the answer")?;
+    if ["y", "yes"].contains(&answer.trim().to_lowercase().as_str()) {
+        return Ok(());
+    }
+    Err(anyhow::anyhow!("the upgrade was declined, and nothing was changed").into())
 }
 
 /// Fetches the archive, and returns where it is.
 async fn fetch(
     local: &Local,
     offer: &ProgramOffer,
-    place: &Place,
+    staging: &Staging,
     out: &mut Out,
 ) -> Result<PathBuf, Failure> {
-    let path = place.new.path().join("archive");
+    let path = staging.path("archive");
     let (sender, seen) = watch::channel((0, offer.bytes));
     let what = format!("nexus {} from {}", offer.version, offer.from);
     let node = local.node()?;
