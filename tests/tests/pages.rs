@@ -2,12 +2,15 @@
 //! and who gets in.
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "all of this file is a test")]
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use nexus_tests::agent;
 use nexus_tests::browser::Browser;
 use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, Node, text, three_voters};
+use nexus_tests::process::{LIMIT, Node, text, three_voters, upgraded};
 use nexus_tests::wait;
+use nexus_tests::web::Session;
 use nexus_tests::{command, skip};
 use serde_json::{Value, json};
 
@@ -469,4 +472,44 @@ async fn two_who_write_one_document_lose_nothing() {
     browser
         .wait_for("document.querySelector('#strategy')?.parentElement.innerText.includes('Mine.')");
     assert_eq!(browser.troubles(), Vec::<String>::new());
+}
+
+/// Returns the links of a page that stay on the node, without their fragments.
+fn local_links(page: &str) -> Vec<String> {
+    let values = page.split(" href=\"").skip(1).filter_map(|rest| rest.split(['"', '#']).next());
+    values.filter(|link| link.starts_with('/')).map(|link| link.replace("&amp;", "&")).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_link_of_a_filled_cluster_leads_to_a_page() {
+    let home = agent::Home::new();
+    let shop = home.path().join("shop");
+    agent::repository(&shop).await;
+    std::fs::write(shop.join("cart.rs"), "fn total() {}\n").unwrap();
+    home.say(&shop, "add a cart", "Done.");
+    let mut node = Node::with("desk", home.setup());
+    node.start(&[]).await;
+    upgraded(&node).await;
+    fill(&node).await;
+    fill_team(&node).await;
+    let run = ["runs", "start", "claude", "hello", "--folder", shop.to_str().unwrap()];
+    let _ran = node.nexus(&run).await.good();
+    let session = Session::sign_in(&link(&node, "anna").await).await;
+
+    let mut seen = BTreeSet::from(["/".to_owned()]);
+    let (mut next, mut broken) = (vec![("/".to_owned(), String::new())], Vec::new());
+    while let Some((path, from)) = next.pop() {
+        let (status, page) = session.get(&path).await;
+        if status != 200 {
+            broken.push(format!("{status} {path}, linked from {from}"));
+        }
+        assert!(!path.ends_with("/changes") || page.contains("cart.rs"), "{path}: {page}");
+        let new = local_links(&page).into_iter().filter(|link| seen.insert(link.clone()));
+        next.extend(new.map(|link| (link, path.clone())));
+        assert!(seen.len() < 1_000, "the links have no end: {seen:?}");
+    }
+    assert!(broken.is_empty(), "{broken:#?}");
+    for part in ["/changes", "/files/", "/tasks/2", "/meetings/", "/chat/dev", "/documents/doc"] {
+        assert!(seen.iter().any(|link| link.contains(part)), "{part} is not among {seen:#?}");
+    }
 }

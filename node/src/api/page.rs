@@ -89,6 +89,7 @@ pub(super) fn routes() -> Router<Arc<Shared>> {
         .route("/", page())
         .route(&enter_path, get(enter))
         .route(&format!("/{FILES}/{{name}}"), get(files::get))
+        .route("/agents/{id}/changes", page())
         .route("/projects/{id}/files/{name}", get(project_file));
     for (section, _) in SECTIONS.iter().filter(|(section, _)| !section.is_empty()) {
         routes = routes
