@@ -45,6 +45,7 @@ mod up;
 mod upgrade;
 mod usage;
 mod version;
+mod words;
 
 use std::path::PathBuf;
 use std::process::ExitCode;

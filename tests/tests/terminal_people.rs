@@ -49,3 +49,22 @@ async fn people_find_each_other_by_name_from_any_machine() {
         assert!(ended.code() == 1 && ended.stderr.contains(says), "{arguments:?}: {ended}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_word_that_looks_like_a_subcommand_is_not_taken_as_text() {
+    let node = Node::found("one").await;
+    for word in ["list", "LS", "show"] {
+        assert_eq!(node.nexus(&["chat", word]).await.good().stdout, "no messages yet\n");
+    }
+    let _listed = node.nexus(&["remind", "list"]).await.good();
+    for words in
+        [&["chat", "help"][..], &["chat", "list", "dev"], &["backup", "list"], &["export", "help"]]
+    {
+        assert_eq!(node.nexus(words).await.code(), 2, "{words:?}");
+    }
+    let _posted = node.nexus(&["chat", "--", "list"]).await.good();
+    let _posted = node.nexus(&["chat", "list", "is", "done"]).await.good();
+    let said = node.http().history().await.expect("the node answers");
+    let said: Vec<_> = said.iter().map(|message| text(&message["text"])).collect();
+    assert_eq!(said, ["list", "list is done"]);
+}

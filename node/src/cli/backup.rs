@@ -55,6 +55,7 @@ pub(super) struct Written {
 
 /// Runs the verb.
 pub(crate) async fn run(args: BackupArgs, out: &mut Out) -> Result<Exit, Failure> {
+    super::words::check_output_path("backup", &args.file)?;
     let to_stdout = args.file == Path::new(STDOUT);
     if to_stdout && out.is_json() {
         let text = "standard output cannot take both the backup and JSON: leave out --json";

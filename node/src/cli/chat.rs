@@ -5,12 +5,14 @@ use nexus_contract::chat::{
 };
 
 use super::person::PersonArgs;
-use super::{Exit, Failure, Local, call, send};
+use super::{Exit, Failure, Local, call, send, words};
 use crate::out::{Out, local_text};
 
 const AFTER_HELP: &str = "\
 Examples:
   nexus chat                               the latest messages
+  nexus chat list                          the same
+  nexus chat -- list                       post the word \"list\"
   nexus chat \"lunch is here\"
   nexus chat --meeting ID \"I am for the second draft\"";
 
@@ -20,6 +22,9 @@ Examples:
 pub(crate) struct ChatArgs {
     /// What to say; without it, the latest messages are shown. `-` reads it from standard input
     words: Vec<String>,
+    /// Text to post as it is, even if it looks like a subcommand
+    #[arg(last = true, value_name = "TEXT")]
+    literal: Vec<String>,
     /// A meeting or room, instead of the chat of all
     #[arg(long, visible_alias = "room", value_name = "ID")]
     meeting: Option<String>,
@@ -38,7 +43,8 @@ pub(crate) struct ChatArgs {
 /// Shows messages, or posts one.
 pub(crate) async fn run(args: ChatArgs, out: &mut Out) -> Result<Exit, Failure> {
     let meeting_id = Some(args.meeting.unwrap_or_else(|| GLOBAL.to_owned()));
-    if args.words.is_empty() {
+    let words = message_words(args.words, args.literal)?;
+    if words.is_empty() {
         let input = ReadMessagesInput {
             count: args.count,
             latest: Some(true),
@@ -62,7 +68,7 @@ pub(crate) async fn run(args: ChatArgs, out: &mut Out) -> Result<Exit, Failure> 
         call::show_marks(&result, out);
         return Ok(Exit::Done);
     }
-    let message = send::text(args.words)?;
+    let message = send::text(words)?;
     let input = SendMessageInput { message, category: None, meeting_id, draft: None };
     let (sent, result) = args.person.call::<SendMessage>(&args.local, &input).await?;
     if out.is_json() {
@@ -72,4 +78,23 @@ pub(crate) async fn run(args: ChatArgs, out: &mut Out) -> Result<Exit, Failure> 
     out.line(&sent.message);
     call::show_marks(&result, out);
     Ok(Exit::Done)
+}
+
+/// Returns the words to post; none if the command asks for the latest messages.
+fn message_words(given: Vec<String>, literal: Vec<String>) -> Result<Vec<String>, Failure> {
+    let is_ambiguous = match given.as_slice() {
+        _ if !literal.is_empty() => false,
+        [word] if words::means_list(word) => return Ok(Vec::new()),
+        [word] => words::means_help(word),
+        [word, _room] => word.eq_ignore_ascii_case("list"),
+        _ => false,
+    };
+    if is_ambiguous {
+        return Err(Failure::Usage(format!(
+            "nothing was posted: see `nexus chat --help`, read a room with `nexus chat --room \
+             NAME`, or post these words with `nexus chat -- {}`",
+            given.join(" ")
+        )));
+    }
+    Ok([given, literal].concat())
 }

@@ -61,6 +61,7 @@ fn make_private(folder: &Path) -> std::io::Result<()> {
 /// Runs the verb.
 pub(crate) async fn run(args: ExportArgs, out: &mut Out) -> Result<Exit, Failure> {
     let folder = &args.folder;
+    super::words::check_output_path("export", folder)?;
     if folder == Path::new("-") {
         let text = "an export is a folder: give its name; nexus backup - writes to standard output";
         return Err(Failure::Usage(text.to_owned()));

@@ -30,7 +30,10 @@ pub(crate) struct RemindArgs {
 }
 
 /// Runs the verb.
-pub(crate) async fn run(args: RemindArgs, out: &mut Out) -> Result<Exit, Failure> {
+pub(crate) async fn run(mut args: RemindArgs, out: &mut Out) -> Result<Exit, Failure> {
+    if matches!(args.words.as_slice(), [word] if super::words::means_list(word)) {
+        args.words.clear();
+    }
     let lists = args.words.is_empty() && args.cancel.is_none();
     let input = RemindInput { cancel: args.cancel, ..read(&args.words)? };
     args.voice
