@@ -15,6 +15,7 @@ mod guard;
 mod handout;
 mod health;
 mod hook;
+mod inbox;
 mod invites;
 mod limit;
 mod mcp;
@@ -58,6 +59,7 @@ use nexus_contract::{ApiError, ErrorCode};
 use nexus_rt::Jobs;
 use tower_http::catch_panic::CatchPanicLayer;
 
+use crate::service::inbox::PATH_INBOX;
 pub(crate) use bodies::Bodies;
 pub(crate) use guard::Guard;
 pub(crate) use handout::Handout;
@@ -117,6 +119,7 @@ pub(crate) fn router(shared: Arc<Shared>) -> Router {
         .route(PATH_ASK, post(hook::ask))
         .route(PATH_TOOLS, get(tools::list))
         .route(PATH_PEERS, get(tools::peers))
+        .route(PATH_INBOX, get(inbox::get))
         .route(PATH_RECEIPTS, get(receipts::list))
         .route(PATH_HEALTH, get(health::health))
         .route(PATH_READY, get(health::ready))
@@ -247,6 +250,7 @@ fn known_path(uri: &Uri) -> &'static str {
         PATH_METRICS,
         PATH_PEERS,
         PATH_RECEIPTS,
+        PATH_INBOX,
         PATH_CLUSTER,
         PATH_DIGEST,
         PATH_MEMBERS,

@@ -119,7 +119,7 @@ enum Verb {
     Peers(peers::PeersArgs),
     /// Write to a conversation or a person
     Send(send::SendArgs),
-    /// Show the new messages to you
+    /// Show your new messages, and the approvals, reviews and decisions that wait for you
     Inbox(inbox::InboxArgs),
     /// Show what was said to everybody, or say something there
     Chat(chat::ChatArgs),

@@ -23,6 +23,7 @@ mod events;
 pub(crate) mod export;
 pub(crate) mod gates;
 pub(crate) mod hook;
+pub(crate) mod inbox;
 pub(crate) mod invites;
 mod mail;
 mod maintenance;

@@ -1,11 +1,17 @@
-//! `nexus inbox`: shows a person's new messages.
+//! `nexus inbox`: shows a person's new messages, and everything else that waits for them.
 
-use nexus_contract::limits;
+use nexus_contract::board::Stage;
+use nexus_contract::decisions::State;
 use nexus_contract::mail::{DirectMessage, Read, ReadInput};
+use nexus_contract::rights::GrantQuestion;
+use nexus_contract::tasks::Task;
+use nexus_contract::{ErrorCode, limits};
+use serde_json::json;
 
 use super::person::PersonArgs;
-use super::{Exit, Failure, Local, call};
+use super::{Exit, Failure, Local, agents, call, percent_encoded};
 use crate::out::{Out, local_text};
+use crate::service::inbox::{PATH_INBOX, Pending};
 
 /// Arguments of `nexus inbox`.
 #[derive(Debug, clap::Args)]
@@ -19,11 +25,14 @@ pub(crate) struct InboxArgs {
     pub(crate) json: bool,
 }
 
-/// Shows the messages, which are read from then on.
+/// Shows the messages, which are read from then on, and the items that stay until they are settled.
 pub(crate) async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
+    // First, so that a failure here leaves the messages unread.
+    let pending = pending(&args, out).await?;
     let input = ReadInput { count: limits::MAIL_MAX, ..ReadInput::default() };
-    let (read, result) = args.person.call::<Read>(&args.local, &input).await?;
+    let (read, mut result) = args.person.call::<Read>(&args.local, &input).await?;
     if out.is_json() {
+        result.extend(pending.map(|pending| ("pending".to_owned(), json!(pending))));
         out.value(&result);
         return Ok(Exit::Done);
     }
@@ -37,8 +46,62 @@ pub(crate) async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure>
     if read.remaining > 0 {
         out.hint(&format!("{} more are unread: nexus inbox", read.remaining));
     }
+    if let Some(pending) = pending.filter(|pending| pending.count() > 0) {
+        show_pending(&pending, out);
+    }
     call::show_marks(&result, out);
     Ok(Exit::Done)
+}
+
+/// Fetches the items that wait; `None` if the node is too old to list them.
+async fn pending(args: &InboxArgs, out: &mut Out) -> Result<Option<Pending>, Failure> {
+    let path = format!("{PATH_INBOX}?by={}", percent_encoded(&args.person.id()));
+    let answer = args.local.node()?.get::<Pending>(&path).await;
+    match answer.map_err(|error| error.into_api_error(None)) {
+        Ok(pending) => Ok(Some(pending)),
+        Err(error) if error.code == ErrorCode::NotFound => {
+            out.warning("the node runs an older nexus, which lists only messages: nexus restart");
+            Ok(None)
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn show_pending(pending: &Pending, out: &mut Out) {
+    out.line("");
+    out.line(&format!("Waiting for you: {}", pending.count()));
+    for approval in &pending.approvals {
+        agents::show_wish(approval, out);
+    }
+    for GrantQuestion { machine, by, access } in &pending.access_requests {
+        out.line(&format!("{by} on {machine} requests the permission {}", access.word()));
+        out.hint(&format!("nexus agents allow {machine} {}", access.word()));
+    }
+    for meeting in &pending.drafts {
+        out.line(&format!("Meeting {} has a draft to approve: {}", meeting.id, meeting.topic));
+        out.hint("endorse it or object in the web UI: nexus open");
+    }
+    for task in &pending.tasks {
+        show_task(task, out);
+    }
+    for decision in &pending.decisions {
+        let (id, options) = (decision.id, decision.options.join(" | "));
+        let verb = if decision.state == State::Voting { "vote" } else { "settle" };
+        out.line(&format!("Decision {id} is open: {} ({options})", decision.question));
+        out.hint(&format!("nexus decide {verb} {id} OPTION"));
+    }
+}
+
+fn show_task(task: &Task, out: &mut Out) {
+    let (id, title) = (&task.id, task.title.as_deref().unwrap_or_default());
+    let stage = task.board.as_ref().map(|work| work.stage);
+    out.line(&format!("Task {id} ({}): {title}", stage.map_or("assigned to you", Stage::words)));
+    let next = match stage {
+        Some(Stage::Review) => format!(", then nexus task accept {id} or nexus task return {id}"),
+        Some(Stage::PendingApproval) => format!(", then nexus task confirm {id}"),
+        _ => String::new(),
+    };
+    out.hint(&format!("nexus task show {id}{next}"));
 }
 
 fn show(message: &DirectMessage, out: &mut Out) {

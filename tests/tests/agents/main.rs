@@ -4,6 +4,7 @@
 
 mod faces;
 mod guests;
+mod inbox;
 mod measure;
 mod moves;
 mod remote;

@@ -2,17 +2,13 @@
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
-use nexus_contract::approvals::ApprovalView;
 use nexus_contract::conversations::{Profile, Program, Status};
-use nexus_contract::decisions::Decision;
-use nexus_contract::meetings::Meeting;
-use nexus_contract::rights::GrantQuestion;
-use nexus_contract::tasks::Task;
 
 use super::address::link;
 use super::frame::View;
 use super::visit::Visit;
 use super::{agents, board, conversations, decisions, machines, meetings, parts};
+use crate::service::inbox::Pending;
 use crate::service::people::Letter;
 
 /// How many letters have an open field for the answer: more would hide the others.
@@ -25,37 +21,26 @@ const NAMES_MAX: usize = 12;
 #[derive(Debug, Default)]
 pub(super) struct Needs {
     letters: Vec<Letter>,
-    drafts: Vec<Meeting>,
-    tasks: Vec<Task>,
-    decisions: Vec<Decision>,
-    /// Who wants to see or steer the coding agents of this machine.
-    guests: Vec<GrantQuestion>,
-    /// What coding agents ask.
-    approvals: Vec<ApprovalView>,
+    pending: Pending,
 }
 
 impl Needs {
     /// Finds it. What cannot be read is left out: the page itself says why.
     pub(super) async fn load(visit: &Visit<'_>) -> Self {
         let service = &visit.node().service;
-        let (letters, others) =
-            tokio::join!(conversations::letters(visit), service.waits_for(visit.person));
+        let (letters, pending) =
+            tokio::join!(conversations::letters(visit), service.pending(visit.person));
         let letters = letters
             .unwrap_or_default()
             .into_iter()
             .filter(|letter| letter.is_unread() && !letter.has_card())
             .collect();
-        let (drafts, tasks) = others.unwrap_or_default();
-        let guests = service.agents().door.questions();
-        let approvals = service.approvals(visit.person).unwrap_or_default();
-        let decisions = service.decisions_for(visit.person);
-        Self { letters, drafts, tasks, decisions, guests, approvals }
+        Self { letters, pending: pending.unwrap_or_default() }
     }
 
     /// Returns how many things wait.
     pub(super) fn count(&self) -> usize {
-        let asked = [self.letters.len(), self.drafts.len(), self.tasks.len(), self.guests.len()];
-        asked.iter().chain(&[self.approvals.len(), self.decisions.len()]).sum()
+        self.letters.len() + self.pending.count()
     }
 }
 
@@ -63,11 +48,11 @@ impl Needs {
 pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let needs = visit.needs().await;
     let mut drafts = Vec::new();
-    for meeting in &needs.drafts {
+    for meeting in &needs.pending.drafts {
         drafts.push(meetings::draft(visit, meeting, true).await?);
     }
     let service = &visit.node().service;
-    let approvals = service.with_contents(visit.person, needs.approvals.clone()).await;
+    let approvals = service.with_contents(visit.person, needs.pending.approvals.clone()).await;
     let settled = agents::settled(visit)?;
     let there = conversations::present(visit, false).await?;
     let cluster = machines::sentence(visit).await;
@@ -81,10 +66,10 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
                 @for approval in &approvals { (agents::card(approval)) }
             }
         }
-        @if !needs.guests.is_empty() {
+        @if !needs.pending.access_requests.is_empty() {
             section #to-let-in aria-labelledby="guests" {
                 h2 #guests { "Who may come in" }
-                @for guest in &needs.guests { (agents::guest(guest, None)) }
+                @for guest in &needs.pending.access_requests { (agents::guest(guest, None)) }
             }
         }
         @if !needs.letters.is_empty() {
@@ -109,13 +94,13 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
                 @for draft in drafts { (draft) }
             }
         }
-        @if !needs.tasks.is_empty() {
+        @if !needs.pending.tasks.is_empty() {
             section #to-do aria-labelledby="tasks" {
                 h2 #tasks { "Tasks for you" }
-                (board::cards(visit, &needs.tasks, "yes"))
+                (board::cards(visit, &needs.pending.tasks, "yes"))
             }
         }
-        (decisions::waiting(visit, &needs.decisions))
+        (decisions::waiting(visit, &needs.pending.decisions))
         (settled)
         section #here aria-labelledby="there" {
             h2 #there { "Who is there" }
