@@ -124,6 +124,9 @@ async fn store(
     Way { field, timeouts }: Way,
 ) -> Result<Stored, ApiError> {
     let AssetPath { project, name } = service.known_form(path)?;
+    if expected.is_none() {
+        check_same_file(service, &project, &name).await?;
+    }
     let outcome = if file.size <= limits::CHUNK_BYTES {
         let bytes = file.source.read(0, file.size).await?;
         let put = ProjectCommand::PutAsset { project, name: name.clone(), bytes };
@@ -156,6 +159,29 @@ async fn store(
     let name = name.ok_or_else(|| errors::unexpected_reply(call.tool))?;
     let replaced = revisions::replaced(expected, &committed);
     Ok(Stored { committed, name, replaced })
+}
+
+/// Refuses to replace a file that was uploaded under another name, such as `x|y.csv` by `x_y.csv`.
+///
+/// The log itself refuses two different names that both had to be cleaned. It accepts the cleaned
+/// name, and any name for a file from before state version 2.
+async fn check_same_file(service: &Service, project: &str, name: &str) -> Result<(), ApiError> {
+    if !projects::clean_name(name).is_some_and(|clean| clean.contains('_')) {
+        return Ok(());
+    }
+    let found = service.read(|view| projects::asset(view, project, name)).await?.value;
+    let Some(asset) = found else { return Ok(()) };
+    let first = asset.given.as_ref().unwrap_or(&asset.name);
+    if first == name {
+        return Ok(());
+    }
+    let text = format!(
+        "fileName: {name:?} would overwrite the file that was uploaded as {first:?}, since both \
+         are stored as {:?}; choose another name, or replace that file by uploading as {first:?} \
+         or with expectedUpdatedAt or If-Match",
+        asset.name
+    );
+    Err(ApiError::new(ErrorCode::Conflict, text))
 }
 
 /// A request to change an asset.

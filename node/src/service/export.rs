@@ -19,6 +19,9 @@ use super::time;
 
 /// Bytes of a file that are read at a time.
 const PART_BYTES: u64 = 1 << 20;
+/// The longest parts of a numbered file name, which must fit into 200 bytes with its number.
+const STEM_BYTES_MAX: usize = 150;
+const EXTENSION_BYTES_MAX: usize = 25;
 
 /// Why an export broke off.
 #[derive(Debug, thiserror::Error)]
@@ -324,7 +327,14 @@ fn word(value: &impl Serialize) -> String {
     json.as_str().unwrap_or_default().to_owned()
 }
 
-/// A new folder, whose names differ even where the system ignores case.
+/// Returns the same key for all names that some file system treats as one: those that differ in
+/// case, in Unicode form, or in dots and spaces at the end.
+fn collision_key(name: &str) -> String {
+    let folded = super::names::composed(name).to_uppercase().to_lowercase();
+    super::names::composed(folded.trim_end_matches(['.', ' ']))
+}
+
+/// A new folder, whose names differ on every file system.
 struct Folder {
     path: PathBuf,
     names: BTreeSet<String>,
@@ -348,13 +358,19 @@ impl Folder {
 
     /// Does the same with a name that ends in a file's extension, which stays at the end.
     fn free_file_name(&mut self, id: &str, end: &str) -> String {
-        let whole = format!("{id}{end}");
-        let clean = projects::clean_name(&whole).unwrap_or_else(|| "unnamed".to_owned());
-        let numbered = (2_u32..).map(|number| format!("{id}-{number}{end}"));
-        let numbered = numbered.map(|name| projects::clean_name(&name).unwrap_or(name));
-        let mut names = std::iter::once(clean.clone()).chain(numbered);
-        let free = names.find(|name| self.names.insert(name.to_lowercase()));
-        free.unwrap_or(clean)
+        // Shortened in two parts, so that there is always room for a number.
+        let shorten =
+            |text: &str, bytes| text.split_at(text.floor_char_boundary(bytes)).0.to_owned();
+        let (stem, short_end) = (shorten(id, STEM_BYTES_MAX), shorten(end, EXTENSION_BYTES_MAX));
+        let mut name = projects::clean_name(&format!("{id}{end}"));
+        let mut number = 1_u64;
+        loop {
+            if let Some(free) = name.filter(|name| self.names.insert(collision_key(name))) {
+                return free;
+            }
+            number = number.saturating_add(1);
+            name = projects::clean_name(&format!("{stem}-{number}{short_end}"));
+        }
     }
 
     fn write(
@@ -364,7 +380,7 @@ impl Folder {
     ) -> Result<(), ExportError> {
         let path = self.path.join(name);
         let failed = |source| ExportError::Write { path: path.clone(), source };
-        let mut file = BufWriter::new(File::create(&path).map_err(failed)?);
+        let mut file = BufWriter::new(File::create_new(&path).map_err(failed)?);
         write(&mut file)?;
         file.flush().map_err(failed)
     }
@@ -402,5 +418,24 @@ impl Folder {
             Ok(())
         })?;
         Ok(name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_that_a_file_system_would_merge_are_numbered() {
+        let mut folder = Folder { path: PathBuf::new(), names: BTreeSet::new() };
+        for (first, second) in
+            [("x|y", "x_y"), ("Cart", "cart"), ("é", "e\u{301}"), ("ας", "ασ"), ("a", "a.")]
+        {
+            folder.free_name(first);
+            assert_eq!(folder.free_name(second), format!("{second}-2"));
+        }
+        let long = "x:".repeat(100);
+        let names = [folder.free_name(&long), folder.free_name(&long)];
+        assert!(names[0] != names[1] && !names[1].contains(':'), "{names:?}");
     }
 }

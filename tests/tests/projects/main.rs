@@ -3,6 +3,7 @@
 
 mod files;
 mod measure;
+mod names;
 mod quota;
 mod tools;
 mod topology;
