@@ -25,6 +25,7 @@ mod phone;
 mod program;
 mod query;
 mod quota;
+mod ranges;
 mod receipts;
 mod respond;
 pub(crate) mod socket;

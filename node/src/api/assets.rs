@@ -1,15 +1,17 @@
 //! Assets of projects: files of up to 256 MiB, sent and fetched byte for byte.
 
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{ConnectInfo, Path, State};
 use axum::http::header::{
-    CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE, ETAG, X_CONTENT_TYPE_OPTIONS,
+    ACCEPT_RANGES, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG,
+    X_CONTENT_TYPE_OPTIONS,
 };
-use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use futures::{Stream, stream};
 use nexus_contract::http::{HEADER_AS_OF, HEADER_STALE, ToolCall};
@@ -17,6 +19,7 @@ use nexus_contract::{ApiError, ErrorCode, ids};
 use nexus_domain::bodies;
 
 use super::query::{self, Query};
+use super::ranges::{self, Selection};
 use super::respond::ErrorResponse;
 use super::{Shared, conditions};
 use crate::service::assets::{AssetPath, AssetRequest, FoundAsset, hex};
@@ -126,18 +129,36 @@ pub(super) async fn delete(
 pub(super) async fn get(
     State(shared): State<Arc<Shared>>,
     path: AssetPathResult,
+    request: HeaderMap,
 ) -> Result<Response, ErrorResponse> {
     let path = asset_path(path, GET)?;
     let FoundAsset { asset, marks } = shared.node.service.asset(&path).await?;
-    let body = Body::from_stream(parts(Arc::clone(&shared), asset.body));
-    let mut response = body.into_response();
+    let (size, tag) = (asset.body.size, format!("\"{}\"", hex(&asset.sha256)));
+    let (range, is_partial) = match ranges::select(&request, size, &tag) {
+        Selection::Whole => (0..size, false),
+        Selection::Part(range) => (range, true),
+        Selection::Unsatisfiable => {
+            let text = format!("Range selects no byte of the file, which has {size} bytes");
+            let error = ErrorResponse(ApiError::new(ErrorCode::BadRequest, text));
+            let header = [(CONTENT_RANGE, format!("bytes */{size}"))];
+            return Ok((StatusCode::RANGE_NOT_SATISFIABLE, header, error).into_response());
+        }
+    };
+    let body = Body::from_stream(parts(Arc::clone(&shared), asset.body, range.clone()));
+    let mut response = if is_partial {
+        let served = format!("bytes {}-{}/{size}", range.start, range.end - 1);
+        (StatusCode::PARTIAL_CONTENT, [(CONTENT_RANGE, served)], body).into_response()
+    } else {
+        body.into_response()
+    };
     let headers = response.headers_mut();
-    headers.insert(CONTENT_LENGTH, HeaderValue::from(asset.body.size));
+    headers.insert(ACCEPT_RANGES, HeaderValue::from_static("bytes"));
+    headers.insert(CONTENT_LENGTH, HeaderValue::from(range.end - range.start));
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type(&asset.name)));
     // Browsers must not show a file as a page of this address: it is what its type says, or bytes.
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(CONTENT_DISPOSITION, HeaderValue::from_static("attachment"));
-    if let Ok(tag) = HeaderValue::from_str(&format!("\"{}\"", hex(&asset.sha256))) {
+    if let Ok(tag) = HeaderValue::from_str(&tag) {
         headers.insert(ETAG, tag);
     }
     let as_of = marks.as_of.and_then(|text| HeaderValue::from_str(&text).ok());
@@ -153,15 +174,17 @@ pub(super) async fn get(
 fn parts(
     shared: Arc<Shared>,
     body: bodies::Body,
+    Range { start, end }: Range<u64>,
 ) -> impl Stream<Item = Result<Vec<u8>, std::io::Error>> {
-    stream::try_unfold((shared, 0), move |(shared, from)| async move {
-        if from >= body.size {
+    stream::try_unfold((shared, start), move |(shared, from)| async move {
+        if from >= end {
             return Ok(None);
         }
         let part = shared.node.service.asset_part(body, from);
         let part = part.map_err(std::io::Error::other)?;
         let gone = || std::io::Error::other("the asset was replaced or deleted meanwhile");
-        let part = part.filter(|part| !part.is_empty()).ok_or_else(gone)?;
+        let mut part = part.filter(|part| !part.is_empty()).ok_or_else(gone)?;
+        part.truncate(usize::try_from(end - from).unwrap_or(usize::MAX));
         let next = crate::service::to_u64(part.len()).saturating_add(from);
         Ok(Some((part, (shared, next))))
     })

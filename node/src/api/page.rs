@@ -211,7 +211,7 @@ async fn project_file(
     let Some(browser) = shared.browsers.find(&headers) else {
         return no_session(&shared, &headers, &uri);
     };
-    let response = assets::get(State(Arc::clone(&shared)), path).await.into_response();
+    let response = assets::get(State(Arc::clone(&shared)), path, headers).await.into_response();
     let is_valid = move |_: &Result<Bytes, axum::Error>| {
         std::future::ready(shared.browsers.is_valid(&browser))
     };

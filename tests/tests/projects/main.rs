@@ -5,6 +5,7 @@ mod files;
 mod measure;
 mod names;
 mod quota;
+mod ranges;
 mod tools;
 mod topology;
 mod uploads;
