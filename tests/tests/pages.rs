@@ -223,7 +223,8 @@ async fn a_person_takes_part_while_the_leader_is_killed() {
          document.querySelector('#say').requestSubmit(document.querySelector('#say button.main'))",
     );
     browser.wait_for("document.querySelector('[role=log]').innerText.includes('and so am I')");
-    assert_eq!(browser.run("document.querySelector('#say textarea').value"), json!(""));
+    // The stream may show the message before the form has its answer.
+    browser.wait_for("document.querySelector('#say textarea').value === ''");
     let said = nodes[there].http().history().await.unwrap();
     let mine = said.iter().filter(|message| message["text"] == "and so am I").count();
     assert_eq!(mine, 1, "{said:?}");

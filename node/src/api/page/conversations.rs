@@ -17,10 +17,16 @@ pub(super) async fn present(
     visit: &Visit<'_>,
     offline_too: bool,
 ) -> Result<Vec<Profile>, ApiError> {
+    let found = everybody(visit, offline_too).await?;
+    Ok(found.into_iter().filter(|peer| peer.id != visit.person).collect())
+}
+
+/// Returns the same list with the person included.
+async fn everybody(visit: &Visit<'_>, offline_too: bool) -> Result<Vec<Profile>, ApiError> {
     let found = visit.node().service.peers(offline_too).await?;
     let found: PeersOutput = serde_json::from_value(Value::Object(found))
         .map_err(|error| ApiError::internal(error.to_string()))?;
-    Ok(found.peers.into_iter().filter(|peer| peer.id != visit.person).collect())
+    Ok(found.peers)
 }
 
 /// Returns the person's letters.
@@ -90,10 +96,10 @@ fn works_on(peer: &Profile) -> Markup {
 
 /// `/conversations/{id}`
 pub(super) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
-    let found = present(visit, true).await?.into_iter().find(|peer| peer.id == id);
+    let found = everybody(visit, true).await?.into_iter().find(|peer| peer.id == id);
     let letters: Vec<_> =
         letters(visit).await?.into_iter().filter(|letter| letter.with == id).collect();
-    if found.is_none() && letters.is_empty() {
+    if found.is_none() && letters.is_empty() && id != visit.person {
         let text = format!("nobody is known as {id}, or has not been here for a day");
         return Err(ApiError::new(ErrorCode::NotFound, text));
     }
