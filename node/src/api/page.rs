@@ -219,7 +219,7 @@ async fn project_file(
 }
 
 /// Answers a request without a session. A signed-in browser that asked for a plain URL goes on to
-/// its own prefix: by a redirect if it names the prefix in its `Referer`, else by the page's script.
+/// its own prefix: by a redirect if its `Referer` has the prefix, else by the page's script.
 fn no_session(shared: &Shared, headers: &HeaderMap, uri: &Uri) -> Response {
     match session_path::from_referer(headers, uri) {
         Some(to) => (StatusCode::TEMPORARY_REDIRECT, go_to(&to)).into_response(),

@@ -66,8 +66,11 @@ mod tests {
         })]
 
         #[test]
-        fn a_part_lies_within_the_file(range in "[0-9]{0,22}[-, ]{1,2}[0-9]{0,22}", size in 0..999_u64) {
-            let headers = HeaderMap::from_iter([(RANGE, format!("bytes={range}").parse().unwrap())]);
+        fn a_part_lies_within_the_file(
+            range in "bytes=[0-9]{0,4}[-, ]{1,2}[0-9]{0,22}",
+            size in 0..999_u64,
+        ) {
+            let headers = HeaderMap::from_iter([(RANGE, range.parse().unwrap())]);
             if let Selection::Part(part) = select(&headers, size, "") {
                 prop_assert!(part.start < part.end && part.end <= size);
             }

@@ -12,7 +12,7 @@ use crate::out::{Out, local_text};
 
 const AFTER_HELP: &str = "\
 The link works once, within ten minutes. The browser that opens it is signed in for 30 days and can
-do what you can: start agents, grant permissions and invite machines. A phone cannot grant or invite.
+do what you can: start agents, grant permissions and invite machines. Phones cannot grant or invite.
 
 Examples:
   nexus open                    as your account is called

@@ -208,8 +208,8 @@ impl Browsers {
                 since: now,
                 seen: now,
             };
-            // A browser that signs in again keeps its id, so its open tabs keep working and revoking
-            // it still covers what it created before.
+            // A browser that signs in again keeps its id, so its open tabs keep working and
+            // revoking it still covers what it created before.
             let previous = inner.browsers.iter().position(|known| {
                 (known.phone, &known.created_by) == (browser.phone, &browser.created_by)
                     && self.is_remembered(known, headers)

@@ -1,8 +1,8 @@
 //! The secret path prefix of a web UI session, `/session/KEY`.
 //!
 //! Browsers send a host's cookies to all of its ports, so a cookie for `/` would reach every other
-//! server on 127.0.0.1. The session cookie is therefore restricted to a random path, and is accepted
-//! only under that path.
+//! server on 127.0.0.1. The session cookie is therefore restricted to a random path, and is
+//! accepted only under that path.
 //!
 //! Links and the address bar keep the plain URLs. `node/page/session.js` adds the prefix, which it
 //! keeps in `localStorage`; unlike cookies, that is bound to the port. Without scripts, a request
