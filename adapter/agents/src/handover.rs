@@ -18,6 +18,7 @@ mod fresh;
 mod parcel;
 mod place;
 mod repository;
+mod rollouts;
 mod session;
 mod shadow;
 mod snapshot;
@@ -36,8 +37,10 @@ use crate::sessions::Sessions;
 use repository::Repository;
 use state::State;
 
-/// The form of parcels that is written here; older ones can be read.
-const FORMAT: u32 = 1;
+/// The newest archive format that can be read. It adds Codex threads that span several files.
+pub const FORMAT: u32 = 2;
+/// The format of all other archives, which every version can read.
+const FIRST_FORMAT: u32 = 1;
 /// How the names of folders begin in which something is made ready.
 const SCRATCH: &str = ".nexus-parcel-";
 
@@ -135,6 +138,39 @@ pub enum HandoverError {
     /// A newer nexus has made the parcel.
     #[error("the parcel has format {0}, and this nexus knows {FORMAT}: upgrade nexus here")]
     Newer(u32),
+    /// A file with earlier turns of a rewound or forked Codex thread is missing.
+    #[error(
+        "the history of session {session} is incomplete: Codex's file of rollout {rollout} is \
+         missing or cut off. Restore it, and upgrade nexus on the machine that has the session"
+    )]
+    Lineage {
+        /// The session's id.
+        session: String,
+        /// The id in the name of the missing file.
+        rollout: String,
+    },
+    /// The move would change the history of another Codex thread on this machine.
+    #[error(
+        "Codex session {thread} on the target machine {why}: move that session here or delete it \
+         there with `codex delete {thread}`, then try again"
+    )]
+    Conflict {
+        /// The other thread.
+        thread: String,
+        /// How it is affected.
+        why: &'static str,
+    },
+    /// Codex's database cannot be told about the new file of a rewound thread.
+    #[error(
+        "Codex would resume session {thread} from its old copy on the target machine ({why}): \
+         install sqlite3 there, or delete that copy with `codex delete {thread}`"
+    )]
+    Switch {
+        /// The thread.
+        thread: String,
+        /// The error of sqlite3.
+        why: String,
+    },
     /// A program has the session open on this machine.
     #[error("a program has session {session} open here: {how}, then try again")]
     Open {
@@ -223,7 +259,7 @@ pub fn pack(
     let scratch = scratch(beside.unwrap_or(Path::new(".")))?;
     let folder = origin.folder.unwrap_or_else(|| homes.user.clone());
     let mut manifest = Manifest {
-        format: FORMAT,
+        format: session::format(agent, &parts),
         agent,
         session: id.to_owned(),
         title: origin.session.title,
@@ -249,6 +285,21 @@ impl Manifest {
     /// If it is damaged, or was made by a newer nexus.
     pub fn read(parcel: &Path) -> Result<Self, HandoverError> {
         parcel::manifest(parcel)
+    }
+
+    /// Returns the archive format, if some versions of nexus cannot read it.
+    #[must_use]
+    pub fn newer_format(&self) -> Option<u32> {
+        Some(self.format).filter(|format| *format > FIRST_FORMAT)
+    }
+
+    /// Returns the Codex threads that the session was forked from, whose files travel with it.
+    #[must_use]
+    pub fn parents(&self) -> std::collections::BTreeSet<String> {
+        let threads = self.files.keys().filter_map(|name| session::codex_ids(name));
+        let parents =
+            threads.filter(|(id, _)| self.agent == AgentKind::Codex && *id != self.session);
+        parents.map(|(id, _)| id.to_owned()).collect()
     }
 
     /// Returns whether the files of the folder are in the parcel, and not the session alone.

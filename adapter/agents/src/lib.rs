@@ -3,7 +3,7 @@
 //! What their programs write and print is known nowhere else. Those formats are their makers' own
 //! affair and change every week: whatever is not understood is passed over, and nothing of theirs
 //! is ever written, locked, renamed or deleted. Only a session that was handed over is put among
-//! their files.
+//! their files, and Codex's database is told which of them is the current one.
 //!
 //! 1. [`homes`]: where the programs keep their files.
 //! 2. [`sessions`]: what they have written down, for lists, transcripts and searches.

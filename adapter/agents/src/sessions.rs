@@ -11,6 +11,7 @@ pub(crate) mod cursor;
 pub(crate) mod files;
 mod known;
 mod ledger;
+pub(crate) mod lineage;
 mod lines;
 mod notes;
 mod open;
@@ -34,7 +35,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
-use nexus_contract::agents::{AgentKind, Hit, Session, SessionMessage, Transcript};
+use nexus_contract::agents::{AgentKind, Session, SessionMessage, Transcript};
 
 use crate::drivers;
 use crate::homes::Homes;
@@ -45,7 +46,6 @@ use known::{Cache, Known};
 pub use ledger::Answer;
 use ledger::Ledgers;
 use scan::Depth;
-use search::Words;
 pub use spent::Abroad;
 use talk::TEXT_BYTES_MAX;
 
@@ -53,8 +53,6 @@ use talk::TEXT_BYTES_MAX;
 const PAGE_MESSAGES_MAX: usize = 400;
 /// How many sessions are looked at together when most of them may not be wanted.
 const TOGETHER: usize = 32;
-/// How much a search reads at most.
-const SEARCH_BYTES_MAX: u64 = 512 * 1024 * 1024;
 
 /// The sessions of all programs on this machine.
 #[derive(Debug)]
@@ -82,6 +80,15 @@ pub struct Wanted {
     pub workspace: Option<PathBuf>,
     /// How many at most.
     pub limit: usize,
+}
+
+/// The result of a list or a search.
+#[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]
+pub struct Listing<T> {
+    /// The sessions or hits, newest first.
+    pub found: Vec<T>,
+    /// Sessions that may be missing because their files could not be read, as `codex:ID`.
+    pub unreadable: Vec<String>,
 }
 
 /// Says by their program and their folder which sessions somebody may see.
@@ -114,8 +121,8 @@ impl Sessions {
     #[must_use]
     pub fn new(homes: Homes) -> Self {
         Self {
+            known: Cache::new(homes.clone()),
             homes,
-            known: Cache::default(),
             ledgers: Ledgers::default(),
             folders: Mutex::default(),
         }
@@ -124,7 +131,7 @@ impl Sessions {
     /// Has a session be about another folder than its file says. What is returned outlives this
     /// value by [`Self::restore_folders`].
     pub fn set_folder(&self, agent: AgentKind, id: &str, folder: &Path) -> Option<NewFolder> {
-        let stated = self.known(agent, id)?.scan.notes.folder.clone();
+        let stated = self.known(agent, id, Depth::Summary)?.scan.notes.folder.clone();
         let new = NewFolder { stated, folder: folder.display().to_string() };
         nexus_rt::lock(&self.folders).insert(id.to_owned(), new.clone());
         Some(new)
@@ -181,7 +188,7 @@ impl Sessions {
     /// Returns sessions, those first in which something was written last.
     #[must_use]
     pub fn list(&self, wanted: &Wanted, now: SystemTime) -> Vec<Session> {
-        self.list_named("", wanted, None, now)
+        self.list_named("", wanted, None, now).found
     }
 
     /// Returns those of them whose ids begin so, however old they are. Of one that is not visible,
@@ -193,7 +200,7 @@ impl Sessions {
         wanted: &Wanted,
         visible: Option<Visible<'_>>,
         now: SystemTime,
-    ) -> Vec<Session> {
+    ) -> Listing<Session> {
         let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
         let workspace = wanted.workspace.as_deref().map(real);
         let is_visible = |agent, folder: &str| visible.is_none_or(|visible| visible(agent, folder));
@@ -206,21 +213,24 @@ impl Sessions {
         let mut files = self.files(wanted.agent);
         files.retain(|file| file.id.starts_with(begin));
         let mut files = files.as_slice();
-        let mut sessions = Vec::new();
+        let (mut sessions, mut unreadable) = (Vec::new(), Vec::new());
         while sessions.len() < wanted.limit && !files.is_empty() {
             let missing = wanted.limit - sessions.len();
             let together = if is_picky { missing.max(TOGETHER) } else { missing };
             let (some, later) = files.split_at(together.min(files.len()));
             files = later;
             let some = if is_picky { &self.about(&fits, some, &beside) } else { some };
-            let known = self.known.read_all(some, Depth::Whole);
-            let known = known.iter().filter(|known| !known.scan.notes.is_hidden);
+            let known = self.known.read_all(some, Depth::Summary);
+            let failed = some.iter().zip(&known).filter(|(_, known)| known.is_none());
+            unreadable
+                .extend(failed.filter_map(|(it, _)| self.unreadable(it, &beside, &is_visible)));
+            let known = known.iter().flatten().filter(|known| !known.scan.notes.is_hidden);
             let read = known.map(|known| beside.session(&known.file, &known.scan, now));
             // Its last lines may name another folder.
             sessions.extend(read.filter(|session| is_visible(session.agent, &session.workspace)));
         }
         sessions.truncate(wanted.limit);
-        sessions
+        Listing { found: sessions, unreadable }
     }
 
     /// Returns a session with some of its messages; `None` if there is none with this id.
@@ -232,7 +242,7 @@ impl Sessions {
         page: Page,
         now: SystemTime,
     ) -> Option<Transcript> {
-        let known = self.known(agent, id)?;
+        let known = self.known(agent, id, Depth::Whole)?;
         let mut session =
             Beside::new(&self.homes, &self.folders).session(&known.file, &known.scan, now);
         let (first, transcript) = messages(&known, page)?;
@@ -244,7 +254,7 @@ impl Sessions {
     /// Returns what somebody needs who goes on with a session.
     #[must_use]
     pub fn origin(&self, agent: AgentKind, id: &str) -> Option<Origin> {
-        let known = self.known(agent, id)?;
+        let known = self.known(agent, id, Depth::Summary)?;
         let file = &known.file;
         let session =
             Beside::new(&self.homes, &self.folders).session(file, &known.scan, file.modified);
@@ -253,68 +263,13 @@ impl Sessions {
         Some(Origin { file: file.path.clone(), folder, session, last })
     }
 
-    /// Returns the sessions with a message that has all these words, the newest ones first.
-    ///
-    /// Each comes once, with the last such message. The case of letters does not matter, and of
-    /// many long sessions only the newest ones are looked through.
-    #[must_use]
-    pub fn search(
-        &self,
-        words: &str,
-        agent: Option<AgentKind>,
-        limit: usize,
-        now: SystemTime,
-    ) -> Vec<Hit> {
-        self.search_visible(words, agent, limit, &|_, _| true, now)
-    }
-
-    /// Does the same in those that are visible.
-    #[must_use]
-    pub fn search_visible(
-        &self,
-        words: &str,
-        agent: Option<AgentKind>,
-        limit: usize,
-        visible: Visible<'_>,
-        now: SystemTime,
-    ) -> Vec<Hit> {
-        let Some(words) = Words::new(words) else { return Vec::new() };
-        let beside = Beside::new(&self.homes, &self.folders);
-        let mut bytes = 0;
-        let mut files = self.files(agent);
-        files.retain(|file| {
-            // Of a longer one, little is read.
-            bytes += file.size.min(source::WHOLE_BYTES_MAX);
-            bytes <= SEARCH_BYTES_MAX
-        });
-        let mut hits = Vec::new();
-        for some in files.chunks(TOGETHER) {
-            let known = self.known.read_all(some, Depth::Whole);
-            for (known, found) in known.iter().zip(words.find_all(&known)) {
-                let Some(found) = found.filter(|_| !known.scan.notes.is_hidden) else { continue };
-                hits.push(Hit {
-                    session: beside.session(&known.file, &known.scan, now),
-                    role: found.message.role,
-                    text: found.message.text,
-                    place: found.place,
-                });
-            }
-            hits.retain(|hit| visible(hit.session.agent, &hit.session.workspace));
-            if hits.len() >= limit {
-                break;
-            }
-        }
-        hits.truncate(limit);
-        hits
-    }
-
     /// Returns the titles of sessions, in the same order; an empty one for each that is not there.
     #[must_use]
     pub fn titles(&self, sessions: &[(AgentKind, String)]) -> Vec<String> {
         let (beside, files) = (Beside::new(&self.homes, &self.folders), self.files(None));
         let title = |(agent, id): &(AgentKind, String)| {
             let file = files.iter().find(|file| file.agent == *agent && file.id == *id)?;
-            let known = self.known.read(file, Depth::Whole)?;
+            let known = self.known.read(file, Depth::Summary)?;
             Some(beside.session(file, &known.scan, file.modified).title)
         };
         sessions.iter().map(|session| title(session).unwrap_or_default()).collect()
@@ -340,12 +295,31 @@ impl Sessions {
         if !files::is_id(id) {
             return None;
         }
+        if agent == AgentKind::Codex {
+            // A rewind continues the thread in a new file.
+            return files::of_thread(&self.homes, id).into_iter().next();
+        }
         let known = self.known.get(agent, id).and_then(|known| known.file.again());
         known.or_else(|| files::all(&self.homes, agent).into_iter().find(|file| file.id == id))
     }
 
-    fn known(&self, agent: AgentKind, id: &str) -> Option<Arc<Known>> {
-        let known = self.known.read(&self.file(agent, id)?, Depth::Whole)?;
+    /// Names a session that could not be read, unless it is hidden or not visible.
+    fn unreadable(
+        &self,
+        file: &Found,
+        beside: &Beside<'_>,
+        visible: Visible<'_>,
+    ) -> Option<String> {
+        let known = self.known.read(file, Depth::Head);
+        let notes = known.as_ref().map(|known| &known.scan.notes);
+        let folder = beside.folder(file, notes.map_or("", |notes| &notes.folder));
+        let is_shown = !notes.is_some_and(|notes| notes.is_hidden) && visible(file.agent, &folder);
+        // A session that was deleted meanwhile is not missing.
+        (is_shown && file.path.exists()).then(|| format!("{}:{}", file.agent.id(), file.id))
+    }
+
+    fn known(&self, agent: AgentKind, id: &str, depth: Depth) -> Option<Arc<Known>> {
+        let known = self.known.read(&self.file(agent, id)?, depth)?;
         Some(known).filter(|known| !known.scan.notes.is_hidden)
     }
 
@@ -380,7 +354,6 @@ fn messages(known: &Known, page: Page) -> Option<(u32, Vec<SessionMessage>)> {
             bytes -= messages.pop_front().map_or(0, |message| length(&message));
             first += 1;
         }
-        true
     });
     read.ok()?;
     Some((first, messages.into()))

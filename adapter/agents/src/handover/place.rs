@@ -54,7 +54,8 @@ pub(super) fn place(
         scratch.path().join(place.map_or(BUNDLE.to_owned(), |place| format!("{place}{packed}")))
     };
     parcel::unpack(parcel, &manifest, ready)?;
-    let Older { superfluous, went_on } = files.older(homes, &manifest, &ready(&files.main.0))?;
+    let Older { superfluous, went_on, unchanged, switches } =
+        files.older(homes, &manifest, ready)?;
     let step = match &manifest.state {
         Some(state) => step(&manifest, state, &root, scratch.path())?,
         None => Step::Done,
@@ -75,9 +76,10 @@ pub(super) fn place(
     }
     // A folder that is ignored or empty does not travel, but a program has to start there.
     fs::create_dir_all(&folder).map_err(at(&folder))?;
-    for (name, place) in &files.places {
+    for (name, place) in files.places.iter().filter(|(_, place)| !unchanged.contains(place)) {
         fs::rename(ready(name), place).map_err(at(place))?;
     }
+    switches.iter().try_for_each(super::rollouts::Switch::apply)?;
     for file in superfluous {
         fs::remove_file(&file).map_err(at(&file))?;
     }

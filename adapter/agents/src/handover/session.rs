@@ -7,8 +7,11 @@ use std::time::UNIX_EPOCH;
 
 use nexus_contract::agents::AgentKind;
 
-use super::{HandoverError, at};
-use crate::sessions::files::{is_id, is_packed};
+use super::rollouts::complete_lineage;
+use super::{FIRST_FORMAT, FORMAT, HandoverError, at};
+use crate::sessions::codex::file_ids;
+use crate::sessions::files::{self, is_id, is_packed};
+use crate::sessions::lineage::by_rollout;
 use crate::sessions::{Origin, Sessions};
 
 /// What the names of a session's files begin with in a parcel.
@@ -70,10 +73,31 @@ pub(super) fn find(
         add(&mut parts, &origin.file, format!("{FOLDER}{id}.jsonl"))?;
         beside(&mut parts, &origin.file.with_extension(""), &format!("{FOLDER}{id}"), DEPTH_MAX)?;
     } else {
-        let name = origin.file.strip_prefix(&homes.codex).ok().and_then(Path::to_str);
-        add(&mut parts, &origin.file, format!("{FOLDER}{}", name.unwrap_or_default()))?;
+        let all = files::segments(homes, agent);
+        let mut own: Vec<_> = all.iter().filter(|file| file.id == id).cloned().collect();
+        let head =
+            own.first().ok_or_else(|| HandoverError::Session { agent, id: id.to_owned() })?;
+        let bases = complete_lineage(head, &by_rollout(all))?.bases;
+        own.extend(bases.into_iter().map(|base| base.file).filter(|file| file.id != id));
+        for file in own {
+            let name = file.path.strip_prefix(&homes.codex).ok().and_then(Path::to_str);
+            add(&mut parts, &file.path, format!("{FOLDER}{}", name.unwrap_or_default()))?;
+        }
     }
     Ok((origin, parts))
+}
+
+/// Returns the oldest archive format that can hold these files.
+pub(super) fn format(agent: AgentKind, parts: &[Part]) -> u32 {
+    let is_segment = |part: &Part| codex_ids(&part.name).is_some_and(|(_, it)| !it.is_empty());
+    let has_lineage =
+        agent == AgentKind::Codex && (parts.len() > 1 || parts.iter().any(is_segment));
+    if has_lineage { FORMAT } else { FIRST_FORMAT }
+}
+
+/// Returns the thread and the segment of a Codex file, by its name in an archive.
+pub(super) fn codex_ids(name: &str) -> Option<(&str, &str)> {
+    file_ids(name.rsplit('/').next()?)
 }
 
 fn add(parts: &mut Vec<Part>, path: &Path, name: String) -> Result<(), HandoverError> {

@@ -69,7 +69,7 @@ impl<'a> Beside<'a> {
             resumable: label.resumable,
             run: None,
             parent_id: notes.parent.clone(),
-            truncated: scan.is_cut,
+            truncated: scan.is_cut(),
             moved_to: None,
             also_on: Vec::new(),
             device: None,

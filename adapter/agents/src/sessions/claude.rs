@@ -1,6 +1,8 @@
 //! The files and lines of Claude Code.
 
 mod cost;
+pub(super) mod turns;
+mod typed;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -9,34 +11,25 @@ use nexus_contract::agents::{AgentKind, Role};
 use serde::Deserialize;
 
 use super::beside::Beside;
-use super::files::{Found, entries};
+use super::files::{Found, entries, entries_named};
 use super::ledger::Ledger;
 use super::notes::{Notes, Said};
 use super::reader::{Label, Reader};
-use super::text::{is_made_up, own_words};
 use super::value::{Content, Word};
 use super::{open, slug};
 use crate::homes::Homes;
+use turns::Parent;
+use typed::Input;
 
-/// With what Claude Code notes that its user has stopped it.
-const INTERRUPTED: &str = "[Request interrupted by user";
-/// How a line of the monitor of nexus begins in what Claude Code makes of it.
-const MAIL: &str = "<event>[nexus]";
+/// Prefix of the file names of subagents.
+const SUBAGENT: &str = "agent-";
 
 /// What Claude Code has written down.
 pub(crate) struct Written;
 
 impl Reader for Written {
     fn list(&self, homes: &Homes) -> Vec<Found> {
-        let (root, mut found) = (&homes.claude.join("projects"), Vec::new());
-        for project in entries(root, root).filter(|entry| entry.metadata.is_dir()) {
-            found.extend(entries(root, &project.path).filter_map(|file| {
-                // Those are of agents that a session has started itself.
-                let id = file.name.strip_suffix(".jsonl").filter(|id| !id.starts_with("agent-"))?;
-                Found::new(AgentKind::Claude, root, id, &project.name, &file)
-            }));
-        }
-        found
+        list(homes, false)
     }
 
     fn read(&self, notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
@@ -44,7 +37,15 @@ impl Reader for Written {
     }
 
     fn count(&self, ledger: &mut Ledger, file: &Found) -> std::io::Result<()> {
-        ledger.read_on(file, cost::count)
+        ledger.read_on(file, cost::count)?;
+        // A session's own file may name the session that it was copied from.
+        ledger.part_of.take_if(|_| !file.id.starts_with(SUBAGENT));
+        Ok(())
+    }
+
+    /// Versions up to 2.0 keep the files of subagents beside those of the sessions.
+    fn loose_parts(&self, homes: &Homes) -> Vec<Found> {
+        list(homes, true)
     }
 
     fn parts(&self, file: &Found) -> Vec<Found> {
@@ -71,11 +72,29 @@ impl Reader for Written {
     }
 }
 
+/// Lists the files in the project folders: those of subagents, or those of sessions.
+fn list(homes: &Homes, of_subagents: bool) -> Vec<Found> {
+    let (root, mut found) = (&homes.claude.join("projects"), Vec::new());
+    let is_wanted =
+        |name: &str| name.ends_with(".jsonl") && name.starts_with(SUBAGENT) == of_subagents;
+    for project in entries(root, root).filter(|entry| entry.metadata.is_dir()) {
+        found.extend(entries_named(root, &project.path, is_wanted).filter_map(|file| {
+            let id = file.name.strip_suffix(".jsonl")?;
+            Found::new(AgentKind::Claude, root, id, &project.name, &file)
+        }));
+    }
+    found
+}
+
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Line<'a> {
     #[serde(borrow, default, rename = "type")]
     kind: Word<'a>,
+    #[serde(borrow, default)]
+    uuid: Word<'a>,
+    #[serde(borrow, default)]
+    parent_uuid: Word<'a>,
     #[serde(borrow, default)]
     cwd: Word<'a>,
     #[serde(borrow, default)]
@@ -102,9 +121,16 @@ struct Line<'a> {
 
 /// What came during a turn.
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct Attachment<'a> {
+    #[serde(borrow, default, rename = "type")]
+    kind: Word<'a>,
     #[serde(borrow, default)]
-    prompt: Word<'a>,
+    command_mode: Word<'a>,
+    #[serde(borrow, default)]
+    is_meta: Word<'a>,
+    #[serde(default)]
+    prompt: Content,
 }
 
 #[derive(Deserialize)]
@@ -132,13 +158,19 @@ fn take(notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
     if let Some(fork) = line.forked_from.as_ref().filter(|_| notes.parent.is_none()) {
         notes.parent = Some(fork.session_id.text().to_owned()).filter(|id| !id.is_empty());
     }
-    Ok(match (line.kind.text(), &line.message) {
-        ("user", Some(message)) => user(notes, &line, &message.content),
-        ("assistant", Some(message)) => assistant(notes, message),
-        ("attachment", _) => {
-            let text = line.attachment.as_ref().and_then(|came| mail(came.prompt.text()));
-            text.and_then(|text| Said::new(Role::User, text)).inspect(|_| notes.writing.clear())
+    let mut is_prompt = false;
+    let mut said = match (line.kind.text(), &line.message) {
+        ("user", Some(message)) if message.content.answers_tool => {
+            // The agent goes on with what the tool has answered.
+            notes.is_open = true;
+            let reply = typed::reply_to_tool(object).and_then(|text| Said::new(Role::User, text));
+            reply.or_else(|| user(notes, &line, &message.content))
         }
+        ("user", Some(message)) => {
+            user(notes, &line, &message.content).inspect(|_| is_prompt = true)
+        }
+        ("assistant", Some(message)) => assistant(notes, message),
+        ("attachment", _) => line.attachment.as_ref().and_then(queued),
         ("custom-title", _) => {
             line.custom_title.text().clone_into(&mut notes.named);
             None
@@ -148,36 +180,40 @@ fn take(notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
             None
         }
         _ => None,
-    })
+    };
+    // The lines that follow a compaction have no parent either.
+    let may_be_first = is_prompt || line.kind.text() == "attachment";
+    let is_first = may_be_first && matches!(line.parent_uuid, Word::Null);
+    let parent = if is_first { Parent::None } else { Parent::Line(line.parent_uuid.text()) };
+    let position = notes.turns.add(line.uuid.text(), parent, is_prompt);
+    if let Some(said) = said.as_mut().filter(|said| said.role == Role::User) {
+        said.position = position;
+        notes.writing.clear();
+    }
+    Ok(said)
 }
 
 fn user(notes: &mut Notes, line: &Line<'_>, content: &Content) -> Option<Said> {
-    // The agent goes on with what the tool has answered.
-    notes.is_open |= content.answers_tool;
     let is_added = [&line.is_meta, &line.is_compact_summary, &line.is_visible_in_transcript_only];
     if is_added.into_iter().any(Word::is_yes) {
         return None;
     }
-    let text = mail(&content.text).unwrap_or_else(|| own_words(&content.text));
-    if text.starts_with(INTERRUPTED) {
-        notes.is_open = false;
-        return None;
-    }
-    // What begins like this are commands and their output.
-    let is_own = !text.starts_with('<') && !is_made_up(&text);
-    let said = Said::new(Role::User, text).filter(|_| is_own)?;
-    notes.is_open = true;
-    notes.writing.clear();
-    notes.at(line.timestamp.text());
-    Some(said)
+    let input = Input::parse(&content.text);
+    notes.is_open = match input {
+        Input::Interruption => false,
+        Input::Prompt(_) | Input::Markup(_) => true,
+        Input::Local(_) | Input::Injected => notes.is_open,
+    };
+    input.into_message().inspect(|_| notes.at(line.timestamp.text()))
 }
 
-/// Returns what nexus has told the agent, such as a direct message, if a text is that.
-fn mail(text: &str) -> Option<String> {
-    let events = text.strip_prefix("<task-notification>")?;
-    let event = events.get(events.find(MAIL)?..)?.strip_prefix("<event>")?;
-    let (told, _) = event.split_once("</event>")?;
-    Some(told.replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&"))
+/// Returns what the user has typed, or nexus has told the agent, during a turn.
+fn queued(came: &Attachment<'_>) -> Option<Said> {
+    let is_typed = came.kind.text() == "queued_command"
+        && matches!(came.command_mode.text(), "prompt" | "")
+        && !came.is_meta.is_yes();
+    let text = &came.prompt.text;
+    (is_typed || typed::mail(text).is_some()).then(|| Input::parse(text).into_message())?
 }
 
 fn assistant(notes: &mut Notes, message: &Message<'_>) -> Option<Said> {

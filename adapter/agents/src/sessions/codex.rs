@@ -15,17 +15,20 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::beside::{Beside, open};
-use super::files::{Found, entries};
+use super::files::{Found, entries_named};
 use super::ledger::Ledger;
-use super::notes::{Notes, Said};
+use super::notes::{Notes, Position, Said};
 use super::reader::{Label, Reader};
-use super::text::{is_made_up, own_words};
+use super::text::{added_kind, after_elements, is_made_up};
 use super::value::{Content, Word};
 use crate::drivers::provider;
 use crate::homes::Homes;
 
 /// Under what Codex's extension for editors puts the user's own words.
 const REQUEST: &str = "## My request for Codex:";
+/// Beginnings of the warnings that Codex gives the model in the user's role.
+const WARNINGS: [&str; 2] =
+    ["Warning: apply_patch was requested via", "Warning: The maximum number of unified exec"];
 /// What Codex says of those that another session has started; the case of letters varies.
 const STARTED: &str = "SubAgent";
 /// How deep Codex's files lie: in a folder for each year, month and day.
@@ -40,12 +43,7 @@ pub(crate) struct Written;
 
 impl Reader for Written {
     fn list(&self, homes: &Homes) -> Vec<Found> {
-        let mut found = Vec::new();
-        for (name, depth) in [("sessions", DATE_FOLDERS), ("archived_sessions", 0)] {
-            let root = homes.codex.join(name);
-            list_below(&root, &root, depth, &mut found);
-        }
-        found
+        list(homes, None)
     }
 
     fn read(&self, notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
@@ -93,6 +91,8 @@ struct Item<'a> {
     content: Content,
     #[serde(borrow)]
     item: Option<Finished<'a>>,
+    #[serde(default)]
+    num_turns: Value,
 }
 
 #[derive(Deserialize)]
@@ -146,10 +146,20 @@ fn take(notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
         }
         ("event_msg", "item_completed") if notes.has_items => {
             item.item.and_then(|item| match item.kind.text() {
-                "UserMessage" => message("user", &item.content),
+                // These hold only what the user has sent.
+                "UserMessage" => prompt(&item.content.text),
                 "AgentMessage" => message("assistant", &item.content),
                 _ => steps::done(&item, &notes.folder).map(Said::step),
             })
+        }
+        ("event_msg", "user_message") if !notes.has_items => {
+            // It repeats the model's item, but only for the user's own messages.
+            let line = value()?;
+            let text = line.pointer("/payload/message").and_then(Value::as_str).unwrap_or_default();
+            Some(without_context(text)).filter(|text| is_only_markup(text)).and_then(prompt)
+        }
+        ("event_msg", "thread_rolled_back") => {
+            item.num_turns.as_u64().map(|turns| Said::empty(Position::Back(turns)))
         }
         ("event_msg", kind) => {
             notes.is_open = match kind {
@@ -188,39 +198,80 @@ fn begin(notes: &mut Notes, line: &Value) {
 
 fn message(role: &str, content: &Content) -> Option<Said> {
     match role {
-        "user" => {
-            let text = own_words(&content.text);
-            let text = text.split_once(REQUEST).map_or(text.as_str(), |(_, own)| own.trim());
-            let is_added = text.starts_with('<') || is_made_up(text);
-            Said::new(Role::User, text.to_owned()).filter(|_| !is_added)
-        }
+        "user" => Some(without_context(&content.text))
+            .filter(|text| !is_only_markup(text))
+            .and_then(prompt),
         "assistant" => Said::new(Role::Assistant, content.text.trim().to_owned()),
         _ => None,
     }
 }
 
-fn list_below(root: &Path, folder: &Path, depth: usize, found: &mut Vec<Found>) {
-    for entry in entries(root, folder) {
+fn prompt(text: &str) -> Option<Said> {
+    let own = text.split_once(REQUEST).map_or(text, |(_, own)| own);
+    Said::new(Role::User, own.trim().to_owned())
+}
+
+/// Removes the context that Codex is known to put before, or in place of, the user's words.
+fn without_context(text: &str) -> &str {
+    let rest = after_elements(text, |name| name == "image" || added_kind(name).is_some());
+    let is_warning = WARNINGS.iter().any(|warning| rest.starts_with(warning));
+    if is_warning || is_made_up(rest) || is_made_up(after_elements(rest, |_| true)) {
+        ""
+    } else {
+        rest
+    }
+}
+
+/// Returns whether a text consists of elements. Codex adds new kinds of context in this form.
+fn is_only_markup(text: &str) -> bool {
+    after_elements(text, |_| true).is_empty()
+}
+
+/// Lists the files of all threads, or of one.
+pub(super) fn list(homes: &Homes, thread: Option<&str>) -> Vec<Found> {
+    let mut found = Vec::new();
+    for (name, depth) in [("sessions", DATE_FOLDERS), ("archived_sessions", 0)] {
+        let root = homes.codex.join(name);
+        list_below(&root, &root, depth, thread, &mut found);
+    }
+    found
+}
+
+fn list_below(
+    root: &Path,
+    folder: &Path,
+    depth: usize,
+    only: Option<&str>,
+    found: &mut Vec<Found>,
+) {
+    let is_other = |name: &str| only.zip(file_ids(name)).is_some_and(|(only, (id, _))| id != only);
+    for entry in entries_named(root, folder, |name| !is_other(name)) {
         if entry.metadata.is_dir() && depth > 0 {
-            list_below(root, &entry.path, depth - 1, found);
-        } else if let Some(id) = codex_id(&entry.name) {
-            found.extend(Found::new(AgentKind::Codex, root, id, "", &entry));
+            list_below(root, &entry.path, depth - 1, only, found);
+        } else if let Some((id, segment)) = file_ids(&entry.name) {
+            let file = Found::new(AgentKind::Codex, root, id, "", &entry);
+            found.extend(file.map(|file| Found { segment: segment.to_owned(), ..file }));
         }
     }
 }
 
-/// Returns the UUID in the name of one of Codex's files, or else all that the name says.
-pub(crate) fn codex_id(name: &str) -> Option<&str> {
+/// Returns the thread id and the [`Found::segment`] in the name of one of Codex's files. A name
+/// without a UUID is its own id.
+pub(crate) fn file_ids(name: &str) -> Option<(&str, &str)> {
     let name = name.strip_suffix(".zst").unwrap_or(name);
     let stem = name.strip_suffix(".jsonl").filter(|stem| stem.starts_with("rollout-"))?;
-    let uuid = stem.len().checked_sub(UUID_CHARS).and_then(|start| stem.get(start..));
-    let is_uuid = |text: &&str| {
-        text.bytes().enumerate().all(|(at, byte)| match at {
-            8 | 13 | 18 | 23 => byte == b'-',
-            _ => byte.is_ascii_hexdigit(),
-        })
-    };
-    Some(uuid.filter(is_uuid).unwrap_or(stem))
+    let Some((before, last)) = split_uuid(stem) else { return Some((stem, "")) };
+    Some(before.strip_suffix('_').and_then(split_uuid).map_or((last, ""), |(_, id)| (id, last)))
+}
+
+/// Splits off the UUID with which a text ends.
+fn split_uuid(text: &str) -> Option<(&str, &str)> {
+    let (before, uuid) = text.split_at_checked(text.len().checked_sub(UUID_CHARS)?)?;
+    let is_uuid = uuid.bytes().enumerate().all(|(at, byte)| match at {
+        8 | 13 | 18 | 23 => byte == b'-',
+        _ => byte.is_ascii_hexdigit(),
+    });
+    is_uuid.then_some((before, uuid))
 }
 
 /// Reads Codex's list of names: of several for one session, the last one counts.

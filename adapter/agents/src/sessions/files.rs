@@ -4,18 +4,16 @@
 //! stands in the file can be the id of the session that it was copied from.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 use std::fs::{self, Metadata};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use nexus_contract::agents::AgentKind;
 
+use super::codex;
 use crate::drivers;
 use crate::homes::Homes;
 
-/// How many sessions of a program are looked at: the newest ones.
-const FILES_MAX: usize = 10_000;
 /// How long an id is at most, in bytes: file systems take no longer names.
 const ID_BYTES_MAX: usize = 255;
 
@@ -24,6 +22,9 @@ const ID_BYTES_MAX: usize = 255;
 pub(crate) struct Found {
     pub(crate) agent: AgentKind,
     pub(crate) id: String,
+    /// The id of the rollout in which a rewound Codex thread continues; else empty. These ids start
+    /// with a time, so the greatest is the current one.
+    pub(crate) segment: String,
     pub(crate) path: PathBuf,
     /// The name that the program has given to the folder's project; empty for Codex.
     pub(crate) project: String,
@@ -47,6 +48,7 @@ impl Found {
         (file.metadata.is_file() && is_id(id)).then(|| Self {
             agent,
             id: id.to_owned(),
+            segment: String::new(),
             path: file.path.clone(),
             project: project.to_owned(),
             size: file.metadata.len(),
@@ -54,6 +56,19 @@ impl Found {
             created: file.metadata.created().map_or(modified, |created| created.min(modified)),
             root: root.to_owned(),
         })
+    }
+
+    /// Describes a file of Codex that is stored under a temporary name.
+    pub(crate) fn staged(name: &str, path: PathBuf) -> Option<Self> {
+        let (id, segment) = codex::file_ids(name)?;
+        let entry = look(Path::new(""), path, name.to_owned())?;
+        let file = Self::new(AgentKind::Codex, Path::new(""), id, "", &entry)?;
+        Some(Self { segment: segment.to_owned(), ..file })
+    }
+
+    /// Returns the id by which other files of Codex refer to this one.
+    pub(crate) fn rollout(&self) -> &str {
+        if self.segment.is_empty() { &self.id } else { &self.segment }
     }
 
     /// Returns when it was last written, in milliseconds since 1970.
@@ -75,15 +90,32 @@ pub(crate) fn is_id(id: &str) -> bool {
     !id.is_empty() && id.len() <= ID_BYTES_MAX && !id.contains("..") && id.bytes().all(fits)
 }
 
-/// Returns the sessions of a program, the newest ones first, and each only once.
+/// Returns the current file of each session of a program, the newest ones first.
 pub(super) fn all(homes: &Homes, agent: AgentKind) -> Vec<Found> {
-    let mut found = drivers::of(agent).reader().list(homes);
-    // While Codex packs a file, both are there, and the packed one may be half.
-    found.sort_by_cached_key(|file| (is_packed(&file.path), Reverse(file.modified)));
-    let mut ids = BTreeSet::new();
-    found.retain(|file| ids.insert(file.id.clone()));
+    let mut found = segments(homes, agent);
+    found.dedup_by(|later, first| later.id == first.id);
     found.sort_by(|one, other| (other.modified, &one.id).cmp(&(one.modified, &other.id)));
-    found.truncate(FILES_MAX);
+    found
+}
+
+/// Returns all files of a program's sessions, by session, each session's current file first.
+pub(crate) fn segments(homes: &Homes, agent: AgentKind) -> Vec<Found> {
+    without_copies(drivers::of(agent).reader().list(homes))
+}
+
+/// Returns the files of one Codex thread, the current one first.
+pub(crate) fn of_thread(homes: &Homes, id: &str) -> Vec<Found> {
+    without_copies(codex::list(homes, Some(id)))
+}
+
+fn without_copies(mut found: Vec<Found>) -> Vec<Found> {
+    // While Codex packs a file, both are there, and the packed one may be half.
+    let rank = |file: &Found| (is_packed(&file.path), Reverse(file.modified));
+    found.sort_by(|one, other| {
+        let by_name = (&one.id, &other.segment).cmp(&(&other.id, &one.segment));
+        by_name.then_with(|| rank(one).cmp(&rank(other)))
+    });
+    found.dedup_by(|later, first| (&later.id, &later.segment) == (&first.id, &first.segment));
     found
 }
 
@@ -107,8 +139,20 @@ pub(super) struct Entry {
 
 /// Returns what is in a folder; nothing if it cannot be read.
 pub(super) fn entries<'a>(root: &'a Path, folder: &Path) -> impl Iterator<Item = Entry> + 'a {
+    entries_named(root, folder, |_| true)
+}
+
+/// Returns the entries of a folder whose names are wanted; the others are not examined.
+pub(super) fn entries_named<'a>(
+    root: &'a Path,
+    folder: &Path,
+    is_wanted: impl Fn(&str) -> bool + 'a,
+) -> impl Iterator<Item = Entry> + 'a {
     let entries = fs::read_dir(folder).ok().into_iter().flatten().flatten();
-    entries.filter_map(move |entry| look(root, entry.path(), entry.file_name().into_string().ok()?))
+    entries.filter_map(move |entry| {
+        let name = entry.file_name().into_string().ok().filter(|name| is_wanted(name))?;
+        look(root, entry.path(), name)
+    })
 }
 
 /// Looks at a file or folder; a link counts only if it stays within the root.

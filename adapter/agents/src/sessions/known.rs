@@ -6,8 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use nexus_contract::agents::AgentKind;
 
 use super::files::Found;
+use super::lineage::Rollouts;
 use super::scan::{Depth, Scan};
 use super::threads::on_threads;
+use crate::homes::Homes;
 
 /// How many sessions are kept; beyond that all are forgotten, and read when they are asked for.
 const KNOWN_MAX: usize = 20_000;
@@ -23,13 +25,20 @@ pub(super) struct Known {
 }
 
 /// Those that were read.
-#[derive(Debug, Default)]
-pub(super) struct Cache(Mutex<Entries>);
+#[derive(Debug)]
+pub(super) struct Cache {
+    entries: Mutex<Entries>,
+    pub(super) rollouts: Rollouts,
+}
 
 impl Cache {
+    pub(super) fn new(homes: Homes) -> Self {
+        Self { entries: Mutex::default(), rollouts: Rollouts::new(homes) }
+    }
+
     fn entries(&self) -> MutexGuard<'_, Entries> {
         // An entry is put in whole, so nothing is half done.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns what was read of a session, which may be old.
@@ -37,20 +46,26 @@ impl Cache {
         self.entries().get(&(agent, id.to_owned())).cloned()
     }
 
-    /// Reads files, several at a time, and returns those that can be read, in the same order.
-    pub(super) fn read_all(&self, files: &[Found], depth: Depth) -> Vec<Arc<Known>> {
-        on_threads(files, |file| self.read(file, depth)).into_iter().flatten().collect()
+    /// Reads files, several at a time, and returns the results in the same order.
+    pub(super) fn read_all(&self, files: &[Found], depth: Depth) -> Vec<Option<Arc<Known>>> {
+        on_threads(files, |file| self.read(file, depth))
     }
 
     /// Reads what has changed in a file; `None` if it cannot be read.
     pub(super) fn read(&self, file: &Found, depth: Depth) -> Option<Arc<Known>> {
-        if let Some(known) = self.current(file, depth) {
-            return Some(known);
-        }
-        let before = self.get(file.agent, &file.id);
-        let before = before.filter(|known| known.file == *file || known.scan.goes_on_in(file));
-        let mut scan = before.map(|known| known.scan.clone()).unwrap_or_default();
-        scan.read_on(file, depth).ok()?;
+        let before = self.get(file.agent, &file.id).filter(|known| {
+            known.file.segment == file.segment
+                && known.scan.lineage.is_current()
+                && !(depth == Depth::Whole && known.scan.is_partial)
+                && (known.file == *file || known.scan.goes_on_in(file))
+        });
+        let mut scan = match before {
+            Some(known) if known.file == *file && known.depth >= depth => return Some(known),
+            Some(known) => known.scan.clone(),
+            None => Scan::default(),
+        };
+        scan.read_on(file, depth, &self.rollouts).ok()?;
+        let depth = if depth == Depth::Summary && !scan.is_partial { Depth::Whole } else { depth };
         let known = Arc::new(Known { file: file.clone(), scan, depth });
         let mut entries = self.entries();
         if entries.len() >= KNOWN_MAX {
@@ -58,10 +73,5 @@ impl Cache {
         }
         entries.insert((file.agent, file.id.clone()), known.clone());
         Some(known)
-    }
-
-    fn current(&self, file: &Found, depth: Depth) -> Option<Arc<Known>> {
-        let known = self.get(file.agent, &file.id);
-        known.filter(|known| known.file == *file && known.depth >= depth)
     }
 }

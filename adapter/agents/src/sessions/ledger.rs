@@ -13,7 +13,7 @@ use nexus_contract::usage::Cost;
 use super::files::{Found, is_packed};
 use super::lines::each_object;
 use super::scan::mark;
-use super::source::{open, open_all};
+use super::source::{UNPACKED_BYTES_MAX, open, open_all};
 use crate::drivers;
 
 /// How many answers of a file count: the last ones. That is months of work without a pause.
@@ -21,8 +21,6 @@ const ANSWERS_MAX: usize = 200_000;
 /// How many files and answers are kept, in some 50 MB; beyond that all are forgotten, and read when
 /// they are asked for.
 const KEPT_MAX: usize = 500_000;
-/// How much of a packed file is unpacked.
-const UNPACKED_BYTES_MAX: u64 = 4 << 30;
 
 /// One answer of a model.
 #[derive(Debug, Clone, Copy)]

@@ -12,7 +12,7 @@ use super::notes::{Notes, Said};
 use crate::drivers;
 
 /// How long a line is at most: longer ones hold pictures or the output of tools, and are left out.
-const LINE_BYTES_MAX: u64 = 16 * 1024 * 1024;
+pub(super) const LINE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
 /// How far a walk has come.
 #[derive(Debug, PartialEq, Eq)]
@@ -68,7 +68,7 @@ pub(super) fn each_object(mut lines: impl BufRead, mut take: impl FnMut(&[u8]) -
             if !line.is_empty() && !line.ends_with(b"\n") {
                 break;
             }
-            for (_, object) in objects(&line) {
+            for (_, object) in objects(&repaired(&line)) {
                 take(object);
             }
         }
@@ -102,12 +102,43 @@ fn take_line(agent: AgentKind, notes: &mut Notes, line: &[u8]) -> Option<Vec<(u6
         return Some(said.map(|said| (0, said)).into_iter().collect());
     }
     let mut all = None;
-    for (at, object) in objects(line) {
+    for (at, object) in objects(&repaired(line)) {
         if let Ok(said) = take(object) {
             all.get_or_insert_with(Vec::new).extend(said.map(|said| (at, said)));
         }
     }
     all
+}
+
+/// Replaces invalid UTF-8 and the escapes of unpaired surrogates, which JavaScript writes when it
+/// cuts an emoji in half. The length stays the same, so positions in the line remain valid.
+fn repaired(line: &[u8]) -> Vec<u8> {
+    const ESCAPE_BYTES: usize = 6;
+    let mut valid = Vec::with_capacity(line.len());
+    for chunk in line.utf8_chunks() {
+        valid.extend_from_slice(chunk.valid().as_bytes());
+        valid.extend(chunk.invalid().iter().map(|_| b'?'));
+    }
+    let unit = |line: &[u8], at: usize| {
+        let digits = line.get(at..at + ESCAPE_BYTES)?.strip_prefix(b"\\u")?;
+        u16::from_str_radix(str::from_utf8(digits).ok()?, 16).ok()
+    };
+    let mut at = 0;
+    while let Some(next) = valid.get(at..).and_then(|rest| memchr::memchr(b'\\', rest)) {
+        at += next;
+        match (unit(&valid, at), unit(&valid, at + ESCAPE_BYTES)) {
+            (Some(0xD800..=0xDBFF), Some(0xDC00..=0xDFFF)) => at += ESCAPE_BYTES,
+            (Some(0xD800..=0xDFFF), _) => {
+                if let Some(escape) = valid.get_mut(at..at + ESCAPE_BYTES) {
+                    escape.copy_from_slice(b"\\ufffd");
+                }
+            }
+            _ => {}
+        }
+        // Skips the escaped character, which may be a backslash.
+        at += 2;
+    }
+    valid
 }
 
 /// Returns the JSON values in a line that is more than one, and where they begin.
@@ -209,6 +240,25 @@ mod tests {
                     prop_assert!(walked.end <= file.len() as u64);
                 }
             }
+        }
+
+        #[test]
+        fn any_utf16_text_is_read_with_unpaired_surrogates_replaced(
+            units in proptest::collection::vec(
+                prop_oneof![
+                    0xD83C..0xD83F_u16, 0xDE00..0xDE03_u16, Just(0x5C), Just(0x75), 0xE0..0xFF_u16
+                ],
+                1..12,
+            ),
+        ) {
+            let escape = |unit: &u16| match unit {
+                0x5C => "\\\\".to_owned(),
+                0x75 => "ud83d".to_owned(),
+                _ => format!("\\u{unit:04x}"),
+            };
+            let file = format!("{}\n", said(&units.iter().map(escape).collect::<String>()));
+            let expected = String::from_utf16_lossy(&units).replace('u', "ud83d");
+            prop_assert_eq!(texts(file.as_bytes()).0, [expected]);
         }
 
         #[test]

@@ -3,6 +3,8 @@
 use jiff::Timestamp;
 use nexus_contract::agents::Role;
 
+use super::claude::turns::Turns;
+
 /// What a program's lines say of their session, besides what was said in it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Notes {
@@ -30,9 +32,22 @@ pub(crate) struct Notes {
     pub(super) has_items: bool,
     /// The id of the message that the agent is writing: it can be spread over several lines.
     pub(super) writing: String,
+    /// The turn of each of Claude Code's lines.
+    pub(super) turns: Turns,
 }
 
 impl Notes {
+    /// Returns the notes that are needed to parse single lines of the session again.
+    pub(super) fn for_rereading(&self) -> Self {
+        Self {
+            folder: self.folder.clone(),
+            is_begun: self.is_begun,
+            has_items: self.has_items,
+            turns: Turns::Untracked,
+            ..Self::default()
+        }
+    }
+
     /// Keeps the first folder that is not empty.
     pub(super) fn in_folder(&mut self, folder: &str) {
         if self.folder.is_empty() {
@@ -66,16 +81,37 @@ pub(crate) struct Said {
     pub(super) goes_on: bool,
     /// What the agent does with tools.
     pub(super) steps: Vec<String>,
+    /// Set for input that makes a poor title, such as `/model opus`.
+    pub(super) is_aside: bool,
+    /// The point of the conversation from which it continues.
+    pub(super) position: Position,
+}
+
+/// The point of a conversation from which a line continues.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Position {
+    /// The end.
+    End,
+    /// The end of the turn `after`; the line starts the turn `id`. An unknown `after` is the start.
+    Turn { id: u64, after: u64 },
+    /// The point before this many of the user's last messages.
+    Back(u64),
 }
 
 impl Said {
     /// A message of its own, unless there is nothing in it.
     pub(super) fn new(role: Role, text: String) -> Option<Self> {
-        (!text.is_empty()).then_some(Self { role, text, goes_on: false, steps: Vec::new() })
+        (!text.is_empty()).then(|| Self { role, text, ..Self::empty(Position::End) })
     }
 
     /// What the agent does, without a word.
     pub(super) fn step(step: String) -> Self {
-        Self { role: Role::Assistant, text: String::new(), goes_on: false, steps: vec![step] }
+        Self { steps: vec![step], ..Self::empty(Position::End) }
+    }
+
+    /// A line that only moves the end of the conversation.
+    pub(super) fn empty(position: Position) -> Self {
+        let (role, text, steps) = (Role::Assistant, String::new(), Vec::new());
+        Self { role, text, goes_on: false, steps, is_aside: false, position }
     }
 }

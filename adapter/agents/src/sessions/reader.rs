@@ -39,6 +39,11 @@ pub(crate) trait Reader: Sync {
         Vec::new()
     }
 
+    /// Returns the files of subagents whose session only their lines name.
+    fn loose_parts(&self, _homes: &Homes) -> Vec<Found> {
+        Vec::new()
+    }
+
     /// Returns the open sessions of which the program says whether a turn goes on there.
     fn turns(&self, _homes: &Homes) -> BTreeMap<String, bool> {
         BTreeMap::new()

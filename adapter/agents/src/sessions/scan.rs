@@ -1,16 +1,18 @@
-//! What was read of a session's file: enough for a list, and to find each message again.
+//! The index of a session: enough for a list, and to find each message again.
 //!
-//! Files only grow, so the next look reads what was added. Of one that is very long only the
-//! beginning and the end are read.
+//! Files only grow, so the next scan reads what was appended. For a list, only the beginning and
+//! the end of a very long session are read; transcripts and searches read all of it.
 
 use std::io::{self, BufRead as _, Read as _};
+use std::ops::Range;
 
 use nexus_contract::agents::SessionMessage;
 
 use super::files::{Found, is_packed};
+use super::lineage::{Lineage, Rollouts, first_line};
 use super::lines::walk;
 use super::notes::Notes;
-use super::source::{WHOLE_BYTES_MAX, open};
+use super::source::{UNPACKED_BYTES_MAX, WHOLE_BYTES_MAX, open};
 use super::talk::{Messages, Talk};
 
 /// How much is read of the beginning and the end of a longer one: more while there is no message in
@@ -26,6 +28,8 @@ const MARK_BYTES: u64 = 64;
 pub(super) enum Depth {
     /// Its first lines, for the folder.
     Head,
+    /// All of it, or both ends of a very long one.
+    Summary,
     /// All of it.
     Whole,
 }
@@ -35,9 +39,12 @@ pub(super) enum Depth {
 pub(super) struct Scan {
     pub(super) notes: Notes,
     pub(super) talk: Talk,
-    /// Whether something was left out.
-    pub(super) is_cut: bool,
-    /// Up to where the file was read.
+    pub(super) lineage: Lineage,
+    /// Set if a scan of [`Depth::Whole`] would find more.
+    pub(super) is_partial: bool,
+    /// Set if something cannot be read: an overlong line, a damaged or a missing file.
+    is_damaged: bool,
+    /// Up to where the session was read.
     end: u64,
     /// What stands before that place.
     mark: Vec<u8>,
@@ -46,50 +53,93 @@ pub(super) struct Scan {
 }
 
 impl Scan {
+    /// Returns whether something was left out.
+    pub(super) fn is_cut(&self) -> bool {
+        self.is_partial || self.is_damaged
+    }
+
     /// Returns whether the file goes on where this has stopped, with no more than is read at once.
     pub(super) fn goes_on_in(&self, file: &Found) -> bool {
-        let same = || mark(file, self.end).is_ok_and(|mark| mark == self.mark);
-        let added = file.size.checked_sub(self.end);
+        let Some(end) = self.end.checked_sub(self.lineage.bytes()) else { return false };
+        let same = || mark(file, end).is_ok_and(|mark| mark == self.mark);
+        let added = file.size.checked_sub(end);
         !is_packed(&file.path) && added.is_some_and(|added| added <= WHOLE_BYTES_MAX) && same()
     }
 
     /// Reads what was not read yet.
-    pub(super) fn read_on(&mut self, file: &Found, depth: Depth) -> io::Result<()> {
-        let is_long = !is_packed(&file.path) && file.size > WHOLE_BYTES_MAX;
+    pub(super) fn read_on(
+        &mut self,
+        file: &Found,
+        depth: Depth,
+        rollouts: &Rollouts,
+    ) -> io::Result<()> {
+        if self.end == 0 {
+            *self = Self::start(file, rollouts.lineage(file)?)?;
+        }
+        let size = self.lineage.bytes().saturating_add(file.size);
+        let is_packed = is_packed(&file.path);
         if depth == Depth::Head {
             self.part(file, self.end, HEAD_BYTES)?;
             if self.notes.folder.is_empty() {
                 // The line that names it may be long: with a picture, or with instructions.
-                return self.read_on(file, Depth::Whole);
+                return self.read_on(file, Depth::Summary, rollouts);
             }
-        } else if is_long && self.end <= HEAD_BYTES {
-            self.both_ends(file)?;
+        } else if is_packed {
+            let bytes = if depth == Depth::Whole { UNPACKED_BYTES_MAX } else { WHOLE_BYTES_MAX };
+            let to = self.lineage.bytes().saturating_add(bytes);
+            // A packed file does not grow, so half a line means that the rest was not unpacked.
+            if self.part(file, self.end, to)? || self.end >= to {
+                self.is_partial = depth == Depth::Summary;
+                self.is_damaged |= depth == Depth::Whole;
+            }
+        } else if depth == Depth::Summary && size > WHOLE_BYTES_MAX && self.end <= HEAD_BYTES {
+            self.both_ends(file, size)?;
         } else {
             self.part(file, self.end, u64::MAX)?;
         }
-        self.mark = mark(file, self.end)?;
+        if std::mem::take(&mut self.talk.is_rewound) {
+            self.reread_last(file)?;
+        }
+        self.mark = mark(file, self.end.saturating_sub(self.lineage.bytes()))?;
         Ok(())
     }
 
-    fn part(&mut self, file: &Found, from: u64, to: u64) -> io::Result<()> {
-        let lines = open(&file.path, from, to)?;
-        let talk = &mut self.talk;
-        let walked = walk(file.agent, lines, from, &mut self.notes, |at, said| {
-            talk.hear(at, said);
-            true
-        });
-        talk.shorten();
-        self.end = walked.end;
-        // A packed file does not grow: what ends in the middle of a line was not unpacked further.
-        let is_cut_there = walked.is_half || self.end >= WHOLE_BYTES_MAX;
-        self.is_cut |= walked.is_cut || (is_packed(&file.path) && to == u64::MAX && is_cut_there);
-        Ok(())
+    /// Starts a scan. A fork is described by its own first line, not by that of its parent.
+    fn start(file: &Found, lineage: Lineage) -> io::Result<Self> {
+        let mut notes = Notes::default();
+        if !lineage.bases.is_empty() {
+            let header = first_line(&lineage.first_own(file).path)?;
+            walk(file.agent, header.as_slice(), 0, &mut notes, |_, _| true);
+        }
+        Ok(Self { notes, is_damaged: lineage.missing.is_some(), lineage, ..Self::default() })
+    }
+
+    /// Reads a range; returns whether it ends in the middle of a line.
+    fn part(&mut self, file: &Found, from: u64, to: u64) -> io::Result<bool> {
+        let mut is_half = false;
+        for piece in self.lineage.pieces(file, from, to) {
+            let folder = (piece.file.id != file.id).then(|| self.notes.folder.clone());
+            let talk = &mut self.talk;
+            let walked =
+                walk(file.agent, piece.open()?, piece.from, &mut self.notes, |at, said| {
+                    talk.hear(at, said);
+                    true
+                });
+            if let Some(folder) = folder {
+                // A fork is not in the folder of its parent, nor in the middle of its turn.
+                (self.notes.folder, self.notes.is_open) = (folder, false);
+            }
+            (self.end, is_half) = (walked.end, walked.is_half);
+            self.is_damaged |= walked.is_cut;
+        }
+        self.talk.shorten();
+        Ok(is_half)
     }
 
     /// Reads the beginning up to the first message of the user, and the end from a message on.
-    fn both_ends(&mut self, file: &Found) -> io::Result<()> {
-        self.is_cut = true;
-        let lengths = END_BYTES.map(|bytes| bytes.min(file.size));
+    fn both_ends(&mut self, file: &Found, size: u64) -> io::Result<()> {
+        self.is_partial = true;
+        let lengths = END_BYTES.map(|bytes| bytes.min(size));
         for bytes in lengths {
             self.part(file, self.end, bytes)?;
             if !self.talk.first_user.is_empty() {
@@ -99,45 +149,58 @@ impl Scan {
         let (head, messages) = (self.end, self.talk.messages());
         for bytes in lengths {
             // The line in which this place is has lost its beginning, unless it begins there.
-            let near = (file.size - bytes).max(head).saturating_sub(1);
-            let tail = near + open(&file.path, near, u64::MAX)?.skip_until(b'\n')? as u64;
+            let near = (size - bytes).max(head).saturating_sub(1);
+            let skipped = match self.lineage.pieces(file, near, u64::MAX).first() {
+                Some(piece) => piece.open()?.skip_until(b'\n')?,
+                None => 0,
+            };
+            let tail = near + skipped as u64;
             self.gap = Some((head, tail));
             self.talk.skip();
             self.part(file, tail, u64::MAX)?;
-            if self.talk.messages() > messages || near <= head {
+            if self.talk.messages() != messages || near <= head {
                 break;
             }
         }
         Ok(())
     }
 
-    /// Reads the messages from one place on, up to another, until `each` returns false.
+    /// Replaces the last messages of the summary, which may have been rewound.
+    fn reread_last(&mut self, file: &Found) -> io::Result<()> {
+        let mut last = Vec::new();
+        for place in self.talk.last_of_each_role() {
+            self.messages(file, place..place + 1, |_, message| last.push(message))?;
+        }
+        self.talk.set_last(last);
+        Ok(())
+    }
+
+    /// Reads the messages from one place on, up to another.
     pub(super) fn messages(
         &self,
         file: &Found,
-        places: std::ops::Range<u32>,
-        mut each: impl FnMut(u32, SessionMessage) -> bool,
+        places: Range<u32>,
+        mut each: impl FnMut(u32, SessionMessage),
     ) -> io::Result<()> {
-        let Some(start) = self.talk.place(places.start) else { return Ok(()) };
-        let mut notes = Notes { writing: String::new(), ..self.notes.clone() };
         let (head, tail) = self.gap.unwrap_or((self.end, self.end));
-        let mut place = places.start;
-        let mut messages = Messages::default();
-        for (from, to) in [(0, head), (tail, self.end)] {
-            let from = from.max(start);
-            if from >= to || place >= places.end {
-                continue;
-            }
-            messages.skip();
-            walk(file.agent, open(&file.path, from, to)?, from, &mut notes, |_, said| {
-                if let Some(message) = messages.hear(said) {
-                    place = if each(place, message) { place + 1 } else { places.end };
+        let mut places = places;
+        for span in self.talk.spans(places.clone(), self.end) {
+            let (mut notes, mut messages) = (self.notes.for_rereading(), Messages::default());
+            let mut emit = |message: Option<SessionMessage>| {
+                if let Some((message, place)) = message.and_then(|it| Some((it, places.next()?))) {
+                    each(place, message);
                 }
-                place < places.end
-            });
-        }
-        if let Some(message) = messages.last.filter(|_| place < places.end) {
-            each(place, message);
+            };
+            for (from, to) in [(span.start, span.end.min(head)), (span.start.max(tail), span.end)] {
+                messages.skip();
+                for piece in self.lineage.pieces(file, from, to) {
+                    walk(file.agent, piece.open()?, piece.from, &mut notes, |_, said| {
+                        emit(messages.hear(said));
+                        true
+                    });
+                }
+            }
+            emit(messages.last);
         }
         Ok(())
     }

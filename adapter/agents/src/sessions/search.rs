@@ -1,64 +1,214 @@
-//! Searching what was said.
+//! Search in the messages of all sessions.
+//!
+//! 1. A [`Filter`] reads all bytes of a session and finds the lines that may have the longest word.
+//! 2. Only those lines are parsed, to tell messages from tool output.
+//! 3. Only sessions with such a message are indexed, which drops rewound turns and gives the title.
 
+mod filter;
+mod fold;
+
+use std::cmp::Reverse;
+use std::io;
 use std::sync::Arc;
+use std::time::SystemTime;
 
-use nexus_contract::agents::SessionMessage;
-use unicode_normalization::char::decompose_canonical;
+use nexus_contract::agents::{AgentKind, Hit, Role, SessionMessage};
 
+use super::beside::Beside;
+use super::files::Found;
 use super::known::Known;
+use super::lineage::{Lineage, first_line};
+use super::lines::walk;
+use super::notes::{Notes, Said};
+use super::scan::Depth;
 use super::text::one_line;
 use super::threads::on_threads;
+use super::{Listing, Sessions, TOGETHER, Visible};
+use filter::Filter;
+use fold::{fold, fold_char};
 
-/// How many words are looked for at most.
-const WORDS_MAX: usize = 16;
+/// Maximum number of words that get a filter. All words are compared with a message at the end.
+const FILTERS_MAX: usize = 3;
 /// How many characters of a message are shown before the first word that was found.
 const BEFORE_CHARS: usize = 60;
 /// How many characters are shown of a message.
 const SHOWN_CHARS: usize = 200;
 
-/// Words to look for.
+/// The words to search for.
 #[derive(Debug)]
-pub(super) struct Words(Vec<String>);
+struct Words {
+    folded: Vec<String>,
+    /// The most selective filter first, each with its word.
+    filters: Vec<(Filter, String)>,
+}
 
-/// The last message of a session that has all the words, and its place.
-#[derive(Debug)]
-pub(super) struct Match {
-    pub(super) place: u32,
-    pub(super) message: SessionMessage,
+/// The result of filtering one session.
+#[derive(Debug, Default)]
+struct Candidates {
+    /// Positions of the lines that may belong to a matching message, in ascending order.
+    lines: Vec<u64>,
+    /// Set if one of those lines has all the words.
+    has_all: bool,
+    /// Set if a part of the session could not be searched.
+    is_incomplete: bool,
+}
+
+impl Sessions {
+    /// Returns the sessions with a message that has all these words, the newest ones first.
+    ///
+    /// Each comes once, with the last such message. The case of letters does not matter.
+    #[must_use]
+    pub fn search(
+        &self,
+        words: &str,
+        agent: Option<AgentKind>,
+        limit: usize,
+        now: SystemTime,
+    ) -> Vec<Hit> {
+        self.search_visible(words, agent, limit, &|_, _| true, now).found
+    }
+
+    /// Searches the visible sessions, and names those that could not be searched completely.
+    #[must_use]
+    pub fn search_visible(
+        &self,
+        words: &str,
+        agent: Option<AgentKind>,
+        limit: usize,
+        visible: Visible<'_>,
+        now: SystemTime,
+    ) -> Listing<Hit> {
+        let mut listing = Listing { found: Vec::new(), unreadable: Vec::new() };
+        let Some(words) = Words::new(words) else { return listing };
+        let (beside, files) = (Beside::new(&self.homes, &self.folders), self.files(agent));
+        let (mut files, mut batch) = (files.as_slice(), TOGETHER);
+        while !files.is_empty() && listing.found.len() < limit {
+            let (some, later) = files.split_at(batch.min(files.len()));
+            let results = on_threads(some, |file| self.search_one(&words, file));
+            let before = listing.found.len();
+            for (file, result) in some.iter().zip(results) {
+                match result {
+                    Ok(None) => {}
+                    Ok(Some((known, place, SessionMessage { role, text, .. }))) => {
+                        let session = beside.session(&known.file, &known.scan, now);
+                        if visible(session.agent, &session.workspace) {
+                            listing.found.push(Hit { session, role, text, place });
+                        }
+                    }
+                    Err(_) => listing.unreadable.extend(self.unreadable(file, &beside, visible)),
+                }
+            }
+            // Threads wait for each other after a batch; a long one searches more than is needed.
+            let is_sparse = (listing.found.len() - before) * 4 < batch;
+            (files, batch) = (later, if is_sparse { batch * 2 } else { batch });
+        }
+        listing.found.truncate(limit);
+        listing
+    }
+
+    /// Returns the last matching message of a session, and its place. Fails if there is none and
+    /// a part of the session could not be searched.
+    fn search_one(
+        &self,
+        words: &Words,
+        file: &Found,
+    ) -> io::Result<Option<(Arc<Known>, u32, SessionMessage)>> {
+        let candidates = words.candidates(file, &self.known.rollouts.lineage(file)?)?;
+        if !candidates.lines.is_empty() {
+            let known = self.known.read(file, Depth::Whole).ok_or(io::ErrorKind::InvalidData)?;
+            if known.scan.notes.is_hidden {
+                return Ok(None);
+            }
+            if let Some((place, message)) = words.last_match(&known, &candidates.lines)? {
+                return Ok(Some((known, place, message)));
+            }
+        }
+        if candidates.is_incomplete { Err(io::ErrorKind::InvalidData.into()) } else { Ok(None) }
+    }
 }
 
 impl Words {
     /// Returns the words of a text; `None` if it has none.
-    pub(super) fn new(text: &str) -> Option<Self> {
-        let words: Vec<_> = text.split_whitespace().take(WORDS_MAX).map(alike).collect();
-        (!words.is_empty()).then_some(Self(words))
+    fn new(text: &str) -> Option<Self> {
+        let mut folded: Vec<_> = text.split_whitespace().map(fold).collect();
+        folded.sort_by_key(|word| Reverse(word.len()));
+        let longest = folded.iter().take(FILTERS_MAX);
+        let mut filters: Vec<_> = longest.map(|word| (Filter::new(word), word.clone())).collect();
+        filters.sort_by_key(|(filter, _)| Reverse(filter.strength()));
+        (!folded.is_empty()).then_some(Self { folded, filters })
     }
 
-    /// Looks through some sessions at once, and returns the matches in the same order.
-    pub(super) fn find_all(&self, sessions: &[Arc<Known>]) -> Vec<Option<Match>> {
-        on_threads(sessions, |session| self.find(session))
-    }
-
-    fn find(&self, session: &Known) -> Option<Match> {
-        let mut found = None;
-        let all = 0..session.scan.talk.messages();
-        let read = session.scan.messages(&session.file, all, |place, message| {
-            if let Some(text) = self.part_of(&message.text) {
-                found = Some(Match { place, message: SessionMessage { text, ..message } });
+    fn candidates(&self, file: &Found, lineage: &Lineage) -> io::Result<Candidates> {
+        let mut passes = self.filters.iter().map(|filter| self.pass(filter, file, lineage));
+        let mut first = passes.next().transpose()?.unwrap_or_default();
+        // The other words may be in other lines of the same message.
+        while !first.has_all && !first.lines.is_empty() {
+            let Some(other) = passes.next().transpose()? else { break };
+            if other.lines.is_empty() {
+                first.lines.clear();
             }
-            true
-        });
-        read.ok().and(found)
+        }
+        Ok(first)
+    }
+
+    /// Reads a session once, for one word.
+    fn pass(
+        &self,
+        (filter, word): &(Filter, String),
+        file: &Found,
+        lineage: &Lineage,
+    ) -> io::Result<Candidates> {
+        let mut found = Candidates::default();
+        let mut notes = None;
+        for piece in lineage.pieces(file, 0, u64::MAX) {
+            let is_missed = filter.lines(piece.open()?, piece.from, |at, line| {
+                let notes = notes.get_or_insert_with(|| header(file));
+                walk(file.agent, line, at, notes, |at, Said { role, text, .. }| {
+                    let text = fold(&text);
+                    let has_all = self.folded.iter().all(|word| text.contains(word.as_str()));
+                    let may_continue = file.agent == AgentKind::Claude && role == Role::Assistant;
+                    if has_all || (may_continue && text.contains(word.as_str())) {
+                        found.lines.push(at);
+                        found.has_all |= has_all;
+                    }
+                    true
+                });
+            })?;
+            found.is_incomplete |= is_missed;
+        }
+        found.is_incomplete |= lineage.missing.is_some();
+        Ok(found)
+    }
+
+    /// Returns the last message with all words among those that these lines belong to.
+    fn last_match(
+        &self,
+        known: &Known,
+        lines: &[u64],
+    ) -> io::Result<Option<(u32, SessionMessage)>> {
+        let mut places: Vec<_> =
+            lines.iter().filter_map(|at| known.scan.talk.place_of(*at)).collect();
+        places.dedup();
+        for place in places.into_iter().rev() {
+            let mut found = None;
+            known.scan.messages(&known.file, place..place + 1, |_, message| {
+                found = self.part_of(&message.text).map(|text| SessionMessage { text, ..message });
+            })?;
+            if let Some(message) = found {
+                return Ok(Some((place, message)));
+            }
+        }
+        Ok(None)
     }
 
     /// Returns the part of a text around the first of the words, if it has all of them.
     fn part_of(&self, text: &str) -> Option<String> {
-        let compared = alike(text);
-        let places = self.0.iter().map(|word| compared.find(word.as_str()));
+        let compared = fold(text);
+        let places = self.folded.iter().map(|word| compared.find(word.as_str()));
         let first = places.collect::<Option<Vec<_>>>()?.into_iter().min()?;
         let mut compared = 0;
         let at = text.char_indices().find(|(_, letter)| {
-            each_alike(*letter, |letter| compared += letter.len_utf8());
+            fold_char(*letter, |letter| compared += letter.len_utf8());
             compared > first
         });
         let (before, _) = text.split_at_checked(at?.0)?;
@@ -68,18 +218,14 @@ impl Words {
     }
 }
 
-/// Writes a text so that neither the case of letters nor the form of accents matters.
-fn alike(text: &str) -> String {
-    if text.is_ascii() {
-        return text.to_ascii_lowercase();
+/// Reads the first line of a session, which says in which form its messages are written.
+fn header(file: &Found) -> Notes {
+    let mut notes = Notes::default().for_rereading();
+    if file.agent == AgentKind::Codex {
+        let line = first_line(&file.path).unwrap_or_default();
+        walk(file.agent, line.as_slice(), 0, &mut notes, |_, _| true);
     }
-    let mut alike = String::with_capacity(text.len());
-    text.chars().for_each(|letter| each_alike(letter, |letter| alike.push(letter)));
-    alike
-}
-
-fn each_alike(letter: char, mut each: impl FnMut(char)) {
-    letter.to_lowercase().for_each(|letter| decompose_canonical(letter, &mut each));
+    notes
 }
 
 #[cfg(test)]
@@ -113,7 +259,7 @@ mod tests {
         ) {
             let text = format!("{before}{word}{after}");
             let part = Words::new(&word).unwrap().part_of(&text).unwrap();
-            prop_assert!(alike(&part).contains(&alike(&word)), "{part}");
+            prop_assert!(fold(&part).contains(&fold(&word)), "{part}");
         }
     }
 }

@@ -9,8 +9,10 @@ use ruzstd::decoding::StreamingDecoder;
 
 use super::files::is_packed;
 
-/// How long a file is at most that is read as a whole; of a packed one, more is not unpacked.
+/// Maximum size of a session that is read completely for a list.
 pub(super) const WHOLE_BYTES_MAX: u64 = 64 * 1024 * 1024;
+/// Maximum number of bytes that are unpacked of one file. A longer session is marked as truncated.
+pub(super) const UNPACKED_BYTES_MAX: u64 = 4 << 30;
 /// How much is read at once.
 const BUFFER_BYTES: usize = 128 * 1024;
 /// How often a file is looked for again that has neither of its names, and after what pause.
@@ -56,7 +58,8 @@ pub(crate) fn open_all(path: &Path) -> io::Result<Box<dyn BufRead>> {
     Ok(Box::new(BufReader::with_capacity(BUFFER_BYTES, unpacked)))
 }
 
-fn other_name(path: &Path) -> PathBuf {
+/// Returns the packed name of an unpacked file, and the reverse.
+pub(crate) fn other_name(path: &Path) -> PathBuf {
     if is_packed(path) { path.with_extension("") } else { path.with_added_extension("zst") }
 }
 
@@ -69,8 +72,8 @@ fn open_as(path: &Path, from: u64, to: u64) -> io::Result<Box<dyn BufRead>> {
     }
     let packed = BufReader::with_capacity(BUFFER_BYTES, file);
     let mut unpacked = StreamingDecoder::new(packed).map_err(io::Error::other)?;
-    io::copy(&mut unpacked.by_ref().take(from.min(WHOLE_BYTES_MAX)), &mut io::sink())?;
-    let part = unpacked.take(to.min(WHOLE_BYTES_MAX).saturating_sub(from));
+    io::copy(&mut unpacked.by_ref().take(from.min(UNPACKED_BYTES_MAX)), &mut io::sink())?;
+    let part = unpacked.take(to.min(UNPACKED_BYTES_MAX).saturating_sub(from));
     Ok(Box::new(BufReader::with_capacity(BUFFER_BYTES, part)))
 }
 

@@ -8,7 +8,7 @@ use nexus_contract::agents::{AgentKind, Usage};
 use nexus_contract::usage::Cost;
 
 use super::Sessions;
-use super::files::Found;
+use super::files::{self, Found};
 use super::ledger::{Answer, Ledger};
 use super::source::WHOLE_BYTES_MAX;
 use super::threads::on_threads;
@@ -69,8 +69,14 @@ impl Sessions {
     /// Returns all answers in the files of one session.
     #[must_use]
     pub fn answers(&self, agent: AgentKind, id: &str) -> Vec<Answer> {
-        let Some(file) = self.file(agent, id) else { return Vec::new() };
-        let files = drivers::of(agent).reader().parts(&file).into_iter().chain([file]);
+        let mut files = match agent {
+            AgentKind::Codex => files::of_thread(&self.homes, id),
+            AgentKind::Claude | AgentKind::Cursor => self.file(agent, id).into_iter().collect(),
+        };
+        files.extend(
+            files.first().map(|it| drivers::of(agent).reader().parts(it)).unwrap_or_default(),
+        );
+        let files = files.into_iter();
         files.flat_map(|file| self.ledgers.read(&file).answers.clone()).collect()
     }
 
@@ -86,9 +92,14 @@ impl Sessions {
     /// Reads the files that were written since a time, and returns the oldest ones first.
     fn count_since(&self, from_millis: u64) -> Vec<Counted> {
         let mut files = Vec::new();
-        for file in self.files(None) {
-            let parts = drivers::of(file.agent).reader().parts(&file);
-            files.extend(parts.into_iter().map(|part| (part, true)).chain([(file, false)]));
+        for agent in AgentKind::ALL {
+            let reader = drivers::of(agent).reader();
+            // Rewound turns have used tokens, too.
+            for file in files::segments(&self.homes, agent) {
+                let parts = reader.parts(&file).into_iter().map(|part| (part, true));
+                files.extend(parts.chain([(file, false)]));
+            }
+            files.extend(reader.loose_parts(&self.homes).into_iter().map(|part| (part, true)));
         }
         let (new, mut old): (Vec<_>, Vec<_>) = files.into_iter().partition(|(file, _)| {
             file.modified_millis() >= from_millis.saturating_sub(COARSE_MILLIS)

@@ -7,6 +7,7 @@ mod damaged;
 mod fields;
 mod lists;
 mod spent;
+mod typed;
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};

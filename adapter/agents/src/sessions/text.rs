@@ -15,8 +15,12 @@ const ADDED: [&str; 9] = [
 /// With what the names of some more of them begin.
 const ADDED_PREFIX: &str = "permissions";
 /// With what the messages begin that a program writes as if the user had said them.
-const MADE_UP: [&str; 3] =
-    ["<user_instructions>", "<turn_aborted>", "# AGENTS.md instructions for"];
+const MADE_UP: [&str; 4] = [
+    "<user_instructions>",
+    "<turn_aborted>",
+    "# AGENTS.md instructions for",
+    "# AGENTS.md instructions\n",
+];
 /// What Claude Code puts around a long text that its user has pasted.
 const PASTED: &str = "pasted_content";
 /// How long the name of a tag is at most, in bytes.
@@ -26,7 +30,38 @@ const TAG_BYTES_MAX: usize = 64;
 pub(super) fn own_words(text: &str) -> String {
     let query =
         text.split_once("<user_query>").and_then(|(_, rest)| rest.split_once("</user_query>"));
-    without_added(query.map_or(text, |(query, _)| query)).trim().to_owned()
+    without_added(query.map_or(text, |(query, _)| query), added_kind, true).trim().to_owned()
+}
+
+/// Returns a text without the elements that have one of these names. Other tags stay.
+pub(super) fn without_elements(text: &str, names: &[&'static str]) -> String {
+    let kind = |tag: &str| names.iter().copied().find(|name| tag.split(' ').next() == Some(name));
+    without_added(text, kind, false).trim().to_owned()
+}
+
+/// Returns the text between the first pair of tags with this name.
+pub(super) fn element<'a>(text: &'a str, name: &str) -> Option<&'a str> {
+    let (_, rest) = text.split_once(&format!("<{name}>"))?;
+    Some(rest.rsplit_once(&format!("</{name}>"))?.0.trim())
+}
+
+/// Returns the name of the tag with which a text starts.
+pub(super) fn first_tag(text: &str) -> Option<&str> {
+    let rest = text.strip_prefix('<')?;
+    rest.get(..rest.find(['>', ' ', '\n'])?).filter(|name| !name.is_empty())
+}
+
+/// Skips the elements at the start of a text for whose names `is_skipped` returns true.
+pub(super) fn after_elements(mut text: &str, is_skipped: impl Fn(&str) -> bool) -> &str {
+    loop {
+        text = text.trim_start();
+        let name = first_tag(text).filter(|name| is_skipped(name));
+        let closing = name.and_then(|name| text.split_once(&format!("</{name}")));
+        match closing.and_then(|(_, rest)| rest.split_once('>')) {
+            Some((_, rest)) => text = rest,
+            None => return text,
+        }
+    }
 }
 
 /// Returns whether a program has written a message in its user's place.
@@ -34,10 +69,14 @@ pub(super) fn is_made_up(text: &str) -> bool {
     MADE_UP.iter().any(|begin| text.starts_with(begin))
 }
 
-/// Leaves out what was added, and pairs of tags with nothing in them.
+/// Leaves out the elements that `added_kind` knows, and optionally all empty ones.
 ///
 /// It looks at each tag once: messages can be megabytes long.
-fn without_added(text: &str) -> String {
+fn without_added(
+    text: &str,
+    added_kind: impl Fn(&str) -> Option<&'static str>,
+    drops_empty: bool,
+) -> String {
     let mut kept = String::with_capacity(text.len());
     // The added parts in which we may be, one of each kind, and where they began in `kept`.
     let mut added: Vec<(&str, usize)> = Vec::new();
@@ -64,7 +103,7 @@ fn without_added(text: &str) -> String {
             kept.push_str(whole);
             continue;
         };
-        if let Some(began) = open.or_else(|| opened_at_end(&kept, closed)) {
+        if let Some(began) = open.or_else(|| opened_at_end(&kept, closed).filter(|_| drops_empty)) {
             kept.truncate(began);
             added.retain(|(_, at)| *at < began);
         } else {
@@ -76,7 +115,7 @@ fn without_added(text: &str) -> String {
 }
 
 /// Returns which of the added parts a tag stands for, whatever attributes it has.
-fn added_kind(tag: &str) -> Option<&'static str> {
+pub(super) fn added_kind(tag: &str) -> Option<&'static str> {
     let name = tag.split(' ').next()?;
     let named = ADDED.into_iter().find(|added| *added == name);
     named.or_else(|| name.starts_with(ADDED_PREFIX).then_some(ADDED_PREFIX))

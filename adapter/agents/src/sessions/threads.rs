@@ -1,6 +1,7 @@
 //! The same work on many files, on a few threads at once.
 
 use std::panic::resume_unwind;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 /// How many threads work at once at most: beyond that they wait for the disk.
@@ -10,20 +11,25 @@ const THREADS_MAX: usize = 8;
 pub(super) fn on_threads<T: Sync, R: Send>(items: &[T], work: impl Fn(&T) -> R + Sync) -> Vec<R> {
     let processors = thread::available_parallelism().map_or(1, usize::from);
     let threads = processors.min(THREADS_MAX).min(items.len());
-    let work = &work;
-    thread::scope(|scope| {
-        let start = |first| {
-            let mine = items.iter().skip(first).step_by(threads);
-            scope.spawn(move || mine.map(work).collect::<Vec<_>>())
+    // Files differ in size, so each thread takes the next item when it is free.
+    let next = AtomicUsize::new(0);
+    let worker = || {
+        let take = || {
+            let index = next.fetch_add(1, Ordering::Relaxed);
+            items.get(index).map(|item| (index, work(item)))
         };
-        let started: Vec<_> = (0..threads).map(start).collect();
-        let ended = started
-            .into_iter()
-            .map(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)));
-        let mut results: Vec<_> = ended.map(Vec::into_iter).collect();
-        let next = |item: usize| results.get_mut(item % threads)?.next();
-        (0..items.len()).filter_map(next).collect()
-    })
+        std::iter::from_fn(take).collect::<Vec<_>>()
+    };
+    let mut results = thread::scope(|scope| {
+        let others: Vec<_> = (1..threads).map(|_| scope.spawn(worker)).collect();
+        let mut results = worker();
+        for other in others {
+            results.extend(other.join().unwrap_or_else(|panic| resume_unwind(panic)));
+        }
+        results
+    });
+    results.sort_unstable_by_key(|(index, _)| *index);
+    results.into_iter().map(|(_, result)| result).collect()
 }
 
 #[cfg(test)]

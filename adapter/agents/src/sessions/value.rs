@@ -15,6 +15,7 @@ use serde::de::{
 pub(super) enum Word<'a> {
     Text(Cow<'a, str>),
     Yes,
+    Null,
     #[default]
     Other,
 }
@@ -70,7 +71,7 @@ impl<'de> Visitor<'de> for Words {
     }
 
     fn visit_unit<E>(self) -> Result<Self::Value, E> {
-        Ok(Word::Other)
+        Ok(Word::Null)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {

@@ -133,7 +133,7 @@ fn a_parcel_cannot_make_git_start_anything() {
 fn a_newer_form_asks_for_a_newer_nexus() {
     let machines = Machines::new();
     machines.pack(&machines.here.user.join("gone"), &[]);
-    rewrite(&machines, &json!({"format": 2, "other": true}), str::to_owned);
+    rewrite(&machines, &json!({"format": 3, "other": true}), str::to_owned);
     assert!(refused(&machines).contains("upgrade nexus here"));
     fs::write(machines.parcel(), "no tar").unwrap();
     assert!(refused(&machines).contains("pack the session again"));

@@ -7,5 +7,6 @@ mod changes;
 mod damaged;
 mod existing;
 mod folders;
+mod rollouts;
 mod sessions;
 mod support;

@@ -12,6 +12,8 @@ use super::super::value::{Content, Word};
 
 /// The model of what Claude Code says by itself, such as an error.
 const NO_MODEL: &str = "<synthetic>";
+/// Kinds of `usage.iterations` that the counts of the answer do not include.
+const EXTRA_ITERATIONS: [&str; 2] = ["advisor_message", "compaction"];
 /// How many folders deep the files of started agents are looked for.
 const PART_FOLDERS: usize = 3;
 
@@ -22,6 +24,8 @@ struct Line<'a> {
     kind: Word<'a>,
     #[serde(borrow, default)]
     timestamp: Word<'a>,
+    #[serde(borrow, default)]
+    session_id: Word<'a>,
     #[serde(borrow, default)]
     is_meta: Word<'a>,
     #[serde(borrow, default)]
@@ -45,6 +49,9 @@ struct Message<'a> {
 /// Notes what a line says of tokens and time.
 pub(super) fn count(ledger: &mut Ledger, object: &[u8]) -> serde_json::Result<()> {
     let line: Line<'_> = serde_json::from_slice(object)?;
+    if ledger.part_of.is_none() && !line.session_id.text().is_empty() {
+        ledger.part_of = Some(line.session_id.text().to_owned());
+    }
     let Some((message, at)) = line.message.zip(millis(line.timestamp.text())) else {
         return Ok(());
     };
@@ -75,14 +82,32 @@ fn parts_below(file: &Found, folder: &Path, depth: usize) -> Vec<Found> {
     for entry in entries(&file.root, folder) {
         if entry.metadata.is_dir() && depth > 0 {
             found.extend(parts_below(file, &entry.path, depth - 1));
-        } else if entry.name.starts_with("agent-") && entry.name.ends_with(".jsonl") {
+        } else if entry.name.starts_with(super::SUBAGENT) && entry.name.ends_with(".jsonl") {
             found.extend(Found::new(file.agent, &file.root, &file.id, &file.project, &entry));
         }
     }
     found
 }
 
+/// Returns the tokens of an answer, including the requests that the server made for it.
 fn usage(counts: &Value) -> Option<Usage> {
+    let iterations = counts.get("iterations").and_then(Value::as_array).into_iter().flatten();
+    let is_extra = |iteration: &&Value| {
+        iteration
+            .get("type")
+            .and_then(Value::as_str)
+            .is_some_and(|it| EXTRA_ITERATIONS.contains(&it))
+    };
+    let mut sum = tokens(counts)?;
+    for extra in iterations.filter(is_extra).filter_map(tokens) {
+        sum.input_tokens = sum.input_tokens.saturating_add(extra.input_tokens);
+        sum.cached_input_tokens = sum.cached_input_tokens.saturating_add(extra.cached_input_tokens);
+        sum.output_tokens = sum.output_tokens.saturating_add(extra.output_tokens);
+    }
+    Some(sum)
+}
+
+fn tokens(counts: &Value) -> Option<Usage> {
     let count = |name| counts.get(name).and_then(Value::as_u64);
     let cached_input_tokens = count("cache_read_input_tokens").unwrap_or(0);
     let input_tokens = count("input_tokens")?

@@ -25,6 +25,7 @@ struct Payload<'a> {
     kind: Word<'a>,
     id: Word<'a>,
     forked_from_id: Word<'a>,
+    parent_thread_id: Word<'a>,
     turn_id: Word<'a>,
     response_id: Word<'a>,
     last_agent_message: Word<'a>,
@@ -46,7 +47,10 @@ pub(super) fn count(ledger: &mut Ledger, object: &[u8]) -> serde_json::Result<()
                 let mut kinds = said.source.as_object().into_iter().flatten();
                 let starter =
                     kinds.find_map(|(_, it)| it.pointer("/thread_spawn/parent_thread_id"));
-                ledger.part_of = starter.and_then(Value::as_str).map(str::to_owned);
+                // Reviews and the guardian name their session beside the source.
+                let starter =
+                    starter.and_then(Value::as_str).unwrap_or(said.parent_thread_id.text());
+                ledger.part_of = Some(starter).filter(|id| !id.is_empty()).map(str::to_owned);
                 let parent = Some(said.forked_from_id.text()).filter(|id| !id.is_empty());
                 ledger.parent = parent.map(str::to_owned);
             }

@@ -136,13 +136,14 @@ fn lines_of_a_hundred_megabytes_at_both_ends_hide_no_message() {
 }
 
 #[test]
-fn the_middle_of_a_gigabyte_is_not_read_even_if_its_end_says_nothing() {
+fn the_middle_of_a_gigabyte_is_searched_but_not_read_for_a_list() {
     let home = Home::new();
     home.write(CLAUDE, lines(&[claude("user", "first")]), 0);
     say_at(&home, 512 * MIB, "middle");
     say_at(&home, 1024 * MIB, "");
-    let read = home.read(AgentKind::Claude, "a");
-    assert_eq!((texts(&read.transcript), read.session.truncated), (vec!["first"], true));
+    assert_eq!((home.only().messages, home.only().truncated), (1, true));
+    assert_eq!(home.sessions.search("middle", None, 9, super::now())[0].place, 1);
+    assert_eq!(texts(&home.read(AgentKind::Claude, "a").transcript), ["first", "middle"]);
 }
 
 #[test]
@@ -153,5 +154,6 @@ fn a_file_that_has_grown_by_a_gigabyte_is_read_at_its_ends() {
     assert!(!home.only().truncated);
     say_at(&home, 512 * MIB, "middle");
     say_at(&home, 1024 * MIB, "last");
-    assert_eq!(texts(&home.read(AgentKind::Claude, "a").transcript), ["first", "last"]);
+    let origin = home.sessions.origin(AgentKind::Claude, "a").unwrap();
+    assert_eq!(texts(&origin.last), ["first", "last"]);
 }

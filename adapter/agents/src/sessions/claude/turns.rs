@@ -1,0 +1,61 @@
+//! The turn that each line belongs to, by the `parentUuid` links between Claude Code's lines.
+//!
+//! A rewind leaves the old lines in the file: the next prompt just links to an earlier line.
+
+use std::hash::{DefaultHasher, Hasher as _};
+
+use super::super::notes::Position;
+
+/// The turn of the lines before the first prompt.
+const START: u64 = 0;
+
+/// The lines that were read so far.
+#[derive(Debug, Clone)]
+pub(in crate::sessions) enum Turns {
+    /// The hash of each line's id, with that of the prompt that started its turn.
+    Tracked(Vec<(u64, u64)>),
+    /// Single lines are read, so their links mean nothing.
+    Untracked,
+}
+
+/// The line that another one follows.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Parent<'a> {
+    /// The line starts the conversation.
+    None,
+    /// The id of a line. An unknown id stands for the previous line, so it hides nothing.
+    Line(&'a str),
+}
+
+impl Default for Turns {
+    fn default() -> Self {
+        Self::Tracked(Vec::new())
+    }
+}
+
+impl Turns {
+    /// Records a line, and returns the point from which it continues the conversation.
+    pub(super) fn add(&mut self, id: &str, parent: Parent<'_>, is_prompt: bool) -> Position {
+        let Self::Tracked(lines) = self else { return Position::End };
+        if id.is_empty() {
+            return Position::End;
+        }
+        let after = match parent {
+            Parent::None => START,
+            Parent::Line(parent) => {
+                let parent = (!parent.is_empty()).then(|| hash(parent));
+                let known = parent.and_then(|parent| lines.iter().rfind(|(id, _)| *id == parent));
+                known.or(lines.last()).map_or(START, |(_, turn)| *turn)
+            }
+        };
+        let id = hash(id);
+        lines.push((id, if is_prompt { id } else { after }));
+        if is_prompt { Position::Turn { id, after } } else { Position::End }
+    }
+}
+
+fn hash(id: &str) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(id.as_bytes());
+    hasher.finish()
+}
