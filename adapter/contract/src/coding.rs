@@ -166,6 +166,12 @@ pub struct SessionList {
     /// What the machines said that were asked; nothing if only one was.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub machines: Vec<AgentMachine>,
+    /// Set if there are older sessions: a higher `limit` returns them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub more: bool,
+    /// Other reasons for which sessions may be missing, each a sentence.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_out: Vec<String>,
 }
 
 /// What a search has found, on all machines that let it.
@@ -175,6 +181,12 @@ pub struct SearchResult {
     pub hits: Vec<Hit>,
     /// What the machines said.
     pub machines: Vec<AgentMachine>,
+    /// Set if older sessions match, too: a higher `limit` returns them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub more: bool,
+    /// Other reasons for which hits may be missing, each a sentence.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_out: Vec<String>,
 }
 
 /// A machine that was asked for its coding agents.

@@ -11,7 +11,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, delete, get, post};
 use axum::{Json, Router};
-use nexus_contract::agents::{AgentKind, Changes, Run, Session, Transcript};
+use nexus_contract::agents::{AgentKind, Changes, Run, Transcript};
 use nexus_contract::approvals::{
     AnswerRequest, ApprovalList, AwayRequest, PATH_APPROVALS, PATH_AWAY,
 };
@@ -41,8 +41,6 @@ use crate::service::time;
 const ALL: &str = "all";
 /// How many sessions a list has, if nobody says.
 const SESSIONS: usize = 30;
-/// How many it has at most.
-const SESSIONS_MAX: usize = 200;
 /// How many notes of the audit are returned at most.
 const AUDIT_MAX: usize = 10_000;
 
@@ -169,7 +167,7 @@ impl Params {
     }
 
     fn limit(&self) -> usize {
-        self.limit.unwrap_or(SESSIONS).clamp(1, SESSIONS_MAX)
+        self.limit.unwrap_or(SESSIONS).max(1)
     }
 }
 
@@ -217,16 +215,16 @@ async fn sessions(
 ) -> Result<Json<SessionList>, Refusal> {
     let agents = shared.node.service.agents();
     let (agent, limit, by) = (params.agent()?, params.limit(), asker(params.by));
-    let wanted = Wanted { agent, workspace: params.workspace, id: params.id, limit };
+    let wanted = Wanted { agent, workspace: params.workspace, id: params.id, limit, skip: None };
     if params.device.as_deref() == Some(ALL) {
         return Ok(Json(agents.everywhere(&by, &wanted).await));
     }
     let device = params.device.as_deref();
-    let mut sessions: Vec<Session> = agents.ask(&by, device, Question::Sessions(wanted)).await?;
-    for session in &mut sessions {
+    let mut list = agents.sessions_of((&by, device, true), &wanted).await?;
+    for session in &mut list.sessions {
         session.device = params.device.clone();
     }
-    Ok(Json(SessionList { sessions, machines: Vec::new() }))
+    Ok(Json(list))
 }
 
 async fn session(
@@ -484,10 +482,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_has_between_one_and_two_hundred_sessions() {
+    fn a_list_is_as_long_as_requested() {
         let mut params = Params::default();
         assert_eq!(params.limit(), 30);
-        for (given, limit) in [("0", 1), ("1", 1), ("200", 200), ("201", 200), ("99999", 200)] {
+        for (given, limit) in [("0", 1), ("1", 1), ("200", 200), ("99999", 99_999)] {
             params.set("limit", given.to_owned()).unwrap().unwrap();
             assert_eq!(params.limit(), limit, "{given}");
         }

@@ -87,6 +87,10 @@ struct SearchArgs {
     /// The words, in any order
     #[arg(required = true)]
     words: Vec<String>,
+    /// Show at most this many sessions
+    #[arg(long, short = 'n', value_name = "COUNT", default_value = "30")]
+    #[arg(value_parser = crate::config::value::count)]
+    count: usize,
     #[command(flatten)]
     machine: MachineArgs,
 }
@@ -245,14 +249,17 @@ pub(super) fn troubles(machines: &[nexus_contract::coding::AgentMachine], out: &
 }
 
 async fn look_for(search: &SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let path = search.machine.path(PATH_SEARCH, &[("words", &search.words.join(" "))]);
+    let (words, limit) = (search.words.join(" "), search.count.to_string());
+    let path = search.machine.path(PATH_SEARCH, &[("words", &words), ("limit", &limit)]);
     let found: SearchResult = search.machine.local.node()?.get(&path).await?;
     if out.is_json() {
         out.value(&found);
         return Ok(Exit::Done);
     }
     if found.hits.is_empty() {
-        out.line("nobody has said that");
+        let is_complete =
+            found.left_out.is_empty() && found.machines.iter().all(|it| it.trouble.is_none());
+        out.line(if is_complete { "no matches" } else { "no matches in what could be searched" });
     }
     for hit in &found.hits {
         let machine = hit.session.device.as_deref().map(|name| format!(" on {name}"));
@@ -266,5 +273,15 @@ async fn look_for(search: &SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
         out.line(&format!("  {}", hit.text.replace('\n', " ")));
     }
     troubles(&found.machines, out);
+    omissions(found.more, &found.left_out, search.count, out);
     Ok(Exit::Done)
+}
+
+/// Says what a list of `count` sessions leaves out.
+pub(super) fn omissions(more: bool, left_out: &[String], count: usize, out: &mut Out) {
+    left_out.iter().for_each(|why| out.warning(why));
+    if more {
+        let higher = count.saturating_mul(10);
+        out.hint(&format!("these are the newest {count} sessions: use -n {higher} for more"));
+    }
 }

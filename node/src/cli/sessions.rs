@@ -51,12 +51,28 @@ pub(crate) async fn run(args: SessionsArgs, out: &mut Out) -> Result<Exit, Failu
         if args.diff {
             return diff(&args.machine, &session, out).await;
         }
-        let found = read(&args.machine, &session, &[]).await?;
+        let mut found = read(&args.machine, &session, &[]).await?;
+        while found.first > 0 && found.transcript.len() < args.count {
+            let before = found.first.to_string();
+            let earlier = read(&args.machine, &session, &[("before", &before)]).await?;
+            if earlier.first >= found.first {
+                break;
+            }
+            found.first = earlier.first;
+            found.session.truncated = earlier.session.truncated;
+            found.transcript.splice(..0, earlier.transcript);
+        }
         if out.is_json() {
             out.value(&found);
         } else {
             let first = found.transcript.len().saturating_sub(args.count);
             found.transcript.iter().skip(first).for_each(|message| show(message, &session, out));
+            if first > 0 || found.first > 0 {
+                let all = found.session.messages;
+                out.hint(&format!("earlier messages are left out: use -n {all} for all"));
+            } else if found.session.truncated {
+                out.warning("a file of this session is missing, or has a line over 16 MiB");
+            }
             if let Some(usage) = found.last_turn {
                 out.note(&format!("the last turn, {usage}"));
             }
@@ -83,6 +99,7 @@ pub(crate) async fn run(args: SessionsArgs, out: &mut Out) -> Result<Exit, Failu
         out.table(&["ID", "AGENT", "MACHINE", "STATE", "WRITTEN", "TITLE", "FOLDER"], rows);
     }
     super::agents::troubles(&list.machines, out);
+    super::agents::omissions(list.more, &list.left_out, args.count, out);
     Ok(Exit::Done)
 }
 

@@ -25,6 +25,7 @@ mod machines;
 mod moving;
 mod notebook;
 mod orders;
+mod paging;
 mod parcels;
 mod question;
 mod rights;

@@ -5,6 +5,7 @@
 mod faces;
 mod guests;
 mod inbox;
+mod lists;
 mod measure;
 mod moves;
 mod remote;

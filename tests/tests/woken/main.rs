@@ -23,6 +23,7 @@ mod moved;
 mod phone;
 mod private;
 mod resumed;
+mod rewound;
 mod seat;
 mod steered;
 

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::agents::{Agent, AgentKind, Run, RunStatus, Session, SessionStatus};
-use nexus_contract::coding::{AgentMachine, SessionList};
+use nexus_contract::coding::{AgentMachine, SearchResult, SessionList};
 
 use super::address::{filtered, link};
 use super::frame::View;
@@ -42,12 +42,16 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let chosen = visit.address.get("agent").and_then(|agent| agent.parse::<AgentKind>().ok());
     let words = visit.address.get("words").map(str::to_owned);
     let agents = visit.node().service.agents();
-    let wanted = Wanted { agent: chosen, limit: SESSIONS, ..Wanted::default() };
+    let limit =
+        visit.address.get("limit").and_then(|it| it.parse().ok()).unwrap_or(SESSIONS).max(1);
+    let wanted = Wanted { agent: chosen, limit, ..Wanted::default() };
     let found = agents.everywhere(visit.person, &wanted).await;
     let hits = match &words {
-        Some(words) => Some(agents.search(visit.person, words, chosen, SESSIONS).await.hits),
+        Some(words) => Some(agents.search(visit.person, words, chosen, limit).await),
         None => None,
     };
+    let omitted = omitted(visit, limit, &found, hits.as_ref());
+    let hits = hits.map(|result| result.hits);
     let grants = visit.node().service.grants()?;
     let section = ["agents"];
     let mut choices = vec![("", link(&section), "All")];
@@ -72,7 +76,7 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
         @match &hits {
             Some(hits) => {
                 h2 { (parts::count(hits.len().try_into().unwrap_or(u64::MAX), "place")) }
-                @if hits.is_empty() { p.empty { "Nobody has said that." } }
+                @if hits.is_empty() { p.empty { "No matches." } }
                 ul.cards {
                     @for hit in hits {
                         li {
@@ -87,8 +91,28 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
             }
             None => (sessions(&found.sessions, &here)),
         }
+        (omitted)
     };
     Ok(View::new("Agents", body))
+}
+
+/// Says what the list or the search leaves out, and links to a longer one.
+fn omitted(
+    visit: &Visit<'_>,
+    limit: usize,
+    list: &SessionList,
+    search: Option<&SearchResult>,
+) -> Markup {
+    let (more, left_out) = search.map_or((list.more, &list.left_out), |it| (it.more, &it.left_out));
+    let silent = search.iter().flat_map(|it| &it.machines).filter(|it| it.trouble.is_some());
+    let limit = limit.saturating_mul(5).to_string();
+    let kept = ["agent", "words"].into_iter().filter_map(|it| Some((it, visit.address.get(it)?)));
+    let query: Vec<_> = kept.chain([("limit", limit.as_str())]).collect();
+    html! {
+        @for why in left_out { p.quiet { (why) "." } }
+        @for machine in silent { p.quiet { (machine.name) " was not searched." } }
+        @if more { p { a href=(filtered(&["agents"], &query)) { "Show older sessions" } } }
+    }
 }
 
 /// Shows what a machine has.

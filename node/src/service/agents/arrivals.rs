@@ -107,6 +107,10 @@ impl Agents {
     ) -> Result<Placed, CodingError> {
         self.catch_up().await?;
         let before = self.answers_in(agent, id).await?;
+        let mut parents = Vec::new();
+        for parent in handover::Manifest::read(&parcel).map_err(failed)?.parents() {
+            parents.push((self.answers_in(agent, &parent).await?, parent));
+        }
         let aside = self.data.join("coding/set-aside");
         let aside = aside.join(self.clock.wall_millis().to_string());
         let sessions = Arc::clone(&self.sessions);
@@ -130,6 +134,14 @@ impl Agents {
             activity: Activity::Status(Status::Idle),
             starts_run: true,
         });
+        // The answers in the files of a fork's parents were given on another machine, too.
+        for (before, parent) in parents {
+            let stay = stay(&before, &self.answers_in(agent, &parent).await?);
+            self.arrivals.0.change(|noted| {
+                noted.touch(&copies::key(agent, &parent));
+                noted.abroad.entry(parent).or_default().extend(stay);
+            });
+        }
         let stay = stay(&before, &self.answers_in(agent, id).await?);
         let id = id.to_owned();
         let folder = self.look(move |all, _| all.set_folder(agent, &id, &folder)).await?;

@@ -159,7 +159,7 @@ fn of_step(step: &Step) -> (&'static str, Option<(AgentKind, &str)>) {
         | Step::Stay { agent, id }
         | Step::Await { agent, id, .. }
         | Step::Awaited { agent, id } => ("move", Some((*agent, id))),
-        Step::Copies | Step::Know(_) => ("move", None),
+        Step::Copies | Step::Know(_) | Step::Supports { .. } => ("move", None),
     }
 }
 

@@ -188,6 +188,11 @@ impl Agents {
             let known = self.known_there(&by, &on, agent, id).await?;
             let session = Box::new(self.origin_of(agent, id).await?.session);
             let packed = Box::new(self.pack(agent, id.to_owned(), known).await?);
+            // An older node would keep a copy that it cannot open when it is needed.
+            if let Some(format) = packed.manifest.newer_format() {
+                self.ask::<Value>(&by, Some(&on), Question::Move(Step::Supports { format }))
+                    .await?;
+            }
             let keep = Step::Keep { from: self.name(), packed, session };
             self.ask::<Value>(&by, Some(&on), Question::Move(keep)).await
         };

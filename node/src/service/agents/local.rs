@@ -15,6 +15,7 @@ use serde::Serialize;
 use serde_json::Value;
 use tokio::time::{Instant, timeout};
 
+use super::paging::{PAGE_MAX, Reply};
 use super::parcels::failed;
 use super::rights::Rights;
 use super::{Agents, Asker, Question, Wanted};
@@ -25,8 +26,6 @@ pub(crate) const RUNS: usize = 20;
 const OUTPUT_CHARS: usize = 4_000;
 /// How many messages of a session are sent at a time.
 const MESSAGES: usize = 400;
-/// How many sessions a list has at most.
-const SESSIONS_MAX: usize = 500;
 /// How long a question waits for news; whoever wants to know more asks again.
 const WAIT: Duration = Duration::from_secs(10);
 /// How much later than the end of its run a program may write something, in seconds.
@@ -62,8 +61,8 @@ impl Agents {
                 found.runs.retain(|run| rights.covers(Access::Read, run.agent, &run.workspace));
                 json(&found)
             }
-            Question::Search { words, agent, limit } => {
-                json(&self.hits(rights, words, agent, limit).await?)
+            Question::Search { words, agent, limit, skip } => {
+                json(&self.hits(rights, words, agent, (skip, limit)).await?)
             }
             Question::Run { id, after } => {
                 let events = match after {
@@ -181,12 +180,12 @@ impl Agents {
         read.map_err(|error| CodingError::new(Reason::Failed, error))
     }
 
-    async fn list(&self, rights: Rights, wanted: Wanted) -> Result<Vec<Session>, CodingError> {
-        let id = wanted.id.map(|id| self.written_as(id));
+    async fn list(&self, rights: Rights, wanted: Wanted) -> Result<Reply<Session>, CodingError> {
+        let (id, skip) = (wanted.id.map(|id| self.written_as(id)), wanted.skip);
         let wanted = sessions::Wanted {
             agent: wanted.agent,
             workspace: wanted.workspace.map(PathBuf::from),
-            limit: wanted.limit.min(SESSIONS_MAX),
+            limit: wanted.limit.min(PAGE_MAX).saturating_add(skip.unwrap_or(0)),
         };
         let list = move |all: &Sessions, now| {
             let visible: Visible<'_> = &|agent, folder| rights.covers(Access::Read, agent, folder);
@@ -194,8 +193,8 @@ impl Agents {
             all.list_named(own_part(id.as_deref()), &wanted, visible, now)
         };
         let mut found = self.look(list).await?;
-        self.note_present(found.iter_mut().collect()).await?;
-        Ok(found)
+        self.note_present(found.found.iter_mut().collect()).await?;
+        Ok(Reply::new(found, skip))
     }
 
     async fn hits(
@@ -203,15 +202,16 @@ impl Agents {
         rights: Rights,
         words: String,
         agent: Option<AgentKind>,
-        limit: usize,
-    ) -> Result<Vec<Hit>, CodingError> {
+        (skip, limit): (Option<usize>, usize),
+    ) -> Result<Reply<Hit>, CodingError> {
+        let limit = limit.min(PAGE_MAX).saturating_add(skip.unwrap_or(0));
         let search = move |all: &Sessions, now| {
             let visible: Visible<'_> = &|agent, folder| rights.covers(Access::Read, agent, folder);
-            all.search_visible(&words, agent, limit.min(SESSIONS_MAX), visible, now)
+            all.search_visible(&words, agent, limit, visible, now)
         };
         let mut hits = self.look(search).await?;
-        self.note_present(hits.iter_mut().map(|hit| &mut hit.session).collect()).await?;
-        Ok(hits)
+        self.note_present(hits.found.iter_mut().map(|hit| &mut hit.session).collect()).await?;
+        Ok(Reply::new(hits, skip))
     }
 
     /// Notes in sessions what their files do not tell: who works there, and which have moved.

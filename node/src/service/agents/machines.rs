@@ -15,7 +15,6 @@ use nexus_contract::coding::{
 use nexus_contract::moving::MOVE_LIMIT;
 use nexus_domain::{NodeId, agents};
 use nexus_raft::{MemberState, MemberStatus};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -159,14 +158,15 @@ impl Agents {
             let name = Some(member.name.as_str());
             let overview = Question::Overview { fresh: false };
             let overview = self.put::<AgentsView>(by, name, overview, false);
-            let sessions = Question::Sessions(wanted.clone());
-            let sessions = self.put::<Vec<Session>>(by, name, sessions, false);
+            let sessions = self.sessions_of((by, name, false), wanted);
             let answers = async { tokio::join!(overview, sessions) };
-            let said = match tokio::time::timeout(LIST_LIMIT, answers).await {
+            // A long list is asked for explicitly, and may have to read many files.
+            let limit = if wanted.limit > KEPT { ANSWER_LIMIT } else { LIST_LIMIT };
+            let said = match tokio::time::timeout(limit, answers).await {
                 Ok((Ok(view), Ok(sessions))) => Ok((view, sessions)),
                 // Some may send or approve there, and not read.
                 Ok((Ok(view), Err(error))) if error.code == Reason::NotAllowed => {
-                    Ok((view, Vec::new()))
+                    Ok((view, SessionList::default()))
                 }
                 Ok((Err(error), _) | (_, Err(error))) => Err(error),
                 Err(_elapsed) => {
@@ -178,6 +178,11 @@ impl Agents {
         };
         let mut list = SessionList::default();
         for (member, said) in join_all(machines.into_iter().map(ask)).await {
+            let said = said.map(|(view, own)| {
+                list.more |= own.more;
+                list.left_out.extend(own.left_out);
+                (view, own.sessions)
+            });
             self.add(&mut list, &member, said, (by, wanted));
         }
         let newest_first = |one: &Session, other: &Session| {
@@ -187,6 +192,7 @@ impl Agents {
         leave_out_moved(&mut list.sessions, |session| session);
         twins::mark(&mut list.sessions, &self.name());
         list.sessions.sort_by(newest_first);
+        list.more |= list.sessions.len() > wanted.limit;
         list.sessions.truncate(wanted.limit);
         list
     }
@@ -263,19 +269,29 @@ impl Agents {
         agent: Option<AgentKind>,
         limit: usize,
     ) -> SearchResult {
-        let question = Question::Search { words: words.to_owned(), agent, limit };
-        let ask = |member: MemberStatus| {
-            let question = question.clone();
-            async move {
-                let found = self.ask_in_time::<Vec<Hit>>(&member, by, question).await;
-                (member, found)
-            }
+        let page = |skip, limit| Question::Search {
+            words: words.to_owned(),
+            agent,
+            limit,
+            skip: Some(skip),
+        };
+        let ask = |member: MemberStatus| async move {
+            let found = self.fetch_pages::<Hit>((by, Some(&member.name), false), limit, page);
+            let late = |_elapsed| {
+                let text = format!("{} does not answer in time", member.name);
+                CodingError::new(Reason::DeviceOffline, text)
+            };
+            let found = tokio::time::timeout(ANSWER_LIMIT, found).await.map_err(late).flatten();
+            (member, found)
         };
         let mut result = SearchResult::default();
         for (member, found) in join_all(self.machines().into_iter().map(ask)).await {
             let is_own = member.id == self.cluster.node();
             let trouble = found.as_ref().err().map(ToString::to_string);
-            result.hits.extend(found.unwrap_or_default().into_iter().map(|mut hit| {
+            let (hits, left_out) = found.unwrap_or_default();
+            result.more |= hits.len() > limit;
+            result.left_out.extend(left_out);
+            result.hits.extend(hits.into_iter().map(|mut hit| {
                 hit.session.device = (!is_own).then(|| member.name.clone());
                 hit
             }));
@@ -290,22 +306,9 @@ impl Agents {
         result
             .hits
             .sort_by(|one, other| other.session.updated_at.total_cmp(&one.session.updated_at));
+        result.more |= result.hits.len() > limit;
         result.hits.truncate(limit);
         result
-    }
-
-    async fn ask_in_time<T: DeserializeOwned>(
-        self: &Arc<Self>,
-        member: &MemberStatus,
-        by: &str,
-        question: Question,
-    ) -> Result<T, CodingError> {
-        let answer = self.put(by, Some(&member.name), question, false);
-        let late = |_elapsed| {
-            let text = format!("{} does not answer in time", member.name);
-            CodingError::new(Reason::DeviceOffline, text)
-        };
-        tokio::time::timeout(ANSWER_LIMIT, answer).await.map_err(late).flatten()
     }
 
     /// Returns the names of all machines, this one first.

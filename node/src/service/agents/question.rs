@@ -44,6 +44,9 @@ pub(crate) enum Question {
         agent: Option<AgentKind>,
         /// How many places at most.
         limit: usize,
+        /// Asks for a page, as [`Wanted::skip`] does.
+        #[serde(default)]
+        skip: Option<usize>,
     },
     /// A run: [`nexus_contract::coding::Followed`].
     Run {
@@ -187,6 +190,11 @@ pub(crate) enum Step {
         /// The folder here; else the same as there.
         folder: Option<String>,
     },
+    /// Fails unless archives of this format can be read: nothing.
+    Supports {
+        /// The format.
+        format: u32,
+    },
     /// Fetches a copy, and keeps it: nothing.
     Keep {
         /// Where the session is.
@@ -217,6 +225,10 @@ pub(crate) struct Wanted {
     pub(crate) id: Option<String>,
     /// How many at most.
     pub(crate) limit: usize,
+    /// Asks for the page after this many sessions, as a [`nexus_agents::sessions::Listing`].
+    /// Versions up to 0.5 ignore it, and answer with a plain list.
+    #[serde(default)]
+    pub(crate) skip: Option<usize>,
 }
 
 impl Question {

@@ -67,6 +67,10 @@ impl Agents {
                 Step::Copy { agent, id, on } => {
                     json(&self.copy_to(asker.by, (agent, &id), on).await?)
                 }
+                Step::Supports { format } if format > handover::FORMAT => {
+                    Err(failed(handover::HandoverError::Newer(format)))
+                }
+                Step::Supports { .. } => Ok(Value::Null),
                 Step::Copies => json(&self.copies()),
                 Step::Know(offer) => json(&self.known_here(offer).await?),
                 Step::Take { from, packed, folder } => {
