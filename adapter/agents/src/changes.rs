@@ -1,12 +1,11 @@
 //! What has changed in a folder since its last commit, for people who look at it.
 
 use std::collections::BTreeMap;
-use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use nexus_contract::agents::{ChangedFile, Changes, FileStatus};
 
-use crate::git::{Git, GitError, copy_with_time, path, quoted};
+use crate::git::{Checkout, Git, GitError, listed, quoted, scratch_folder, top_folder};
 
 /// How long the differences are together at most: a page shows no more.
 const DIFF_BYTES_MAX: u64 = 512 * 1024;
@@ -15,15 +14,7 @@ const FILES_MAX: usize = 500;
 /// How much is read of a list of files: enough for the longest names.
 const LIST_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// Files that are longer are only named: nobody reads them here.
-const WHOLE_FILE: &str = "core.bigFileThreshold=2m";
-
-/// Settings without which all users would see the same differences in another form.
-const FORM: [&str; 4] = [
-    "core.quotePath=false",
-    "diff.noprefix=false",
-    "diff.mnemonicPrefix=false",
-    "diff.orderFile=/dev/null",
-];
+const WHOLE_FILE_MAX: &str = "2m";
 
 /// Why the changes cannot be told.
 #[derive(Debug, thiserror::Error)]
@@ -34,9 +25,9 @@ pub enum ChangesError {
     /// git did not answer.
     #[error(transparent)]
     Git(#[from] GitError),
-    /// There is no place for a copy of the index.
-    #[error("the index of the repository cannot be copied")]
-    Copy(#[from] io::Error),
+    /// The repository is not within the allowed folders.
+    #[error("the repository reaches beyond the allowed folders")]
+    NotAllowed,
 }
 
 /// Says what has changed in a repository since its last commit, new files included.
@@ -48,53 +39,97 @@ pub enum ChangesError {
 ///
 /// If the folder is in no repository, or git fails.
 pub fn changes(folder: &Path) -> Result<Changes, ChangesError> {
-    let Some(root) = Git::new(folder).line(&["rev-parse", "--show-toplevel"])? else {
-        return Err(ChangesError::NoRepository);
-    };
-    let git = Git::new(Path::new(&root));
-    let index = git.run(&["rev-parse", "--absolute-git-dir"]).map(path)?.join("index");
-    let scratch = tempfile::tempdir()?;
-    let copy = scratch.path().join("index");
-    copy_with_time(&index, &copy)?;
-    // git writes an empty object for what is new; it does so beside the copy.
-    let objects = git.run(&["rev-parse", "--git-common-dir"]).map(path)?.join("objects");
-    let git = FORM
-        .into_iter()
-        .fold(git, Git::set)
-        .set(WHOLE_FILE)
-        .env("GIT_INDEX_FILE", copy)
-        .env("GIT_OBJECT_DIRECTORY", scratch.path())
-        .env("GIT_ALTERNATE_OBJECT_DIRECTORIES", quoted(&Path::new(&root).join(objects)));
+    changes_within(folder, |_| true)
+}
 
-    let mut truncated = add_new(&git)?;
+/// Like [`changes`], but only if `is_allowed` accepts the repository's folders.
+///
+/// The work tree is checked before git starts.
+///
+/// # Errors
+///
+/// If a folder is not allowed, the folder is in no repository, or git fails.
+pub fn changes_within(
+    folder: &Path,
+    is_allowed: impl Fn(&Path) -> bool,
+) -> Result<Changes, ChangesError> {
+    if !is_allowed(folder) || top_folder(folder).is_some_and(|top| !is_allowed(&top)) {
+        return Err(ChangesError::NotAllowed);
+    }
+    let checkout = Checkout::find(folder)?.ok_or(ChangesError::NoRepository)?;
+    // A `.git` file can point to any repository, whose files would then show as deleted.
+    if !is_allowed(&checkout.root) || !(checkout.owns_git_dir() || is_allowed(&checkout.common)) {
+        return Err(ChangesError::NotAllowed);
+    }
+    // git writes an empty object for each new file; that must not go into the repository.
+    let objects = scratch_folder()?;
+    let git = checkout.git.with_index(Some(&checkout.index_file()))?.0;
+    let git = git
+        .skipping_blocked_filters()
+        .set("core.quotePath", "false")
+        .set("core.bigFileThreshold", WHOLE_FILE_MAX)
+        .env("GIT_OBJECT_DIRECTORY", objects.path())
+        .env("GIT_ALTERNATE_OBJECT_DIRECTORIES", quoted(&checkout.common.join("objects")));
+    Ok(compare(&git, &checkout.root)?)
+}
+
+fn compare(git: &Git, root: &Path) -> Result<Changes, GitError> {
+    let mut truncated = add_new(git)?;
     let commit = git.line(&["rev-parse", "-q", "--verify", "HEAD"])?;
     let before = match &commit {
         Some(commit) => commit.clone(),
         None => git.line(&["hash-object", "-t", "tree", "/dev/null"])?.unwrap_or_default(),
     };
-    let compare = ["diff", "--no-ext-diff", "--no-textconv", "--submodule=short"];
-    let compare = |form: &[&str], bytes_max| {
-        let rest = ["--ignore-submodules=dirty", &before, "--"];
-        git.ask(&[&compare, form, &rest].concat(), &[], bytes_max)
+    let diff = |form: &[&str], paths: &[&str], bytes_max| {
+        let diff = ["--literal-pathspecs", "diff", "--no-ext-diff", "--no-textconv"];
+        let rest = ["--submodule=short", "--ignore-submodules=dirty", &before, "--"];
+        let said = git.ask(&[&diff, form, &rest, paths].concat(), &[], bytes_max)?;
+        if !said.is_cut && said.code != Some(0) {
+            return Err(GitError::Failed { command: "diff".to_owned(), said: said.errors });
+        }
+        Ok((said.output, said.is_cut))
     };
-    let list = compare(&["--raw", "--numstat", "-z"], LIST_BYTES_MAX)?;
-    let diff = compare(&["--patch"], DIFF_BYTES_MAX)?;
-    if let Some(failed) =
-        [&list, &diff].into_iter().find(|said| !said.is_cut && said.code != Some(0))
-    {
-        let said = failed.errors.clone();
-        return Err(GitError::Failed { command: "diff".to_owned(), said }.into());
-    }
-    let mut files = files(&list.output);
-    truncated |= list.is_cut || diff.is_cut || files.len() > FILES_MAX;
+    let (list, is_cut) = diff(&["--raw", "--numstat", "-z"], &[], LIST_BYTES_MAX)?;
+    let mut files = files(&list);
+    truncated |= is_cut || files.len() > FILES_MAX;
     files.truncate(FILES_MAX);
-    let mut diff = String::from_utf8_lossy(&diff.output).into_owned();
+    let (patch, is_cut) = if git.blocked_filters().is_empty() {
+        diff(&["--patch"], &[], DIFF_BYTES_MAX)?
+    } else {
+        let (note, shown) = without_blocked(git, &files)?;
+        let (patch, is_cut) = match shown.is_empty() {
+            true => (Vec::new(), false),
+            false => diff(&["--patch"], &shown, DIFF_BYTES_MAX)?,
+        };
+        ([note.into_bytes(), patch].concat(), is_cut)
+    };
+    truncated |= is_cut;
+    let mut diff = String::from_utf8_lossy(&patch).into_owned();
     if diff.len() as u64 >= DIFF_BYTES_MAX {
         // Half a line would look like a change that is none.
         diff.truncate(diff.rfind('\n').map_or(0, |end| end + 1));
     }
     let branch = git.line(&["symbolic-ref", "-q", "--short", "HEAD"])?;
-    Ok(Changes { folder: root, branch, commit, files, diff, truncated })
+    Ok(Changes { folder: root.display().to_string(), branch, commit, files, diff, truncated })
+}
+
+/// Returns a note on the files that need a blocked filter, and the paths of the other files.
+///
+/// The filter may encrypt, so the unfiltered content is not shown.
+fn without_blocked<'a>(
+    git: &Git,
+    files: &'a [ChangedFile],
+) -> Result<(String, Vec<&'a str>), GitError> {
+    let paths: Vec<_> = files.iter().map(|file| PathBuf::from(&file.path)).collect();
+    let filtered = git.filters_of(&paths)?.into_iter();
+    let hidden: BTreeMap<_, _> =
+        filtered.filter(|(_, filter)| git.blocked_filters().contains(filter)).collect();
+    let note = listed(hidden.keys()).map(|names| {
+        format!("Not shown, because nexus runs no git filter from a repository's config: {names}\n")
+    });
+    let shown = files.iter().map(|file| file.path.as_str());
+    let shown = shown.filter(|path| !hidden.keys().any(|hidden| hidden.starts_with(path)));
+    Ok((note.unwrap_or_default(), shown.collect()))
 }
 
 /// Makes git compare new files as well; returns whether there are too many.

@@ -1,33 +1,54 @@
-//! git, started so that it asks nobody, runs nothing of a repository's own, and ends in time.
+//! The only place that starts git. git never prompts, never connects, and has a timeout.
 //!
-//! Hooks, watchers of files, pagers and helpers for passwords are turned off, and so is every
-//! connection. What a user has set for the contents of files, such as filters, stays.
+//! An agent can write a repository's config, attributes and hooks, so git must not run a command
+//! that comes from there. [`Checkout::git`] gives git a private copy of the config that has only
+//! known harmless settings; see [`config`]. A submodule has a config of its own, so callers avoid
+//! commands that start git inside one: `status`, `diff` without `--ignore-submodules=dirty`, and
+//! `add` other than through [`Git::add_all`].
 
+mod checkout;
+mod config;
 mod listen;
 
-use std::ffi::OsString;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
-use std::os::unix::ffi::OsStringExt as _;
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+pub(crate) use checkout::{Checkout, top_folder};
 use listen::{Said, listen};
+use tempfile::TempDir;
 
 /// How long git may take for one thing: a long history is packed in minutes.
 const LIMIT: Duration = Duration::from_secs(600);
+/// The oldest supported git. Older ones ignore `GIT_CONFIG_GLOBAL`.
+const VERSION_MIN: (u32, u32) = (2, 32);
+/// The number of file names that a message lists; the others are counted.
+const NAMES_MAX: usize = 10;
+
+/// Lists the ignored files. A folder that is ignored as a whole is listed once.
+pub(crate) const IGNORED: [&str; 6] =
+    ["ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"];
 
 /// Settings that win over those of the user and of the repository.
-const SETTINGS: [&str; 12] = [
+const SETTINGS: [&str; 14] = [
     "core.hooksPath=/dev/null",
-    "core.fsmonitor=false",
+    // Before git 2.36, `false` would be the name of a command.
+    "core.fsmonitor=",
     "core.untrackedCache=false",
     // Else a part of a copied index would be written beside the original.
     "core.splitIndex=false",
     "core.askPass=",
     "credential.helper=",
+    "commit.gpgSign=false",
+    "safe.bareRepository=explicit",
     "gc.auto=0",
     "maintenance.auto=false",
     "submodule.recurse=false",
@@ -36,6 +57,9 @@ const SETTINGS: [&str; 12] = [
     // Otherwise a changed name would hide a file that another one has to get.
     "diff.renames=false",
 ];
+
+/// The parent of git's private files, if not the system's temporary folder.
+static SCRATCH_FOLDER: Mutex<Option<PathBuf>> = Mutex::new(None);
 
 /// What would lead git to another repository than the one of its folder, or to other programs.
 const NOT_PASSED_ON: [&str; 19] = [
@@ -62,7 +86,7 @@ const NOT_PASSED_ON: [&str; 19] = [
 
 /// The environment that it gets instead. The author is always the same, so that the same files are
 /// always the same commit.
-const ENVIRONMENT: [(&str, &str); 14] = [
+const ENVIRONMENT: [(&str, &str); 15] = [
     ("GIT_TERMINAL_PROMPT", "0"),
     ("GIT_OPTIONAL_LOCKS", "0"),
     ("GIT_NO_REPLACE_OBJECTS", "1"),
@@ -76,6 +100,8 @@ const ENVIRONMENT: [(&str, &str); 14] = [
     ("GIT_COMMITTER_NAME", "nexus"),
     ("GIT_COMMITTER_EMAIL", "nexus@localhost"),
     ("GIT_COMMITTER_DATE", "1000000000 +0000"),
+    // A filter such as `python -m NAME` would import NAME from the repository.
+    ("PYTHONSAFEPATH", "1"),
     ("LC_ALL", "C"),
     ("LANGUAGE", "C"),
 ];
@@ -86,6 +112,32 @@ pub enum GitError {
     /// There is none on this machine.
     #[error("git is not installed on this machine: install it")]
     Missing,
+    /// The installed git is too old.
+    #[error("{0} is too old: install git {major}.{minor} or newer",
+        major = VERSION_MIN.0, minor = VERSION_MIN.1)]
+    TooOld(String),
+    /// nexus does not work in this repository.
+    #[error("cannot use the git repository at {}: {why}", folder.display())]
+    Refused {
+        /// The folder.
+        folder: PathBuf,
+        /// The reason, and how to fix it.
+        why: String,
+    },
+    /// A file needs a filter that only the repository's own config defines.
+    #[error(
+        "a file needs the git filter {0:?}, and nexus runs no command from a repository's own \
+         config: if you trust the filter, move its settings to `git config --global`"
+    )]
+    Filter(String),
+    /// A file could not be read, written or moved.
+    #[error("cannot read or write {}", path.display())]
+    File {
+        /// The file.
+        path: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
     /// It took too long.
     #[error("`git {command}` took longer than {} s and was ended", limit.as_secs())]
     Late {
@@ -107,17 +159,57 @@ pub enum GitError {
     Run(#[source] io::Error),
 }
 
-/// git in a folder, which decides about the repository, unless the environment does.
+/// A way to run git in a folder.
 #[derive(Debug, Clone)]
 pub(crate) struct Git {
     folder: PathBuf,
     environment: Vec<(&'static str, OsString)>,
-    settings: Vec<String>,
+    settings: Vec<(String, String)>,
+    /// Filters that are defined but must not run.
+    blocked_filters: BTreeSet<String>,
+    /// Private folders that the environment refers to.
+    scratch: Vec<Arc<TempDir>>,
+}
+
+/// The files of an index or a tree.
+pub(crate) type Entries = BTreeMap<PathBuf, Entry>;
+
+/// An entry of an index or a tree.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Entry {
+    pub(crate) mode: String,
+    pub(crate) id: String,
+}
+
+impl Entry {
+    /// Returns whether the entry is a commit of another repository.
+    pub(crate) fn is_gitlink(&self) -> bool {
+        self.mode == "160000"
+    }
+}
+
+/// Keeps git's private files in this folder, and deletes those of an earlier process.
+///
+/// Sandboxed agents can write to the system's temporary folder, which is the default.
+pub fn set_git_scratch_folder(folder: &Path) {
+    // It does not exist at the first start.
+    fs::remove_dir_all(folder).ok();
+    *nexus_rt::lock(&SCRATCH_FOLDER) = std::path::absolute(folder).ok();
 }
 
 impl Git {
-    pub(crate) fn new(folder: &Path) -> Self {
-        Self { folder: folder.to_owned(), environment: Vec::new(), settings: Vec::new() }
+    /// Returns a git that reads the config of the repository that it finds.
+    ///
+    /// Use it only in a git directory that nexus has created, or for commands that read and write
+    /// no file of the work tree.
+    pub(crate) fn unconfined(folder: &Path) -> Self {
+        Self {
+            folder: folder.to_owned(),
+            environment: Vec::new(),
+            settings: Vec::new(),
+            blocked_filters: BTreeSet::new(),
+            scratch: Vec::new(),
+        }
     }
 
     pub(crate) fn env(mut self, name: &'static str, value: impl Into<OsString>) -> Self {
@@ -125,9 +217,105 @@ impl Git {
         self
     }
 
-    pub(crate) fn set(mut self, setting: impl Into<String>) -> Self {
-        self.settings.push(setting.into());
+    pub(crate) fn set(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
+        self.settings.push((name.into(), value.into()));
         self
+    }
+
+    /// Uses another folder as the work tree.
+    pub(crate) fn in_work_tree(mut self, folder: &Path) -> Self {
+        folder.clone_into(&mut self.folder);
+        self.env("GIT_WORK_TREE", folder)
+    }
+
+    /// Uses a private index, which is empty or a copy of `original`. Also returns its path.
+    pub(crate) fn with_index(&self, original: Option<&Path>) -> Result<(Self, PathBuf), GitError> {
+        let folder = scratch_folder()?;
+        let index = folder.path().join("index");
+        if let Some(original) = original {
+            copy_with_time(original, &index).map_err(at(original))?;
+        }
+        let mut git = self.clone().env("GIT_INDEX_FILE", &index);
+        git.scratch.push(Arc::new(folder));
+        Ok((git, index))
+    }
+
+    /// Reads files that need a blocked filter as they are, instead of failing.
+    ///
+    /// The result must never be committed or checked out: the filter may encrypt.
+    pub(crate) fn skipping_blocked_filters(self) -> Self {
+        let names = self.blocked_filters.clone();
+        names.iter().fold(self, |git, name| git.set(format!("filter.{name}.required"), "false"))
+    }
+
+    /// Returns the filter of each of these paths that has one.
+    pub(crate) fn filters_of<'a>(
+        &self,
+        paths: impl IntoIterator<Item = &'a PathBuf>,
+    ) -> Result<Vec<(PathBuf, String)>, GitError> {
+        let list = self.feed(&["check-attr", "-z", "--stdin", "filter"], &joined(paths))?;
+        let fields: Vec<_> = list.split(|byte| *byte == 0).collect();
+        let filter = |fields: &[&[u8]]| match fields {
+            [path, _, name] if !matches!(*name, b"unspecified" | b"unset" | b"set") => {
+                Some((OsStr::from_bytes(path).into(), String::from_utf8_lossy(name).into_owned()))
+            }
+            _ => None,
+        };
+        Ok(fields.chunks(3).filter_map(filter).collect())
+    }
+
+    pub(crate) fn blocked_filters(&self) -> &BTreeSet<String> {
+        &self.blocked_filters
+    }
+
+    /// Runs a command that prints paths, each followed by a zero byte.
+    pub(crate) fn paths(&self, arguments: &[&str]) -> Result<BTreeSet<PathBuf>, GitError> {
+        Ok(records(&self.run(arguments)?).map(|name| OsStr::from_bytes(name).into()).collect())
+    }
+
+    /// Returns the files of a tree or a commit.
+    pub(crate) fn tree(&self, tree: &str) -> Result<Entries, GitError> {
+        Ok(entries(&self.run(&["ls-tree", "-r", "-z", "--full-tree", tree])?, 2))
+    }
+
+    /// Returns the files of the index.
+    pub(crate) fn index(&self) -> Result<Entries, GitError> {
+        Ok(entries(&self.run(&["ls-files", "-z", "--stage"])?, 1))
+    }
+
+    /// Returns the paths at which the index has other repositories.
+    pub(crate) fn gitlinks(&self) -> Result<BTreeSet<PathBuf>, GitError> {
+        let links = self.index()?.into_iter().filter(|(_, entry)| entry.is_gitlink());
+        Ok(links.map(|(path, _)| path).collect())
+    }
+
+    /// Runs `git add` with these options on the whole work tree.
+    ///
+    /// `git add` would run `git status` in each submodule, with the submodule's own config, so
+    /// submodules are updated separately.
+    pub(crate) fn add_all(&self, options: &[&str]) -> Result<(), GitError> {
+        let links = self.gitlinks()?;
+        let is_folder = |link: &&PathBuf| self.folder.join(link).is_dir();
+        let links: Vec<_> = links.iter().filter(is_folder).collect();
+        let mut pathspecs = b".\0".to_vec();
+        for link in &links {
+            pathspecs.extend([b":(exclude,literal)", link.as_os_str().as_bytes(), b"\0"].concat());
+        }
+        let add = [&["add"], options, &["--pathspec-from-file=-", "--pathspec-file-nul"]].concat();
+        let said = self.ask(&add, &pathspecs, u64::MAX)?;
+        // With this option, 1 means that unreadable files were skipped.
+        if said.code != Some(0) && !(said.code == Some(1) && options.contains(&"--ignore-errors")) {
+            return Err(self.failure("add", said.errors));
+        }
+        if !links.is_empty() {
+            self.feed(&["update-index", "-z", "--remove", "--stdin"], &joined(links))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the trimmed output of a command that has to succeed.
+    pub(crate) fn text(&self, arguments: &[&str]) -> Result<String, GitError> {
+        Ok(String::from_utf8_lossy(&self.run(arguments)?).trim_end().to_owned())
     }
 
     /// Returns what git prints; it has to succeed.
@@ -141,8 +329,18 @@ impl Git {
         if said.code == Some(0) {
             return Ok(said.output);
         }
-        let command = arguments.first().copied().unwrap_or_default().to_owned();
-        Err(GitError::Failed { command, said: said.errors })
+        Err(self.failure(arguments.first().copied().unwrap_or_default(), said.errors))
+    }
+
+    fn failure(&self, command: &str, said: String) -> GitError {
+        let is_named = |name: &&String| {
+            said.contains(&format!("clean filter '{name}' failed"))
+                || said.contains(&format!("smudge filter {name} failed"))
+        };
+        match self.blocked_filters.iter().find(is_named) {
+            Some(name) => GitError::Filter(name.clone()),
+            None => GitError::Failed { command: command.to_owned(), said },
+        }
     }
 
     /// Returns the one line that git prints; `None` if it fails, which is how it says no.
@@ -159,6 +357,16 @@ impl Git {
         input: &[u8],
         bytes_max: u64,
     ) -> Result<Said, GitError> {
+        static IS_SUPPORTED: AtomicBool = AtomicBool::new(false);
+        if !IS_SUPPORTED.load(Ordering::Relaxed) {
+            let version = Self::unconfined(Path::new("/")).start(&["version"], &[], u64::MAX)?;
+            check_version(String::from_utf8_lossy(&version.output).trim())?;
+            IS_SUPPORTED.store(true, Ordering::Relaxed);
+        }
+        self.start(arguments, input, bytes_max)
+    }
+
+    fn start(&self, arguments: &[&str], input: &[u8], bytes_max: u64) -> Result<Said, GitError> {
         let child = self.command(arguments).spawn().map_err(|error| {
             // A folder that is gone looks the same.
             let is_missing = error.kind() == ErrorKind::NotFound && self.folder.is_dir();
@@ -174,11 +382,23 @@ impl Git {
     fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new("git");
         command.current_dir(&self.folder).arg("--no-pager");
-        for setting in SETTINGS.into_iter().chain(self.settings.iter().map(String::as_str)) {
+        for setting in SETTINGS {
             command.args(["-c", setting]);
         }
         for name in NOT_PASSED_ON {
             command.env_remove(name);
+        }
+        // Unlike `-c`, these variables allow any character in a name.
+        command.env("GIT_CONFIG_COUNT", self.settings.len().to_string());
+        for (number, (name, value)) in self.settings.iter().enumerate() {
+            command.env(format!("GIT_CONFIG_KEY_{number}"), name);
+            command.env(format!("GIT_CONFIG_VALUE_{number}"), value);
+        }
+        // A relative entry of `PATH` would find programs in the repository.
+        if let Some(path) = std::env::var_os("PATH") {
+            let absolute = std::env::split_paths(&path).filter(|folder| folder.is_absolute());
+            let path = std::env::join_paths(absolute).ok().filter(|path| !path.is_empty());
+            command.env("PATH", path.unwrap_or_else(|| "/usr/bin:/bin".into()));
         }
         let own = self.environment.iter().map(|(name, value)| (name, value));
         command.envs(ENVIRONMENT).envs(own).args(arguments).process_group(0);
@@ -207,7 +427,79 @@ pub(crate) fn quoted(path: &Path) -> String {
 }
 
 /// Returns the path that git has printed.
-pub(crate) fn path(mut output: Vec<u8>) -> PathBuf {
+fn path(mut output: Vec<u8>) -> PathBuf {
     output.pop_if(|last| *last == b'\n');
     OsString::from_vec(output).into()
+}
+
+/// Splits output at its zero bytes.
+pub(crate) fn records(output: &[u8]) -> impl Iterator<Item = &[u8]> {
+    output.split(|byte| *byte == 0).filter(|record| !record.is_empty())
+}
+
+/// Encodes paths for `-z --stdin`.
+pub(crate) fn joined<'a>(paths: impl IntoIterator<Item = &'a PathBuf>) -> Vec<u8> {
+    paths.into_iter().flat_map(|path| [path.as_os_str().as_bytes(), b"\0"].concat()).collect()
+}
+
+/// Lists names for a message, and counts those that do not fit; `None` if there are none.
+pub(crate) fn listed(names: impl IntoIterator<Item = impl AsRef<Path>>) -> Option<String> {
+    let printable = |name: &Path| name.to_string_lossy().replace(char::is_control, "?");
+    let mut names = names.into_iter();
+    let shown: Vec<_> = names.by_ref().take(NAMES_MAX).map(|it| printable(it.as_ref())).collect();
+    match names.count() {
+        _ if shown.is_empty() => None,
+        0 => Some(shown.join(", ")),
+        more => Some(format!("{} and {more} more", shown.join(", "))),
+    }
+}
+
+/// Creates a private folder, which is deleted when it is dropped.
+pub(crate) fn scratch_folder() -> Result<TempDir, GitError> {
+    let parent = nexus_rt::lock(&SCRATCH_FOLDER).clone().unwrap_or_else(std::env::temp_dir);
+    fs::create_dir_all(&parent).and_then(|()| tempfile::tempdir_in(&parent)).map_err(at(&parent))
+}
+
+/// Adds the path to an I/O error.
+pub(crate) fn at(path: &Path) -> impl FnOnce(io::Error) -> GitError {
+    let path = path.to_owned();
+    |source| GitError::File { path, source }
+}
+
+/// Parses lines of fields, a tab and a path. The mode is the first field.
+fn entries(list: &[u8], id_field: usize) -> Entries {
+    let entry = |record: &[u8]| {
+        let mut parts = record.splitn(2, |byte| *byte == b'\t');
+        let fields: Vec<_> = str::from_utf8(parts.next()?).ok()?.split(' ').collect();
+        let (mode, id) = ((*fields.first()?).to_owned(), (*fields.get(id_field)?).to_owned());
+        Some((OsStr::from_bytes(parts.next()?).into(), Entry { mode, id }))
+    };
+    records(list).filter_map(entry).collect()
+}
+
+/// Checks the output of `git version`.
+fn check_version(output: &str) -> Result<(), GitError> {
+    let version = output.strip_prefix("git version ").unwrap_or_default();
+    let mut numbers = version.split(['.', ' ']).map(|number| number.parse::<u32>().ok());
+    match numbers.next().flatten().zip(numbers.next().flatten()) {
+        Some(version) if version >= VERSION_MIN => Ok(()),
+        Some(_) => Err(GitError::TooOld(output.to_owned())),
+        // Without its developer tools, macOS has a `git` that only offers to install them.
+        None => Err(GitError::Missing),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn old_git_is_refused_with_the_minimum_version() {
+        for version in ["2.32.0", "2.39.5 (Apple Git-154)", "2.47.1.windows.1", "3.0.0"] {
+            check_version(&format!("git version {version}")).unwrap();
+        }
+        let error = check_version("git version 2.9.5").unwrap_err().to_string();
+        assert_eq!(error, "git version 2.9.5 is too old: install git 2.32 or newer");
+        assert!(matches!(check_version(""), Err(GitError::Missing)));
+    }
 }

@@ -14,7 +14,9 @@
 
 mod advance;
 mod arrival;
+mod flags;
 mod fresh;
+mod left_behind;
 mod parcel;
 mod place;
 mod repository;
@@ -23,6 +25,7 @@ mod session;
 mod shadow;
 mod snapshot;
 mod state;
+mod swap;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -104,6 +107,12 @@ pub struct Placed {
     pub file: PathBuf,
     /// Where that is kept which was here of the session, if it had gone another way.
     pub set_aside: Option<PathBuf>,
+    /// Changes to the folder that its user should know of, and where replaced content is kept.
+    #[serde(default)]
+    pub notes: Vec<String>,
+    /// What stayed on the old machine.
+    #[serde(default)]
+    pub left_out: Vec<String>,
 }
 
 /// Why a session could not be handed over; then nothing has changed.
@@ -187,6 +196,12 @@ pub enum HandoverError {
         /// What is wrong with it, and what to do.
         why: String,
     },
+    /// git cannot pack the session's folder.
+    #[error(
+        "the session's files cannot be packed, so it is not moved (in a partial clone, fetch the \
+         missing objects first)"
+    )]
+    Unpackable(#[source] GitError),
     /// git did not do what it had to.
     #[error(transparent)]
     Git(#[from] GitError),
@@ -213,7 +228,7 @@ pub fn offer(homes: &Homes, folder: &Path) -> Result<Offer, HandoverError> {
         found => found?,
     };
     Ok(Offer {
-        root: repository.as_ref().map_or(folder, |repository| &repository.root).to_owned(),
+        root: repository.as_ref().map_or(folder, |repository| &repository.checkout.root).to_owned(),
         home: place::real(&homes.user),
         is_repository: repository.is_some(),
         commits: repository.as_ref().map_or(Ok(Vec::new()), Repository::commits)?,
@@ -240,12 +255,12 @@ pub fn known_commits(folder: &Path, commits: &[String]) -> Vec<String> {
 
 /// Writes a session and the files of its folder into a new parcel, which only its owner can read.
 ///
-/// `known` are commits that the other machine has; their history is left out. If git cannot pack
-/// the folder, the session goes alone, and [`Manifest::left_out`] says why.
+/// `known` are commits that the other machine has; their history is left out. If the folder is
+/// no project, such as the home, the session goes alone, and [`Manifest::left_out`] says why.
 ///
 /// # Errors
 ///
-/// If there is no such session, or a file cannot be read or written.
+/// If there is no such session, git fails, or a file cannot be read or written.
 pub fn pack(
     sessions: &Sessions,
     agent: AgentKind,
@@ -328,6 +343,27 @@ pub fn place(
     aside: &Path,
 ) -> Result<Placed, HandoverError> {
     place::place(parcel, homes, folder, aside)
+}
+
+/// Returns the folder whose files [`place()`] would change; `None` if the session comes alone.
+///
+/// # Errors
+///
+/// If the archive is damaged.
+pub fn target_folder(
+    parcel: &Path,
+    homes: &Homes,
+    folder: Option<&Path>,
+) -> Result<Option<PathBuf>, HandoverError> {
+    let manifest = parcel::manifest(parcel)?;
+    manifest.has_files().then(|| place::root(&manifest, homes, folder)).transpose()
+}
+
+/// Returns whether `folder` is in the work tree `root`, and not in another checkout inside it.
+#[must_use]
+pub fn is_in_work_tree(folder: &Path, root: &Path) -> bool {
+    let is_nested = |top: PathBuf| top != root && top.starts_with(root);
+    place::real(folder).starts_with(root) && !crate::git::top_folder(folder).is_some_and(is_nested)
 }
 
 /// Makes a folder that is gone when it is dropped.

@@ -11,7 +11,7 @@
 //! 4. [`runs`]: a message given to one of them, and what comes of it.
 //! 5. [`handover`]: a session and its folder, moved to another machine.
 //! 6. [`changes`]: what has changed in a folder since its last commit; [`worktrees`]: a folder for
-//!    a task.
+//!    a task. Files in a user's folder are deleted only through `preserve`.
 //! 7. [`terminals`]: the programs that have a session open in front of somebody.
 //! 8. [`endpoints`]: other models, which work in Codex.
 //! 9. `drivers`: how each program is spoken to.
@@ -22,10 +22,11 @@ pub mod endpoints;
 mod git;
 pub mod handover;
 pub mod homes;
+mod preserve;
 pub mod programs;
 pub mod runs;
 pub mod sessions;
 pub mod terminals;
 pub mod worktrees;
 
-pub use git::GitError;
+pub use git::{GitError, set_git_scratch_folder};

@@ -3,14 +3,14 @@
 //! The repository's own files and branches stay as they are: nothing is merged into them, and
 //! nothing is pushed. Every step can be taken again after a crash.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::git::{Git, GitError};
+use crate::git::{Checkout, Entry, Git, GitError, IGNORED, at, listed};
+use crate::preserve::{self, SetAside};
 
 /// What stands for bytes that are no UTF-8.
 const UNREADABLE: char = char::REPLACEMENT_CHARACTER;
-/// The mode of an entry that only names a commit of another repository.
-const GITLINK: &str = "160000";
 
 /// The worktree of a task.
 #[derive(Debug, Clone)]
@@ -21,6 +21,8 @@ pub struct Worktree {
     pub branch: String,
     /// The date of its commits, seconds since 1970.
     pub now: u64,
+    /// The folder that receives files which are in no commit when the worktree is removed.
+    pub aside: PathBuf,
 }
 
 /// The result of a task on which another one builds.
@@ -43,18 +45,18 @@ pub struct Left {
     pub diff: Option<String>,
     /// Folders that are repositories of their own: neither the branch nor the diff has their files.
     pub nested: Vec<String>,
+    /// Sentences on content that is not on the branch, and where it is kept.
+    pub notes: Vec<String>,
 }
 
 /// Returns the repository in which a folder is; `None` if it is in none that has a commit.
 ///
 /// # Errors
-/// If git cannot be run.
+/// If git cannot be run, or refuses the repository.
 pub fn repository(folder: &Path) -> Result<Option<PathBuf>, GitError> {
-    let git = Git::new(folder);
-    if !folder.is_dir() || !has(&git, "HEAD")? {
-        return Ok(None);
-    }
-    Ok(git.line(&["rev-parse", "--show-toplevel"])?.map(PathBuf::from))
+    let found = if folder.is_dir() { Checkout::find(folder)? } else { None };
+    let Some(checkout) = found else { return Ok(None) };
+    Ok(has(&checkout.git, "HEAD")?.then_some(checkout.root))
 }
 
 impl Worktree {
@@ -68,26 +70,58 @@ impl Worktree {
         repository: &Path,
         earlier: &[Groundwork],
     ) -> Result<Vec<String>, GitError> {
-        let (main, path) = (Git::new(repository), self.folder.to_string_lossy());
-        let was_made = has(&main, &self.base())? && has(&main, &self.branch)?;
-        if !self.is_there() {
-            if !was_made && !has(&main, &self.branch)? {
-                main.run(&["branch", &self.branch])?;
-            }
-            // With force, git forgets one at this place whose folder was deleted.
-            main.run(&["worktree", "add", "--force", &path, &self.branch])?;
+        let main = Checkout::find(repository)?
+            .ok_or_else(|| refused(repository, "it is no repository any more: offer another"))?;
+        let has_base = has(&main.git, &self.base())?;
+        if self.is_there() && has_base && self.open()?.index_file().exists() {
+            return Ok(Vec::new());
         }
+        let was_made = has_base && has(&main.git, &self.branch)?;
+        if !has(&main.git, &self.branch)? {
+            main.git.run(&["branch", &self.branch])?;
+        }
+        if !self.is_there() {
+            main.add_worktree(&self.folder, &self.branch)?;
+        }
+        let checkout = self.open()?;
+        self.reset(&checkout)?;
         let mut missing = Vec::new();
         if !was_made {
             for result in earlier {
-                if !self.build_on(result)? {
-                    self.git().run(&["reset", "--hard"])?;
+                if !self.build_on(&checkout, result)? {
+                    // No agent has worked here since the reset: this discards only the conflict.
+                    checkout.git.run(&["reset", "-q", "--hard"])?;
                     missing.push(result.name.clone());
                 }
             }
-            self.git().run(&["update-ref", &self.base(), "HEAD"])?;
+            checkout.git.run(&["update-ref", &self.base(), "HEAD"])?;
         }
         Ok(missing)
+    }
+
+    /// Returns sentences that tell an agent which files lack their content in this worktree.
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn gaps(&self) -> Result<Vec<String>, GitError> {
+        let git = self.open()?.git;
+        let is_pointer = |path: &PathBuf| {
+            let path = self.folder.join(path);
+            path.symlink_metadata().is_ok_and(|file| file.is_file() && file.len() < 1024)
+                && fs::read(path).is_ok_and(|bytes| bytes.starts_with(b"version https://git-lfs"))
+        };
+        let filtered = git.filters_of(git.index()?.keys())?.into_iter();
+        let large = filtered.filter(|(_, filter)| filter == "lfs").map(|(path, _)| path);
+        let pointers = listed(large.filter(is_pointer)).map(|names| {
+            format!("These files are Git LFS pointers (`git lfs pull` gets the content): {names}.")
+        });
+        let is_empty = |path: &PathBuf| !self.folder.join(path).join(".git").exists();
+        let empty = listed(git.gitlinks()?.into_iter().filter(is_empty)).map(|names| {
+            format!(
+                "These submodules are empty (`git submodule update --init` fills them): {names}."
+            )
+        });
+        Ok(pointers.into_iter().chain(empty).collect())
     }
 
     /// Commits what was changed, and returns all that differs from how it was prepared.
@@ -95,8 +129,17 @@ impl Worktree {
     /// # Errors
     /// If git fails.
     pub fn collect(&self, message: &str, diff_bytes_max: usize) -> Result<Left, GitError> {
-        self.commit(message)?;
-        let (git, base) = (self.git(), self.base());
+        let checkout = self.open()?;
+        let mut notes = Vec::from_iter(self.commit(&checkout, message)?);
+        let (git, base) = (&checkout.git, self.base());
+        notes.extend(listed(git.paths(&IGNORED)?).map(|names| {
+            format!(
+                "Files that git ignores are not included; when the task is finished, they move \
+                 from {} to {}: {names}.",
+                self.folder.display(),
+                SetAside::new(&self.aside).folder().display(),
+            )
+        }));
         let names = git.run(&["diff-tree", "-r", "--name-only", "-z", &base, "HEAD"])?;
         let files =
             String::from_utf8_lossy(&names).split_terminator('\0').map(Into::into).collect();
@@ -106,30 +149,46 @@ impl Worktree {
             let is_whole = diff.len() <= diff_bytes_max;
             Ok::<_, GitError>(is_whole.then(|| String::from_utf8_lossy(&diff).into_owned()))
         };
-        let diff = match diff_of(git)? {
+        let diff = match diff_of(git.clone())? {
             // With this setting, git takes files for binary.
             Some(text) if text.contains(UNREADABLE) => {
-                diff_of(self.git().set("diff.default.binary=true"))?
+                diff_of(git.clone().set("diff.default.binary", "true"))?
                     .map(|binary| readable(&text, &binary))
             }
             whole => whole,
         };
         let is_good = |diff: &String| diff.len() <= diff_bytes_max && !diff.contains(UNREADABLE);
-        Ok(Left { files, diff: diff.filter(is_good), nested: self.nested()? })
+        Ok(Left { files, diff: diff.filter(is_good), nested: self.nested(git)?, notes })
     }
 
-    /// Removes the folder. What is in it stays on the branch, but for files that git ignores. One
-    /// that is a repository of its own, as a moved agent brings it along, is left as it is.
+    /// Commits what is left, sets aside all files that the branch lacks, and removes the folder.
+    /// Returns sentences on what is kept where. A folder that is a repository of its own, as a
+    /// moved agent brings it along, is left as it is.
     ///
     /// # Errors
-    /// If git fails, as it does where the folder holds another repository.
-    pub fn remove(&self) -> Result<(), GitError> {
+    /// If git fails, or the folder is locked or holds another repository. Then it stays.
+    pub fn remove(&self) -> Result<Vec<String>, GitError> {
         // A linked worktree has a file there.
-        if self.folder.join(".git").is_dir() {
-            return Ok(());
+        let link = self.folder.join(".git");
+        if link.is_dir() {
+            return Ok(Vec::new());
         }
-        self.commit("What was left when the task ended")?;
-        self.git().run(&["worktree", "remove", &self.folder.to_string_lossy()]).map(drop)
+        let checkout = self.open()?;
+        if checkout.own == checkout.common || checkout.own.join("locked").exists() {
+            return Err(refused(&self.folder, "it is locked or not linked: remove it by hand"));
+        }
+        let mut notes = Vec::new();
+        // Without an index, the files are incomplete: a checkout or a removal was interrupted.
+        if checkout.index_file().exists() {
+            notes.extend(self.commit(&checkout, "What was left when the task ended")?);
+        }
+        if !self.nested(&checkout.git)?.is_empty() || checkout.own.join("modules").exists() {
+            return Err(refused(&self.folder, "it holds another repository: remove it by hand"));
+        }
+        notes.extend(self.clear(&checkout)?);
+        fs::remove_file(&link).and_then(|()| fs::remove_dir(&self.folder)).map_err(at(&link))?;
+        fs::remove_dir_all(&checkout.own).map_err(at(&checkout.own))?;
+        Ok(notes)
     }
 
     /// Returns the commit from which the agent began.
@@ -137,7 +196,7 @@ impl Worktree {
     /// # Errors
     /// If git cannot be run.
     pub fn beginning(&self) -> Result<Option<String>, GitError> {
-        self.git().line(&["rev-parse", "--verify", &self.base()])
+        self.open()?.git.line(&["rev-parse", "--verify", &self.base()])
     }
 
     /// Takes the folder as it has come from another machine, where it began at this commit.
@@ -145,15 +204,31 @@ impl Worktree {
     /// # Errors
     /// If it lacks that commit.
     pub fn adopt(&self, beginning: &str) -> Result<(), GitError> {
-        self.git().run(&["update-ref", &self.base(), beginning]).map(drop)
+        self.open()?.git.run(&["update-ref", &self.base(), beginning]).map(drop)
     }
 
-    fn nested(&self) -> Result<Vec<String>, GitError> {
-        let index = self.git().run(&["ls-files", "--stage", "-z"])?;
-        let index = String::from_utf8_lossy(&index);
-        let links = index.split('\0').filter(|entry| entry.starts_with(GITLINK));
-        let names = links.filter_map(|entry| Some(entry.split_once('\t')?.1.to_owned()));
-        Ok(names.filter(|name| self.folder.join(name).join(".git").exists()).collect())
+    fn nested(&self, git: &Git) -> Result<Vec<String>, GitError> {
+        let links = git.gitlinks()?.into_iter();
+        let filled = links.filter(|name| self.folder.join(name).join(".git").exists());
+        Ok(filled.map(|name| name.display().to_string()).collect())
+    }
+
+    /// Empties the folder, and returns a sentence on the files that were set aside.
+    fn clear(&self, checkout: &Checkout) -> Result<Option<String>, GitError> {
+        let (index, mut aside) = (checkout.index_file(), SetAside::new(&self.aside));
+        if index.exists() {
+            fs::remove_file(&index).map_err(at(&index))?;
+        }
+        preserve::clear(checkout, &self.folder, Some("HEAD"), &mut aside)?;
+        Ok(aside.used().map(|to| format!("Files that no commit has are in {}.", to.display())))
+    }
+
+    /// Checks the branch out. Files that were in the folder before are set aside.
+    fn reset(&self, checkout: &Checkout) -> Result<(), GitError> {
+        if let Some(note) = self.clear(checkout)? {
+            tracing::warn!("{} is checked out again. {note}", self.folder.display());
+        }
+        checkout.git.run(&["reset", "-q", "--hard"]).map(drop)
     }
 
     fn is_there(&self) -> bool {
@@ -165,21 +240,22 @@ impl Worktree {
         format!("refs/nexus/base/{}", self.branch)
     }
 
-    fn git(&self) -> Git {
+    fn open(&self) -> Result<Checkout, GitError> {
+        let real = self.folder.canonicalize().map_err(at(&self.folder))?;
+        // An agent can delete `.git`, or point it to a repository that it must not change.
+        let found = Checkout::find(&real)?.filter(|it| it.root == real && it.owns_git_dir());
+        let why = "its .git is missing or belongs to another folder: run `git worktree repair`";
+        let mut checkout = found.ok_or_else(|| refused(&self.folder, why))?;
         let date = format!("{} +0000", self.now);
-        // If the worktree is none any more, a repository around it must not take its place.
-        let git = Git::new(&self.folder)
-            .env("GIT_CEILING_DIRECTORIES", self.folder.parent().unwrap_or(&self.folder));
-        git.env("GIT_AUTHOR_DATE", &date)
-            .env("GIT_COMMITTER_DATE", date)
-            .set("commit.gpgSign=false")
+        checkout.git = checkout.git.env("GIT_AUTHOR_DATE", &date).env("GIT_COMMITTER_DATE", date);
+        Ok(checkout)
     }
 
     /// Adds an earlier result, and returns whether it is there now.
-    fn build_on(&self, result: &Groundwork) -> Result<bool, GitError> {
-        let git = self.git();
+    fn build_on(&self, checkout: &Checkout, result: &Groundwork) -> Result<bool, GitError> {
+        let git = &checkout.git;
         if let Some(branch) = &result.branch
-            && has(&git, branch)?
+            && has(git, branch)?
         {
             return Ok(git.line(&["merge", "--ff", "--no-edit", branch])?.is_some());
         }
@@ -192,28 +268,45 @@ impl Worktree {
         if git.feed(&["apply", "--3way"], diff.as_bytes()).is_err() {
             return Ok(false);
         }
-        self.commit(&result.name).map(|()| true)
+        self.commit(checkout, &result.name).map(|_| true)
     }
 
-    /// Commits the folder to the task's branch, whatever the agent has checked out.
-    fn commit(&self, message: &str) -> Result<(), GitError> {
-        let (git, own) = (self.git(), format!("refs/heads/{}", self.branch));
+    /// Commits the folder to the task's branch, whatever the agent has checked out. Returns a
+    /// sentence on staged content that the commit does not have.
+    fn commit(&self, checkout: &Checkout, message: &str) -> Result<Option<String>, GitError> {
+        let (git, own) = (&checkout.git, format!("refs/heads/{}", self.branch));
         let has_strayed = git.line(&["symbolic-ref", "--quiet", "HEAD"])?.as_ref() != Some(&own);
         if has_strayed {
             git.run(&["update-ref", "--no-deref", "HEAD", "HEAD"])?;
         }
-        git.run(&["add", "--all"])?;
-        if git.line(&["diff", "--cached", "--quiet"])?.is_none() {
-            git.feed(&["commit", "--quiet", "--file=-"], message.as_bytes())?;
+        let (head, before) = (git.tree("HEAD")?, git.index()?);
+        // With a private index, nobody can add a submodule while `git add` runs.
+        let private = git.with_index(Some(&checkout.index_file()))?.0;
+        let staged = private.line(&["write-tree"])?;
+        private.add_all(&["--all"])?;
+        let after = private.index()?;
+        let is_lost = |(path, entry): (&PathBuf, &Entry)| {
+            ![head.get(path), after.get(path)].contains(&Some(entry))
+        };
+        let mut note = None;
+        if let Some(tree) = staged.filter(|_| before.iter().any(is_lost)) {
+            let commit = git.text(&["commit-tree", &tree, "-p", "HEAD", "-m", "Staged files"])?;
+            let kept = preserve::keep_commit(git, &commit)?;
+            note = Some(format!("Staged versions that were edited again are kept as {kept}."));
+        }
+        git.run(&["read-tree", "--reset", &private.text(&["write-tree"])?])?;
+        git.ask(&["update-index", "-q", "--refresh"], &[], u64::MAX)?;
+        if private.line(&["diff-index", "--cached", "--quiet", "HEAD", "--"])?.is_none() {
+            private.feed(&["commit", "--quiet", "--file=-"], message.as_bytes())?;
         }
         if has_strayed {
-            if has(&git, &own)? {
+            if has(git, &own)? {
                 // What only the branch has stays in its history.
                 git.run(&["merge", "--strategy=ours", "--no-ff", "--no-edit", &own])?;
             }
-            git.run(&["checkout", "-B", &self.branch])?;
+            git.run(&["checkout", "-q", "-B", &self.branch])?;
         }
-        Ok(())
+        Ok(note)
     }
 }
 
@@ -225,27 +318,36 @@ fn readable(text: &str, binary: &str) -> String {
     chosen.collect::<Vec<_>>().join(NEXT)
 }
 
+fn refused(folder: &Path, why: &str) -> GitError {
+    GitError::Refused { folder: folder.to_owned(), why: why.to_owned() }
+}
+
 fn has(git: &Git, revision: &str) -> Result<bool, GitError> {
     Ok(git.line(&["rev-parse", "--verify", "--quiet", revision])?.is_some())
 }
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use super::*;
+
+    impl Worktree {
+        fn git(&self) -> Git {
+            Git::unconfined(&self.folder)
+        }
+    }
 
     #[test]
     fn a_task_builds_on_others_and_leaves_the_repository_alone() {
         let root = tempfile::tempdir().unwrap();
-        let (shop, git) = (root.path().join("shop"), Git::new(root.path()));
+        let (shop, git) = (root.path().join("shop"), Git::unconfined(root.path()));
         git.run(&["init", "shop"]).unwrap();
         assert_eq!(repository(&shop).unwrap(), None);
-        Git::new(&shop).run(&["commit", "--allow-empty", "-m", "first"]).unwrap();
+        Git::unconfined(&shop).run(&["commit", "--allow-empty", "-m", "first"]).unwrap();
         let tree = |name: &str| Worktree {
             folder: root.path().join(name).join("shop"),
             branch: format!("nexus/{name}"),
             now: 1_800_000_000,
+            aside: root.path().join("aside"),
         };
         let first = tree("1");
         first.prepare(&shop, &[]).unwrap();
@@ -279,9 +381,13 @@ mod tests {
     #[test]
     fn a_repository_in_the_place_of_a_worktree_is_left_as_it_is() {
         let root = tempfile::tempdir().unwrap();
-        let tree =
-            Worktree { folder: root.path().join("shop"), branch: "task".into(), now: 1 << 30 };
-        Git::new(root.path()).run(&["init", "--initial-branch=mine", "shop"]).unwrap();
+        let tree = Worktree {
+            folder: root.path().join("shop"),
+            branch: "task".into(),
+            now: 1 << 30,
+            aside: root.path().join("aside"),
+        };
+        Git::unconfined(root.path()).run(&["init", "--initial-branch=mine", "shop"]).unwrap();
         tree.git().run(&["commit", "--allow-empty", "-m", "first"]).unwrap();
         fs::write(tree.folder.join("draft"), "not for a commit").unwrap();
         tree.remove().unwrap();
@@ -293,13 +399,17 @@ mod tests {
     fn nothing_is_lost_whatever_an_agent_does_with_git() {
         let root = tempfile::tempdir().unwrap();
         let shop = root.path().join("shop");
-        let main = Git::new(&shop);
-        Git::new(root.path()).run(&["init", "shop"]).unwrap();
+        let main = Git::unconfined(&shop);
+        Git::unconfined(root.path()).run(&["init", "shop"]).unwrap();
         main.run(&["commit", "--allow-empty", "-m", "first"]).unwrap();
         main.run(&["branch", "theirs"]).unwrap();
         let begun = |name: &str| {
-            let tree =
-                Worktree { folder: root.path().join(name), branch: name.into(), now: 1 << 30 };
+            let tree = Worktree {
+                folder: root.path().join(name),
+                branch: name.into(),
+                now: 1 << 30,
+                aside: root.path().join("aside"),
+            };
             tree.prepare(&shop, &[]).unwrap();
             tree
         };

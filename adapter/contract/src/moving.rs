@@ -68,6 +68,9 @@ pub struct Moved {
     /// Where that machine keeps what it had of the session before, if that had gone another way.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub set_aside: Option<String>,
+    /// Changes to the target folder, such as its branch, and where replaced content is kept.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
     /// Why the agent does not go on, though it was at work.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,

@@ -82,6 +82,7 @@ pub(crate) async fn run(args: MoveArgs, out: &mut Out) -> Result<Exit, Failure> 
         out.line(&format!("as it was at {}: nothing later had been copied", local_text(as_of)));
     }
     moved.left_out.iter().for_each(|what| out.warning(&format!("left behind: {what}")));
+    moved.notes.iter().for_each(|note| out.warning(&format!("on {}: {note}", moved.device)));
     if let Some(folder) = &moved.set_aside {
         out.note(&format!("what {} had of it before is kept in {folder}", moved.device));
     }

@@ -32,6 +32,7 @@ mod rights;
 mod shadows;
 mod steps;
 mod stream;
+mod task_authors;
 mod terminals;
 pub(super) mod tool;
 mod twins;
@@ -120,6 +121,8 @@ pub(crate) struct Agents {
     arrivals: Arrivals,
     /// Copies of sessions on other machines.
     copies: Copies,
+    /// The authors of the tasks for which runs were started.
+    pub(super) task_authors: task_authors::TaskAuthors,
     /// Held while one is sent.
     copying: tokio::sync::Mutex<()>,
 }
@@ -189,6 +192,7 @@ impl Agents {
             parcels,
             arrivals: Arrivals::open(&data.join("coding")),
             copies: Copies::open(data.join("coding/copies")),
+            task_authors: task_authors::TaskAuthors::default(),
             copying: tokio::sync::Mutex::default(),
         });
         agents.sessions.restore_folders(agents.arrivals.placed());
@@ -256,6 +260,7 @@ impl Agents {
     }
 
     fn note(&self, entry: AuditEntry, from: String, on: String) {
+        let entry = if from == on { self.task_authors.attribute(entry) } else { entry };
         self.audit.note(AuditEntry { from, on, ..entry }, self.clock.wall_millis());
     }
 

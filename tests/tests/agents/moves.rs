@@ -270,3 +270,26 @@ async fn sees(node: &Node, other: &str) {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_is_refused_while_another_agent_works_in_the_target_folder() {
+    let team = Team::found().await;
+    git(
+        team.sofa_home.path(),
+        &["clone", "-q", team.desk_home.path().join("kiln").to_str().unwrap()],
+    );
+    git(&team.there(), &["checkout", "-qb", "hotfix"]);
+    let order = json!({"agent": "claude", "text": "wait", "workspace": team.there()});
+    team.sofa.http().post("/api/coding/send", &order).await.unwrap();
+    last_says(&team.sofa, "Look").await;
+    let refused = team.desk.nexus(&["move", "5f0c", "--to", "sofa"]).await;
+    assert!(refused.stderr.contains("another agent"), "{refused}");
+    assert_eq!(git(&team.there(), &["branch", "--show-current"]), "hotfix\n");
+    std::fs::write(team.sofa_home.go(), "").unwrap();
+    let moved = wait::until("the move", LIMIT, async || {
+        let ended = team.desk.nexus(&["move", "5f0c", "--to", "sofa"]).await;
+        if ended.status.success() { Ok(ended) } else { Err(format!("{ended}")) }
+    });
+    let moved = moved.await;
+    assert!(moved.stderr.contains("from branch hotfix to branch main"), "{moved}");
+}

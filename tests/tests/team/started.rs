@@ -62,6 +62,9 @@ async fn a_machine_starts_as_many_as_it_offers_and_goes_on_after_a_restart() {
     is_in(&node, "1", "ready").await;
     anna(&node, &["task", "confirm", "1"]).await;
     is_in(&node, "1", "review").await;
+    let audit = node.http().get("/api/coding/audit").await.unwrap();
+    let sent = audit["entries"].as_array().unwrap().iter().find(|it| it["action"] == "send");
+    assert!(text(&sent.unwrap()["by"]).ends_with(":one"), "{audit}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,32 +1,48 @@
-//! A repository that is brought to the state of a parcel, if nothing of its own is lost.
+//! Brings an existing repository to the state of an archive without losing any of its content.
+//!
+//! Only paths that differ are touched. A failure restores the files, the index and the branch.
 
 use std::collections::BTreeSet;
-use std::ffi::OsStr;
-use std::fs;
-use std::os::unix::ffi::OsStrExt as _;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use super::fresh::{changes, unbundle};
+use super::flags::Flags;
+use super::fresh::unbundle;
 use super::repository::Repository;
 use super::shadow::Shadow;
 use super::snapshot::Snapshot;
 use super::state::{BUNDLE, NEW, Stage, State, bundle};
+use super::swap::{Swap, is_file, obstacle};
 use super::{HandoverError, Manifest, at};
-use crate::git::GitError;
+use crate::git::{Entries, GitError, copy_with_time, joined, listed};
+use crate::preserve::{SetAside, keep_commit};
 
-/// What is to be done to a repository, after everything was checked.
+/// The message of entries in the reflog.
+const REASON: &str = "nexus move";
+
+/// A checked plan for a repository.
 #[derive(Debug)]
 pub(super) struct Advance {
     repository: Repository,
-    /// The files of its last commit.
-    before: String,
-    /// Its uncommitted changes, if they are an older state of what comes.
-    older: Option<Snapshot>,
+    shadow: Shadow,
+    /// The index file when the plan was made.
+    index: Option<Vec<u8>>,
+    /// A commit with the uncommitted changes, if they are an earlier state of the incoming ones.
+    older: Option<String>,
     branch: Option<String>,
     /// Where that branch was; none if it is new.
     was: Option<String>,
     commit: Option<String>,
     files: Snapshot,
+    flags: Flags,
+    /// The paths whose present files are replaced or deleted.
+    outgoing: BTreeSet<PathBuf>,
+    /// Files of the incoming commit, which git converts as in a checkout.
+    committed: BTreeSet<PathBuf>,
+    /// Files with uncommitted changes, which are written byte for byte.
+    changed: BTreeSet<PathBuf>,
+    /// Files that stay outside a sparse checkout.
+    absent: BTreeSet<PathBuf>,
 }
 
 impl Advance {
@@ -38,9 +54,9 @@ impl Advance {
         parcel: &Path,
         scratch: &Path,
     ) -> Result<Option<Self>, HandoverError> {
-        let root = repository.root.clone();
-        let refuse = |why: String| Err(HandoverError::Folder { folder: root.clone(), why });
-        let shadow = Shadow::new(scratch, &root, Some(&repository))?;
+        let checkout = &repository.checkout;
+        let index = fs::read(checkout.index_file()).ok();
+        let shadow = Shadow::new(&checkout.root, Some(&repository))?;
         let here = Snapshot::take(&shadow, Some(&repository), NEW, &mut Vec::new())?;
         let here = here.unwrap_or_default();
         let is_there = repository.commit == manifest.commit && repository.branch == manifest.branch;
@@ -48,115 +64,250 @@ impl Advance {
             return Ok(None);
         }
         if let Some(what) = repository.going_on() {
-            return refuse(format!("has a {what} going on: finish or abort it"));
+            return refuse(&repository, format!("has a {what} going on: finish or abort it"));
+        }
+        if !checkout.git.run(&["ls-files", "--unmerged"])?.is_empty() {
+            return refuse(&repository, "has unresolved conflicts: resolve them");
         }
         let before = shadow.base(&repository)?;
         let stage = Stage { commit: repository.commit.clone(), files: here.clone() };
         let older = if here.work == before && here.index == before {
             None
         } else if state.earlier.contains(&stage) {
-            // Kept until the next `git gc`, also to bring them back if something fails.
             let folder = scratch.join("older");
             fs::create_dir(&folder).map_err(at(&folder))?;
             let known: Vec<_> = repository.commit.iter().cloned().collect();
-            bundle(&shadow, Some(&repository), &here, &known, &folder)?;
-            unbundle(&repository.git, &folder.join(BUNDLE))?;
-            Some(here.clone())
+            let older = bundle(&shadow, Some(&repository), &here, &known, &folder)?;
+            unbundle(&checkout.git, &folder.join(BUNDLE))?;
+            Some(older)
         } else {
-            return refuse("has uncommitted changes of its own: commit or stash them".to_owned());
+            return refuse(&repository, "has uncommitted changes of its own: commit or stash them");
         };
         if let Some(why) = stranger(&repository, manifest, parcel)? {
-            return refuse(why.to_owned());
+            return refuse(&repository, why);
         }
-        let branch = manifest.branch.clone();
-        let mut was = None;
-        if let (Some(branch), Some(commit)) = (&branch, &manifest.commit) {
-            let name = format!("refs/heads/{branch}");
-            repository.git.run(&["check-ref-format", &name])?;
-            was = repository.git.line(&["rev-parse", "-q", "--verify", &name])?;
-            let is_behind =
-                |was: &String| repository.git.line(&["merge-base", "--is-ancestor", was, commit]);
-            if was.as_ref().map(is_behind).transpose()?.is_some_and(|behind| behind.is_none()) {
-                return refuse(format!(
-                    "has commits on the branch {branch} that the parcel lacks: bring them together \
-                     on one machine first"
-                ));
+        let mut advance = Self {
+            was: check_branch(&repository, manifest)?,
+            flags: Flags::read(&checkout.git)?,
+            branch: manifest.branch.clone(),
+            commit: manifest.commit.clone(),
+            files: state.files.clone(),
+            outgoing: BTreeSet::new(),
+            committed: BTreeSet::new(),
+            changed: BTreeSet::new(),
+            absent: BTreeSet::new(),
+            repository,
+            shadow,
+            index,
+            older,
+        };
+        advance.plan(&here.work)?;
+        Ok(Some(advance))
+    }
+
+    /// Finds the paths to change, and checks that no local content is in their way.
+    fn plan(&mut self, present: &str) -> Result<(), HandoverError> {
+        let checkout = &self.repository.checkout;
+        let (root, git) = (&checkout.root, &self.shadow.git);
+        let (old, new) = (git.tree(present)?, git.tree(&self.files.work)?);
+        let commit = self.commit.as_ref().map_or(Ok(Entries::new()), |commit| git.tree(commit))?;
+        let differing = old.iter().filter(|(path, entry)| new.get(*path) != Some(entry));
+        let differing = differing.filter(|(_, entry)| !entry.is_gitlink());
+        self.outgoing = differing.map(|(path, _)| path.clone()).collect();
+        if let Some(names) = listed(self.flags.edited(checkout)?.intersection(&self.outgoing)) {
+            let why = format!(
+                "has local edits in {names} (marked assume-unchanged or skip-worktree), which the \
+                 move would overwrite: save and revert them"
+            );
+            return refuse(&self.repository, why);
+        }
+        for (path, entry) in new.iter().filter(|(path, entry)| old.get(*path) != Some(entry)) {
+            let is_committed = commit.get(path) == Some(entry);
+            if entry.is_gitlink() && root.join(path).is_dir() {
+                continue;
             }
-        }
-        // Both are written: first the commit, then the changes.
-        let after = manifest.commit.iter().chain([&state.files.work]);
-        for after in after {
-            if let Some(name) = in_the_way(&shadow, &here.work, after)? {
-                return refuse(format!(
+            if is_committed && self.flags.skipped.contains(path) && !is_file(root, path) {
+                self.absent.insert(path.clone());
+                continue;
+            }
+            if let Some(name) = obstacle(root, path, &|file| self.outgoing.contains(file)) {
+                let why = format!(
                     "has {}, which git ignores, where another file would go: move it away",
                     name.display()
-                ));
+                );
+                return refuse(&self.repository, why);
             }
+            if is_committed { &mut self.committed } else { &mut self.changed }.insert(path.clone());
         }
-        let (commit, files) = (manifest.commit.clone(), state.files.clone());
-        Ok(Some(Self { repository, before, older, branch, was, commit, files }))
-    }
-
-    /// Does it; if that fails, the repository is brought back to where it was.
-    pub(super) fn finish(&self) -> Result<(), HandoverError> {
-        self.go().inspect_err(|_| {
-            if let Err(error) = self.back() {
-                let folder = self.repository.root.display();
-                tracing::warn!(%folder, %error, "repository could not be brought back");
-            }
-        })
-    }
-
-    fn go(&self) -> Result<(), HandoverError> {
-        let git = &self.repository.git;
-        if let Some(older) = &self.older {
-            self.clean(&older.work)?;
-        }
-        let checkout = ["checkout", "-q", "--no-overwrite-ignore"].into_iter();
-        let to: &[&str] = match (&self.branch, &self.commit) {
-            (Some(branch), Some(commit)) => &["-B", branch, commit, "--"],
-            (None, Some(commit)) => &["--detach", commit, "--"],
-            (_, None) => &[],
-        };
-        if !to.is_empty() {
-            git.run(&checkout.chain(to.iter().copied()).collect::<Vec<_>>())?;
-        }
-        let repository = Repository::find(&self.repository.root)?;
-        repository.map_or(Ok(()), |repository| changes(&repository, &self.files))
-    }
-
-    /// Brings back the files of the last commit, where now there can be others.
-    ///
-    /// git only takes away files that it knows of, so these are told first.
-    fn clean(&self, now: &str) -> Result<(), GitError> {
-        self.repository.git.run(&["read-tree", "--reset", now])?;
-        self.repository.git.run(&["read-tree", "--reset", "-u", &self.before]).map(|_| ())
-    }
-
-    /// Takes back what was done.
-    fn back(&self) -> Result<(), HandoverError> {
-        let git = &self.repository.git;
-        for now in self.commit.iter().chain([&self.files.work]) {
-            self.clean(now)?;
-        }
-        match (&self.repository.branch, &self.repository.commit) {
-            (Some(branch), _) => {
-                git.run(&["symbolic-ref", "HEAD", &format!("refs/heads/{branch}")])?;
-            }
-            (None, Some(commit)) => drop(git.run(&["update-ref", "--no-deref", "HEAD", commit])?),
-            (None, None) => {}
-        }
-        if let Some(older) = &self.older {
-            changes(&self.repository, older)?;
-        }
-        let Some(branch) = &self.branch else { return Ok(()) };
-        let name = format!("refs/heads/{branch}");
-        match &self.was {
-            Some(was) => git.run(&["update-ref", &name, was])?,
-            None => git.run(&["update-ref", "-d", &name])?,
-        };
         Ok(())
     }
+
+    /// Carries the plan out, and returns what the folder's user should know.
+    pub(super) fn finish(&self, aside: &mut SetAside) -> Result<Vec<String>, HandoverError> {
+        let checkout = &self.repository.checkout;
+        let mut swap = Swap::new(&checkout.root)?;
+        let hidden = swap.folder().display().to_string();
+        let mut notes = match self.apply(&mut swap) {
+            Ok(notes) => notes,
+            Err(error) => {
+                let kept = match swap.undo(checkout, &self.files.work, aside) {
+                    Ok(()) => aside.used().map(|folder| folder.display().to_string()),
+                    Err(_) => Some(format!("{hidden} or {}", aside.folder().display())),
+                };
+                let Some(kept) = kept else { return Err(error) };
+                let why = format!("was not updated ({error}), and some of its files are in {kept}");
+                return refuse(&self.repository, why);
+            }
+        };
+        let proof = self.older.as_ref().or(self.repository.commit.as_ref());
+        if let Err(error) = swap.finish(checkout, proof.map(String::as_str), aside) {
+            notes.push(format!("replaced files are kept in {hidden}: {error}"));
+        }
+        notes.extend(aside.used().map(|folder| {
+            format!("replaced files that no commit has are kept in {}", folder.display())
+        }));
+        // This only saves time later; it fails if there are changes.
+        checkout.git.ask(&["update-index", "-q", "--refresh"], &[], u64::MAX).ok();
+        Ok(notes)
+    }
+
+    fn apply(&self, swap: &mut Swap) -> Result<Vec<String>, HandoverError> {
+        let checkout = &self.repository.checkout;
+        for (git, paths) in [(&checkout.git, &self.committed), (&self.shadow.git, &self.changed)] {
+            let git = git.with_index(None)?.0.in_work_tree(&swap.staging());
+            let git = git.set("core.sparseCheckout", "false").set("index.sparse", "false");
+            git.run(&["read-tree", &self.files.work])?;
+            git.feed(&["checkout-index", "-z", "--stdin"], &joined(paths))?;
+        }
+        // git's own lock keeps other git commands out until the new index is in place.
+        let (index, lock) = (checkout.index_file(), checkout.own.join("index.lock"));
+        File::create_new(&lock).map_err(at(&lock))?;
+        let mut locked = || {
+            if fs::read(&index).ok() != self.index {
+                return refuse(&self.repository, "was changed during the move: try again");
+            }
+            self.write_index(&lock)?;
+            let notes = self.keep_history()?;
+            self.outgoing.iter().try_for_each(|path| swap.remove(path))?;
+            self.committed.union(&self.changed).try_for_each(|path| swap.add(path))?;
+            let switched = self.switch().map_err(HandoverError::from);
+            let done = switched.and_then(|()| fs::rename(&lock, &index).map_err(at(&index)));
+            done.inspect_err(|_| self.switch_back()).map(|()| notes)
+        };
+        locked().inspect_err(|_| drop(fs::remove_file(&lock)))
+    }
+
+    /// Writes the incoming index, with the flags of the present one.
+    fn write_index(&self, to: &Path) -> Result<(), HandoverError> {
+        let checkout = &self.repository.checkout;
+        let (git, file) = checkout.git.with_index(Some(&checkout.index_file()))?;
+        let git = git.skipping_blocked_filters();
+        git.run(&["read-tree", "--reset", &self.files.index])?;
+        let tracked: BTreeSet<_> = git.index()?.into_keys().collect();
+        let written = &self.committed | &self.changed;
+        for (flag, paths) in [
+            // git would overlook an incoming change in a flagged file.
+            ("--assume-unchanged", &self.flags.assumed - &self.changed),
+            ("--skip-worktree", self.absent.clone()),
+            ("--no-skip-worktree", &self.flags.skipped & &written),
+            ("--no-assume-unchanged", &self.flags.assumed & &self.changed),
+        ] {
+            let paths = joined(paths.intersection(&tracked));
+            if !paths.is_empty() {
+                git.feed(&["update-index", flag, "-z", "--stdin"], &paths)?;
+            }
+        }
+        copy_with_time(&file, to).map(drop).map_err(at(to))
+    }
+
+    /// Gives a reference to commits and changes that would have none, and says what changes.
+    fn keep_history(&self) -> Result<Vec<String>, GitError> {
+        let Repository { checkout, commit, branch } = &self.repository;
+        let mut notes = Vec::new();
+        if *branch != self.branch && self.commit.is_some() {
+            let name = |branch: &Option<String>| {
+                branch.as_ref().map_or("a detached HEAD".to_owned(), |it| format!("branch {it}"))
+            };
+            notes.push(format!(
+                "the folder switched from {} to {}",
+                name(branch),
+                name(&self.branch)
+            ));
+        }
+        if let (None, Some(head), Some(incoming)) = (branch, commit, &self.commit) {
+            let only_here = ["rev-list", "-1", head, "--not", incoming, "--glob=refs/*", "--"];
+            if !checkout.git.run(&only_here)?.is_empty() {
+                let kept = keep_commit(&checkout.git, head)?;
+                notes.push(format!("the commits of its detached HEAD are kept as {kept}"));
+            }
+        }
+        if let Some(older) = &self.older {
+            let kept = keep_commit(&checkout.git, older)?;
+            notes.push(format!("its uncommitted files from before the move are kept as {kept}"));
+        }
+        Ok(notes)
+    }
+
+    /// Points the branch and HEAD to the incoming commit.
+    fn switch(&self) -> Result<(), GitError> {
+        let git = &self.repository.checkout.git;
+        let Some(commit) = &self.commit else { return Ok(()) };
+        let Some(branch) = &self.branch else {
+            return git.run(&["update-ref", "-m", REASON, "--no-deref", "HEAD", commit]).map(drop);
+        };
+        let (name, was) = (format!("refs/heads/{branch}"), self.was.as_deref().unwrap_or_default());
+        git.run(&["update-ref", "-m", REASON, &name, commit, was])?;
+        git.run(&["symbolic-ref", "-m", REASON, "HEAD", &name]).map(drop)
+    }
+
+    /// Undoes [`Self::switch`]. A step fails, and changes nothing, where that was not done.
+    fn switch_back(&self) {
+        let git = &self.repository.checkout.git;
+        let Some(commit) = &self.commit else { return };
+        match (&self.repository.branch, &self.repository.commit) {
+            (Some(old), _) => {
+                drop(git.run(&["symbolic-ref", "HEAD", &format!("refs/heads/{old}")]));
+            }
+            (None, Some(old)) => drop(git.run(&["update-ref", "--no-deref", "HEAD", old, commit])),
+            (None, None) => {}
+        }
+        if let Some(name) = self.branch.as_ref().map(|branch| format!("refs/heads/{branch}")) {
+            match &self.was {
+                Some(was) => drop(git.run(&["update-ref", &name, was, commit])),
+                None => drop(git.run(&["update-ref", "-d", &name, commit])),
+            }
+        }
+    }
+}
+
+fn refuse<T>(repository: &Repository, why: impl Into<String>) -> Result<T, HandoverError> {
+    Err(HandoverError::Folder { folder: repository.checkout.root.clone(), why: why.into() })
+}
+
+/// Checks that the incoming branch can be fast-forwarded, and returns its present commit.
+fn check_branch(
+    repository: &Repository,
+    manifest: &Manifest,
+) -> Result<Option<String>, HandoverError> {
+    let (Some(branch), Some(commit)) = (&manifest.branch, &manifest.commit) else {
+        return Ok(None);
+    };
+    let (git, name) = (&repository.checkout.git, format!("refs/heads/{branch}"));
+    git.run(&["check-ref-format", &name])?;
+    let Some(was) = git.line(&["rev-parse", "-q", "--verify", &name])? else { return Ok(None) };
+    if git.line(&["merge-base", "--is-ancestor", &was, commit])?.is_none() {
+        let why = format!(
+            "has commits on the branch {branch} that the parcel lacks: bring them together on one \
+             machine first"
+        );
+        return refuse(repository, why);
+    }
+    if let Some(other) = repository.checkout.other_worktree_on(branch)? {
+        let other = other.display();
+        let why = format!("has the branch {branch} checked out in {other}: switch that worktree");
+        return refuse(repository, why);
+    }
+    Ok(Some(was))
 }
 
 /// Reads the objects of the parcel, and returns why they do not fit to the repository.
@@ -165,7 +316,7 @@ fn stranger(
     manifest: &Manifest,
     bundle: &Path,
 ) -> Result<Option<&'static str>, HandoverError> {
-    match unbundle(&repository.git, bundle) {
+    match unbundle(&repository.checkout.git, bundle) {
         Err(GitError::Failed { said, .. }) if said.contains("prerequisite") => {
             return Ok(Some(
                 "lacks commits on which the parcel builds: pack the session again without known \
@@ -175,36 +326,11 @@ fn stranger(
         read => read?,
     }
     let is_related = match (&repository.commit, &manifest.commit) {
-        (Some(here), Some(commit)) => repository.git.line(&["merge-base", here, commit])?.is_some(),
+        (Some(here), Some(commit)) => {
+            repository.checkout.git.line(&["merge-base", here, commit])?.is_some()
+        }
         // Without commits, it has no other history.
         (here, _) => here.is_none(),
     };
     Ok((!is_related).then_some("is a repository with another history: move it away"))
-}
-
-/// Returns what would be lost if the files became these: git writes over what it ignores.
-fn in_the_way(shadow: &Shadow, before: &str, after: &str) -> Result<Option<PathBuf>, GitError> {
-    let list = |only: &str| {
-        let list = ["diff-tree", "-r", "-z", "--name-only", only, before, after];
-        let list = shadow.git.run(&list)?;
-        let names = list.split(|byte| *byte == 0).filter(|name| !name.is_empty());
-        Ok(names.map(|name| OsStr::from_bytes(name).into()).collect::<BTreeSet<PathBuf>>())
-    };
-    let gone = list("--diff-filter=D")?;
-    let is_there = |path: &Path| shadow.root.join(path).symlink_metadata().ok();
-    Ok(list("--diff-filter=A")?.iter().find_map(|new| {
-        let there = new.ancestors().find(|path| is_there(path).is_some())?;
-        let is_way = there != new && is_there(there).is_some_and(|metadata| metadata.is_dir());
-        (!is_way).then(|| stays(&shadow.root, there, &gone)).flatten()
-    }))
-}
-
-/// Returns a file at or below a path that git does not take away.
-fn stays(root: &Path, path: &Path, gone: &BTreeSet<PathBuf>) -> Option<PathBuf> {
-    let there = root.join(path);
-    if !there.symlink_metadata().is_ok_and(|metadata| metadata.is_dir()) {
-        return (!gone.contains(path)).then(|| path.to_owned());
-    }
-    let entries = fs::read_dir(there).into_iter().flatten().flatten();
-    entries.map(|entry| path.join(entry.file_name())).find_map(|path| stays(root, &path, gone))
 }

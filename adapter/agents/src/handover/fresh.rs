@@ -49,7 +49,7 @@ impl Fresh {
         if state.is_repository {
             repository(manifest, state, &folder, bundle)?;
         } else {
-            let shadow = Shadow::new(fresh.scratch.path(), &folder, None)?;
+            let shadow = Shadow::new(&folder, None)?;
             unbundle(&shadow.git, bundle)?;
             shadow.git.run(&["read-tree", "-m", "-u", &state.files.work])?;
         }
@@ -85,7 +85,7 @@ fn repository(
         let shallow = folder.join(".git/shallow");
         fs::write(&shallow, state.shallow.join("\n") + "\n").map_err(at(&shallow))?;
     }
-    let git = Git::new(folder);
+    let git = Git::unconfined(folder);
     unbundle(&git, bundle)?;
     for (name, value) in &state.settings {
         git.run(&["config", name, value])?;
@@ -96,11 +96,11 @@ fn repository(
         git.run(&["config", &format!("remote.{name}.fetch"), &branches])?;
     }
     head(&git, manifest)?;
-    if manifest.commit.is_some() {
-        git.run(&["reset", "-q", "--hard"])?;
-    }
     let repository = repository_at(folder)?
         .ok_or_else(|| HandoverError::Damaged("what it has of a repository is none".to_owned()))?;
+    if manifest.commit.is_some() {
+        repository.checkout.git.run(&["reset", "-q", "--hard"])?;
+    }
     changes(&repository, &state.files)
 }
 
@@ -119,13 +119,12 @@ fn head(git: &Git, manifest: &Manifest) -> Result<(), GitError> {
 }
 
 /// Brings the uncommitted changes into a repository whose files are as in its last commit.
-pub(super) fn changes(repository: &Repository, files: &Snapshot) -> Result<(), HandoverError> {
-    let scratch = scratch(&repository.own)?;
-    let shadow = Shadow::new(scratch.path(), &repository.root, Some(repository))?;
+fn changes(repository: &Repository, files: &Snapshot) -> Result<(), HandoverError> {
+    let shadow = Shadow::new(&repository.checkout.root, Some(repository))?;
     let before = shadow.base(repository)?;
     shadow.git.run(&["read-tree", "-m", "-u", &before, &files.work])?;
-    repository.git.run(&["read-tree", "--reset", &files.index])?;
+    repository.checkout.git.run(&["read-tree", "--reset", &files.index])?;
     // It says no if there are changes.
-    repository.git.ask(&["update-index", "-q", "--refresh"], &[], u64::MAX)?;
+    repository.checkout.git.ask(&["update-index", "-q", "--refresh"], &[], u64::MAX)?;
     Ok(())
 }

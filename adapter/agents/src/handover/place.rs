@@ -14,6 +14,7 @@ use super::state::{BUNDLE, PLAIN, State};
 use super::{HandoverError, Manifest, Placed, at, parcel, scratch};
 use crate::git::GitError;
 use crate::homes::Homes;
+use crate::preserve::SetAside;
 use crate::sessions::files::is_id;
 
 /// What is to be done with the folder.
@@ -34,11 +35,7 @@ pub(super) fn place(
     aside: &Path,
 ) -> Result<Placed, HandoverError> {
     let manifest = parcel::manifest(parcel)?;
-    let root = folder.map_or_else(
-        || Ok(destination(&manifest.root, &manifest.home, &homes.user)),
-        |folder| std::path::absolute(folder).map_err(at(folder)),
-    )?;
-    let root = real(&root);
+    let root = root(&manifest, homes, folder)?;
     let below = manifest.folder.strip_prefix(&manifest.root).unwrap_or(Path::new(""));
     if !is_id(&manifest.session) || !is_plain(below) || !root.is_absolute() {
         return Err(HandoverError::Damaged("its session or folder has no sound name".to_owned()));
@@ -62,15 +59,20 @@ pub(super) fn place(
     };
     // Until here, nothing has changed. What can still fail comes first.
     files.make_folders()?;
-    let set_aside = (!went_on.is_empty()).then(|| aside.to_owned());
-    if let Some(aside) = &set_aside {
-        keep(&went_on, aside)?;
+    let mut kept = SetAside::new(aside);
+    // Files beside the session, such as those of its subagents, are replaced too.
+    let replaced = files.places.iter().filter(|(name, place)| {
+        *place != files.main.1 && !went_on.contains(place) && would_lose(place, &ready(name))
+    });
+    for (file, number) in went_on.iter().chain(replaced.map(|(_, place)| place)).zip(1..) {
+        let name = format!("{number}-{}", file.file_name().unwrap_or_default().display());
+        kept.copy(file, Path::new(&name))?;
     }
-    match step {
-        Step::Done => {}
-        Step::Fresh(fresh) => fresh.finish(&root)?,
-        Step::Advance(advance) => advance.finish()?,
-    }
+    let notes = match step {
+        Step::Done => Vec::new(),
+        Step::Fresh(fresh) => fresh.finish(&root).map(|()| Vec::new())?,
+        Step::Advance(advance) => advance.finish(&mut SetAside::new(&aside.join("files")))?,
+    };
     if let (Some(state), Some(repository)) = (&manifest.state, repository_at(&root)?) {
         state.remember(&repository, &manifest)?;
     }
@@ -83,19 +85,27 @@ pub(super) fn place(
     for file in superfluous {
         fs::remove_file(&file).map_err(at(&file))?;
     }
-    let (agent, session) = (manifest.agent, manifest.session);
-    Ok(Placed { agent, session, folder, root, file: files.main.1, set_aside })
+    let Manifest { agent, session, left_out, .. } = manifest;
+    let (file, set_aside) = (files.main.1, kept.used());
+    Ok(Placed { agent, session, folder, root, file, set_aside, notes, left_out })
 }
 
-/// Copies files into a folder, numbered, since they may have one name.
-fn keep(files: &[PathBuf], aside: &Path) -> Result<(), HandoverError> {
-    fs::create_dir_all(aside).map_err(at(aside))?;
-    for (file, number) in files.iter().zip(1..) {
-        let kept =
-            aside.join(format!("{number}-{}", file.file_name().unwrap_or_default().display()));
-        fs::copy(file, &kept).and_then(|_| fs::File::open(&kept)?.sync_all()).map_err(at(&kept))?;
-    }
-    Ok(())
+/// Returns the folder into which the files go.
+pub(super) fn root(
+    manifest: &Manifest,
+    homes: &Homes,
+    folder: Option<&Path>,
+) -> Result<PathBuf, HandoverError> {
+    Ok(real(&match folder {
+        Some(folder) => std::path::absolute(folder).map_err(at(folder))?,
+        None => destination(&manifest.root, &manifest.home, &homes.user),
+    }))
+}
+
+/// Returns whether the file `old` exists and has content that `new` does not begin with.
+fn would_lose(old: &Path, new: &Path) -> bool {
+    let is_prefix = || Some(fs::read(new).ok()?.starts_with(&fs::read(old).ok()?));
+    old.is_file() && is_prefix() != Some(true)
 }
 
 /// Returns where a folder of another machine belongs on this one.
@@ -111,7 +121,7 @@ pub(super) fn destination(root: &Path, home: &Path, here: &Path) -> PathBuf {
 pub(super) fn repository_at(folder: &Path) -> Result<Option<Repository>, GitError> {
     // Without a folder to run in, git could not even say that there is no repository.
     let Ok(folder) = folder.canonicalize() else { return Ok(None) };
-    Ok(Repository::find(&folder)?.filter(|found| found.root == folder))
+    Ok(Repository::find(&folder)?.filter(|found| found.checkout.root == folder))
 }
 
 /// Looks at the folder, and makes ready what it needs.
@@ -138,7 +148,7 @@ fn step(
             Ok(advance.map_or(Step::Done, |advance| Step::Advance(Box::new(advance))))
         }
         None if !state.is_repository => {
-            let shadow = Shadow::new(scratch, root, None)?;
+            let shadow = Shadow::new(root, None)?;
             let here = Snapshot::take(&shadow, None, PLAIN, &mut Vec::new())?;
             let is_same = here.is_some_and(|here| here.work == state.files.work);
             is_same.then_some(Step::Done).ok_or_else(|| refuse("has other files: move them away"))

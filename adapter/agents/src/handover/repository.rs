@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use crate::git::{Git, GitError, path};
+use crate::git::{Checkout, GitError};
 
 /// How many commits are offered: two machines that work on the same rarely differ by more.
 const OFFERED_MAX: &str = "--max-count=200";
@@ -18,49 +18,37 @@ const GOING_ON: [(&str, &str); 6] = [
     ("BISECT_LOG", "bisection"),
 ];
 /// Settings that decide how files look on the disk.
-const OF_FILES: &str =
-    r"^core\.(filemode|ignorecase|symlinks|precomposeunicode|excludesfile|autocrlf|eol)$";
+const OF_FILES: [&str; 7] = [
+    "core.filemode",
+    "core.ignorecase",
+    "core.symlinks",
+    "core.precomposeunicode",
+    "core.excludesfile",
+    "core.autocrlf",
+    "core.eol",
+];
 /// Those of them that decide about the ends of lines.
 pub(super) const LINE_ENDS: [&str; 2] = ["core.autocrlf", "core.eol"];
 
 /// A repository with its files.
 #[derive(Debug)]
 pub(super) struct Repository {
-    /// The top of its files.
-    pub(super) root: PathBuf,
-    /// Its own git directory; that of a linked work tree has little more than an index.
-    pub(super) own: PathBuf,
-    /// The git directory with the objects.
-    pub(super) common: PathBuf,
+    pub(super) checkout: Checkout,
     pub(super) commit: Option<String>,
     /// None if the commit was checked out by itself.
     pub(super) branch: Option<String>,
-    pub(super) git: Git,
 }
 
 impl Repository {
     /// Returns the one to which a folder belongs; `None` if there is none.
     pub(super) fn find(folder: &Path) -> Result<Option<Self>, GitError> {
-        let git = Git::new(folder);
-        let root = git.ask(&["rev-parse", "--show-toplevel"], &[], u64::MAX)?;
-        if root.code != Some(0) {
-            if root.errors.contains("not a git repository") {
-                return Ok(None);
-            }
-            return Err(GitError::Failed { command: "rev-parse".to_owned(), said: root.errors });
-        }
-        let root = path(root.output);
-        let git = Git::new(&root);
-        let own = path(git.run(&["rev-parse", "--absolute-git-dir"])?);
-        let common = root.join(path(git.run(&["rev-parse", "--git-common-dir"])?));
+        let Some(checkout) = Checkout::find(folder)? else { return Ok(None) };
+        let git = &checkout.git;
         let branch = git.line(&["symbolic-ref", "-q", "HEAD"])?;
         Ok(Some(Self {
             commit: git.line(&["rev-parse", "-q", "--verify", "HEAD^{commit}"])?,
             branch: branch.and_then(|name| Some(name.strip_prefix("refs/heads/")?.to_owned())),
-            root,
-            own,
-            common,
-            git,
+            checkout,
         }))
     }
 
@@ -69,7 +57,7 @@ impl Repository {
         if self.commit.is_none() {
             return Ok(Vec::new());
         }
-        Ok(lines(&self.git.run(&["rev-list", OFFERED_MAX, "HEAD"])?))
+        Ok(lines(&self.checkout.git.run(&["rev-list", OFFERED_MAX, "HEAD"])?))
     }
 
     /// Returns those of the commits that it has with all that came before them.
@@ -77,6 +65,7 @@ impl Repository {
         let ask: String =
             commits.iter().filter(|id| is_id(id)).map(|id| format!("{id}\n")).collect();
         let there = self
+            .checkout
             .git
             .feed(&["cat-file", "--batch-check=%(objecttype) %(objectname)"], ask.as_bytes())?;
         let there = lines(&there);
@@ -87,53 +76,46 @@ impl Repository {
         }
         // Some may be left from what was deleted since, and lack what was before them.
         let wanted = there.join("\n") + "\n--not\n--all\n";
-        let lost = lines(&self.git.feed(&["rev-list", "--stdin"], wanted.as_bytes())?);
+        let lost = lines(&self.checkout.git.feed(&["rev-list", "--stdin"], wanted.as_bytes())?);
         there.retain(|id| !lost.iter().any(|lost| lost == id));
         Ok(there.into_iter().map(str::to_owned).collect())
     }
 
     /// Returns what goes on in it, such as a merge.
     pub(super) fn going_on(&self) -> Option<&'static str> {
-        GOING_ON.into_iter().find(|(file, _)| self.own.join(file).exists()).map(|(_, what)| what)
+        GOING_ON
+            .into_iter()
+            .find(|(file, _)| self.checkout.own.join(file).exists())
+            .map(|(_, what)| what)
     }
 
     /// Returns whether its commits are made with SHA-256.
-    pub(super) fn is_sha256(&self) -> Result<bool, GitError> {
-        let format = self.git.line(&["config", "--get", "extensions.objectFormat"])?;
-        Ok(format.as_deref() == Some("sha256"))
+    pub(super) fn is_sha256(&self) -> bool {
+        self.checkout.config.get("extensions.objectformat") == Some("sha256")
     }
 
     /// Returns the settings that decide how files look on the disk.
-    pub(super) fn settings(&self) -> Result<BTreeMap<String, String>, GitError> {
-        self.values(OF_FILES)
+    pub(super) fn settings(&self) -> BTreeMap<String, String> {
+        let value = |name: &str| Some((name.to_owned(), self.checkout.config.get(name)?.into()));
+        OF_FILES.into_iter().filter_map(value).collect()
     }
 
     /// Returns the addresses of other copies, without what only their user should know.
-    pub(super) fn remotes(&self) -> Result<BTreeMap<String, String>, GitError> {
-        let urls = self.values(r"^remote\..*\.url$")?;
-        let name = |key: &str| Some(key.strip_prefix("remote.")?.strip_suffix(".url")?.to_owned());
-        Ok(urls.iter().filter_map(|(key, url)| Some((name(key)?, without_secrets(url)))).collect())
+    pub(super) fn remotes(&self) -> BTreeMap<String, String> {
+        let urls = self.checkout.config.each("remote", "url");
+        urls.map(|(name, url)| (name.to_owned(), without_secrets(url))).collect()
     }
 
     /// Returns how the ends of lines are written, where that is set.
-    pub(super) fn line_ends(&self) -> Result<BTreeMap<String, String>, GitError> {
-        let mut settings = self.settings()?;
+    pub(super) fn line_ends(&self) -> BTreeMap<String, String> {
+        let mut settings = self.settings();
         settings.retain(|name, _| LINE_ENDS.contains(&name.as_str()));
-        Ok(settings)
+        settings
     }
 
     /// Returns the commits before which its history was cut off.
     pub(super) fn shallow(&self) -> Vec<String> {
-        lines(&fs::read(self.common.join("shallow")).unwrap_or_default())
-    }
-
-    fn values(&self, names: &str) -> Result<BTreeMap<String, String>, GitError> {
-        let said = self.git.ask(&["config", "-z", "--get-regexp", names], &[], u64::MAX)?;
-        let text = String::from_utf8_lossy(&said.output);
-        // A setting without a value is true.
-        let pairs =
-            text.split_terminator('\0').map(|pair| pair.split_once('\n').unwrap_or((pair, "true")));
-        Ok(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+        lines(&fs::read(self.checkout.common.join("shallow")).unwrap_or_default())
     }
 }
 

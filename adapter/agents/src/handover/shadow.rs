@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::repository::Repository;
 use super::snapshot::text;
 use super::{HandoverError, SCRATCH, at};
-use crate::git::{Git, GitError, copy_with_time, quoted};
+use crate::git::{Git, GitError, copy_with_time, quoted, scratch_folder};
 
 /// Wins over every `.gitattributes`.
 const AS_THEY_ARE: &str = "* -text !eol !crlf !filter !ident !working-tree-encoding\n";
@@ -24,44 +24,40 @@ pub(super) struct Shadow {
     /// Runs at the top of the files.
     pub(super) git: Git,
     pub(super) root: PathBuf,
+    _folder: tempfile::TempDir,
 }
 
 impl Shadow {
-    /// Makes one in `scratch` for the files in `root`, with a copy of the repository's index.
-    pub(super) fn new(
-        scratch: &Path,
-        root: &Path,
-        repository: Option<&Repository>,
-    ) -> Result<Self, HandoverError> {
-        let folder = tempfile::Builder::new()
-            .prefix("git-")
-            .tempdir_in(scratch)
-            .map_err(at(scratch))?
-            .keep();
-        init(&folder, repository.map_or(Ok(false), Repository::is_sha256)?)?;
+    /// Makes one for the files in `root`, with a copy of the repository's index.
+    pub(super) fn new(root: &Path, repository: Option<&Repository>) -> Result<Self, HandoverError> {
+        let scratch = scratch_folder()?;
+        let folder = scratch.path();
+        init(folder, repository.is_some_and(Repository::is_sha256))?;
         let own = folder.join(".git");
         let index = folder.join("index");
         let info = own.join("info");
         fs::create_dir_all(&info).map_err(at(&info))?;
         fs::write(info.join("attributes"), AS_THEY_ARE).map_err(at(&info))?;
         let mut ignored = format!("{SCRATCH}*\n").into_bytes();
-        let mut git = Git::new(root)
+        let mut git = Git::unconfined(root)
             .env("GIT_DIR", &own)
             .env("GIT_WORK_TREE", root)
             .env("GIT_INDEX_FILE", &index);
         if let Some(repository) = repository {
-            let objects = format!("{}\n", quoted(&repository.common.join("objects")));
+            let objects = format!("{}\n", quoted(&repository.checkout.common.join("objects")));
             let alternates = own.join("objects/info/alternates");
             fs::write(&alternates, objects).map_err(at(&alternates))?;
-            ignored.extend(fs::read(repository.common.join("info/exclude")).unwrap_or_default());
-            for (name, value) in repository.settings()? {
-                git = git.set(format!("{name}={value}"));
+            ignored.extend(
+                fs::read(repository.checkout.common.join("info/exclude")).unwrap_or_default(),
+            );
+            for (name, value) in repository.settings() {
+                git = git.set(name, value);
             }
-            copy(&repository.common.join("shallow"), &own.join("shallow"))?;
+            copy(&repository.checkout.common.join("shallow"), &own.join("shallow"))?;
             copy_index(repository, &index)?;
         }
         fs::write(info.join("exclude"), ignored).map_err(at(&info))?;
-        Ok(Self { git, root: root.to_owned() })
+        Ok(Self { git, root: root.to_owned(), _folder: scratch })
     }
 
     /// Returns the files of the last commit; before the first one, there are none.
@@ -77,7 +73,7 @@ impl Shadow {
 pub(super) fn init(folder: &Path, is_sha256: bool) -> Result<(), HandoverError> {
     let format = is_sha256.then_some("--object-format=sha256");
     let arguments: Vec<_> = ["init", "-q", "--template="].into_iter().chain(format).collect();
-    Git::new(folder).run(&arguments)?;
+    Git::unconfined(folder).run(&arguments)?;
     Ok(())
 }
 
@@ -86,12 +82,17 @@ pub(super) fn init(folder: &Path, is_sha256: bool) -> Result<(), HandoverError> 
 /// git compares a file that was written in the same second as the index with what it should be.
 /// Here it would do so byte for byte, and take files for changed that are not.
 fn copy_index(repository: &Repository, index: &Path) -> Result<(), HandoverError> {
-    if !copy(&repository.own.join("index"), index)? {
+    if !copy(&repository.checkout.own.join("index"), index)? {
         return Ok(());
     }
-    let git = repository.git.clone().env("GIT_INDEX_FILE", index);
+    let git = repository.checkout.git.clone().skipping_blocked_filters();
+    let git = git.env("GIT_INDEX_FILE", index);
     // It says no if files were changed; what else may be wrong comes up at the next step.
-    git.ask(&["update-index", "-q", "--refresh", "--force-write-index"], &[], u64::MAX)?;
+    git.ask(
+        &["update-index", "-q", "--unmerged", "--refresh", "--force-write-index"],
+        &[],
+        u64::MAX,
+    )?;
     let file = File::options().append(true).open(index).map_err(at(index))?;
     let now = file.metadata().and_then(|metadata| metadata.modified()).map_err(at(index))?;
     file.set_modified(now + NEWER).map_err(at(index))

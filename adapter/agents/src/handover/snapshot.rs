@@ -1,6 +1,5 @@
 //! The files of a folder as they are now, committed or not.
 
-use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::OsStrExt as _;
@@ -11,10 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::HandoverError;
 use super::repository::Repository;
 use super::shadow::Shadow;
-use crate::git::GitError;
+use crate::git::{GitError, IGNORED, joined, listed};
 
-/// How many names are listed of what stays behind.
-const NAMES_MAX: usize = 10;
 /// How much of a list of files is read.
 const LIST_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
@@ -49,7 +46,7 @@ impl Snapshot {
             (None, Some(repository)) => shadow.base(repository)?,
             (index, _) => index.unwrap_or_default(),
         };
-        let submodules = links(shadow)?;
+        let submodules = git.gitlinks()?;
         let fits = fits(shadow, limits)?;
         if !fits && repository.is_none() {
             return Ok(None);
@@ -58,34 +55,17 @@ impl Snapshot {
             left_out
                 .push(format!("files that are in no commit yet, because {limits}: commit them"));
         }
-        let said = git.ask(
-            &["add", if fits { "-A" } else { "-u" }, "--ignore-errors", "--", "."],
-            &[],
-            u64::MAX,
-        )?;
-        // With 1 it has passed over some, which are listed below.
-        if !matches!(said.code, Some(0 | 1)) {
-            return Err(GitError::Failed { command: "add".to_owned(), said: said.errors }.into());
-        }
-        let inner: Vec<_> = links(shadow)?.difference(&submodules).cloned().collect();
-        git.feed(&["update-index", "-z", "--force-remove", "--stdin"], &inner.join(&0))?;
+        git.add_all(&[if fits { "-A" } else { "-u" }, "--ignore-errors"])?;
+        let inner = joined(git.gitlinks()?.difference(&submodules));
+        git.feed(&["update-index", "-z", "--force-remove", "--stdin"], &inner)?;
         if fits {
             let missing = ["ls-files", "-z", "--others", "--modified", "--exclude-standard"];
-            let missing = git.run(&missing)?;
-            let missing = missing.split(|byte| *byte == 0).filter(|name| !name.is_empty());
-            let missing: BTreeSet<_> = missing.map(<[u8]>::to_vec).collect();
-            let missing = missing.difference(&submodules);
-            name_some(
-                "repositories of their own, and files that cannot be read",
-                missing,
-                left_out,
-            );
+            left_out.extend(listed(git.paths(&missing)?.difference(&submodules)).map(|names| {
+                format!("repositories of their own, and files that cannot be read: {names}")
+            }));
         }
-        name_some(
-            "submodules, which `git submodule update --init` fetches",
-            submodules.iter(),
-            left_out,
-        );
+        let ignored = git.paths(&IGNORED)?;
+        left_out.extend(listed(ignored).map(|names| format!("files that git ignores: {names}")));
         Ok(Some(Self { work: git.run(&["write-tree"]).map(text)?, index }))
     }
 }
@@ -109,24 +89,6 @@ fn fits(shadow: &Shadow, limits: Limits) -> Result<bool, GitError> {
             let (files, bytes) = (left.files.checked_sub(1), left.bytes.checked_sub(bytes));
             files.zip(bytes).map(|(files, bytes)| left = Limits { files, bytes }).is_some()
         }))
-}
-
-/// Returns where other repositories stand in the index.
-fn links(shadow: &Shadow) -> Result<BTreeSet<Vec<u8>>, GitError> {
-    let list = shadow.git.run(&["ls-files", "-z", "--stage"])?;
-    let links = list.split(|byte| *byte == 0).filter(|line| line.starts_with(b"160000 "));
-    let name = |line: &[u8]| Some(line.splitn(2, |byte| *byte == b'\t').nth(1)?.to_vec());
-    Ok(links.filter_map(name).collect())
-}
-
-fn name_some<'a>(what: &str, names: impl Iterator<Item = &'a Vec<u8>>, left_out: &mut Vec<String>) {
-    let names: Vec<_> = names.map(|name| String::from_utf8_lossy(name)).collect();
-    let shown = names.get(..NAMES_MAX).unwrap_or(&names).join(", ");
-    match names.len().saturating_sub(NAMES_MAX) {
-        _ if names.is_empty() => {}
-        0 => left_out.push(format!("{what}: {shown}")),
-        more => left_out.push(format!("{what}: {shown} and {more} more")),
-    }
 }
 
 /// Returns the one thing that git has printed.

@@ -69,7 +69,7 @@ pub(super) fn pack(
         Ok(None) => return Ok(Some(scratch.join(BUNDLE))),
         Ok(Some(why)) => why,
         Err(HandoverError::Git(GitError::Missing)) => "git is not installed here".to_owned(),
-        Err(HandoverError::Git(error)) => error.to_string(),
+        Err(HandoverError::Git(error)) => return Err(HandoverError::Unpackable(error)),
         Err(error) => return Err(error),
     };
     manifest.left_out = vec![format!("all files of the folder: {why}")];
@@ -87,12 +87,12 @@ fn try_pack(
     };
     let repository = Repository::find(&folder)?;
     let repository = repository.as_ref();
-    let root = repository.map_or(&folder, |repository| &repository.root);
+    let root = repository.map_or(&folder, |repository| &repository.checkout.root);
     let home = manifest.home.canonicalize().unwrap_or_else(|_| manifest.home.clone());
     if home.starts_with(root) {
         return Ok(Some("it is the user's home, or has it inside".to_owned()));
     }
-    let shadow = Shadow::new(scratch, root, repository)?;
+    let shadow = Shadow::new(root, repository)?;
     let limits = if repository.is_some() { NEW } else { PLAIN };
     let mut left_out = Vec::new();
     let Some(snapshot) = Snapshot::take(&shadow, repository, limits, &mut left_out)? else {
@@ -101,12 +101,7 @@ fn try_pack(
     let known = repository.map_or(Ok(Vec::new()), |repository| repository.known(known))?;
     let id = bundle(&shadow, repository, &snapshot, &known, scratch)?;
     if let Some(repository) = repository {
-        left_out.extend(repository.going_on().map(|what| {
-            format!("the {what} that is going on: its files go along as uncommitted changes")
-        }));
-        if repository.common.join("lfs/objects").is_dir() {
-            left_out.push("unchanged files of Git LFS, which `git lfs pull` fetches".to_owned());
-        }
+        left_out.extend(super::left_behind::of(repository)?);
         manifest.branch.clone_from(&repository.branch);
         manifest.commit.clone_from(&repository.commit);
     }
@@ -114,11 +109,11 @@ fn try_pack(
         id,
         files: snapshot,
         is_repository: repository.is_some(),
-        is_sha256: repository.map_or(Ok(false), Repository::is_sha256)?,
+        is_sha256: repository.is_some_and(Repository::is_sha256),
         is_whole: known.is_empty(),
         shallow: repository.map(Repository::shallow).unwrap_or_default(),
-        remotes: repository.map_or(Ok(BTreeMap::new()), Repository::remotes)?,
-        settings: repository.map_or(Ok(BTreeMap::new()), Repository::line_ends)?,
+        remotes: repository.map(Repository::remotes).unwrap_or_default(),
+        settings: repository.map(Repository::line_ends).unwrap_or_default(),
         earlier: repository.map(earlier).unwrap_or_default(),
     });
     manifest.left_out = left_out;
@@ -180,13 +175,13 @@ impl State {
         let mut stages = self.earlier.clone();
         stages.push(Stage { commit: manifest.commit.clone(), files: self.files.clone() });
         stages.drain(..stages.len().saturating_sub(STAGES_MAX));
-        let path = repository.own.join(STAGES);
+        let path = repository.checkout.own.join(STAGES);
         let text = serde_json::to_vec(&stages).map_err(|error| at(&path)(error.into()))?;
         fs::write(&path, text).map_err(at(&path))
     }
 }
 
 fn earlier(repository: &Repository) -> Vec<Stage> {
-    let text = fs::read(repository.own.join(STAGES)).unwrap_or_default();
+    let text = fs::read(repository.checkout.own.join(STAGES)).unwrap_or_default();
     serde_json::from_slice(&text).unwrap_or_default()
 }

@@ -4,9 +4,12 @@
 
 mod any;
 mod changes;
+mod commands;
 mod damaged;
 mod existing;
 mod folders;
+mod no_loss;
 mod rollouts;
 mod sessions;
 mod support;
+mod worktrees;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use nexus_agents::handover::{self, Placed};
 use nexus_agents::sessions::{Abroad, Answer, NewFolder};
 use nexus_contract::agents::AgentKind;
-use nexus_contract::coding::CodingError;
+use nexus_contract::coding::{CodingError, Reason};
 use nexus_domain::NodeId;
 use nexus_domain::command::{Client, Status};
 use serde::{Deserialize, Serialize};
@@ -114,11 +114,14 @@ impl Agents {
         let aside = self.data.join("coding/set-aside");
         let aside = aside.join(self.clock.wall_millis().to_string());
         let sessions = Arc::clone(&self.sessions);
+        // The node's own folder means nothing to whoever names one from elsewhere.
+        let in_home = |folder: String| sessions.homes().user.join(folder.trim_start_matches("~/"));
+        let folder = folder.filter(|folder| !folder.is_empty()).map(in_home);
+        let target = handover::target_folder(&parcel, sessions.homes(), folder.as_deref());
+        if let Some(target) = target.map_err(failed)? {
+            Box::pin(self.check_no_agent_works_in(&target, id)).await?;
+        }
         let place = move || {
-            // The node's own folder means nothing to whoever names one from elsewhere.
-            let in_home =
-                |folder: String| sessions.homes().user.join(folder.trim_start_matches("~/"));
-            let folder = folder.filter(|folder| !folder.is_empty()).map(in_home);
             handover::place(&parcel, sessions.homes(), folder.as_deref(), &aside).map_err(failed)
         };
         let place = async { self.jobs.blocking("put session in place", place).await };
@@ -156,6 +159,35 @@ impl Agents {
         self.sessions.restore_folders(self.arrivals.placed());
         self.mark(agent, &placed.session);
         Ok(placed)
+    }
+
+    /// Refuses a move into a work tree while a session other than `moving` has a turn there.
+    async fn check_no_agent_works_in(&self, root: &Path, moving: &str) -> Result<(), CodingError> {
+        let runs = self.runs.list(usize::MAX).into_iter().filter(|run| run.ended_at.is_none());
+        let mut working: Vec<_> =
+            runs.map(|run| (run.agent, run.session_id, run.workspace)).collect();
+        let claude = self.look(|all, _| all.open()).await?.into_iter();
+        let mut codex = self.runs.shared(AgentKind::Codex).await;
+        codex.extend(self.in_terminals().await?);
+        let codex = codex.into_iter().map(|id| (AgentKind::Codex, id));
+        for (agent, id) in claude.map(|id| (AgentKind::Claude, id)).chain(codex) {
+            if let Ok(origin) = self.origin_of(agent, &id).await
+                && self.is_working(agent, &id).await?
+            {
+                working.push((agent, id, origin.session.workspace));
+            }
+        }
+        let is_in_the_way = |(_, id, folder): &(_, String, String)| {
+            id != moving && handover::is_in_work_tree(Path::new(folder), root)
+        };
+        let Some((agent, id, _)) = working.into_iter().find(is_in_the_way) else { return Ok(()) };
+        let text = format!(
+            "another agent ({agent} {id:.8}) is working in {} on {}: wait for it, stop it, or name \
+             another folder with --folder",
+            root.display(),
+            self.name(),
+        );
+        Err(CodingError::new(Reason::Busy, text))
     }
 }
 

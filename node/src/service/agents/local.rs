@@ -1,10 +1,12 @@
 //! Answers what is asked about the agents of this machine.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use nexus_agents::GitError;
+use nexus_agents::changes::{ChangesError, changes_within};
 use nexus_agents::sessions::{self, Page, Sessions, Visible};
 use nexus_contract::agents::{
     AgentKind, Changes, Hit, Run, RunStatus, Session, SessionStatus, Transcript,
@@ -80,15 +82,7 @@ impl Agents {
             Question::Interrupt { agent, id, close } => {
                 json(&self.stop_turn(asker, agent, id, close).await?)
             }
-            Question::Changes { agent, id } => {
-                self.check_session(asker, Access::Read, agent, &id).await?;
-                let changes = self.changes(agent, &id).await?;
-                // They are those of the whole repository.
-                if !rights.covers(Access::Read, agent, &changes.folder) {
-                    return Err(self.door.beyond(asker, &rights, Access::Read));
-                }
-                json(&changes)
-            }
+            Question::Changes { agent, id } => json(&self.changes(asker, agent, &id).await?),
             Question::Usage { .. } if !rights.has_everywhere(Access::Read) => {
                 Err(self.door.beyond(asker, &rights, Access::Read))
             }
@@ -159,12 +153,31 @@ impl Agents {
     }
 
     /// Returns what has changed in the folder of a session since its last commit.
-    async fn changes(&self, agent: AgentKind, id: &str) -> Result<Changes, CodingError> {
+    async fn changes(
+        &self,
+        asker: Asker<'_>,
+        agent: AgentKind,
+        id: &str,
+    ) -> Result<Changes, CodingError> {
+        let rights = self.check_session(asker, Access::Read, agent, id).await?;
+        let beyond = self.door.beyond(asker, &rights, Access::Read);
         let folder = self.origin_of(agent, id).await?.folder;
         let look = move || {
             let text = "nobody knows the folder of this session";
             let folder = folder.ok_or_else(|| CodingError::new(Reason::Failed, text))?;
-            nexus_agents::changes::changes(&folder).map_err(failed)
+            let is_allowed =
+                |folder: &Path| rights.covers(Access::Read, agent, &folder.to_string_lossy());
+            match changes_within(&folder, is_allowed) {
+                Err(ChangesError::NotAllowed) => Err(beyond),
+                // git quotes files that it cannot parse, and those can be links to any file.
+                Err(ChangesError::Git(GitError::Failed { .. } | GitError::File { .. }))
+                    if !rights.has(Access::Steer) =>
+                {
+                    let text = "git cannot read the repository: run `git status` there to see why";
+                    Err(CodingError::new(Reason::Failed, text))
+                }
+                changes => changes.map_err(failed),
+            }
         };
         self.jobs.blocking("read changes", look).await.map_err(failed).flatten()
     }

@@ -214,7 +214,8 @@ impl Move<'_> {
     async fn place(&self, step: Step) -> Result<Moved, CodingError> {
         let placed: Placed = self.ask(&self.to, step).await?;
         let set_aside = placed.set_aside.map(|folder| folder.display().to_string());
-        Ok(Moved { set_aside, ..self.moved(placed.folder.display().to_string()) })
+        let (notes, left_out) = (placed.notes, placed.left_out);
+        Ok(Moved { set_aside, notes, left_out, ..self.moved(placed.folder.display().to_string()) })
     }
 
     /// Gives the session back, and returns the error with where the session is now.
@@ -296,6 +297,7 @@ impl Move<'_> {
             left_out: Vec::new(),
             as_of: None,
             set_aside: None,
+            notes: Vec::new(),
             trouble: None,
             run: None,
         }

@@ -29,6 +29,10 @@ const PART_BYTES: u64 = 1 << 20;
 const PART_LIMIT: Duration = Duration::from_secs(20);
 /// How long a parcel is kept after the last question about it.
 const KEEP: Duration = Duration::from_secs(120);
+/// Free space that archives must leave for the node's databases.
+const RESERVE_BYTES: u64 = 256 * 1024 * 1024;
+/// An archive is stored, unpacked, read into a repository and checked out.
+const COPIES: u64 = 4;
 
 /// A parcel that can be fetched.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -55,6 +59,7 @@ impl Parcels {
     pub(super) fn new(folder: PathBuf, jobs: Jobs) -> Self {
         // There is none at the first start.
         std::fs::remove_dir_all(&folder).ok();
+        nexus_agents::set_git_scratch_folder(&folder.with_file_name("git"));
         Self { folder, jobs, open: Arc::default() }
     }
 
@@ -70,8 +75,11 @@ impl Parcels {
         let (folder, file) = (self.folder.clone(), self.file(&ticket));
         let packing = move || {
             std::fs::create_dir_all(&folder).map_err(failed)?;
+            check_space(free_bytes(&folder), 0)?;
             let manifest = handover::pack(&sessions, agent, &id, &known, &file).map_err(failed)?;
             let bytes = file.metadata().map_err(failed)?.len();
+            check_space(free_bytes(&folder), 0)
+                .inspect_err(|_| drop(std::fs::remove_file(&file)))?;
             Ok((bytes, manifest))
         };
         let packed = self.jobs.blocking("pack session", packing).await;
@@ -134,6 +142,7 @@ pub(super) async fn fetch(
 ) -> Result<(), CodingError> {
     if let Some(folder) = to.parent() {
         std::fs::create_dir_all(folder).map_err(failed)?;
+        check_space(free_bytes(folder), packed.bytes)?;
     }
     let mut file =
         tempfile::NamedTempFile::new_in(to.parent().unwrap_or(Path::new("."))).map_err(failed)?;
@@ -156,7 +165,36 @@ pub(super) async fn fetch(
     Ok(())
 }
 
+fn free_bytes(folder: &Path) -> Option<u64> {
+    rustix::fs::statvfs(folder).ok().map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize))
+}
+
+/// Checks that an archive of this size leaves the reserve free. Unknown free space passes.
+fn check_space(free: Option<u64>, bytes: u64) -> Result<(), CodingError> {
+    let needed = bytes.saturating_mul(COPIES).saturating_add(RESERVE_BYTES);
+    let Some(free) = free.filter(|free| *free < needed) else { return Ok(()) };
+    let text = format!(
+        "not enough disk space for the session archive: {} MB are free and {} MB are needed; free \
+         space under the data folder",
+        free / 1_000_000,
+        needed.div_ceil(1_000_000),
+    );
+    Err(CodingError::new(Reason::Failed, text))
+}
+
 /// Says why something cannot be packed or put into place.
 pub(super) fn failed(error: impl std::error::Error) -> CodingError {
     CodingError::new(Reason::Failed, nexus_rt::error_chain(&error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_archive_that_would_fill_the_disk_is_refused() {
+        assert_eq!(check_space(Some(RESERVE_BYTES + 4_000), 1_000), Ok(()));
+        let error = check_space(Some(1_000_000_000), 500_000_000).unwrap_err().message;
+        assert!(error.contains("1000 MB are free and 2269 MB are needed"), "{error}");
+    }
 }

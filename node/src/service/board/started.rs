@@ -66,7 +66,10 @@ impl Service {
         let Some((tree, missing)) = self.workplace(of, offer, trees).await? else {
             return Ok(None);
         };
-        let order = self.order(of, offer, &tree, &missing)?;
+        let own = tree.clone();
+        let gaps = self.with_git(move || own.gaps()).await?;
+        let mut order = self.order(of, offer, &tree, &missing)?;
+        gaps.iter().for_each(|gap| order.text.push_str(&format!("\n\n{gap:.1000}")));
         let Some(run) = self
             .work(of, (&workshop.by, &offer.agent), order)
             .await
@@ -170,6 +173,7 @@ impl Service {
         if let Some(run) = known.runs.into_iter().find(is_it) {
             return Ok(Some(run));
         }
+        self.agents.task_authors.expect(&order.text, &of.task.created_by);
         while self.stands(of) {
             match self.agents.ask(by, None, Question::send(None, order.clone())).await {
                 Err(CodingError { code: Reason::Busy, .. }) => sleep(PAUSE).await,
@@ -212,6 +216,7 @@ fn ended(run: &Run, left: Left, tree: &Worktree, has_moved: bool) -> Sighting {
             " What is in another repository ({nested:.200}) is not included; it stays in {folder}."
         ));
     }
+    left.notes.iter().for_each(|note| text.push_str(&format!(" {note}")));
     let shown = |name: &String| {
         name.split_at(name.floor_char_boundary(200)).0.replace(char::is_control, "?")
     };

@@ -19,7 +19,8 @@ const EARLIER_MAX: usize = 64;
 
 /// Returns the worktree of a task. Its folder is called as the project is, as agents are after it.
 fn worktree(trees: &Path, task: &Task, project: &str) -> Worktree {
-    Worktree { folder: trees.join(name(task)).join(project), branch: branch(task), now: 0 }
+    let aside = trees.with_file_name("coding").join("set-aside").join(name(task));
+    Worktree { folder: trees.join(name(task)).join(project), branch: branch(task), now: 0, aside }
 }
 
 /// Returns the results on which a task builds, each after those on which that does.
@@ -99,7 +100,11 @@ impl Service {
                 if failed.contains(&folder) {
                     continue;
                 }
-                if let Err(why) = self.with_git(move || tree.remove()).await {
+                let removed = self.with_git(move || tree.remove()).await;
+                for note in removed.iter().flatten() {
+                    tracing::info!("{} was removed. {note}", folder.display());
+                }
+                if let Err(why) = removed {
                     tracing::warn!("{} stays: {why}", folder.display());
                     failed.insert(folder);
                 } else if let Some(around) = folder.parent() {

@@ -146,12 +146,13 @@ pub(in super::super) async fn on_place(
 fn arrived(moved: &Moved) -> Outcome {
     let place = format!("{}:{}@{}", moved.agent.id(), moved.session_id, moved.device);
     let there = link(&["agents", &place]);
-    if moved.trouble.is_none() && moved.left_out.is_empty() {
+    if moved.trouble.is_none() && moved.left_out.is_empty() && moved.notes.is_empty() {
         return Outcome::Go(there);
     }
     Outcome::Say(html! {
         p { a href=(there) { (moved.device) " has it now." } }
         @for what in &moved.left_out { p { "Left behind: " (what) } }
+        @for note in &moved.notes { p { "On " (moved.device) ": " (note) } }
         @if let Some(why) = &moved.trouble { p { "The agent does not go on: " (why) } }
     })
 }

@@ -1,0 +1,50 @@
+//! Files that are marked `assume-unchanged` or `skip-worktree`. git does not report their edits.
+
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::PathBuf;
+
+use super::swap::is_file;
+use crate::git::{Checkout, Git, GitError, joined, records};
+
+/// The flagged paths of an index.
+#[derive(Debug, Default)]
+pub(super) struct Flags {
+    pub(super) assumed: BTreeSet<PathBuf>,
+    pub(super) skipped: BTreeSet<PathBuf>,
+}
+
+impl Flags {
+    pub(super) fn read(git: &Git) -> Result<Self, GitError> {
+        let mut flags = Self::default();
+        for record in records(&git.run(&["ls-files", "-z", "-v"])?) {
+            let [tag, _, name @ ..] = record else { continue };
+            if tag.is_ascii_lowercase() {
+                flags.assumed.insert(OsStr::from_bytes(name).into());
+            }
+            if tag.eq_ignore_ascii_case(&b'S') {
+                flags.skipped.insert(OsStr::from_bytes(name).into());
+            }
+        }
+        Ok(flags)
+    }
+
+    /// Returns the flagged files whose content differs from the index.
+    pub(super) fn edited(&self, checkout: &Checkout) -> Result<BTreeSet<PathBuf>, GitError> {
+        let flagged = self.assumed.union(&self.skipped);
+        let present: Vec<_> = flagged.filter(|path| is_file(&checkout.root, path)).collect();
+        if present.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+        let (index, mut list) = (checkout.git.index()?, Vec::new());
+        for (path, entry) in present.into_iter().filter_map(|path| index.get_key_value(path)) {
+            list.extend(format!("{} {}\t", entry.mode, entry.id).into_bytes());
+            list.extend(joined([path]));
+        }
+        // A new index has no flags and no timestamps, so git compares the content.
+        let git = checkout.git.with_index(None)?.0.skipping_blocked_filters();
+        git.feed(&["update-index", "-z", "--index-info"], &list)?;
+        git.paths(&["ls-files", "-z", "--modified"])
+    }
+}

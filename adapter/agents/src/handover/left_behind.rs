@@ -1,0 +1,93 @@
+//! Names the parts of a repository that a move does not take along. They stay on the old machine.
+
+use std::fs;
+
+use super::flags::Flags;
+use super::repository::Repository;
+use crate::git::{Checkout, GitError, listed};
+
+/// Returns one line for each kind of thing that stays.
+pub(super) fn of(repository: &Repository) -> Result<Vec<String>, GitError> {
+    let (checkout, git) = (&repository.checkout, &repository.checkout.git);
+    let mut left = Vec::new();
+    let mut note = |what: &str, names: Option<String>| {
+        left.extend(names.map(|names| format!("{what}: {names}")));
+    };
+    note(
+        "local edits in files marked assume-unchanged or skip-worktree",
+        listed(Flags::read(git)?.edited(checkout)?),
+    );
+    let (mut clean, mut changed) = (Vec::new(), Vec::new());
+    for (path, entry) in git.index()?.into_iter().filter(|(_, entry)| entry.is_gitlink()) {
+        // One that git cannot read may have changes.
+        let has_changes = has_changes(&checkout.root.join(&path), &entry.id).unwrap_or(true);
+        if has_changes { &mut changed } else { &mut clean }.push(path);
+    }
+    note("edits and commits inside submodules", listed(changed));
+    note("submodules, which `git submodule update --init` fetches", listed(clean));
+    let stashes = git.line(&["rev-list", "--walk-reflogs", "--count", "refs/stash", "--"])?;
+    note("the stash", stashes.map(|count| format!("{count} entries")));
+    for (what, prefix) in [
+        ("other branches", "refs/heads/"),
+        ("tags", "refs/tags/"),
+        ("remote-tracking branches, which `git fetch` restores", "refs/remotes/"),
+    ] {
+        let names = git.text(&["for-each-ref", "--format=%(refname:lstrip=2)", prefix])?;
+        let own = repository.branch.as_deref().filter(|_| prefix == "refs/heads/");
+        note(what, listed(names.lines().filter(|name| Some(*name) != own)));
+    }
+    let of_branch =
+        |key: &str| checkout.config.get(&format!("branch.{}.{key}", repository.branch.as_deref()?));
+    let upstream = of_branch("remote")
+        .zip(of_branch("merge"))
+        .map(|(remote, branch)| format!("{remote}/{}", branch.trim_start_matches("refs/heads/")));
+    note("the branch's upstream setting", upstream);
+    let hooks = fs::read_dir(checkout.common.join("hooks")).into_iter().flatten().flatten();
+    let hooks = hooks.map(|hook| hook.file_name());
+    note("git hooks", listed(hooks.filter(|name| !name.to_string_lossy().ends_with(".sample"))));
+    let mut filters = checkout.config.filters();
+    filters.remove("lfs");
+    if !filters.is_empty() {
+        let files = git.paths(&["ls-files", "-z", "--cached", "--others", "--exclude-standard"])?;
+        let used = git.filters_of(&files)?;
+        filters.retain(|filter| used.iter().any(|(_, name)| name == filter));
+        note(
+            "settings and keys of git filters (changed files arrive unfiltered and unencrypted: \
+             set the filter up there before you commit)",
+            listed(filters),
+        );
+    }
+    left.extend(repository.going_on().map(|what| in_progress(checkout, what)));
+    if checkout.common.join("lfs/objects").is_dir() {
+        left.push("unchanged files of Git LFS, which `git lfs pull` fetches".to_owned());
+    }
+    Ok(left)
+}
+
+fn in_progress(checkout: &Checkout, what: &str) -> String {
+    let head = |folder: &str| fs::read_to_string(checkout.own.join(folder).join("head-name")).ok();
+    match head("rebase-merge").or_else(|| head("rebase-apply")) {
+        Some(branch) => format!(
+            "the rebase that is going on, with the branch {} and its remaining commits: only the \
+             commits rebased so far and the current files go along",
+            branch.trim().trim_start_matches("refs/heads/")
+        ),
+        None => format!(
+            "the {what} that is going on, with its conflict state: its files go along as \
+             uncommitted changes"
+        ),
+    }
+}
+
+/// Returns whether a submodule has edits, or commits that no remote has.
+fn has_changes(folder: &std::path::Path, commit: &str) -> Result<bool, GitError> {
+    if !folder.join(".git").exists() {
+        return Ok(fs::read_dir(folder).is_ok_and(|mut entries| entries.next().is_some()));
+    }
+    let Some(inner) = Checkout::find(folder)? else { return Ok(true) };
+    let git = inner.git.skipping_blocked_filters();
+    let unpushed = ["rev-list", "--max-count=1", "HEAD", "--not", "--remotes", "--"];
+    Ok(!git.run(&["ls-files", "--modified", "--others", "--exclude-standard"])?.is_empty()
+        || git.line(&["diff-index", "--cached", "--quiet", commit, "--"])?.is_none()
+        || !git.run(&unpushed)?.is_empty())
+}
