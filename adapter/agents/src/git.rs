@@ -395,7 +395,10 @@ impl Git {
             command.env(format!("GIT_CONFIG_VALUE_{number}"), value);
         }
         // A relative entry of `PATH` would find programs in the repository.
-        if let Some(path) = std::env::var_os("PATH") {
+        // Other values stay as they are, because setting `PATH` makes `spawn` fork the process.
+        if let Some(path) = std::env::var_os("PATH")
+            && std::env::split_paths(&path).any(|folder| folder.is_relative())
+        {
             let absolute = std::env::split_paths(&path).filter(|folder| folder.is_absolute());
             let path = std::env::join_paths(absolute).ok().filter(|path| !path.is_empty());
             command.env("PATH", path.unwrap_or_else(|| "/usr/bin:/bin".into()));

@@ -172,6 +172,7 @@ fn a_session_that_is_open_there_is_not_replaced() {
     let lock = File::open(lock).unwrap();
     lock.lock().unwrap();
     assert!(machines.place(None).unwrap_err().to_string().contains("close it"));
-    drop(lock);
+    // A child of another test may hold a copy of the descriptor for a moment.
+    lock.unlock().unwrap();
     machines.place(None).unwrap();
 }
