@@ -62,7 +62,9 @@ pub(super) fn place(
     let mut kept = SetAside::new(aside);
     // Files beside the session, such as those of its subagents, are replaced too.
     let replaced = files.places.iter().filter(|(name, place)| {
-        *place != files.main.1 && !went_on.contains(place) && would_lose(place, &ready(name))
+        let is_handled =
+            *place == files.main.1 || went_on.contains(place) || unchanged.contains(place);
+        !is_handled && would_lose(place, &ready(name))
     });
     for (file, number) in went_on.iter().chain(replaced.map(|(_, place)| place)).zip(1..) {
         let name = format!("{number}-{}", file.file_name().unwrap_or_default().display());
