@@ -203,8 +203,7 @@ mod tests {
     use super::*;
 
     /// Characters that fold or are escaped in special ways, and any others.
-    const TEXTS: &str =
-        "[a-cKkÄäßẞİıΣσςйЙ한하ệ≠\u{212a}\u{308}\u{1161}\
+    const TEXTS: &str = "[a-cKkÄäßẞİıΣσςйЙ한하ệ≠\u{212a}\u{308}\u{1161}\
          😀\"\\\\/<&:._\t-]{1,12}|\\PC{1,8}";
 
     fn candidates(word: &str, file: &str, block_bytes: usize) -> Vec<(u64, String)> {
