@@ -2,18 +2,22 @@
 //! their runs, and where a session goes on that was moved.
 //!
 //! Agents and what they say stay on their machine. The log holds only what others need to know, or
-//! have to agree on. It came with state version 4, single rights with 6.
+//! have to agree on. It came with state version 4, single rights with 6, temporary grants
+//! with 7.
 
 mod approvals;
 mod holders;
 mod permissions;
 mod runs;
+mod temporary;
 mod terms;
 
 pub use crate::agents::approvals::{Answer, Approval, approval, approvals, waiting};
 pub(crate) use crate::agents::approvals::{close_all, expire, timer};
 pub use crate::agents::holders::{Holder, holder};
-pub use crate::agents::permissions::{granted, level, permissions, permits};
+pub use crate::agents::permissions::{Grant, grants, level, level_at, permissions, permits};
+pub use crate::agents::temporary::{TemporaryGrant, temporary_grants};
+pub(crate) use crate::agents::temporary::{expire_grant, first_expiry};
 use crate::command::AgentCommand;
 use crate::context::{Context, Stop};
 use crate::entry::NodeId;
@@ -30,6 +34,9 @@ pub(crate) fn run(
     match command {
         AgentCommand::Allow { who, level } => permissions::allow(context, who, *level),
         AgentCommand::Permit { who, terms } => permissions::permit(context, who, terms),
+        AgentCommand::AllowFor { who, terms, millis, deadline, afterwards } => {
+            temporary::grant(context, who, terms, (*millis, *deadline), afterwards.as_ref())
+        }
         AgentCommand::Deny { who } => permissions::deny(context, who),
         AgentCommand::Ask { id, agent, session, tool } => {
             let wanted = approvals::Wanted { id, agent, session, tool };
@@ -55,6 +62,7 @@ pub(crate) fn forget_member(
     node: NodeId,
 ) -> Result<(), Fault> {
     permissions::forget(context, node)?;
+    temporary::forget(context, node)?;
     close_all(context, node)
 }
 

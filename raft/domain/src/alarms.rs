@@ -12,7 +12,7 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{ALARM_TICK, ALARMS};
-use crate::{board, reminders};
+use crate::{agents, board, reminders};
 
 /// What an alarm is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +21,8 @@ pub(crate) enum Alarm {
     Reminder,
     /// The promise of a task, by the task's.
     Promise,
+    /// The earliest expiry among a machine's temporary grants, by its node id. State version 7.
+    Grant,
 }
 
 impl Alarm {
@@ -29,6 +31,7 @@ impl Alarm {
         match self {
             Self::Reminder => 0,
             Self::Promise => 1,
+            Self::Grant => 2,
         }
     }
 }
@@ -81,6 +84,8 @@ pub(crate) fn ring(context: &mut Context<'_, impl Store>) -> Result<Reply, Stop>
         ALARMS.delete(context.state, key)?;
         if kind == Alarm::Reminder.number() {
             reminders::ring(context, id)?;
+        } else if kind == Alarm::Grant.number() {
+            agents::expire_grant(context, id)?;
         } else {
             board::ring(context, id)?;
         }

@@ -146,6 +146,13 @@ impl Command {
                 let draft = MeetingCommand::Draft { meeting, text, reminder_minutes: 0 };
                 Cow::Owned(Self::Meeting(draft))
             }
+            Self::Agents(AgentCommand::AllowFor { .. }) => {
+                let mut given = self.clone();
+                if let Self::Agents(AgentCommand::AllowFor { deadline, .. }) = &mut given {
+                    *deadline = 0;
+                }
+                Cow::Owned(given)
+            }
             Self::System(_)
             | Self::Cluster(_)
             | Self::Conversation(_)
@@ -170,6 +177,7 @@ impl Command {
     #[must_use]
     pub fn needs(&self) -> u32 {
         match self {
+            Self::Agents(command) if command.is_seventh() => crate::SEVENTH_VERSION,
             Self::Agents(AgentCommand::Permit { .. }) => crate::SIXTH_VERSION,
             Self::Room(_)
             | Self::Board(_)

@@ -150,5 +150,8 @@ pub const FIFTH_VERSION: u32 = 5;
 /// The state version that knows single rights to the coding agents of a machine, and their limits.
 pub const SIXTH_VERSION: u32 = 6;
 
+/// The state version that adds temporary grants, and grants to a person on one machine.
+pub const SEVENTH_VERSION: u32 = 7;
+
 /// The newest state version that this program supports.
-pub const SUPPORTED: u32 = SIXTH_VERSION;
+pub const SUPPORTED: u32 = SEVENTH_VERSION;

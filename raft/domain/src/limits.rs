@@ -503,6 +503,12 @@ pub const PERMIT_ITEMS_MAX: usize = 8;
 /// Characters of such a folder: as many as an order can name.
 pub const PERMIT_FOLDER_CHARS_MAX: usize = 1_000;
 
+/// Temporary grants of one machine: as many as it can have permanent ones. One more is refused.
+pub const TEMPORARY_GRANTS_MAX: usize = PERMISSIONS_MAX;
+
+/// The longest duration of a temporary grant: 30 days.
+pub const TEMPORARY_GRANT_MILLIS_MAX: u64 = 2_592_000_000;
+
 /// Approvals of one machine that are open at once; beyond that a new one is refused. Nobody answers
 /// so many, and a start or a removal closes all of them in one entry.
 pub const APPROVALS_MAX: usize = 64;

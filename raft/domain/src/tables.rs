@@ -13,7 +13,7 @@ use core::marker::PhantomData;
 
 use minicbor::{Decode, Encode};
 
-use crate::agents::{Approval, Holder};
+use crate::agents::{Approval, Holder, TemporaryGrant};
 use crate::board::{History, Step, Workshop};
 use crate::bodies::{Chunk, Storage, Upload};
 use crate::bus::Agent;
@@ -201,6 +201,8 @@ pub(crate) const APPROVALS: Table<(u64, String), Approval> = Table::new(0x61);
 pub(crate) const HOLDERS: Table<(String, String), Holder> = Table::new(0x62);
 /// The same as [`PERMISSIONS`] for those who have single rights; nobody is in both.
 pub(crate) const PERMITS: Table<u64, BTreeMap<Who, Terms>> = Table::new(0x63);
+/// Temporary grants by the granting machine; each hides the permanent grant of its grantee.
+pub(crate) const TEMPORARY_GRANTS: Table<u64, BTreeMap<Who, TemporaryGrant>> = Table::new(0x64);
 
 /// Counters by name.
 pub(crate) const TALLY: Table<String, u64> = Table::new(0x68);

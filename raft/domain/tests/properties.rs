@@ -20,7 +20,7 @@ const CASES: u32 = 24;
 const SEEDS: std::ops::Range<u64> = 7..15;
 
 /// The commands that must be done in them.
-const DONE: [&str; 86] = [
+const DONE: [&str; 87] = [
     "bus_arrive",
     "bus_depart",
     "bus_open",
@@ -83,6 +83,7 @@ const DONE: [&str; 86] = [
     "mail_take",
     "agents_allow",
     "agents_permit",
+    "agents_allow_for",
     "agents_deny",
     "approval_ask",
     "approval_answer",

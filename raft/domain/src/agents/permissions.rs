@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::{check_person, is_person};
+use super::{check_person, is_person, temporary};
 use crate::command::agents::{Level, Terms, Who};
 use crate::context::{Context, Stop};
 use crate::entry::NodeId;
@@ -20,7 +20,16 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::Table;
-use crate::{cluster, conversations, events, limits, tables};
+use crate::{clock, cluster, conversations, events, limits, tables};
+
+/// A grant that is in force.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Grant {
+    /// The permissions.
+    pub terms: Terms,
+    /// The expiry by the wall clock of the granting machine; `None` for a permanent grant.
+    pub deadline: Option<u64>,
+}
 
 /// Returns which levels a machine allows to whom.
 ///
@@ -30,7 +39,7 @@ pub fn permissions(state: &impl Read, machine: NodeId) -> Result<BTreeMap<Who, L
     Ok(tables::PERMISSIONS.get(state, machine)?.unwrap_or_default())
 }
 
-/// Returns all that a machine allows to others, levels and single rights alike.
+/// Returns the permanent grants of a machine, levels and single rights alike.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -40,28 +49,30 @@ pub fn permits(state: &impl Read, machine: NodeId) -> Result<BTreeMap<Who, Terms
     Ok(all)
 }
 
-/// Returns those of them that apply to somebody, given the member `through` which they come and
-/// the `person` if they are one.
+/// Returns the grants of a machine that are in force. A temporary grant counts until the cluster's
+/// clock or `wall_millis`, the reader's clock, reaches its expiry.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn granted(
+pub fn grants(
     state: &impl Read,
     machine: NodeId,
-    through: NodeId,
-    person: Option<&str>,
-) -> Result<BTreeMap<Who, Terms>, Fault> {
-    let mut all = permits(state, machine)?;
-    all.retain(|who, _| match who {
-        Who::Everybody => true,
-        Who::Member(member) => *member == through,
-        Who::Person(id) => Some(id.as_str()) == person,
-    });
+    wall_millis: u64,
+) -> Result<BTreeMap<Who, Grant>, Fault> {
+    let permanent = permits(state, machine)?.into_iter();
+    let mut all: BTreeMap<_, _> =
+        permanent.map(|(who, terms)| (who, Grant { terms, deadline: None })).collect();
+    let now = clock::clock(state)?.at;
+    for (who, grant) in temporary::temporary_grants(state, machine)? {
+        if now < grant.expires_at && wall_millis < grant.deadline {
+            all.insert(who, Grant { terms: grant.terms, deadline: Some(grant.deadline) });
+        }
+    }
     Ok(all)
 }
 
 /// Returns the highest level that somebody has with all agents of a machine. A machine's own
-/// callers may do everything.
+/// callers may do everything. Only the cluster's clock expires grants here.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -71,10 +82,26 @@ pub fn level(
     through: NodeId,
     person: Option<&str>,
 ) -> Result<Option<Level>, Fault> {
+    level_at(state, machine, through, person, 0)
+}
+
+/// Returns the same as [`level`], without the grants that have expired by the reader's clock.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn level_at(
+    state: &impl Read,
+    machine: NodeId,
+    through: NodeId,
+    person: Option<&str>,
+    wall_millis: u64,
+) -> Result<Option<Level>, Fault> {
     if machine == through {
         return Ok(Some(Level::Steer));
     }
-    Ok(granted(state, machine, through, person)?.values().filter_map(Terms::level).max())
+    let all = grants(state, machine, wall_millis)?.into_iter();
+    let applying = all.filter(|(who, _)| who.includes(through, person));
+    Ok(applying.filter_map(|(_, grant)| grant.terms.level()).max())
 }
 
 pub(super) fn allow(
@@ -84,7 +111,8 @@ pub(super) fn allow(
 ) -> Result<Reply, Stop> {
     check_guest(context, who)?;
     let mut allowed = permissions(context.state, context.node)?;
-    if allowed.insert(who.clone(), level) == Some(level) {
+    let was_temporary = temporary::take(context, who)?.is_some();
+    if allowed.insert(who.clone(), level) == Some(level) && !was_temporary {
         return Ok(Reply::Done);
     }
     if allowed.len() > limits::PERMISSIONS_MAX {
@@ -104,7 +132,8 @@ pub(super) fn permit(
     check_guest(context, who)?;
     terms.check()?;
     let mut allowed = tables::PERMITS.get(context.state, context.node)?.unwrap_or_default();
-    if allowed.insert(who.clone(), terms.clone()).as_ref() == Some(terms) {
+    let was_temporary = temporary::take(context, who)?.is_some();
+    if allowed.insert(who.clone(), terms.clone()).as_ref() == Some(terms) && !was_temporary {
         return Ok(Reply::Done);
     }
     if allowed.len() > limits::PERMITS_MAX {
@@ -120,10 +149,24 @@ pub(super) fn deny(context: &mut Context<'_, impl Store>, who: &Who) -> Result<R
     check_person(context)?;
     check(who)?;
     let level = take(context, &tables::PERMISSIONS, who)?.map(Terms::from);
-    let Some(terms) = take(context, &tables::PERMITS, who)?.or(level) else {
+    let permanent = take(context, &tables::PERMITS, who)?.or(level);
+    let Some(terms) = temporary::take(context, who)?.or(permanent) else {
         return Ok(Reply::Done);
     };
     record(context, "agents.deny", who, format!("was allowed to {}", terms.words()))
+}
+
+/// Replaces a permanent grant, as a level where possible. Terms without rights revoke it.
+pub(super) fn replace(
+    context: &mut Context<'_, impl Store>,
+    who: &Who,
+    terms: &Terms,
+) -> Result<Reply, Stop> {
+    match terms.level().filter(|level| Terms::from(*level) == *terms) {
+        Some(level) => allow(context, who, level),
+        None if terms.rights.is_empty() => deny(context, who),
+        None => permit(context, who, terms),
+    }
 }
 
 /// Forgets what a removed member allowed, and what others allowed to it.
@@ -143,7 +186,7 @@ fn forget_in<T: Encode<()> + for<'a> Decode<'a, ()>>(
     let rows = table.rows(context.state, table.all(), Direction::Forward);
     for (machine, mut allowed) in rows.collect::<Result<Vec<_>, Fault>>()? {
         let before = allowed.len();
-        allowed.retain(|who, _| machine != member && *who != Who::Member(member));
+        allowed.retain(|who, _| machine != member && who.member() != Some(member));
         if allowed.len() != before {
             put(context.state, table, machine, &allowed)?;
             context.events.push(Event::Agents { node: machine });
@@ -167,7 +210,7 @@ fn take<T: Encode<()> + for<'a> Decode<'a, ()>>(
 }
 
 /// Writes what a machine allows, or deletes its row if that is nothing.
-fn put<T: Encode<()> + for<'a> Decode<'a, ()>>(
+pub(super) fn put<T: Encode<()> + for<'a> Decode<'a, ()>>(
     state: &mut impl Store,
     table: &Allowed<T>,
     machine: NodeId,
@@ -181,11 +224,11 @@ fn put<T: Encode<()> + for<'a> Decode<'a, ()>>(
 }
 
 /// Checks that a person lets somebody in who can come.
-fn check_guest(context: &Context<'_, impl Store>, who: &Who) -> Result<(), Stop> {
+pub(super) fn check_guest(context: &Context<'_, impl Store>, who: &Who) -> Result<(), Stop> {
     check_person(context)?;
     check(who)?;
-    if let Who::Member(member) = who
-        && !tables::MEMBERS.has(context.state, *member)?
+    if let Some(member) = who.member()
+        && !tables::MEMBERS.has(context.state, member)?
     {
         let rule = format!("must be a member of the cluster, and node {member} is none");
         return Err(Rejection::invalid("who", rule).into());
@@ -195,28 +238,34 @@ fn check_guest(context: &Context<'_, impl Store>, who: &Who) -> Result<(), Stop>
 
 fn check(who: &Who) -> Result<(), Rejection> {
     match who {
-        Who::Person(id) if !is_person(id) || conversations::check_id(id).is_err() => {
+        Who::Person(id) | Who::PersonAt(id, _)
+            if !is_person(id) || conversations::check_id(id).is_err() =>
+        {
             Err(Rejection::invalid("who", "must be the id of a person, such as person:anna"))
         }
-        Who::Everybody | Who::Member(_) | Who::Person(_) => Ok(()),
+        Who::Everybody | Who::Member(_) | Who::Person(_) | Who::PersonAt(..) => Ok(()),
     }
 }
 
 /// Tells people and pages of a change.
-fn record(
+pub(super) fn record(
     context: &mut Context<'_, impl Store>,
     action: &str,
     who: &Who,
     detail: String,
 ) -> Result<Reply, Stop> {
-    let who = match who {
-        Who::Everybody => "everybody".into(),
-        Who::Member(member) => {
-            format!("everybody on {}", cluster::display_name(context.state, *member)?)
-        }
-        Who::Person(id) => id.clone(),
-    };
+    let who = grantee_name(context.state, who)?;
     events::record(context, action, Some(who), Some(detail))?;
     context.events.push(Event::Agents { node: context.node });
     Ok(Reply::Done)
+}
+
+/// Returns a grantee's name for the list of events.
+pub(super) fn grantee_name(state: &impl Read, who: &Who) -> Result<String, Fault> {
+    Ok(match who {
+        Who::Everybody => "everybody".into(),
+        Who::Member(member) => format!("everybody on {}", cluster::display_name(state, *member)?),
+        Who::Person(id) => id.clone(),
+        Who::PersonAt(id, member) => format!("{id}@{}", cluster::display_name(state, *member)?),
+    })
 }

@@ -1,5 +1,6 @@
 //! Commands about the coding agents of a machine: who may see and steer them, what they ask for,
-//! their runs, and where a session goes on. They came with state version 4, single rights with 6.
+//! their runs, and where a session goes on. They came with state version 4, single rights with 6,
+//! temporary grants and grants bound to a machine with 7.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -21,6 +22,37 @@ pub enum Who {
     /// A person, by the id of its conversation (`person:anna`), which need not exist yet.
     #[n(2)]
     Person(#[n(0)] String),
+    /// A person, but only for calls that come through one member. State version 7.
+    #[n(3)]
+    PersonAt(#[n(0)] String, #[n(1)] NodeId),
+}
+
+impl Who {
+    /// Returns whether a grant to this grantee applies to a call that comes `through` a member,
+    /// from a `person` if the caller is one.
+    #[must_use]
+    pub fn includes(&self, through: NodeId, person: Option<&str>) -> bool {
+        match self {
+            Self::Everybody => true,
+            Self::Member(member) => *member == through,
+            Self::Person(id) => Some(id.as_str()) == person,
+            Self::PersonAt(id, member) => {
+                // Common accounts have their host in their id, as in `person:root@desk`.
+                let rest = person.and_then(|person| person.strip_prefix(id.as_str()));
+                *member == through
+                    && rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('@'))
+            }
+        }
+    }
+
+    /// Returns the member to which a grant is bound, if any.
+    #[must_use]
+    pub fn member(&self) -> Option<NodeId> {
+        match self {
+            Self::Member(member) | Self::PersonAt(_, member) => Some(*member),
+            Self::Everybody | Self::Person(_) => None,
+        }
+    }
 }
 
 /// What somebody may do with the agents of a machine; each level includes those before it.
@@ -230,14 +262,47 @@ pub enum AgentCommand {
         #[n(1)]
         terms: Terms,
     },
+    /// Grants permissions for a limited time. The permanent grant applies again after expiry; a
+    /// later `Allow`, `Permit` or `Deny` replaces both.
+    #[n(9)]
+    AllowFor {
+        /// The grantee.
+        #[n(0)]
+        who: Who,
+        /// The permissions; they replace an earlier temporary grant.
+        #[n(1)]
+        terms: Terms,
+        /// The duration.
+        #[n(2)]
+        millis: u64,
+        /// The expiry by the wall clock of the granting machine, in milliseconds since 1970.
+        #[n(3)]
+        deadline: u64,
+        /// A replacement for the permanent grant; one without rights revokes it. This converts a
+        /// grant whose expiry was kept outside the log, in one step.
+        #[n(4)]
+        afterwards: Option<Terms>,
+    },
 }
 
 impl AgentCommand {
+    /// Returns whether it needs state version 7.
+    pub(super) fn is_seventh(&self) -> bool {
+        matches!(
+            self,
+            Self::AllowFor { .. }
+                | Self::Allow { who: Who::PersonAt(..), .. }
+                | Self::Permit { who: Who::PersonAt(..), .. }
+                | Self::Deny { who: Who::PersonAt(..) }
+        )
+    }
+
     /// Returns who may propose it.
     pub(super) fn origin(&self) -> Origin {
         match self {
             Self::Allow { .. }
             | Self::Permit { .. }
+            | Self::AllowFor { .. }
             | Self::Deny { .. }
             | Self::Answer { .. }
             | Self::HandOver { .. } => Origin::Caller,
@@ -252,6 +317,7 @@ impl AgentCommand {
         match self {
             Self::Allow { .. } => "agents_allow",
             Self::Permit { .. } => "agents_permit",
+            Self::AllowFor { .. } => "agents_allow_for",
             Self::Deny { .. } => "agents_deny",
             Self::Ask { .. } => "approval_ask",
             Self::Answer { .. } => "approval_answer",

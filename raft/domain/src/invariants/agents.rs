@@ -10,11 +10,12 @@ use crate::agents;
 use crate::command::DueKind;
 use crate::command::agents::Who;
 use crate::store::{Direction, Fault, Read};
-use crate::{due, limits, tables};
+use crate::{clock, due, limits, tables};
 
 pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     permissions(state, found)?;
     permits(state, found)?;
+    temporary_grants(state, found)?;
     approvals(state, found)?;
     holders(state, found)
 }
@@ -37,8 +38,8 @@ fn permissions(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> 
             found.push(format!("agents of node {machine}: {} others may see them", allowed.len()));
         }
         for who in allowed.keys() {
-            if let Who::Member(member) = who
-                && !tables::MEMBERS.has(state, *member)?
+            if let Some(member) = who.member()
+                && !tables::MEMBERS.has(state, member)?
             {
                 found.push(format!("agents of node {machine}: {member} may see them, no member"));
             }
@@ -56,13 +57,36 @@ fn permits(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
         }
         let levels = agents::permissions(state, machine)?;
         for (who, terms) in &allowed {
-            let is_gone = matches!(who, Who::Member(id) if !tables::MEMBERS.has(state, *id)?);
-            if is_gone || levels.contains_key(who) || terms.check().is_err() {
+            if is_gone(state, who)? || levels.contains_key(who) || terms.check().is_err() {
                 found.push(format!("agents of node {machine}: {who:?} cannot have {terms:?}"));
             }
         }
     }
     Ok(())
+}
+
+/// Checks the rows; their alarms are checked with all other alarms.
+fn temporary_grants(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    for row in rows!(tables::TEMPORARY_GRANTS, state) {
+        let (machine, grants) = row?;
+        let number = grants.len();
+        let is_bounded = (1..=limits::TEMPORARY_GRANTS_MAX).contains(&number);
+        if !tables::MEMBERS.has(state, machine)? || !is_bounded {
+            found.push(format!("node {machine}: has {number} temporary grants, or is no member"));
+        }
+        let latest = clock::clock(state)?.at.saturating_add(limits::TEMPORARY_GRANT_MILLIS_MAX);
+        for (who, grant) in &grants {
+            if is_gone(state, who)? || grant.terms.check().is_err() || grant.expires_at > latest {
+                found.push(format!("agents of node {machine}: {who:?} cannot have {grant:?}"));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether a grantee is bound to a machine that is not a member.
+fn is_gone(state: &impl Read, who: &Who) -> Result<bool, Fault> {
+    who.member().map_or(Ok(false), |member| Ok(!tables::MEMBERS.has(state, member)?))
 }
 
 fn approvals(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {

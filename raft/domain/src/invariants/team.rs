@@ -114,6 +114,11 @@ fn alarms(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
         let at = task.work.and_then(|work| work.promise?.alarm_at);
         wanted.extend(at.map(|at| (at, Alarm::Promise.number(), id)));
     }
+    for row in rows!(tables::TEMPORARY_GRANTS, state) {
+        let (machine, grants) = row?;
+        let at = crate::agents::first_expiry(&grants);
+        wanted.extend(at.map(|at| (at, Alarm::Grant.number(), machine)));
+    }
     let set = tables::ALARMS.keys(state, tables::ALARMS.all(), Direction::Forward);
     let set: BTreeSet<_> = set.collect::<Result<_, _>>()?;
     if wanted != set {

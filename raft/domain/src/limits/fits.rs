@@ -61,8 +61,9 @@ const _: () = assert!(SWEPT_BYTES_MAX > ENTRY_BYTES_MAX);
 const _: () = assert!(EVENTS_SWEPT_MAX * 2 + 8 <= FIRE_ROWS_MAX);
 const _: () = assert!(CLOSED_ROWS_MAX + 8 <= FIRE_ROWS_MAX);
 const _: () = assert!(NOTICES_MAX + 1 + WATCHES_MAX * 2 + 11 <= CLOSED_ROWS_MAX);
-// A removal closes all approvals, each with a timer, and changes a row of each machine and invite.
-const _: () = assert!(APPROVALS_MAX * 2 + MEMBERS_MAX + INVITES_MAX + 60 <= COMMAND_ROWS_MAX);
+// A removal closes all approvals, each with a timer, and changes a row of each invite. Of each
+// machine it changes two rows of grants, and moves the alarm of the temporary ones.
+const _: () = assert!(APPROVALS_MAX * 2 + MEMBERS_MAX * 4 + INVITES_MAX + 60 <= COMMAND_ROWS_MAX);
 // A task's texts fit an entry, with some room for the rest.
 const _: () = assert!(
     TASK_METADATA_BYTES_MAX

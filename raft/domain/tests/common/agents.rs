@@ -16,6 +16,7 @@ pub(super) fn agents() -> BoxedStrategy<AgentCommand> {
             number().prop_map(Who::Member),
             person.clone().prop_map(Who::Person),
             text().prop_map(Who::Person),
+            (person.clone(), number()).prop_map(|(id, member)| Who::PersonAt(id, member)),
         ]
     };
     let level = prop_oneof![Just(Level::Read), Just(Level::Steer)];
@@ -25,8 +26,13 @@ pub(super) fn agents() -> BoxedStrategy<AgentCommand> {
     let rights = [Right::Read, Right::Send, Right::Stop, Right::Full, Right::Approve, Right::Steer];
     let rights = vec(proptest::sample::select(rights.to_vec()), 0..4);
     let terms = (rights, vec(text(), 0..2), vec(text(), 0..2))
-        .prop_map(|(rights, agents, folders)| Terms { rights, agents, folders });
+        .prop_map(|(rights, agents, folders)| Terms { rights, agents, folders })
+        .boxed();
+    let temporary = (who(), terms.clone(), number(), number(), proptest::option::of(terms.clone()));
     prop_oneof![
+        temporary.prop_map(|(who, terms, millis, deadline, afterwards)| {
+            AgentCommand::AllowFor { who, terms, millis, deadline, afterwards }
+        }),
         (who(), terms).prop_map(|(who, terms)| AgentCommand::Permit { who, terms }),
         (who(), level).prop_map(|(who, level)| AgentCommand::Allow { who, level }),
         who().prop_map(|who| AgentCommand::Deny { who }),

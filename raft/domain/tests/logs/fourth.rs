@@ -8,8 +8,8 @@ use nexus_domain::command::{
 
 use super::{Said, base};
 
-/// How many commands about agents there are, that of state version 6 included.
-pub(crate) const COMMANDS: usize = 9;
+/// How many commands about agents there are, those of later state versions included.
+pub(crate) const COMMANDS: usize = 10;
 
 /// Returns a number for each of them, from 0.
 pub(crate) fn number(command: &AgentCommand) -> usize {
@@ -23,6 +23,7 @@ pub(crate) fn number(command: &AgentCommand) -> usize {
         AgentCommand::Ended { .. } => 6,
         AgentCommand::HandOver { .. } => 7,
         AgentCommand::Permit { .. } => 8,
+        AgentCommand::AllowFor { .. } => 9,
     }
 }
 

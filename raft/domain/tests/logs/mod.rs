@@ -10,6 +10,7 @@ pub(crate) mod fourth;
 pub(crate) mod meetings;
 mod projects;
 mod second;
+mod seventh;
 mod sixth;
 mod third;
 mod work;
@@ -31,7 +32,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 10] {
+pub(crate) fn all() -> [Log; 11] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -44,5 +45,6 @@ pub(crate) fn all() -> [Log; 10] {
         Log { prefix: "v5/", entries: fifth::log(), shared: 0 },
         Log { prefix: "v5/bus-", entries: bus::log(), shared: 0 },
         Log { prefix: "v6/", entries: sixth::log(), shared: 0 },
+        Log { prefix: "v7/", entries: seventh::log(), shared: 0 },
     ]
 }

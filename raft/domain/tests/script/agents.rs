@@ -1,6 +1,7 @@
 //! The language of the scripts: coding agents.
 //!
-//! Whom something is allowed is written as `everybody`, a node's number, or a person's id.
+//! Whom something is allowed is written as `everybody`, a node's number, a person's id, or
+//! `ID/NODE` for a person on one machine.
 
 use std::fmt::Write as _;
 
@@ -31,6 +32,14 @@ pub(super) fn command(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Opt
                 folders: list(args.take_key("folders")).map(text).collect(),
                 rights: list(args.next_pos()).map(right).collect::<Result<_>>()?,
             },
+        },
+        // The grantee, the rights, and the milliseconds.
+        "allow-for" => AgentCommand::AllowFor {
+            who: who(&position::<String>(args, "who")?),
+            terms: unlimited(&position::<String>(args, "rights")?)?,
+            millis: position(args, "milliseconds")?,
+            deadline: key(args, "deadline")?.unwrap_or(9_000_000_000),
+            afterwards: args.take_key("afterwards").map(unlimited).transpose()?,
         },
         "deny" => AgentCommand::Deny { who: who(&position::<String>(args, "who")?) },
         "ask" => AgentCommand::Ask {
@@ -86,6 +95,11 @@ fn list(words: Option<&str>) -> impl Iterator<Item = &str> {
     words.unwrap_or_default().split_terminator(',')
 }
 
+fn unlimited(rights: &str) -> Result<Terms> {
+    let rights = list(Some(rights)).map(right).collect::<Result<_>>()?;
+    Ok(Terms { rights, agents: Vec::new(), folders: Vec::new() })
+}
+
 fn right(word: &str) -> Result<Right> {
     Ok(match word {
         "read" => Right::Read,
@@ -99,6 +113,11 @@ fn right(word: &str) -> Result<Right> {
 }
 
 fn who(word: &str) -> Who {
+    if let Some((person, node)) = word.split_once('/')
+        && let Ok(node) = node.parse()
+    {
+        return Who::PersonAt(text(person), node);
+    }
     match word.parse() {
         Ok(node) => Who::Member(node),
         Err(_) if word == "everybody" => Who::Everybody,
@@ -122,6 +141,14 @@ pub(super) fn query(
         "permits" => {
             for (who, terms) in agents::permits(state, position(args, "machine")?)? {
                 writeln!(out, "{who:?}: {terms:?}")?;
+            }
+            return Ok(Some(if out.is_empty() { "none\n".into() } else { out }));
+        }
+        // The grants in force on a machine whose own clock shows `wall`.
+        "grants" => {
+            let (machine, wall) = (position(args, "machine")?, key(args, "wall")?.unwrap_or(0));
+            for (who, grant) in agents::grants(state, machine, wall)? {
+                writeln!(out, "{who:?}: {:?} until {:?}", grant.terms.rights, grant.deadline)?;
             }
             return Ok(Some(if out.is_empty() { "none\n".into() } else { out }));
         }

@@ -99,6 +99,7 @@ impl goldenscript::Runner for Runner {
             "cluster-4" => self.upgraded(4)?,
             "cluster-5" => self.upgraded(5)?,
             "cluster-6" => self.upgraded(6)?,
+            "cluster-7" => self.upgraded(7)?,
             "team" => self.team()?,
             "hints" => {
                 self.shows_hints = true;

@@ -49,7 +49,9 @@ impl Sequence {
         let node = self.nodes.get(place).map_or(0, |node| node.id);
         let who = match self.random.below(4) {
             0 => Who::Everybody,
-            1 | 2 => Who::Member(node),
+            1 => Who::Member(node),
+            2 if self.random.chance(70) => Who::Member(node),
+            2 => Who::PersonAt("person:1".into(), node),
             _ => Who::Person(format!("person:{}", self.random.below(3))),
         };
         match self.random.below(10) {
@@ -58,6 +60,12 @@ impl Sequence {
                 let folders = self.random.chance(50).then(|| "/srv".into()).into_iter().collect();
                 let terms = Terms { rights: vec![Right::Read, right], agents: vec![], folders };
                 AgentCommand::Permit { who, terms }
+            }
+            1 if self.random.chance(80) => {
+                let millis = *self.random.one(&[0, 500, 500, 3_600_000]).unwrap_or(&1);
+                let afterwards = self.random.chance(20).then(|| Level::Read.into());
+                let (terms, deadline) = (Level::Steer.into(), u64::MAX);
+                AgentCommand::AllowFor { who, terms, millis, deadline, afterwards }
             }
             1 | 2 => {
                 let level = *self
