@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use nexus_rt::state_file::StateFile;
 use nexus_rt::{Jobs, lock};
 use tokio::sync::watch;
 
@@ -329,13 +330,11 @@ fn read_all(folder: &Path) -> BTreeMap<u64, QueuedMessage> {
         let Some(number) = name.strip_suffix(".json").and_then(|number| number.parse().ok()) else {
             continue;
         };
-        let read = std::fs::read_to_string(&path).map_err(|error| error.to_string());
-        match read.and_then(|text| QueuedMessage::from_json(number, &text)) {
-            Ok(message) => drop(messages.insert(number, message)),
-            Err(error) => {
-                tracing::error!(path = %path.display(), "queued message is not sent: {error}");
-            }
-        }
+        let parse = |bytes: &[u8]| {
+            let text = str::from_utf8(bytes).map_err(|error| error.to_string())?;
+            QueuedMessage::from_json(number, text)
+        };
+        messages.extend(StateFile::new(path).load(parse).map(|message| (number, message)));
     }
     messages
 }

@@ -14,6 +14,7 @@ pub(crate) mod caller;
 mod chat;
 pub(crate) mod cluster;
 mod conversations;
+mod damaged_files;
 mod decisions;
 pub(crate) mod delivery;
 mod dispatch;

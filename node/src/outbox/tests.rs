@@ -111,7 +111,7 @@ async fn it_has_a_bound_and_a_damaged_file_stays() {
     std::fs::write(&path, "{").unwrap();
     std::fs::write(path.with_extension("json.new"), "{").unwrap();
     assert_eq!(open(data.path()).waiting().len(), 1);
-    assert!(path.exists(), "it may still be read by somebody");
+    assert_eq!(std::fs::read(path.with_extension("json.damaged-1")).unwrap(), b"{");
 }
 
 #[tokio::test]

@@ -5,9 +5,10 @@
 //! reported late or asked for again, and a hook must not wait for a disk.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use nexus_domain::command::{Client, Status};
+use nexus_rt::state_file::StateFile;
 use serde::{Deserialize, Serialize};
 
 use super::bindings::SavedBindings;
@@ -140,46 +141,25 @@ impl SavedReport {
 
 /// The file in a data folder.
 #[derive(Clone, Debug)]
-pub(super) struct PresenceFile(PathBuf);
+pub(super) struct PresenceFile(StateFile);
 
 impl PresenceFile {
     /// Returns the file of a data folder.
     pub(super) fn at(data: &Path) -> Self {
-        Self(data.join("local").join(FILE))
+        Self(StateFile::new(data.join("local").join(FILE)))
     }
 
-    /// Reads the file. If it is missing or damaged, nothing was saved.
+    /// Reads the file. Returns the default if it is missing or had to be set aside as damaged.
     pub(super) fn read(&self) -> SavedState {
-        let path = &self.0;
-        match std::fs::read(path) {
-            Ok(bytes) => serde_json::from_slice(&bytes).unwrap_or_else(|error| {
-                tracing::warn!(path = %path.display(), %error, "file is damaged, starting anew");
-                SavedState::default()
-            }),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => SavedState::default(),
-            Err(error) => {
-                tracing::warn!(path = %path.display(), %error, "file cannot be read");
-                SavedState::default()
-            }
-        }
+        self.0.load(|bytes| serde_json::from_slice::<SavedState>(bytes)).unwrap_or_default()
     }
 
     /// Replaces the file as a whole: readers see either the old or the new one, even if the process
     /// is killed.
     pub(super) fn write(&self, state: &SavedState) {
-        let path = &self.0;
-        let new = path.with_extension("json.new");
-        let write = || {
-            let bytes = serde_json::to_vec(state).map_err(std::io::Error::other)?;
-            let mut options = std::fs::OpenOptions::new();
-            options.write(true).create(true).truncate(true);
-            #[cfg(unix)]
-            std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-            std::io::Write::write_all(&mut options.open(&new)?, &bytes)?;
-            std::fs::rename(&new, path)
-        };
-        if let Err(error) = write() {
-            tracing::warn!(path = %path.display(), %error, "file cannot be written");
+        let json = serde_json::to_vec(state).map_err(std::io::Error::other);
+        if let Err(error) = json.and_then(|json| self.0.save_unsynced(&json)) {
+            tracing::warn!(path = %self.0.path().display(), %error, "file cannot be written");
         }
     }
 }
@@ -218,7 +198,7 @@ mod tests {
         let all: Vec<_> = all.into_iter().map(|(id, one)| (id.to_owned(), old(one))).collect();
         assert_eq!(back, all);
         assert_eq!(SavedReport::new("claude:f", &report(Activity::Silent { since: 1 })), None);
-        std::fs::write(&file.0, "{").unwrap();
+        std::fs::write(file.0.path(), "{").unwrap();
         assert_eq!(file.read(), SavedState::default(), "a damaged file holds nothing");
     }
 }

@@ -23,7 +23,7 @@ mod local;
 mod log;
 mod machines;
 mod moving;
-mod notebook;
+mod json_file;
 mod orders;
 mod paging;
 mod parcels;
@@ -73,7 +73,7 @@ pub(crate) use follow::Follows;
 pub(crate) use local::RUNS;
 pub(super) use machines::Asked;
 use machines::Known;
-use notebook::Notebook;
+use json_file::JsonFile;
 use orders::Begun;
 use parcels::Parcels;
 pub(crate) use question::{Question, Step, Wanted};
@@ -88,12 +88,12 @@ pub(crate) struct Agents {
     clock: Arc<dyn Clock>,
     jobs: Jobs,
     /// The data folder.
-    data: PathBuf,
+    pub(super) data: PathBuf,
     presence: Arc<Presence>,
     sessions: Arc<Sessions>,
     programs: Arc<Programs>,
     /// The models that were added, by their names.
-    endpoints: Notebook<BTreeMap<String, Endpoint>>,
+    endpoints: JsonFile<BTreeMap<String, Endpoint>>,
     runs: Runs,
     /// The latest orders, each with its run.
     begun: tokio::sync::Mutex<VecDeque<Begun>>,
@@ -177,7 +177,7 @@ impl Agents {
             presence,
             sessions,
             programs,
-            endpoints: Notebook::open(data.join("coding/endpoints.json")),
+            endpoints: JsonFile::open(data.join("coding/endpoints.json")),
             runs,
             begun: tokio::sync::Mutex::default(),
             sent: watch::Sender::default(),

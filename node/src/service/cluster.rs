@@ -9,15 +9,15 @@ use nexus_raft::{
     CertificateLife, Cluster, Difference, DigestAt, MemberRole, MemberStatus, Status,
 };
 
-use super::{errors, time, versions};
-use crate::outbox::Outbox;
+use super::{Service, damaged_files, errors, time, versions};
 
 /// How many days before a certificate expires a failed renewal is worth a warning. That is a
 /// quarter of its life; it should have been renewed at half of it.
 const CERTIFICATE_WARNING_DAYS: u64 = 90;
 
 /// Returns the cluster as its leader sees it, or as this node sees it if no leader answers.
-pub(crate) async fn view(handle: &Cluster, outbox: &Outbox) -> ClusterView {
+pub(crate) async fn view(service: &Service) -> ClusterView {
+    let (handle, outbox) = (&service.cluster, service.outbox());
     let status = handle.status().await;
     let mut view = cluster_view(&status, handle.node());
     view.as_of = status.stale.then(|| super::as_of(handle, status.as_of));
@@ -39,6 +39,7 @@ pub(crate) async fn view(handle: &Cluster, outbox: &Outbox) -> ClusterView {
         view.queued = u32::try_from(count).unwrap_or(u32::MAX);
         view.warnings.push(queued_warning(count, since, status.stale));
     }
+    view.warnings.extend(damaged_files::warnings(&service.agents.data));
     view
 }
 

@@ -14,6 +14,7 @@
 //! - [`lock`]: locks a mutex, poisoned or not.
 //! - [`error_chain`]: an error and its causes on one line.
 //! - [`console`]: standard error and output, which take lines whether anybody reads them or not.
+//! - [`state_file`]: small files that are replaced atomically, and set aside when damaged.
 //! - [`terminal`]: other people's text without anything that a terminal takes as a command.
 
 mod backoff;
@@ -24,6 +25,7 @@ mod error;
 mod jobs;
 mod mutex;
 mod random;
+pub mod state_file;
 pub mod terminal;
 
 pub use backoff::Backoff;

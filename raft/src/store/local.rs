@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use minicbor::{Decode, Encode};
 use nexus_domain::NodeId;
+use nexus_rt::state_file::StateFile;
 
 use super::StoreError;
 use super::folder::write_file;
@@ -55,22 +56,9 @@ impl Local {
         Ok(Self { root })
     }
 
-    /// Reads a value, or the default if it is missing or damaged; damage is logged.
+    /// Reads a value, or the default if its file is missing or had to be set aside as damaged.
     pub(crate) fn read<T: Default + for<'b> Decode<'b, ()>>(&self, name: &str) -> T {
-        let path = self.root.join(name);
-        let bytes = match fs::read(&path) {
-            Ok(bytes) => bytes,
-            Err(error) => {
-                if error.kind() != io::ErrorKind::NotFound {
-                    tracing::warn!("{}: cannot be read: {error}", path.display());
-                }
-                return T::default();
-            }
-        };
-        unseal(&bytes).unwrap_or_else(|text| {
-            tracing::warn!("{}: {text}; starting without it", path.display());
-            T::default()
-        })
+        StateFile::new(self.root.join(name)).load(|bytes| unseal::<T>(bytes)).unwrap_or_default()
     }
 
     /// Reads a value as [`Self::read`] does, and deletes its file.

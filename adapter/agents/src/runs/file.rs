@@ -1,13 +1,12 @@
 //! The file with the last runs.
 
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::io;
 use std::path::PathBuf;
 use std::sync::Mutex;
 
 use nexus_contract::agents::Run;
 use nexus_rt::lock;
+use nexus_rt::state_file::StateFile;
 use serde_json::Value;
 
 const NAME: &str = "runs.json";
@@ -15,43 +14,37 @@ const NAME: &str = "runs.json";
 /// The file, which only its user can read: it holds what people have written.
 #[derive(Debug)]
 pub(super) struct RunsFile {
-    folder: PathBuf,
+    file: StateFile,
     /// Held while it is written.
     writing: Mutex<()>,
 }
 
 impl RunsFile {
     pub(super) fn new(folder: PathBuf) -> Self {
-        Self { folder, writing: Mutex::default() }
+        Self { file: StateFile::new(folder.join(NAME)), writing: Mutex::default() }
     }
 
-    /// Reads the runs, oldest first. Rows that are none are left out; so is a file that is none.
+    /// Reads the runs, oldest first. A file with invalid rows is set aside, and its valid rows are
+    /// written to a new one.
     pub(super) fn load(&self) -> Vec<Run> {
-        let path = self.folder.join(NAME);
-        let rows = match fs::read(&path).map(|bytes| serde_json::from_slice::<Vec<Value>>(&bytes)) {
-            Ok(Ok(rows)) => rows,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-            Ok(Err(_)) | Err(_) => {
-                tracing::warn!(path = %path.display(), "cannot be read: earlier runs are lost");
-                Vec::new()
+        let rows = self.file.load(|bytes| serde_json::from_slice::<Vec<Value>>(bytes));
+        let rows = rows.unwrap_or_default();
+        let count = rows.len();
+        let runs: Vec<Run> = rows.into_iter().filter_map(read_row).collect();
+        if runs.len() < count {
+            self.file.set_aside("some rows are not runs");
+            if let Err(error) = self.save(|| runs.clone()) {
+                tracing::warn!("cannot write {}: {error}", self.file.path().display());
             }
-        };
-        rows.into_iter().filter_map(read_row).collect()
+        }
+        runs
     }
 
     /// Writes the runs. They are asked for when it is this call's turn, so the last one to write
     /// writes the newest.
     pub(super) fn save(&self, runs: impl FnOnce() -> Vec<Run>) -> io::Result<()> {
         let _turn = lock(&self.writing);
-        let text = serde_json::to_vec(&runs())?;
-        fs::create_dir_all(&self.folder)?;
-        let new = self.folder.join(format!("{NAME}.new"));
-        // One that was left behind could have another mode.
-        fs::remove_file(&new).ok();
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&new)?;
-        file.write_all(&text)?;
-        file.sync_all()?;
-        fs::rename(&new, self.folder.join(NAME))
+        self.file.save(&serde_json::to_vec(&runs())?)
     }
 }
 

@@ -15,7 +15,7 @@ use crate::service::{cluster, invites, versions};
 
 async fn look(visit: &Visit<'_>) -> ClusterView {
     let node = visit.node();
-    cluster::view(&node.cluster, node.service.outbox()).await
+    cluster::view(&node.service).await
 }
 
 /// Says in a sentence how the cluster is.

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::Agents;
 use super::copies::{self, key};
 use super::local::own_part;
-use super::notebook::Notebook;
+use super::json_file::JsonFile;
 use super::parcels::failed;
 use crate::presence::{Activity, HookEvent};
 use crate::service::caller;
@@ -27,7 +27,7 @@ const STAYS_MAX: usize = 1_000;
 
 /// What a machine notes of them.
 #[derive(Debug)]
-pub(super) struct Arrivals(Notebook<Noted>);
+pub(super) struct Arrivals(JsonFile<Noted>);
 
 /// Sessions, as `claude:ID`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -63,13 +63,13 @@ impl Arrivals {
         // Version 0.3 has noted them with the copies.
         let former = folder.join("copies").join(copies::FILE);
         let is_former = !file.exists() && former.exists();
-        let notebook = Notebook::open(file);
+        let stored = JsonFile::open(file);
         if is_former {
-            notebook.change(|noted: &mut Noted| {
-                noted.clone_from(&Notebook::<Noted>::open(former).read());
+            stored.change(|noted: &mut Noted| {
+                noted.clone_from(&JsonFile::<Noted>::open(former).read());
             });
         }
-        Self(notebook)
+        Self(stored)
     }
 
     /// Returns the machine from which a session has not come yet.
@@ -78,11 +78,12 @@ impl Arrivals {
     }
 
     /// Notes that a session is on its way here.
-    pub(super) fn note_awaited(&self, agent: AgentKind, id: &str, from: NodeId) {
-        self.0.change(|noted| {
+    pub(super) fn note_awaited(&self, agent: AgentKind, id: &str, from: NodeId) -> Result<(), CodingError> {
+        self.0.try_change(|noted| {
             noted.touch(&key(agent, id));
             noted.awaited.insert(key(agent, id), from);
-        });
+            Ok(())
+        })
     }
 
     /// Returns when sessions have worked on other machines.
@@ -214,10 +215,10 @@ mod tests {
         std::fs::write(&former, "{}").unwrap();
         let arrivals = Arrivals::open(folder.path());
         let from = arrivals.awaited(AgentKind::Codex, "a").unwrap();
-        arrivals.note_awaited(AgentKind::Codex, "a", from);
+        arrivals.note_awaited(AgentKind::Codex, "a", from).unwrap();
         arrivals.0.change(|noted| (1..ARRIVALS_MAX).for_each(|id| noted.touch(&id.to_string())));
         assert_eq!(arrivals.placed().len(), 1);
-        arrivals.note_awaited(AgentKind::Codex, "b", from);
+        arrivals.note_awaited(AgentKind::Codex, "b", from).unwrap();
         assert!(arrivals.placed().is_empty() && arrivals.awaited(AgentKind::Codex, "a").is_none());
     }
 }

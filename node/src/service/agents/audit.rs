@@ -6,9 +6,10 @@
 //! everything else out.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
@@ -17,6 +18,7 @@ use nexus_contract::agents::{AgentKind, Run};
 use nexus_contract::audit::AuditEntry;
 use nexus_contract::coding::CodingError;
 use nexus_contract::limits::FOLDER_CHARS_MAX;
+use nexus_rt::state_file::StateFile;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
@@ -74,10 +76,30 @@ impl Audit {
     pub(super) fn last(&self, limit: usize) -> Vec<AuditEntry> {
         let mut entries = Vec::new();
         for file in [self.file.clone(), self.earlier()] {
-            let text = fs::read(file).unwrap_or_default();
-            let lines = text.rsplit(|byte| *byte == b'\n');
-            let read = lines.filter_map(|line| serde_json::from_slice::<AuditEntry>(line).ok());
-            entries.extend(read.take(limit.saturating_sub(entries.len())));
+            if entries.len() < limit {
+                entries.extend(self.load(file).into_iter().rev());
+            }
+        }
+        entries.truncate(limit);
+        entries
+    }
+
+    /// Reads one file. If it has invalid lines, sets it aside and writes the others to a new one.
+    fn load(&self, path: PathBuf) -> Vec<AuditEntry> {
+        let (file, _no_append) = (StateFile::new(path), nexus_rt::lock(&self.recent));
+        let text = file.load(|bytes| Ok::<_, Infallible>(bytes.to_vec())).unwrap_or_default();
+        let (mut entries, mut valid) = (Vec::new(), Vec::new());
+        for line in text.split_inclusive(|byte| *byte == b'\n') {
+            if let Ok(entry) = serde_json::from_slice(line) {
+                entries.push(entry);
+                valid.extend_from_slice(line);
+            }
+        }
+        if valid.len() < text.len() {
+            file.set_aside("some lines are not audit entries");
+            if let Err(error) = file.save(&valid) {
+                tracing::warn!("cannot write {}: {error}", file.path().display());
+            }
         }
         entries
     }
@@ -88,7 +110,16 @@ impl Audit {
             fs::rename(&self.file, self.earlier())?;
         }
         let line = format!("{}\n", serde_json::to_string(entry)?);
-        let mut file = OpenOptions::new().create(true).append(true).mode(0o600).open(&self.file)?;
+        let mut file =
+            OpenOptions::new().create(true).read(true).append(true).mode(0o600).open(&self.file)?;
+        // A crash may have cut the last line, which must not swallow this one.
+        let mut last = [b'\n'];
+        if let Some(end) = file.metadata()?.len().checked_sub(1) {
+            file.read_exact_at(&mut last, end)?;
+        }
+        if last != [b'\n'] {
+            file.write_all(b"\n")?;
+        }
         file.write_all(line.as_bytes())
     }
 

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::local::{no_session, own_part};
-use super::notebook::Notebook;
+use super::json_file::JsonFile;
 use super::parcels::{Packed, fetch};
 use super::question::Step;
 use super::{Agents, Asker, Question};
@@ -36,7 +36,7 @@ pub(super) const FILE: &str = "copies.json";
 #[derive(Debug)]
 pub(super) struct Copies {
     folder: PathBuf,
-    noted: Notebook<Noted>,
+    noted: JsonFile<Noted>,
 }
 
 /// Sessions, as `claude:ID`.
@@ -78,7 +78,7 @@ pub(super) fn key(agent: AgentKind, id: &str) -> String {
 impl Copies {
     /// Reads what was noted before the last stop.
     pub(super) fn open(folder: PathBuf) -> Self {
-        Self { noted: Notebook::open(folder.join(FILE)), folder }
+        Self { noted: JsonFile::open(folder.join(FILE)), folder }
     }
 
     fn file(&self, key: &str) -> PathBuf {
@@ -129,7 +129,10 @@ impl Agents {
     ) -> Result<(), CodingError> {
         let before = self.copies.sent(agent, id);
         let Some(on) = on.filter(|on| !on.is_empty()) else {
-            self.copies.noted.change(|noted| noted.sent.remove(&key(agent, id)));
+            self.copies.noted.try_change(|noted| {
+                noted.sent.remove(&key(agent, id));
+                Ok(())
+            })?;
             if let Some(before) = before {
                 let drop = Step::Drop { agent, id: id.to_owned() };
                 // One that is away keeps its copy, and is asked before it is used.
@@ -156,13 +159,14 @@ impl Agents {
         }
         let title = self.origin_of(agent, id).await?.session.title;
         let sent = Sent { title, on: member.name, by: by.to_owned(), at: None, trouble: None };
-        self.copies.noted.change(|noted| {
+        self.copies.noted.try_change(|noted| {
             if noted.sent.len() >= COPIES_MAX {
                 // No list shows those that have moved away, so nobody would end them.
                 noted.sent.retain(|key, _| !closed::file(&self.data, own_part(Some(key))).exists());
             }
-            check_room(&noted.sent, &key(agent, id))
-                .map(|()| noted.sent.insert(key(agent, id), sent))
+            check_room(&noted.sent, &key(agent, id))?;
+            noted.sent.insert(key(agent, id), sent);
+            Ok(())
         })?;
         self.renew(agent, id).await.inspect_err(|_| {
             self.copies.noted.change(|noted| match before {
@@ -240,10 +244,10 @@ impl Agents {
         fetch(&self.cluster, member.id, packed, &self.copies.file(&key)).await?;
         let (conversation, from, at) =
             (packed.conversation.clone(), member.name, self.clock.wall_millis());
-        self.copies
-            .noted
-            .change(|noted| noted.kept.insert(key, Kept { session, conversation, from, at }));
-        Ok(())
+        self.copies.noted.try_change(|noted| {
+            noted.kept.insert(key, Kept { session, conversation, from, at });
+            Ok(())
+        })
     }
 
     /// Notes the sessions as closed that were taken over while this machine was away.

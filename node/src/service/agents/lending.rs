@@ -19,7 +19,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::grants::{ALL, of_log};
-use super::notebook::Notebook;
+use super::json_file::JsonFile;
 use crate::service::{Service, errors};
 
 /// How often to look what has to be taken back: the clock may jump, and a write may fail.
@@ -28,7 +28,7 @@ const LOOK: Duration = Duration::from_secs(30);
 /// What was lent, by whom to: a machine's number, a person, or all.
 #[derive(Debug)]
 pub(super) struct Lent {
-    all: Notebook<BTreeMap<String, Loan>>,
+    all: JsonFile<BTreeMap<String, Loan>>,
     changed: Notify,
     /// Held while rights change, so that the end of a loan undoes nothing that came later.
     changing: tokio::sync::Mutex<()>,
@@ -65,7 +65,7 @@ impl Loan {
 impl Lent {
     /// Reads what was lent before the last stop.
     pub(super) fn open(folder: &Path) -> Self {
-        let all = Notebook::open(folder.join("lent.json"));
+        let all = JsonFile::open(folder.join("lent.json"));
         Self { all, changed: Notify::new(), changing: tokio::sync::Mutex::default() }
     }
 

@@ -103,7 +103,7 @@ impl Agents {
             self.close(agent, id).await;
         }
         if self.holder(agent, id) != Some(self.cluster.node()) {
-            self.arrivals.note_awaited(agent, id, from);
+            self.arrivals.note_awaited(agent, id, from)?;
         }
         Ok(())
     }
