@@ -255,13 +255,23 @@ pub struct Grant {
     /// Whether it stands in the machine's settings, and can be taken back only there.
     #[serde(default, skip_serializing_if = "is_false")]
     pub in_settings: bool,
+    /// Whether it is for a person on any machine. Every member can claim a person's name.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub any_machine: bool,
 }
 
 impl Grant {
     /// Returns one that holds for good; `None` without any right.
     #[must_use]
     pub fn new(who: String, terms: Terms) -> Option<Self> {
-        Some(Self { who, access: *terms.rights.last()?, terms, until: None, in_settings: false })
+        Some(Self {
+            who,
+            access: *terms.rights.last()?,
+            terms,
+            until: None,
+            in_settings: false,
+            any_machine: false,
+        })
     }
 
     /// Returns what they may do, in words. An older node names one right, and no terms.

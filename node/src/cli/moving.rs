@@ -87,7 +87,7 @@ pub(crate) async fn run(args: MoveArgs, out: &mut Out) -> Result<Exit, Failure> 
         out.note(&format!("what {} had of it before is kept in {folder}", moved.device));
     }
     if let Some(trouble) = &moved.trouble {
-        out.warning(&format!("the agent was at work, and does not go on: {trouble}"));
+        out.warning(&format!("not all work was resumed: {trouble}"));
     }
     match &moved.run {
         Some(run) => out.line(&format!(

@@ -18,16 +18,17 @@ mod endpoints;
 mod follow;
 mod grants;
 mod holders;
+mod json_file;
 mod lending;
 mod local;
 mod log;
 mod machines;
 mod moving;
-mod json_file;
 mod orders;
 mod paging;
 mod parcels;
 mod question;
+mod revocation;
 mod rights;
 mod shadows;
 mod steps;
@@ -70,10 +71,10 @@ use consent::Consents;
 use copies::Copies;
 use door::Door;
 pub(crate) use follow::Follows;
+use json_file::JsonFile;
 pub(crate) use local::RUNS;
 pub(super) use machines::Asked;
 use machines::Known;
-use json_file::JsonFile;
 use orders::Begun;
 use parcels::Parcels;
 pub(crate) use question::{Question, Step, Wanted};
@@ -117,6 +118,8 @@ pub(crate) struct Agents {
     terminals: Terminals,
     /// Sessions on their way to other machines.
     pub(super) parcels: Parcels,
+    /// The tickets of the latest session archives, each with the caller it was packed for.
+    archives: Mutex<VecDeque<(String, revocation::Sender)>>,
     /// Sessions that come from other machines.
     arrivals: Arrivals,
     /// Copies of sessions on other machines.
@@ -190,6 +193,7 @@ impl Agents {
             known: Mutex::default(),
             terminals: Terminals::default(),
             parcels,
+            archives: Mutex::default(),
             arrivals: Arrivals::open(&data.join("coding")),
             copies: Copies::open(data.join("coding/copies")),
             task_authors: task_authors::TaskAuthors::default(),

@@ -9,7 +9,7 @@ const FOLDERS: [&str; 5] = ["", "coding", "coding/copies", "local", "local/outbo
 
 /// The consequence of losing a file, by the start of its name, if the user has to act.
 const CONSEQUENCES: [(&str, &str); 5] = [
-    ("lent.json", "grants whose expiry it may have held were revoked: grant them again"),
+    ("lent.json", "any grant that it may have limited was revoked: check `nexus agents`"),
     ("endpoints.json", "the models and API keys in it are not in use: add them again"),
     ("copies.json", "session copies are no longer updated: set them up again"),
     ("browsers.json", "browsers have to sign in again"),

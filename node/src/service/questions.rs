@@ -69,7 +69,7 @@ impl Answers for Questions {
                     agents.ok_or_else(stopping)?.answer_member(from, asked).await
                 }
                 Question::Parcel { ticket, from } => {
-                    agents.ok_or_else(stopping)?.parcels.part(&ticket, from).await
+                    agents.ok_or_else(stopping)?.archive_part(&ticket, from).await
                 }
             }
         })

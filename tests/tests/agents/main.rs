@@ -9,6 +9,7 @@ mod lists;
 mod measure;
 mod moves;
 mod remote;
+mod revocation;
 mod rights;
 mod tokenless;
 mod web_sessions;

@@ -13,16 +13,16 @@ use serde_json::{Value, json};
 
 /// Two machines whose users have Claude Code, and one that only votes. The first has a session in a
 /// repository with a change that is not committed.
-struct Team {
-    desk: Node,
-    sofa: Node,
+pub(crate) struct Team {
+    pub(crate) desk: Node,
+    pub(crate) sofa: Node,
     _third: Node,
     desk_home: Home,
     sofa_home: Home,
 }
 
 impl Team {
-    async fn found() -> Self {
+    pub(crate) async fn found() -> Self {
         let (desk_home, sofa_home) = (Home::new(), Home::new());
         let folder = desk_home.path().join("kiln");
         std::fs::create_dir(&folder).unwrap();

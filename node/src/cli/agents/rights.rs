@@ -36,7 +36,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct AllowArgs {
-    /// A machine, person:NAME, or all
+    /// A machine, person:NAME@MACHINE, person:NAME, or all
     who: String,
     /// What they may do: read, steer, or single rights with commas between them
     #[arg(required = true, value_parser = rights)]
@@ -57,7 +57,7 @@ pub(super) struct AllowArgs {
 /// Arguments of `nexus agents deny`.
 #[derive(Debug, clap::Args)]
 pub(super) struct DenyArgs {
-    /// A machine, person:NAME, or all
+    /// A machine, person:NAME@MACHINE, person:NAME, or all
     who: String,
     #[command(flatten)]
     machine: MachineArgs,
@@ -98,6 +98,12 @@ pub(super) fn show(list: &GrantList, place: &str, out: &mut Out) {
             true => format!("{} may {place}: {}{end}", grant.who, grant.words()),
             false => format!("{} may {} {place}{end}", grant.who, grant.words()),
         });
+    }
+    for Grant { who, .. } in list.grants.iter().filter(|grant| grant.any_machine) {
+        out.warning(&format!(
+            "any machine of the cluster can claim to be {who}: revoke this grant, then allow \
+             person:NAME@MACHINE with the name of a machine"
+        ));
     }
     for question in list.requests.iter().filter(|_| place == "here") {
         let (by, machine, word) = (&question.by, &question.machine, question.access.word());

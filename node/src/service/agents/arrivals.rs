@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Agents;
 use super::copies::{self, key};
-use super::local::own_part;
 use super::json_file::JsonFile;
+use super::local::own_part;
 use super::parcels::failed;
 use crate::presence::{Activity, HookEvent};
 use crate::service::caller;
@@ -78,7 +78,12 @@ impl Arrivals {
     }
 
     /// Notes that a session is on its way here.
-    pub(super) fn note_awaited(&self, agent: AgentKind, id: &str, from: NodeId) -> Result<(), CodingError> {
+    pub(super) fn note_awaited(
+        &self,
+        agent: AgentKind,
+        id: &str,
+        from: NodeId,
+    ) -> Result<(), CodingError> {
         self.0.try_change(|noted| {
             noted.touch(&key(agent, id));
             noted.awaited.insert(key(agent, id), from);

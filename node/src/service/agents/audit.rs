@@ -179,7 +179,7 @@ pub(super) fn of_question(question: &Question) -> Option<AuditEntry> {
 /// Returns what a step of a move is called here, and its session.
 fn of_step(step: &Step) -> (&'static str, Option<(AgentKind, &str)>) {
     match step {
-        Step::Leave { agent, id } => ("leave", Some((*agent, id))),
+        Step::Leave { agent, id, .. } => ("leave", Some((*agent, id))),
         Step::TakeCopy { agent, id, .. } => ("arrive", Some((*agent, id))),
         Step::Take { packed, .. } => {
             ("arrive", Some((packed.manifest.agent, &packed.manifest.session)))
@@ -190,7 +190,9 @@ fn of_step(step: &Step) -> (&'static str, Option<(AgentKind, &str)>) {
         | Step::Stay { agent, id }
         | Step::Await { agent, id, .. }
         | Step::Awaited { agent, id } => ("move", Some((*agent, id))),
-        Step::Copies | Step::Know(_) | Step::Supports { .. } => ("move", None),
+        Step::Copies | Step::Know(_) | Step::Resume { .. } | Step::Supports { .. } => {
+            ("move", None)
+        }
     }
 }
 

@@ -14,13 +14,15 @@ use nexus_contract::agents::{AgentKind, Session, SessionStatus};
 use nexus_contract::coding::{CodingError, Reason};
 use nexus_contract::moving::{CopyList, CopyView};
 use nexus_contract::rights::Access;
+use nexus_domain::NodeId;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::local::{no_session, own_part};
 use super::json_file::JsonFile;
+use super::local::{no_session, own_part};
 use super::parcels::{Packed, fetch};
 use super::question::Step;
+use super::revocation::Sender;
 use super::{Agents, Asker, Question};
 use crate::service::time;
 
@@ -59,6 +61,22 @@ struct Sent {
     /// When the last copy was made, milliseconds since 1970.
     at: Option<u64>,
     trouble: Option<String>,
+    /// The machine of the requester; missing in files from before nexus 0.6.
+    #[serde(default)]
+    from_node: Option<NodeId>,
+    #[serde(default)]
+    state: CopyState,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum CopyState {
+    #[default]
+    Active,
+    /// A permission was revoked; the other machine still has to delete the copy.
+    Revoked,
+    /// The copy is deleted, and the entry only says why.
+    Deleted,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -123,10 +141,11 @@ impl Agents {
     /// Has another machine keep a copy of a session from now on, or no longer.
     pub(super) async fn copy_to(
         self: &Arc<Self>,
-        by: &str,
+        asker: Asker<'_>,
         (agent, id): (AgentKind, &str),
         on: Option<String>,
     ) -> Result<(), CodingError> {
+        let by = asker.by;
         let before = self.copies.sent(agent, id);
         let Some(on) = on.filter(|on| !on.is_empty()) else {
             self.copies.noted.try_change(|noted| {
@@ -158,7 +177,15 @@ impl Agents {
             return Err(CodingError::new(Reason::NotAllowed, text));
         }
         let title = self.origin_of(agent, id).await?.session.title;
-        let sent = Sent { title, on: member.name, by: by.to_owned(), at: None, trouble: None };
+        let sent = Sent {
+            title,
+            on: member.name,
+            by: by.to_owned(),
+            at: None,
+            trouble: None,
+            from_node: Some(asker.node),
+            state: CopyState::Active,
+        };
         self.copies.noted.try_change(|noted| {
             if noted.sent.len() >= COPIES_MAX {
                 // No list shows those that have moved away, so nobody would end them.
@@ -183,7 +210,11 @@ impl Agents {
         id: &str,
     ) -> Result<(), CodingError> {
         let _one_at_a_time = self.copying.lock().await;
-        let Some(Sent { on, by, .. }) = self.copies.sent(agent, id) else { return Ok(()) };
+        self.end_forbidden_copies();
+        let Some(Sent { on, by, state: CopyState::Active, .. }) = self.copies.sent(agent, id)
+        else {
+            return Ok(());
+        };
         if self.elsewhere(agent, id).is_some() {
             return Ok(());
         }
@@ -191,7 +222,9 @@ impl Agents {
         let sent = async {
             let known = self.known_there(&by, &on, agent, id).await?;
             let session = Box::new(self.origin_of(agent, id).await?.session);
-            let packed = Box::new(self.pack(agent, id.to_owned(), known).await?);
+            let node = self.member(Some(&on))?.ok_or_else(own_parcel)?.id;
+            let keeper = Sender { node, by: by.clone() };
+            let packed = Box::new(self.pack(keeper.asker(), agent, id.to_owned(), known).await?);
             // An older node would keep a copy that it cannot open when it is needed.
             if let Some(format) = packed.manifest.newer_format() {
                 self.ask::<Value>(&by, Some(&on), Question::Move(Step::Supports { format }))
@@ -202,12 +235,72 @@ impl Agents {
         };
         let sent = sent.await;
         self.copies.noted.change(|noted| {
-            if let Some(copy) = noted.sent.get_mut(&key(agent, id)) {
+            if let Some(copy) = noted.sent.get_mut(&key(agent, id))
+                && copy.state == CopyState::Active
+            {
                 copy.trouble = sent.as_ref().err().map(ToString::to_string);
                 copy.at = if sent.is_ok() { Some(now) } else { copy.at };
             }
         });
         sent.map(drop)
+    }
+
+    /// Ends the copies whose keeper or requester may no longer steer this machine.
+    pub(super) fn end_forbidden_copies(&self) {
+        let sent = self.copies.noted.read().sent.clone();
+        for (key, copy) in sent.into_iter().filter(|(_, copy)| copy.state == CopyState::Active) {
+            let keeper = self.member(Some(&copy.on)).ok().flatten().map(|member| member.id);
+            let is_revoked = |node: &NodeId| {
+                let rights = self.door.rights(Asker { node: *node, by: &copy.by, insists: false });
+                rights.is_ok_and(|rights| !rights.has(Access::Steer))
+            };
+            let Some(node) = keeper.into_iter().chain(copy.from_node).find(is_revoked) else {
+                continue;
+            };
+            let why =
+                format!("ended: {} may no longer steer {}", self.door.name(node), self.name());
+            self.copies.noted.change(|noted| {
+                if let Some(copy) = noted.sent.get_mut(&key) {
+                    (copy.state, copy.trouble) = (CopyState::Revoked, Some(why));
+                }
+            });
+        }
+    }
+
+    /// Asks the keepers of revoked copies to delete them. The next call retries an offline one.
+    pub(super) async fn delete_revoked_copies(self: &Arc<Self>) {
+        let keys: Vec<_> = self
+            .copies
+            .noted
+            .read()
+            .sent
+            .iter()
+            .filter(|(_, copy)| copy.state == CopyState::Revoked)
+            .map(|(key, _)| key.clone())
+            .collect();
+        for key in keys {
+            let _one_at_a_time = self.copying.lock().await;
+            let Some((Ok(agent), id)) = key.split_once(':').map(|(agent, id)| (agent.parse(), id))
+            else {
+                continue;
+            };
+            let Some(Sent { on, by, state: CopyState::Revoked, .. }) = self.copies.sent(agent, id)
+            else {
+                continue;
+            };
+            // The copy of a session that has moved away may now come from its new machine.
+            let delete = Question::Move(Step::Drop { agent, id: id.to_owned() });
+            if self.elsewhere(agent, id).is_none()
+                && self.put::<Value>(&by, Some(&on), delete, false).await.is_ok()
+            {
+                self.copies.noted.change(|noted| {
+                    let copy = noted.sent.get_mut(&key).filter(|it| it.state == CopyState::Revoked);
+                    if let Some(copy) = copy {
+                        copy.state = CopyState::Deleted;
+                    }
+                });
+            }
+        }
     }
 
     /// Sends a new copy soon, if one is to be sent: a turn has ended.

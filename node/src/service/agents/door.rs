@@ -4,6 +4,7 @@
 //! machine says so; that is in the log, under this machine's name, or in its settings. Who is not
 //! allowed yet becomes a question on this machine's pages; silence is no.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -11,8 +12,8 @@ use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::{CodingError, Reason};
 use nexus_contract::rights::{Access, GrantQuestion, Terms};
 use nexus_domain::command::agents::Who;
-use nexus_domain::{NodeId, agents};
-use nexus_raft::Cluster;
+use nexus_domain::{NodeId, agents, cluster};
+use nexus_raft::{Cluster, ReadError};
 use nexus_rt::Clock;
 
 use super::Asker;
@@ -29,7 +30,7 @@ pub(crate) struct Door {
     clock: Arc<dyn Clock>,
     /// What the settings allow, and to whom.
     pub(super) settled: Vec<(String, Terms)>,
-    /// What is allowed for a while.
+    /// Expiries that are not in the log.
     pub(super) lent: Lent,
     /// Who has asked for more.
     pub(super) wishes: Wishes,
@@ -58,22 +59,67 @@ impl Door {
             return Ok(Rights::all());
         }
         let person = Some(asker.by).filter(|by| by.starts_with(PERSON));
-        let read = self.cluster.read_local(|view| agents::granted(view, own, asker.node, person));
-        let mut granted = read.map_err(|error| CodingError::new(Reason::Failed, error))?;
-        granted.retain(|who, _| as_anybody || *who != Who::Everybody);
-        let now = self.clock.wall_millis();
-        // A loan ends on time, also while the log cannot be told.
-        let present = |(who, terms)| self.lent.instead(&who, now).unwrap_or_else(|| of_log(&terms));
-        let mut all: Vec<Terms> = granted.into_iter().map(present).collect();
+        let failed = |error: ReadError| CodingError::new(Reason::Failed, error);
+        let member = self.cluster.read_local(|view| cluster::member(view, asker.node));
+        if member.map_err(failed)?.is_none() {
+            // Grants to everybody or to a person do not outlive the removal of the machine.
+            return Ok(Rights::default());
+        }
+        let mut granted = self.in_force().map_err(failed)?;
+        granted.retain(|who, _| {
+            who.includes(asker.node, person) && (as_anybody || *who != Who::Everybody)
+        });
+        let mut all: Vec<Terms> = granted.into_values().map(|(terms, _)| terms).collect();
         if !self.settled.is_empty() {
             let machine = self.name(asker.node).to_lowercase();
-            let applies =
-                |who: &str| (as_anybody && who == ALL) || who == machine || Some(who) == person;
+            let is_bound_here = |who: &str| {
+                let id = who.strip_suffix(&machine).and_then(|id| id.strip_suffix('@'));
+                id.is_some_and(|id| {
+                    Who::PersonAt(id.into(), asker.node).includes(asker.node, person)
+                })
+            };
+            let applies = |who: &str| match self.bound_person(who) {
+                Some(_) => is_bound_here(who),
+                None => (as_anybody && who == ALL) || who == machine || Some(who) == person,
+            };
             let settled = self.settled.iter().filter(|(who, _)| applies(who));
             all.extend(settled.map(|(_, terms)| terms.clone()));
         }
         all.retain(|terms| !terms.rights.is_empty());
         Ok(Rights(all))
+    }
+
+    /// Returns this machine's grants in the log that are in force, each with its expiry if it has
+    /// one. The local clock decides, so a grant also expires without a quorum.
+    pub(super) fn in_force(&self) -> Result<BTreeMap<Who, (Terms, Option<u64>)>, ReadError> {
+        let (own, now) = (self.cluster.node(), self.clock.wall_millis());
+        // Read first: an entry is removed from the file only after the log has replaced it.
+        let local = self.lent.snapshot();
+        let logged = self.cluster.read_local(|view| agents::grants(view, own, now))?;
+        let current = |(who, grant): (Who, agents::Grant)| {
+            let current = match grant.deadline {
+                Some(_) => (of_log(&grant.terms), grant.deadline),
+                None => local.apply(&who, of_log(&grant.terms), now),
+            };
+            (who, current)
+        };
+        Ok(logged.into_iter().map(current).collect())
+    }
+
+    /// Returns when the next temporary grant expires.
+    pub(super) fn next_deadline(&self) -> Option<u64> {
+        self.in_force().ok()?.values().filter_map(|(_, deadline)| *deadline).min()
+    }
+
+    /// Parses `person:NAME@MACHINE`; `None` unless MACHINE is a member. Names can contain `@`.
+    pub(super) fn bound_person(&self, word: &str) -> Option<Who> {
+        let members = self.cluster.local_status().members;
+        let bound = |(at, _): (usize, &str)| {
+            let (person, machine) = (word.get(..at)?, word.get(at + 1..)?);
+            let member = members.iter().find(|it| it.name.eq_ignore_ascii_case(machine))?;
+            Some(Who::PersonAt(person.to_owned(), member.id))
+        };
+        word.match_indices('@').filter(|_| word.starts_with(PERSON)).find_map(bound)
     }
 
     /// Returns the rights of somebody who has one of these, or needs none. If nobody has said yet

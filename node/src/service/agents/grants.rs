@@ -6,11 +6,10 @@ use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::{Access, Grant, GrantList, RightsRequest, Terms};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::agents::{self as logged, AgentCommand, Level, Right, Who};
-use nexus_domain::{Command, agents};
+use nexus_domain::{Command, conversations};
 
 use super::Question;
 use crate::service::caller::CallerState;
-use crate::service::conversations::Machines;
 use crate::service::people::person_caller;
 use crate::service::{Call, Service, errors, time};
 
@@ -33,25 +32,25 @@ impl Service {
     /// # Errors
     /// If the local state cannot be read.
     pub(crate) fn grants(&self) -> Result<GrantList, ApiError> {
-        let (door, now) = (&self.agents.door, self.clock.wall_millis());
-        let read = self.cluster.read_local(|view| {
-            let machines = Machines::load(view)?;
-            let allowed = agents::permits(view, self.cluster.node())?.into_iter();
-            let named = allowed.filter_map(|(who, terms)| {
-                let until = door.lent.until(&who).filter(|until| *until > now).map(time::text);
-                let terms = door.lent.instead(&who, now).unwrap_or_else(|| of_log(&terms));
-                let who = match who {
-                    Who::Everybody => ALL.to_owned(),
-                    Who::Member(node) => machines.name(node),
-                    Who::Person(person) => person,
-                };
-                Some(Grant { until, ..Grant::new(who, terms)? })
-            });
-            Ok(named.collect())
-        });
-        let mut grants: Vec<Grant> = read.map_err(errors::read_failed)?;
+        let door = &self.agents.door;
+        let named = |(who, (terms, deadline)): (Who, (Terms, Option<u64>))| {
+            let (is_unbound, until) = (matches!(who, Who::Person(_)), deadline.map(time::text));
+            let who = match who {
+                Who::Everybody => ALL.to_owned(),
+                Who::Member(node) => door.name(node),
+                Who::Person(person) => person,
+                Who::PersonAt(person, node) => format!("{person}@{}", door.name(node)),
+            };
+            Some(Grant { until, any_machine: is_unbound, ..Grant::new(who, terms)? })
+        };
+        let in_force = door.in_force().map_err(errors::read_failed)?;
+        let mut grants: Vec<Grant> = in_force.into_iter().filter_map(named).collect();
         let settled = door.settled.iter().cloned().filter_map(|(who, may)| Grant::new(who, may));
-        grants.extend(settled.map(|grant| Grant { in_settings: true, ..grant }));
+        grants.extend(settled.map(|grant| {
+            let any_machine =
+                grant.who.starts_with(PERSON) && door.bound_person(&grant.who).is_none();
+            Grant { in_settings: true, any_machine, ..grant }
+        }));
         Ok(GrantList { grants, requests: door.questions() })
     }
 
@@ -84,7 +83,18 @@ impl Service {
             return Err(ApiError::new(ErrorCode::InvalidArguments, text));
         }
         self.change_rights(by, &who, &terms, request.seconds, request_id).await?;
-        self.agents.stop_forbidden().await;
+        // Revoking a person includes their bound grants; binding replaces a grant spelled the same.
+        let id = request.who.trim().to_lowercase();
+        let is_replaced = |other: &Who| match other {
+            Who::Person(person) => *other != who && *person == id,
+            Who::PersonAt(person, _) => terms.rights.is_empty() && *person == id,
+            Who::Everybody | Who::Member(_) => false,
+        };
+        let in_force = self.agents.door.in_force().map_err(errors::read_failed)?;
+        for other in in_force.into_keys().filter(is_replaced) {
+            self.change_rights(by, &other, &Terms::default(), None, None).await?;
+        }
+        self.agents.enforce_grants().await;
         self.grants()
     }
 
@@ -93,13 +103,13 @@ impl Service {
         &self,
         by: &str,
         who: &Who,
-        terms: &Terms,
+        command: AgentCommand,
         request_id: Option<&str>,
     ) -> Result<(), ApiError> {
         let caller = CallerState::Known(person_caller(by));
         let call =
             Call { request_id, id_is_optional: true, ..Call::new("nexus agents allow", caller) };
-        self.propose(&call, Command::Agents(command(who.clone(), terms))).await?;
+        self.propose(&call, Command::Agents(command)).await?;
         self.agents.door.wishes.forget(who);
         Ok(())
     }
@@ -111,7 +121,11 @@ impl Service {
             return Ok(Who::Everybody);
         }
         if lower.starts_with(PERSON) {
-            return Ok(Who::Person(lower));
+            // Beside older members, a known person such as `person:root@desk` stays unbound.
+            let known = self.cluster.read_local(|view| conversations::caller_row(view, &lower));
+            let is_name = !self.has_logged_expiry()? && known.is_ok_and(|row| row.is_some());
+            let bound = self.agents.door.bound_person(&lower).filter(|_| !is_name);
+            return Ok(bound.unwrap_or(Who::Person(lower)));
         }
         match self.agents.member(Some(word.trim())) {
             Ok(Some(member)) => Ok(Who::Member(member.id)),
@@ -141,7 +155,7 @@ pub(super) fn of_log(terms: &logged::Terms) -> Terms {
 }
 
 /// Returns the command for terms: one that older clusters know, where there is one.
-fn command(who: Who, terms: &Terms) -> AgentCommand {
+pub(super) fn command(who: Who, terms: &Terms) -> AgentCommand {
     if terms.rights.is_empty() {
         return AgentCommand::Deny { who };
     }
@@ -151,13 +165,17 @@ fn command(who: Who, terms: &Terms) -> AgentCommand {
     if terms.has(Access::Steer) && !terms.has(Access::Approve) {
         return AgentCommand::Allow { who, level: Level::Steer };
     }
+    AgentCommand::Permit { who, terms: to_log(terms) }
+}
+
+/// Converts terms for the log.
+pub(super) fn to_log(terms: &Terms) -> logged::Terms {
     let rights = RIGHTS.into_iter().filter(|(access, _)| terms.rights.contains(access));
-    let terms = logged::Terms {
+    logged::Terms {
         rights: rights.map(|(_, right)| right).collect(),
         agents: terms.agents.iter().map(|agent| agent.id().to_owned()).collect(),
         folders: terms.folders.clone(),
-    };
-    AgentCommand::Permit { who, terms }
+    }
 }
 
 /// Checks terms, and follows the links in their folders.

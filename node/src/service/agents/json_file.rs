@@ -66,6 +66,11 @@ impl<T: Clone + Default + Serialize + DeserializeOwned> JsonFile<T> {
         Ok(())
     }
 
+    /// Deletes the file, so that the next start has the default value.
+    pub(super) fn remove_file(&self) -> std::io::Result<()> {
+        self.file.remove()
+    }
+
     fn write(&self, value: &T) -> Result<(), CodingError> {
         let json = serde_json::to_vec(value).map_err(std::io::Error::other);
         json.and_then(|json| self.file.save(&json)).map_err(|error| {

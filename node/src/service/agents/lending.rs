@@ -1,38 +1,44 @@
-//! What somebody may do with the agents of this machine for a while.
+//! Changes of grants, and the expiries that are kept in `lent.json` instead of the log.
 //!
-//! In the log it stands like everything that is allowed, so everybody sees it, and it holds for
-//! approvals, too. This machine refuses it once its time is over, and takes it out of the log as
-//! soon as it can, also after a restart.
+//! Before state version 7 the log has no expiry: a temporary grant is logged as a permanent one,
+//! and this machine replaces it when its time is over. Once the cluster has version 7, the entries
+//! move into the log and the file is deleted. If the file is damaged, any grant without an expiry
+//! in the log may have been temporary, so all of those are revoked.
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use nexus_contract::browsers::PERSON;
+use nexus_contract::coding::CodingError;
 use nexus_contract::rights::{Access, Terms};
 use nexus_contract::{ApiError, ErrorCode};
-use nexus_domain::agents;
-use nexus_domain::command::agents::Who;
-use nexus_rt::{CancellationToken, next_beat};
+use nexus_domain::command::agents::{AgentCommand, Who};
+use nexus_domain::{SEVENTH_VERSION, agents, limits, system};
+use nexus_rt::state_file::StateFile;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
-use tokio::time::Instant;
 
-use super::grants::{ALL, of_log};
+use super::grants::{ALL, command, of_log, to_log};
 use super::json_file::JsonFile;
+use crate::config;
 use crate::service::{Service, errors};
 
-/// How often to look what has to be taken back: the clock may jump, and a write may fail.
-const LOOK: Duration = Duration::from_secs(30);
-
-/// What was lent, by whom to: a machine's number, a person, or all.
+/// The expiries that are not in the log, by grantee: a node id, a person, or all.
 #[derive(Debug)]
 pub(super) struct Lent {
     all: JsonFile<BTreeMap<String, Loan>>,
-    changed: Notify,
-    /// Held while rights change, so that the end of a loan undoes nothing that came later.
+    /// Set from finding a damaged file until the grants it may have limited are revoked.
+    is_lost: AtomicBool,
+    /// Keeps `is_lost` across a restart.
+    lost_marker: StateFile,
+    pub(super) changed: Notify,
+    /// Held while grants change, so that an expiry undoes nothing that came later.
     changing: tokio::sync::Mutex<()>,
 }
+
+/// The expiries at one moment; `None` if they are lost.
+pub(super) struct Expiries(Option<BTreeMap<String, Loan>>);
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Loan {
@@ -62,54 +68,59 @@ impl Loan {
     }
 }
 
-impl Lent {
-    /// Reads what was lent before the last stop.
-    pub(super) fn open(folder: &Path) -> Self {
-        let all = JsonFile::open(folder.join("lent.json"));
-        Self { all, changed: Notify::new(), changing: tokio::sync::Mutex::default() }
-    }
-
-    /// Returns until when something is lent to somebody.
-    pub(super) fn until(&self, who: &Who) -> Option<u64> {
-        self.get(who).map(|loan| loan.until)
-    }
-
-    /// Returns what somebody may do instead of what the log says, if their loan is over.
-    pub(super) fn instead(&self, who: &Who, now: u64) -> Option<Terms> {
-        self.get(who).filter(|loan| loan.until <= now).map(|loan| loan.before())
-    }
-
-    /// Notes a loan, or its end.
-    fn set(&self, who: &Who, loan: Option<Loan>) {
-        match loan {
-            Some(loan) => {
-                self.all.change(|all| all.insert(key(who), loan));
-                self.changed.notify_one();
-            }
-            None if self.get(who).is_some() => drop(self.all.change(|all| all.remove(&key(who)))),
-            None => {}
+impl Expiries {
+    /// Returns the current terms and the expiry of a grant that is permanent in the log.
+    pub(super) fn apply(&self, who: &Who, logged: Terms, now: u64) -> (Terms, Option<u64>) {
+        match self.0.as_ref().map(|all| all.get(&key(who))) {
+            None => (Terms::default(), None),
+            Some(None) => (logged, None),
+            Some(Some(loan)) if loan.until <= now => (loan.before(), None),
+            Some(Some(loan)) => (logged, Some(loan.until)),
         }
+    }
+}
+
+impl Lent {
+    /// Loads the expiries from a data folder.
+    pub(super) fn open(folder: &Path) -> Self {
+        let lost_marker = StateFile::new(folder.join("lent.lost"));
+        let mut is_lost = lost_marker.path().exists();
+        let all = JsonFile::open_or_else(folder.join("lent.json"), || {
+            is_lost = true;
+            if let Err(error) = lost_marker.save(b"") {
+                tracing::error!("cannot write {}: {error}", lost_marker.path().display());
+            }
+        });
+        let (is_lost, changing) = (is_lost.into(), tokio::sync::Mutex::default());
+        Self { all, is_lost, lost_marker, changed: Notify::new(), changing }
+    }
+
+    /// Returns the current expiries.
+    pub(super) fn snapshot(&self) -> Expiries {
+        Expiries((!self.is_lost.load(Ordering::SeqCst)).then(|| self.all.read().clone()))
+    }
+
+    /// Stores or removes an expiry; nothing changes if the file cannot be written.
+    fn set(&self, who: &Who, loan: Option<Loan>) -> Result<(), CodingError> {
+        if loan.is_none() && self.get(who).is_none() {
+            return Ok(());
+        }
+        self.all.try_change(|all| {
+            all.remove(&key(who));
+            all.extend(loan.map(|loan| (key(who), loan)));
+            Ok(())
+        })?;
+        self.changed.notify_one();
+        Ok(())
     }
 
     fn get(&self, who: &Who) -> Option<Loan> {
         self.all.read().get(&key(who)).cloned()
     }
-
-    fn over(&self, now: u64) -> Vec<Who> {
-        let all = self.all.read();
-        let over = all.iter().filter(|(_, loan)| loan.until <= now);
-        over.filter_map(|(key, _)| of_key(key)).collect()
-    }
-
-    /// Returns how long it is until the next one ends.
-    fn next_end(&self, now: u64) -> Option<Duration> {
-        let ends = self.all.read().values().map(|loan| loan.until).filter(|end| *end > now).min();
-        ends.map(|end| Duration::from_millis(end - now))
-    }
 }
 
 impl Service {
-    /// Has somebody's rights be these, for a while or for good.
+    /// Replaces a grantee's permissions, temporarily or permanently.
     pub(super) async fn change_rights(
         &self,
         by: &str,
@@ -120,56 +131,101 @@ impl Service {
     ) -> Result<(), ApiError> {
         let (lent, own) = (&self.agents.door.lent, self.cluster.node());
         let _one_at_a_time = lent.changing.lock().await;
+        let is_logged = self.has_logged_expiry()?;
+        // A full disk must not prevent a revocation.
+        let required =
+            |result: Result<(), ApiError>| if terms.rights.is_empty() { Ok(()) } else { result };
+        required(Box::pin(self.settle(is_logged)).await)?;
+        let millis = seconds.map(|seconds| u64::from(seconds) * 1_000);
+        let until = millis.map(|millis| self.clock.wall_millis() + millis);
+        if let Some((millis, deadline)) = millis.zip(until).filter(|_| is_logged) {
+            let terms = to_log(terms);
+            let grant = AgentCommand::AllowFor {
+                who: who.clone(),
+                terms,
+                millis,
+                deadline,
+                afterwards: None,
+            };
+            return self.write_grant(by, who, grant, request_id).await;
+        }
         let allowed = self.cluster.read_local(|view| agents::permits(view, own));
         let lasting = allowed.map_err(errors::read_failed)?.get(who).map(of_log);
         let earlier = lent.get(who);
-        let until = seconds.map(|seconds| self.clock.wall_millis() + u64::from(seconds) * 1_000);
         let (meanwhile, afterwards) = loans(earlier.as_ref(), lasting, (terms, until), by);
-        lent.set(who, meanwhile);
-        let written = self.write_grant(by, who, terms, request_id).await;
-        match &written {
+        required(lent.set(who, meanwhile).map_err(ApiError::from))?;
+        let written = self.write_grant(by, who, command(who.clone(), terms), request_id).await;
+        let stored = match &written {
             Ok(()) => lent.set(who, afterwards),
-            Err(error) if error.code == ErrorCode::UnknownOutcome => {}
+            Err(error) if error.code == ErrorCode::UnknownOutcome => Ok(()),
             Err(_) => lent.set(who, earlier),
-        }
-        written
-    }
-
-    /// Writes what other machines have decided for this one, and takes back what was lent whenever
-    /// its time is over. Sessions that were taken over are looked for in the same moment, so that
-    /// an idle machine wakes once.
-    pub(crate) async fn keep_rights(self, token: CancellationToken) {
-        let lent = &self.agents.door.lent;
-        let take_back = async {
-            loop {
-                let now = self.clock.wall_millis();
-                let end = lent.next_end(now).filter(|end| *end < LOOK);
-                let next = end.map_or_else(|| next_beat(LOOK), |end| Instant::now() + end);
-                for who in lent.over(now) {
-                    Box::pin(self.take_back(&who)).await;
-                }
-                self.agents.mark_taken_over();
-                // Either is a reason to look again.
-                tokio::time::timeout_at(next, lent.changed.notified()).await.ok();
-            }
         };
-        let both = async { tokio::join!(take_back, self.write_admissions()) };
-        Box::pin(token.run_until_cancelled(both)).await;
+        written.and(required(stored.map_err(ApiError::from)))
     }
 
-    async fn take_back(&self, who: &Who) {
-        self.agents.stop_forbidden().await;
-        let lent = &self.agents.door.lent;
-        let _one_at_a_time = lent.changing.lock().await;
-        let now = self.clock.wall_millis();
-        let Some(loan) = lent.get(who).filter(|loan| loan.until <= now) else { return };
-        match self.write_grant(&loan.by, who, &loan.before(), None).await {
-            // Without a majority it is tried again.
-            Err(error) if error.code != ErrorCode::InvalidArguments => {
-                tracing::warn!(%error, "what was allowed for a while is still in the log");
+    /// Returns whether the cluster's state version has expiries and bound grants in the log.
+    pub(super) fn has_logged_expiry(&self) -> Result<bool, ApiError> {
+        let version = self.cluster.read_local(|view| system::state_version(view));
+        Ok(version.map_err(errors::read_failed)? >= SEVENTH_VERSION)
+    }
+
+    /// Brings the log in line with the local expiries; a failure is retried by the next call.
+    pub(super) async fn settle_local_expiries(&self) {
+        let _one_at_a_time = self.agents.door.lent.changing.lock().await;
+        if let Err(error) = self.settle(self.has_logged_expiry().unwrap_or(false)).await {
+            tracing::warn!(%error, "local expiries of grants are not in the log yet");
+        }
+    }
+
+    /// Replaces expired grants, and moves the other expiries into the log if it can hold them.
+    async fn settle(&self, is_logged: bool) -> Result<(), ApiError> {
+        let (lent, own) = (&self.agents.door.lent, self.cluster.node());
+        let mut due = lent.all.read().clone();
+        due.retain(|_, loan| is_logged || loan.until <= self.clock.wall_millis());
+        let is_lost = lent.is_lost.load(Ordering::SeqCst);
+        if is_lost || !due.is_empty() {
+            self.agents.catch_up().await?;
+            let read = self.cluster.read_local(|view| {
+                Ok((agents::permits(view, own)?, agents::temporary_grants(view, own)?))
+            });
+            let (permanent, temporary) = read.map_err(errors::read_failed)?;
+            for (who, terms) in permanent.into_iter().filter(|it| !temporary.contains_key(&it.0)) {
+                let (by, change) = match due.get(&key(&who)) {
+                    Some(loan) => (loan.by.clone(), self.replacement(&who, &of_log(&terms), loan)),
+                    None if is_lost => (
+                        format!("{PERSON}{}", config::person()),
+                        AgentCommand::Deny { who: who.clone() },
+                    ),
+                    None => continue,
+                };
+                self.write_grant(&by, &who, change, None).await?;
             }
-            // One that has left the cluster took its rights along.
-            Ok(()) | Err(_) => lent.set(who, None),
+            lent.all.try_change(|all| {
+                all.retain(|key, _| !due.contains_key(key));
+                Ok(())
+            })?;
+            lent.lost_marker.remove().map_err(super::parcels::failed)?;
+            lent.is_lost.store(false, Ordering::SeqCst);
+        }
+        if is_logged {
+            // An empty file that stays is harmless.
+            lent.all.remove_file().ok();
+        }
+        Ok(())
+    }
+
+    /// Returns the command that makes a local expiry unnecessary.
+    fn replacement(&self, who: &Who, terms: &Terms, loan: &Loan) -> AgentCommand {
+        let millis = loan.until.saturating_sub(self.clock.wall_millis());
+        if millis == 0 || terms.rights.is_empty() {
+            return command(who.clone(), &loan.before());
+        }
+        AgentCommand::AllowFor {
+            who: who.clone(),
+            terms: to_log(terms),
+            millis: millis.min(limits::TEMPORARY_GRANT_MILLIS_MAX),
+            deadline: loan.until,
+            afterwards: Some(to_log(&loan.before())),
         }
     }
 }
@@ -202,14 +258,7 @@ fn key(who: &Who) -> String {
         Who::Everybody => ALL.to_owned(),
         Who::Member(node) => node.to_string(),
         Who::Person(person) => person.clone(),
-    }
-}
-
-fn of_key(key: &str) -> Option<Who> {
-    match key {
-        ALL => Some(Who::Everybody),
-        _ if key.starts_with(PERSON) => Some(Who::Person(key.to_owned())),
-        _ => key.parse().ok().map(Who::Member),
+        Who::PersonAt(person, node) => format!("{person}/{node}"),
     }
 }
 
@@ -227,14 +276,19 @@ mod tests {
         };
         let guests = [Who::Member(1), Who::Person("person:ben".into()), Who::Everybody];
         let lent = Lent::open(folder.path());
-        guests.iter().zip([50, 55, 70]).for_each(|(who, until)| lent.set(who, loan(until)));
-        let lent = Lent::open(folder.path());
-        let over = lent.over(60);
-        assert_eq!((&over[..], lent.next_end(60)), (&guests[..2], Some(Duration::from_millis(10))));
-        assert_eq!(lent.instead(&guests[0], 49), None);
-        assert_eq!(lent.instead(&guests[0], 50).as_ref(), Some(&before));
-        lent.set(&guests[0], None);
-        assert_eq!(Lent::open(folder.path()).until(&guests[0]), None);
+        for (who, until) in guests.iter().zip([50, 55, 70]) {
+            lent.set(who, loan(until)).unwrap();
+        }
+        let (lent, steer) = (Lent::open(folder.path()), Terms::from(Access::Steer));
+        let at = |lent: &Lent, now| lent.snapshot().apply(&guests[0], steer.clone(), now);
+        assert_eq!(at(&lent, 49), (steer.clone(), Some(50)));
+        assert_eq!(at(&lent, 50), (before.clone(), None));
+        lent.set(&guests[0], None).unwrap();
+        assert_eq!(at(&Lent::open(folder.path()), 50), (steer.clone(), None));
+        std::fs::write(folder.path().join("lent.json"), "{").unwrap();
+        for _start in 0..2 {
+            assert_eq!(at(&Lent::open(folder.path()), 0), (Terms::default(), None));
+        }
     }
 
     #[test]
@@ -259,7 +313,7 @@ mod tests {
             "9":{"until":5,"before":null,"by":"person:anna"}}"#;
         std::fs::write(folder.path().join("lent.json"), written).unwrap();
         let lent = Lent::open(folder.path());
-        assert_eq!(lent.instead(&Who::Member(7), 5), Some(Access::Read.into()));
-        assert_eq!(lent.instead(&Who::Member(9), 5), Some(Terms::default()));
+        let after = |node| lent.snapshot().apply(&Who::Member(node), Access::Steer.into(), 5).0;
+        assert_eq!([after(7), after(9)], [Access::Read.into(), Terms::default()]);
     }
 }

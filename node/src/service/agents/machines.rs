@@ -257,7 +257,9 @@ impl Agents {
     /// Returns whether the log lets somebody see all agents of another machine.
     fn may_see(&self, machine: NodeId, by: &str) -> bool {
         let (own, person) = (self.cluster.node(), Some(by).filter(|by| by.starts_with(PERSON)));
-        let level = self.cluster.read_local(|view| agents::level(view, machine, own, person));
+        let now = self.clock.wall_millis();
+        let level =
+            self.cluster.read_local(|view| agents::level_at(view, machine, own, person, now));
         level.is_ok_and(|level| level.is_some())
     }
 

@@ -6,7 +6,7 @@
 //! broke off before that is finished or undone by the next one.
 
 use nexus_agents::handover::Placed;
-use nexus_contract::agents::{AgentKind, Run, Transcript};
+use nexus_contract::agents::{AgentKind, Run, RunStatus, Transcript};
 use nexus_contract::coding::{AgentsView, CodingError, Reason, SendRequest};
 use nexus_contract::moving::{CopyList, CopyView, MoveRequest, Moved};
 use nexus_domain::command::agents::AgentCommand;
@@ -19,6 +19,7 @@ use super::Question;
 use super::endpoints::missing;
 use super::parcels::Packed;
 use super::question::Step;
+use super::revocation::Sender;
 use super::steps::{Left, Work};
 use crate::service::caller::CallerState;
 use crate::service::people::person_caller;
@@ -30,6 +31,9 @@ const GO_ON: &str = "You were interrupted because this conversation has moved to
 /// The same, if it stays.
 const STAY: &str = "You were interrupted for a move to another machine, which did not take place. \
                     Look at what is done already, and go on.";
+
+/// The number of characters that identify a dropped prompt.
+const DROPPED_PROMPT_CHARS: usize = 40;
 
 /// One move.
 struct Move<'a> {
@@ -108,13 +112,17 @@ impl Move<'_> {
         }
         let look =
             Question::Session { agent, id: id.clone(), before: None, limit: Some(0), since: None };
+        let mut running = None;
         let copy =
             match self.service.agents.ask::<Transcript>(self.by, Some(&from.name), look).await {
                 Ok(found) if from.id == to.id => {
                     self.give_back(holder).await?;
                     return Ok(self.moved(found.session.workspace));
                 }
-                Ok(found) => self.check_endpoint(found.session.endpoint).await.map(|()| None)?,
+                Ok(found) => {
+                    running = found.runs.into_iter().find(|run| run.status == RunStatus::Running);
+                    self.check_endpoint(found.session.endpoint).await.map(|()| None)?
+                }
                 Err(error) if error.code == Reason::DeviceOffline => Some(self.copy(&error).await?),
                 Err(error) => return Err(error),
             };
@@ -128,13 +136,15 @@ impl Move<'_> {
             Some(copy) => self.take_copy(copy).await,
             None => self.bring(&mut work).await,
         };
+        // An older node does not say whose turn it has ended.
+        work.turn_run = work.turn_run.take().or(running);
         // The board has its own agents go on.
         work.turn = work.turn.filter(|_| !has_task);
         match brought {
-            Ok(moved) => Ok(match self.go_on(to, GO_ON, work).await {
-                Ok(run) => Moved { run, ..moved },
-                Err(error) => Moved { trouble: Some(error.message), ..moved },
-            }),
+            Ok(moved) => {
+                let (run, trouble) = self.go_on(to, GO_ON, work).await;
+                Ok(Moved { trouble, run, ..moved })
+            }
             // Another move may be bringing it: only the one that has changed the log undoes that.
             Err(error) if holder == to.id => Err(error),
             Err(error) => Err(self.undo(&error, work).await),
@@ -198,7 +208,9 @@ impl Move<'_> {
     /// Has the session rest, and brings it over; `work` gets what was ended for that.
     async fn bring(&self, work: &mut Work) -> Result<Moved, CodingError> {
         let (agent, id) = self.session();
-        let left: Left = self.ask(&self.from, Step::Leave { agent, id: id.clone() }).await?;
+        let left: Left = self
+            .ask(&self.from, Step::Leave { agent, id: id.clone(), keeps_senders: true })
+            .await?;
         *work = left.work;
         let known = match self.request.folder {
             // What the usual folder has is of no use in another one.
@@ -223,32 +235,51 @@ impl Move<'_> {
         let (from, id) = (&self.from.name, &self.request.session_id);
         let now = if self.give_back(self.to.id).await.is_err() {
             format!("Nobody can write to the session until: nexus move {id} --to {from}")
-        } else if self.go_on(&self.from, STAY, work).await.is_err() {
-            format!("The session stays on {from}, where its turn was ended")
+        } else if let (_, Some(dropped)) = self.go_on(&self.from, STAY, work).await {
+            format!("The session stays on {from}, where its turn was ended: {dropped}")
         } else {
             format!("The session stays on {from}")
         };
         CodingError::new(error.code, format!("{error}. {now}"))
     }
 
-    /// Has the agent go on with what it was doing, and with what waited; returns the first run.
+    /// Resumes the interrupted turn and the waiting prompts. Prompts of other senders need those
+    /// senders' permissions on the machine. Returns the first run, and names the dropped prompts.
     async fn go_on(
         &self,
         on: &MemberStatus,
         why: &str,
         work: Work,
-    ) -> Result<Option<Run>, CodingError> {
-        let (agent, id) = self.session();
-        let turn = work.turn.map(|freedom| (why.to_owned(), freedom));
-        let waiting = work.waiting.into_iter().map(|run| (run.text, run.freedom));
-        let mut first = None;
-        for (text, freedom) in turn.into_iter().chain(waiting) {
+    ) -> (Option<Run>, Option<String>) {
+        let ((agent, id), agents) = (self.session(), &self.service.agents);
+        let sender =
+            |run: &Run| Sender { node: run.from_node.unwrap_or(self.from.id), by: run.by.clone() };
+        let guest = work.turn_run.as_ref().filter(|run| run.from_node.is_some()).map(sender);
+        let turn = work.turn.map(|freedom| (guest, why.to_owned(), freedom));
+        let waiting =
+            work.waiting.into_iter().map(|run| (Some(sender(&run)), run.text, run.freedom));
+        let trusted = [self.from.id, on.id, self.service.cluster.node()];
+        let (mut first, mut dropped) = (None, Vec::new());
+        for (sender, text, freedom) in turn.into_iter().chain(waiting) {
+            let start: String = text.chars().take(DROPPED_PROMPT_CHARS).collect();
             let (agent, session_id) = (agent.id().to_owned(), Some(id.clone()));
             let order = SendRequest { agent, text, session_id, freedom, ..SendRequest::default() };
-            let order = Question::send(None, order);
-            first.get_or_insert(self.service.agents.ask(self.by, Some(&on.name), order).await?);
+            let (name, question) =
+                match sender.filter(|it| it.by != self.by || !trusted.contains(&it.node)) {
+                    Some(sender) => {
+                        let name = format!("{} on {}", sender.by, agents.door.name(sender.node));
+                        (name, Question::Move(Step::Resume { sender, order }))
+                    }
+                    None => (self.by.to_owned(), Question::send(None, order)),
+                };
+            match agents.ask::<Run>(self.by, Some(&on.name), question).await {
+                Ok(run) => first = first.or(Some(run)),
+                Err(error) => {
+                    dropped.push(format!("the prompt {start:?} of {name} was dropped: {error}"));
+                }
+            }
         }
-        Ok(first)
+        (first, (!dropped.is_empty()).then(|| dropped.join("; ")))
     }
 
     /// Has the session go on where its files are.

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::parcels::Packed;
+use super::revocation::Sender;
 
 /// What can be asked; the answer of each is a type of the contract.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -126,6 +127,16 @@ pub(crate) enum Step {
         agent: AgentKind,
         /// The session.
         id: String,
+        /// Whether the caller keeps the senders of waiting prompts; false before nexus 0.6.
+        #[serde(default)]
+        keeps_senders: bool,
+    },
+    /// Runs a prompt that a move carried along, with its sender's permissions: a run.
+    Resume {
+        /// The original sender.
+        sender: Sender,
+        /// The prompt.
+        order: SendRequest,
     },
     /// Packs it, without commits that are known there: [`super::parcels::Packed`].
     Pack {

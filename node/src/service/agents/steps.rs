@@ -18,7 +18,8 @@ use super::copies::{key, own_parcel};
 use super::local::{json, no_session};
 use super::parcels::{Packed, failed, fetch};
 use super::question::Step;
-use super::{Agents, Asker, Question};
+use super::revocation::Sender;
+use super::{Agents, Asker, Question, audit};
 
 /// How long a turn may take to end before its session moves: a model may be thinking.
 const REST_LIMIT: Duration = Duration::from_secs(180);
@@ -41,6 +42,9 @@ pub(super) struct Left {
 pub(super) struct Work {
     /// The turn that was ended, by what it might do.
     pub(super) turn: Option<Freedom>,
+    /// The run of that turn, if nexus started it.
+    #[serde(default)]
+    pub(super) turn_run: Option<Run>,
     /// The messages that waited for it, oldest first.
     pub(super) waiting: Vec<Run>,
 }
@@ -62,11 +66,14 @@ impl Agents {
                     json(&self.catch_up().await.map(|()| self.mark(agent, &id))?)
                 }
                 Step::Awaited { agent, id } => json(&self.arrivals.awaited(agent, &id)),
-                Step::Leave { agent, id } => json(&self.leave(asker, agent, &id).await?),
-                Step::Pack { agent, id, known } => json(&self.pack(agent, id, known).await?),
-                Step::Copy { agent, id, on } => {
-                    json(&self.copy_to(asker.by, (agent, &id), on).await?)
+                Step::Leave { agent, id, keeps_senders } => {
+                    json(&self.leave(asker, agent, &id, keeps_senders).await?)
                 }
+                Step::Resume { sender, order } => {
+                    self.answer_as(&sender, Question::send(None, order)).await
+                }
+                Step::Pack { agent, id, known } => json(&self.pack(asker, agent, id, known).await?),
+                Step::Copy { agent, id, on } => json(&self.copy_to(asker, (agent, &id), on).await?),
                 Step::Supports { format } if format > handover::FORMAT => {
                     Err(failed(handover::HandoverError::Newer(format)))
                 }
@@ -139,6 +146,7 @@ impl Agents {
         asker: Asker<'_>,
         agent: AgentKind,
         id: &str,
+        keeps_senders: bool,
     ) -> Result<Left, CodingError> {
         self.catch_up().await?;
         self.mark(agent, id);
@@ -151,7 +159,13 @@ impl Agents {
         waiting.retain(|run| run.agent == agent && run.session_id == id);
         let at_work = waiting.iter().find(|run| run.status == RunStatus::Running);
         let freedom = at_work.map_or(Freedom::Edit, |run| run.freedom);
-        waiting.retain(|run| run.status == RunStatus::Queued && self.runs.stop(&run.id));
+        let turn_run = at_work.cloned().map(super::local::shortened);
+        // An older node would send a guest's prompts in its own name.
+        let is_carried =
+            |run: &Run| keeps_senders || run.from_node.is_none_or(|it| it == asker.node);
+        waiting.retain(|run| {
+            run.status == RunStatus::Queued && self.runs.stop(&run.id) && is_carried(run)
+        });
         waiting.reverse();
         let turn = self.interrupt(asker, (agent, id)).await?.stopped.then_some(freedom);
         if turn.is_some() {
@@ -159,7 +173,8 @@ impl Agents {
             self.runs.end_commands(agent, id).await;
         }
         self.rest(agent, id).await?;
-        Ok(Left { work: Work { turn, waiting }, offer: self.offer(agent, id).await? })
+        let turn = turn.filter(|_| turn_run.as_ref().is_none_or(is_carried));
+        Ok(Left { work: Work { turn, turn_run, waiting }, offer: self.offer(agent, id).await? })
     }
 
     /// Waits until nobody works in a session, and its program has written everything down.
@@ -214,12 +229,35 @@ impl Agents {
 
     pub(super) async fn pack(
         &self,
+        owner: Asker<'_>,
         agent: AgentKind,
         id: String,
         known: Vec<String>,
     ) -> Result<Packed, CodingError> {
         let conversation = self.presence.speaks_for(&key(agent, &id));
-        self.parcels.pack(Arc::clone(&self.sessions), (agent, id), conversation, known).await
+        let packed =
+            self.parcels.pack(Arc::clone(&self.sessions), (agent, id), conversation, known).await?;
+        let owner = Sender { node: owner.node, by: owner.by.to_owned() };
+        super::orders::remember(
+            &mut nexus_rt::lock(&self.archives),
+            (packed.ticket.clone(), owner),
+        );
+        Ok(packed)
+    }
+
+    /// Answers a question with the permissions of its original sender, and audits it as theirs.
+    async fn answer_as(
+        self: &Arc<Self>,
+        sender: &Sender,
+        question: Question,
+    ) -> Result<Value, CodingError> {
+        let entry = audit::of_question(&question);
+        let answer = Box::pin(self.answer(sender.asker(), question)).await;
+        if let Some(mut entry) = entry {
+            entry.by.clone_from(&sender.by);
+            self.note(audit::answered(entry, &answer), self.door.name(sender.node), self.name());
+        }
+        answer
     }
 
     /// Returns where a session comes from, whoever has it open.

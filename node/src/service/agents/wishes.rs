@@ -70,7 +70,7 @@ impl Wishes {
         let concerns = |wish: &Wish| match who {
             Who::Everybody => true,
             Who::Member(node) => wish.node == *node,
-            Who::Person(person) => wish.by == *person,
+            Who::Person(_) | Who::PersonAt(..) => who.includes(wish.node, Some(&wish.by)),
         };
         nexus_rt::lock(&self.0).retain(|wish, _| !concerns(wish));
     }

@@ -153,7 +153,7 @@ fn arrived(moved: &Moved) -> Outcome {
         p { a href=(there) { (moved.device) " has it now." } }
         @for what in &moved.left_out { p { "Left behind: " (what) } }
         @for note in &moved.notes { p { "On " (moved.device) ": " (note) } }
-        @if let Some(why) = &moved.trouble { p { "The agent does not go on: " (why) } }
+        @if let Some(why) = &moved.trouble { p { "Not all work was resumed: " (why) } }
     })
 }
 

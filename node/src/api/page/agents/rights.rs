@@ -35,7 +35,7 @@ pub(super) fn who_may(grants: &GrantList, found: &SessionList) -> Markup {
                 ul.cards { @for grant in &grants.grants { (granted(grant)) } }
             }
             form.say method="post" action="/agents" {
-                (parts::name_field("who", "Whom (a machine, person:NAME, or all)", &others))
+                (parts::name_field("who", "Whom (a machine, person:NAME@MACHINE, or all)", &others))
                 (parts::line_field("for", "For how long (2h, 7d), if not for good", false))
                 div.row {
                     button name="do" value="read" { "Let them see" }
@@ -112,6 +112,7 @@ fn granted(grant: &Grant) -> Markup {
         li id=[(!grant.in_settings).then(|| format!("grant-{}", grant.who))] {
             b { bdi { (grant.who) } } " may " bdi { (grant.words()) }
             @if let Some(until) = &grant.until { ", until " (parts::moment(until)) }
+            @if grant.any_machine { " (any machine can claim this name: use person:NAME@MACHINE)" }
             " "
             @if grant.in_settings {
                 span.quiet { "by " code { "agentRights" } " in the settings" }
