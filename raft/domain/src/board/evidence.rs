@@ -6,7 +6,7 @@ use alloc::string::String;
 use crate::command::board::Evidence;
 use crate::limits::team;
 use crate::rejection::Rejection;
-use crate::texts;
+use crate::{SEVENTH_VERSION, texts};
 
 /// Words of which a mere acknowledgement is made.
 const NODS: &str = "a ack all complete completed do done finished good got i is it later n none \
@@ -15,6 +15,15 @@ const NODS: &str = "a ack all complete completed do done finished good got i is 
 /// How somebody begins who has not done it yet.
 const INTENTIONS: [&str; 7] =
     ["will ", "i will ", "i'll ", "i’ll ", "we will ", "i am going to ", "i'm going to "];
+
+/// Chinese words of a mere acknowledgement, simplified and traditional.
+const CHINESE_NODS: &str = "好 的 了 吧 嗯 是 行 我 已 已经 已經 都 全部 收到 明白 了解 瞭解 知道 可以 \
+                            没问题 沒問題 谢谢 謝謝 任务 任務 完成 完毕 完畢 做 完 搞定 处理 處理 正在 \
+                            进行 進行 中 马上 馬上 稍后 稍後 稍等 请 請 待定 无 無";
+/// Chinese phrases that announce work. `我将` alone also introduces the object of a finished action.
+const CHINESE_INTENTIONS: &str = "我会 我會 我们会 我們會 我将会 我將會 我将要 我將要 我将尽快 我將盡快 \
+                                  我马上 我馬上 我这就 我這就 我现在就 我現在就 我稍后 我稍後 我来 我來 \
+                                  我打算 马上去 馬上去 马上开始 馬上開始 这就去 這就去";
 
 /// Checks its size.
 pub(super) fn check(evidence: &Evidence) -> Result<(), Rejection> {
@@ -34,9 +43,40 @@ pub(super) fn check(evidence: &Evidence) -> Result<(), Rejection> {
 }
 
 /// Returns whether any of it is more than a nod or an intention.
-pub(super) fn shows_something(evidence: &Evidence) -> bool {
+pub(super) fn shows_something(evidence: &Evidence, version: u32) -> bool {
     let parts = evidence.files.iter().chain([&evidence.diff, &evidence.output]);
-    parts.flat_map(|part| part.lines()).any(|line| !is_empty_talk(line))
+    let is_empty = |line: &str| {
+        is_empty_talk(line) || (version >= SEVENTH_VERSION && is_empty_chinese_talk(line))
+    };
+    parts.flat_map(|part| part.lines()).any(|line| !is_empty(line))
+}
+
+/// Strips Chinese acknowledgements from the start of a line, until an intention or other text.
+fn is_empty_chinese_talk(line: &str) -> bool {
+    let is_punctuation = |letter| {
+        matches!(letter, '\u{3000}'..='\u{3003}' | '！' | '，' | '：' | '；' | '～' | '…' | '—')
+    };
+    let mut rest = line;
+    while !rest.is_empty() {
+        if CHINESE_INTENTIONS.split(' ').any(|phrase| rest.starts_with(phrase)) {
+            return true;
+        }
+        let after_nod = CHINESE_NODS.split(' ').filter_map(|nod| rest.strip_prefix(nod));
+        let shorter = after_nod.min_by_key(|after| after.len());
+        if let Some(shorter) = shorter.or_else(|| rest.strip_prefix(is_punctuation)) {
+            rest = shorter;
+            continue;
+        }
+        // English words and emoji may stand between the Chinese ones.
+        let is_chinese =
+            |letter| is_punctuation(letter) || matches!(letter, '\u{4e00}'..='\u{9fff}');
+        let (other, after) = rest.split_at(rest.find(is_chinese).unwrap_or(rest.len()));
+        if other.is_empty() || !is_empty_talk(other) {
+            return false;
+        }
+        rest = after;
+    }
+    true
 }
 
 fn is_empty_talk(text: &str) -> bool {
@@ -51,4 +91,32 @@ fn is_empty_talk(text: &str) -> bool {
     let is_intention =
         |begins: &&str| text.split_once(begins).is_some_and(|(before, _)| is_nod(before));
     is_nod(&text) || INTENTIONS.iter().any(is_intention)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::SIXTH_VERSION;
+
+    fn shows(output: &str, version: u32) -> bool {
+        shows_something(&Evidence { output: output.into(), ..Evidence::default() }, version)
+    }
+
+    #[test]
+    fn chinese_acknowledgements_are_no_evidence_from_version_7() {
+        for talk in [
+            "好的，我马上去做。",
+            "收到！\n任务已经完成了 👍",
+            "OK, 我會處理",
+            "没问题，正在处理中…",
+        ] {
+            assert!(!shows(talk, SEVENTH_VERSION), "{talk}");
+            assert!(shows(talk, SIXTH_VERSION), "older nodes accept it: {talk}");
+        }
+        for result in
+            ["已完成：12 个测试全部通过", "我将超时改为 30 秒", "好的，总和是 42", "41，我会再查"]
+        {
+            assert!(shows(result, SEVENTH_VERSION), "{result}");
+        }
+    }
 }

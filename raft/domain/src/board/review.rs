@@ -21,7 +21,7 @@ pub(super) fn hand_in(
     evidence: &Evidence,
 ) -> Result<(), Stop> {
     evidence::check(evidence)?;
-    let is_shown = evidence::shows_something(evidence);
+    let is_shown = evidence::shows_something(evidence, context.version);
     if !is_shown && card.work.refusals < team::STRIKES_MAX {
         card.work.refusals = card.work.refusals.saturating_add(1);
         tally::count(context.state, "evidence_refused")?;
