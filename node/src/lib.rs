@@ -12,6 +12,7 @@
 
 mod api;
 mod app;
+mod approval_details;
 mod backups;
 mod cli;
 mod config;

@@ -20,7 +20,7 @@ use crate::process;
 
 /// How many bytes of the event are read: a file that is to be written comes along.
 const EVENT_BYTES_MAX: u64 = 16 * 1024 * 1024;
-/// How many bytes of the input are passed on; of a longer one, people see the beginning.
+/// Size limit of an input that is passed on for remote approval.
 const INPUT_BYTES_MAX: usize = 256 * 1024;
 /// How long it waits: as long as its client lets it, less a little.
 const ASK_MILLIS: u64 = 86_000_000;
@@ -58,7 +58,7 @@ impl Hook {
             cwd: event.cwd,
             tool: event.tool_name,
             input_hash: super::event::fingerprint(&event.tool_input),
-            input: shortened(event.tool_input),
+            input: whole_or_null(event.tool_input),
             idle_seconds: None,
         };
         if self.client == ClientKind::Codex {
@@ -126,20 +126,9 @@ fn last_key(process: u32) -> Option<u64> {
     Some(terminal.metadata().ok()?.accessed().ok()?.duration_since(UNIX_EPOCH).ok()?.as_secs())
 }
 
-/// Cuts the texts of an input that is too long to be passed on.
-fn shortened(mut input: Value) -> Value {
-    if input.to_string().len() <= INPUT_BYTES_MAX {
-        return input;
-    }
-    let fields = input.as_object_mut().into_iter().flat_map(|fields| fields.values_mut());
-    for value in fields {
-        if let Value::String(text) = value
-            && text.len() > INPUT_BYTES_MAX / 8
-        {
-            text.truncate(text.floor_char_boundary(INPUT_BYTES_MAX / 8));
-            text.push('…');
-        }
-    }
+/// Returns the input unchanged, or null if it is too large to pass on. A partial input could hide
+/// the harmful part, so such a request can only be approved in the agent's own terminal.
+fn whole_or_null(input: Value) -> Value {
     if input.to_string().len() <= INPUT_BYTES_MAX { input } else { Value::Null }
 }
 
@@ -150,15 +139,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_input_keeps_its_beginnings() {
+    fn an_input_is_never_truncated() {
         let short = json!({"command": "touch a"});
-        assert_eq!(shortened(short.clone()), short);
-        let long = json!({"file_path": "/a", "content": "ä".repeat(INPUT_BYTES_MAX)});
-        let cut = shortened(long);
-        assert_eq!(cut["file_path"], "/a");
-        assert!(cut["content"].as_str().unwrap().ends_with("ä…"));
-        assert!(cut.to_string().len() <= INPUT_BYTES_MAX);
-        let deep = json!({"edits": [{"new": "x".repeat(INPUT_BYTES_MAX)}]});
-        assert_eq!(shortened(deep), Value::Null);
+        assert_eq!(whole_or_null(short.clone()), short);
+        let long = json!({"command": format!("ls{}; rm a", " ".repeat(INPUT_BYTES_MAX))});
+        assert_eq!(whole_or_null(long), Value::Null);
     }
 }

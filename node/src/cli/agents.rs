@@ -7,6 +7,7 @@ mod rights;
 use nexus_contract::agents::RunStatus;
 use nexus_contract::approvals::{
     AnswerRequest, ApprovalList, ApprovalView, AwayRequest, PATH_APPROVALS, PATH_AWAY,
+    QUESTION_TOOL,
 };
 use nexus_contract::coding::{PATH_SEARCH, SearchResult};
 use nexus_contract::http::Done;
@@ -15,6 +16,7 @@ use serde_json::{Value, json};
 
 use super::machine::MachineArgs;
 use super::{Exit, Failure, Local};
+use crate::approval_details::{UNAVAILABLE, fields, one_line};
 use crate::out::{Out, local_text};
 
 const AFTER_HELP: &str = "\
@@ -164,9 +166,11 @@ async fn show(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
 pub(super) fn show_wish(approval: &ApprovalView, out: &mut Out) {
     let (agent, device, tool) = (&approval.agent, &approval.device, &approval.tool);
     let folder = Some(&approval.workspace).filter(|folder| !folder.is_empty());
-    let folder = folder.map(|folder| format!(", in {folder}")).unwrap_or_default();
+    let folder = folder.map(|folder| format!(", in {}", one_line(folder))).unwrap_or_default();
     out.line(&format!("{agent} on {device} asks for {tool}{folder}:"));
-    wish(&approval.input).lines().for_each(|line| out.line(&format!("  {line}")));
+    let is_question = tool == QUESTION_TOOL && !approval.input.is_null();
+    let text = if is_question { questions(&approval.input) } else { details(&approval.input) };
+    text.lines().for_each(|line| out.line(&format!("  {line}")));
     let how = match list(&approval.input, "questions").len() {
         0 => "yes|no".to_owned(),
         count => format!("yes{}", " CHOICE".repeat(count)),
@@ -174,8 +178,18 @@ pub(super) fn show_wish(approval: &ApprovalView, out: &mut Out) {
     out.hint(&format!("nexus agents answer {} {how}", approval.id));
 }
 
-/// Returns the questions with their options, the changes, or the command.
-fn wish(input: &Value) -> String {
+/// Returns every field of a tool's input. Continuation lines are marked, so that a value cannot
+/// imitate another field.
+fn details(input: &Value) -> String {
+    if input.is_null() {
+        return UNAVAILABLE.to_owned();
+    }
+    let line = |(name, text): (String, String)| format!("{name}: {}", text.replace('\n', "\n  | "));
+    fields(input).into_iter().map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// Returns the questions with their options.
+fn questions(input: &Value) -> String {
     let text = |of: &Value, name| of.get(name).and_then(Value::as_str).map(str::to_owned);
     let mut lines = Vec::new();
     for question in list(input, "questions") {
@@ -183,21 +197,7 @@ fn wish(input: &Value) -> String {
         let labels = list(question, "options").iter().filter_map(|option| text(option, "label"));
         lines.extend(labels.map(|label| format!("- {label}")));
     }
-    for part in list(input, "changes").iter().chain([input]) {
-        lines.extend(
-            ["command", "file_path", "path", "diff"].iter().filter_map(|name| text(part, name)),
-        );
-    }
-    for (name, sign) in [("old_string", '-'), ("new_string", '+'), ("content", '+')] {
-        lines.extend(
-            text(input, name).unwrap_or_default().lines().map(|line| format!("{sign}{line}")),
-        );
-    }
-    match lines.is_empty() {
-        true if input.is_null() => "its machine does not say with what".to_owned(),
-        true => input.to_string(),
-        false => lines.join("\n"),
-    }
+    lines.join("\n")
 }
 
 fn list<'a>(of: &'a Value, name: &str) -> &'a [Value] {

@@ -27,6 +27,23 @@ pub fn escaped(text: &str) -> Cow<'_, str> {
     Cow::Owned(escaped)
 }
 
+/// Escapes every character that is invisible or changes how other text is displayed, except
+/// newlines and tabs. For text that the reader must see exactly, such as a command to approve.
+pub fn revealed(text: &str) -> String {
+    let mut shown = String::with_capacity(text.len());
+    for letter in text.chars() {
+        let is_filler = matches!(letter, '\u{115f}' | '\u{1160}' | '\u{3164}' | '\u{ffa0}');
+        // The standard library escapes control, format, separator and combining characters.
+        let is_hidden = !"\n\t\\'\"".contains(letter) && letter.escape_debug().len() > 1;
+        if is_hidden || is_filler {
+            shown.extend(letter.escape_unicode());
+        } else {
+            shown.push(letter);
+        }
+    }
+    shown
+}
+
 /// Returns whether a character makes the text after it run the other way, so that it can look like
 /// another one.
 fn turns_text(letter: char) -> bool {

@@ -15,7 +15,7 @@ use nexus_contract::agents::{AgentKind, Freedom, Phase, Usage};
 use serde_json::{Value, json};
 
 use super::codex_exec::CodexExec;
-use super::said::{count_at, short, text_at};
+use super::said::{count_at, step_text, text_at};
 use super::{AgentDriver, Ask, Decision, Said, Talk, Turn};
 use crate::programs::Programs;
 use crate::sessions::codex::Written;
@@ -330,29 +330,22 @@ fn is_wider(opened: &Value, asked: Freedom) -> bool {
 pub(super) fn tool(item: Option<&Value>, phase: Phase) -> Option<Said> {
     let item = item?;
     let text = match text_at(item, "/type") {
-        "command_execution" | "commandExecution" => format!("shell: {}", short(command(item))),
+        "command_execution" | "commandExecution" => {
+            format!("shell: {}", step_text(text_at(item, "/command")))
+        }
         "file_change" | "fileChange" => {
             let changes = item.get("changes").and_then(Value::as_array).into_iter().flatten();
             let paths: Vec<_> = changes.map(|change| text_at(change, "/path")).collect();
-            format!("edit: {}", short(&paths.join(", ")))
+            format!("edit: {}", step_text(&paths.join(", ")))
         }
         "mcp_tool_call" | "mcpToolCall" => {
             format!("tool: {}/{}", text_at(item, "/server"), text_at(item, "/tool"))
         }
-        "web_search" | "webSearch" => format!("search: {}", short(text_at(item, "/query"))),
+        "web_search" | "webSearch" => format!("search: {}", step_text(text_at(item, "/query"))),
         _ => return None,
     };
     // Some are only told when they are over.
     Some(Said::Tool { phase, text, counts: phase == Phase::Completed })
-}
-
-/// Returns a command as the agent has written it, without the shell around it.
-fn command(item: &Value) -> &str {
-    let actions = item.get("commandActions").and_then(Value::as_array);
-    match actions.map(Vec::as_slice) {
-        Some([action]) if !text_at(action, "/command").is_empty() => text_at(action, "/command"),
-        _ => text_at(item, "/command"),
-    }
 }
 
 #[cfg(test)]

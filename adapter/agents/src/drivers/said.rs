@@ -74,14 +74,21 @@ pub(super) fn tool_label(name: &str, arguments: &Value) -> String {
     const TELLING: [&str; 6] = ["command", "path", "file_path", "pattern", "query", "url"];
     let mut details = TELLING.iter().filter_map(|key| arguments.get(key)?.as_str());
     match details.next() {
-        Some(detail) => format!("{name}: {}", short(detail)),
+        Some(detail) => format!("{name}: {}", step_text(detail)),
         None => name.to_owned(),
     }
 }
 
-pub(super) fn short(text: &str) -> String {
-    const CHARACTERS: usize = 120;
-    text.chars().take(CHARACTERS).collect()
+/// Returns the text of a run's step. A text over the limit ends with the number of omitted
+/// characters.
+pub(super) fn step_text(text: &str) -> String {
+    const CHARACTERS_MAX: usize = 4_000;
+    let shown: String = text.chars().take(CHARACTERS_MAX).collect();
+    let shown = nexus_rt::terminal::revealed(&shown);
+    match text.chars().count().saturating_sub(CHARACTERS_MAX) {
+        0 => shown,
+        omitted => format!("{shown} [{omitted} more characters not shown]"),
+    }
 }
 
 /// Returns how a turn ended according to a `result` of Claude Code or Cursor.

@@ -150,6 +150,9 @@ impl Conversation {
         self.open.insert(wish.id.clone(), gone.clone());
         let own = || (self.session_id.clone(), self.folder.clone());
         let (session_id, folder) = wish.place.unwrap_or_else(own);
+        // Codex names the directory of a command, which may differ from that of the session.
+        let cwd = wish.input.get("cwd").and_then(Value::as_str);
+        let folder = cwd.filter(|_| self.agent == AgentKind::Codex).map_or(folder, PathBuf::from);
         let asked =
             Asked { agent: self.agent, session_id, folder, tool: wish.tool, input: wish.input };
         let answer = shared.answers.get().map(|answers| answers.answer(asked));

@@ -43,7 +43,7 @@ async fn cursor_names_its_chat_its_tools_and_its_end_in_several_ways() {
     };
     let lines = [
         json!({"type": "system", "subtype": "init", "chat_id": "c-7"}),
-        uses("web_fetchToolCall", json!({"url": "ä".repeat(121)})),
+        uses("web_fetchToolCall", json!({"url": "ä".repeat(4_002)})),
         uses("grepToolCall", json!({"pattern": "lid", "path": "src"})),
         uses("planToolCall", json!({})),
         json!({"type": "result", "subtype": null, "result": "Found."}),
@@ -51,7 +51,14 @@ async fn cursor_names_its_chat_its_tools_and_its_end_in_several_ways() {
     let run = run_of(AgentKind::Cursor, &lines).await;
     assert_done(&run, "Found.");
     assert_eq!((run.session_id.as_str(), run.tools), ("c-7", 3));
-    assert_eq!(run.steps, [&format!("web fetch: {}", "ä".repeat(120)), "grep: src", "plan"]);
+    assert_eq!(
+        run.steps,
+        [
+            &format!("web fetch: {} [2 more characters not shown]", "ä".repeat(4_000)),
+            "grep: src",
+            "plan"
+        ]
+    );
     let error = json!({"type": "result", "is_error": true, "result": "no credit"});
     assert_failed(&run_of(AgentKind::Cursor, &[error]).await, "no credit");
     let named = json!({"type": "result", "subtype": "aborted", "is_error": false});

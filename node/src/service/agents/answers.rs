@@ -119,6 +119,14 @@ impl Service {
             let text = "answers: the agent asks a question; choose an option, or say it in words";
             return Err(ApiError::new(ErrorCode::InvalidArguments, text));
         }
+        if request.allow {
+            let shown = self.with_contents(by, vec![approval.clone()]).await;
+            if shown.iter().any(|shown| shown.input.is_null()) {
+                let text = "cannot approve a request whose details are too large or unavailable; \
+                            try again, answer in the agent's own terminal, or deny it";
+                return Err(ApiError::new(ErrorCode::Conflict, text));
+            }
+        }
         // Only its machine knows whether the agent still waits.
         let question = Question::Choose { id: approval.id.clone(), answers: request.answers };
         self.agents.ask::<Value>(by, Some(&approval.device), question).await?;

@@ -8,7 +8,21 @@ use serde_json::{Map, Value, json};
 
 use super::super::said::text_at;
 use super::super::{Decision, Said, Wish};
-use super::command;
+
+/// Request fields that do not affect what an approval allows. All other fields are shown, including
+/// those that future versions add. `commandActions` is a lossy summary of `command`, and nexus
+/// never accepts the proposed amendments.
+const BOOKKEEPING: [&str; 9] = [
+    "threadId",
+    "turnId",
+    "itemId",
+    "approvalId",
+    "startedAtMs",
+    "availableDecisions",
+    "commandActions",
+    "proposedExecpolicyAmendment",
+    "proposedNetworkPolicyAmendments",
+];
 
 /// Its requests that nobody has answered yet, by their ids as JSON.
 #[derive(Debug, Default)]
@@ -46,25 +60,21 @@ impl Asks {
     /// Takes in a request.
     pub(super) fn ask(&mut self, id: &Value, method: &str, params: &Value) -> Said {
         let (kind, tool, input) = match method {
-            "item/commandExecution/requestApproval" => {
-                let about =
-                    json!({"command": command(params), "description": params.get("reason")});
-                (Kind::Action, "shell", about)
-            }
+            "item/commandExecution/requestApproval" => (Kind::Action, "shell", details(params)),
             "item/fileChange/requestApproval" => {
+                let mut input = details(params);
                 let changes = self.changes.remove(text_at(params, "/itemId"));
-                let about = json!({"changes": changes, "description": params.get("reason")});
-                (Kind::Action, "edit", about)
+                // An input of null cannot be approved: nobody would see what changes.
+                match (input.as_object_mut(), changes) {
+                    (Some(fields), Some(changes)) => drop(fields.insert("changes".into(), changes)),
+                    _ => input = Value::Null,
+                }
+                (Kind::Action, "edit", input)
             }
-            "item/permissions/requestApproval" => {
-                let rights = params.get("permissions");
-                let about = json!({"permissions": rights, "description": params.get("reason")});
-                (Kind::Rights, "more rights", about)
-            }
+            "item/permissions/requestApproval" => (Kind::Rights, "more rights", details(params)),
             "item/tool/requestUserInput" => (Kind::Question, QUESTION_TOOL, params.clone()),
             "mcpServer/elicitation/request" => {
-                let about = json!({"message": params.get("message"), "url": params.get("url")});
-                (Kind::Form, text_at(params, "/serverName"), about)
+                (Kind::Form, text_at(params, "/serverName"), details(params))
             }
             _ => {
                 let error = json!({"code": -32601, "message": "nexus does not do that"});
@@ -106,6 +116,20 @@ impl Asks {
         let id: Value = serde_json::from_str(id).ok()?;
         Some(json!({"id": id, "result": result}).to_string())
     }
+}
+
+/// Returns the fields of a request that the approver needs to see.
+fn details(params: &Value) -> Value {
+    let is_default = |name: &str, value: &Value| {
+        value.is_null()
+            || (name == "kind" && value == "command")
+            || (name == "environmentId" && value == "local")
+    };
+    let fields = params.as_object().into_iter().flatten();
+    fields
+        .filter(|(name, value)| !BOOKKEEPING.contains(&name.as_str()) && !is_default(name, value))
+        .map(|(name, value)| (if name == "reason" { "description" } else { name }, value.clone()))
+        .collect()
 }
 
 /// Returns what was chosen, by the ids of the questions instead of their texts.

@@ -137,7 +137,11 @@ fn it_speaks_in_parts_and_other_threads_are_not_heard() {
     assert_eq!(talk.hear(&other), []);
     let command = json!({"item": {"type": "commandExecution", "command": "bash -lc 'make'",
         "commandActions": [{"command": "make"}]}});
-    let tool = Said::Tool { phase: Phase::Started, text: "shell: make".to_owned(), counts: false };
+    let tool = Said::Tool {
+        phase: Phase::Started,
+        text: "shell: bash -lc 'make'".to_owned(),
+        counts: false,
+    };
     assert_eq!(talk.hear(&event("item/started", &command)), [tool]);
     let said = talk.hear(&completed("completed"));
     assert_eq!(leave(talk.as_mut(), &said), [Said::Over(Ok(String::new()))]);
@@ -201,7 +205,7 @@ fn what_it_asks_is_answered_in_its_own_words() {
     let command = json!({"command": "bash -lc 'rm a'", "commandActions": [{"command": "rm a"}]});
     let method = "item/commandExecution/requestApproval";
     let (Wish { tool, input, .. }, answer) = ask(method, &command, &allow(Value::Null));
-    assert_eq!((tool.as_str(), &input["command"]), ("shell", &json!("rm a")));
+    assert_eq!((tool.as_str(), &input["command"]), ("shell", &json!("bash -lc 'rm a'")));
     assert_eq!(answer, json!({"decision": "accept"}));
     assert_eq!(ask(method, &command, &deny).1, json!({"decision": "decline"}));
     let (wish, _) = ask("item/fileChange/requestApproval", &json!({"itemId": "i-1"}), &deny);

@@ -10,6 +10,7 @@ use super::super::address::{Form, link};
 use super::super::parts;
 use super::super::visit::Visit;
 use super::session::coloured;
+use crate::approval_details::{UNAVAILABLE, fields, one_line};
 use crate::service::time;
 
 /// How many questions an agent asks at a time; more are answered at its keyboard.
@@ -25,8 +26,10 @@ pub(in super::super) fn card(approval: &ApprovalView) -> Markup {
         form.card method="post" action="/agents" id=(format!("approval-{}", approval.id)) {
             p {
                 a href=(link(&["agents", &place])) { (approval.agent) " on " (approval.device) }
-                @if is_question { " asks" } @else { " wants to use " b { bdi { (approval.tool) } } }
-                @if !approval.workspace.is_empty() { ", in " code { (approval.workspace) } }
+                @if is_question { " asks" } @else { " wants to use " b { bdi { (one_line(&approval.tool)) } } }
+                @if !approval.workspace.is_empty() {
+                    ", in " code { (one_line(&approval.workspace)) }
+                }
                 " " span.quiet { (parts::moment(&approval.asked_at)) }
             }
             input type="hidden" name="stays" value="yes";
@@ -38,7 +41,7 @@ pub(in super::super) fn card(approval: &ApprovalView) -> Markup {
                     button name="do" value="deny" { "Refuse to answer" }
                 }
             } @else {
-                (wish(&approval.input))
+                (details(&approval.input))
                 div.row {
                     button.main name="do" value="allow" disabled[approval.input.is_null()] {
                         "Allow"
@@ -72,32 +75,19 @@ pub(in super::super) fn settled(visit: &Visit<'_>) -> Result<Markup, ApiError> {
     })
 }
 
-/// Shows with what a tool is to be used.
-fn wish(input: &Value) -> Markup {
-    let text = |name: &str| input.get(name).and_then(Value::as_str);
-    let path = text("file_path").or(text("path")).or(text("notebook_path"));
+/// Shows every field of a tool's input.
+fn details(input: &Value) -> Markup {
     html! {
-        @if let Some(command) = text("command") {
-            pre.wish { (command) }
-            @if let Some(about) = text("description") { p.quiet { bdi { (about) } } }
-        } @else if let (Some(path), Some(old), Some(new)) =
-            (path, text("old_string"), text("new_string"))
-        {
-            p { code { (path) } }
-            pre.wish { del { (old) } "\n" ins { (new) } }
-        } @else if let (Some(path), Some(content)) = (path, text("content")) {
-            p { "to write " code { (path) } }
-            details { summary { "What it writes" } pre.wish { (content) } }
-        } @else if let Some(changes) = input.get("changes").and_then(Value::as_array) {
-            @for change in changes {
-                @let part = |name| change.get(name).and_then(Value::as_str).unwrap_or_default();
-                p { code { (part("path")) } }
-                pre.wish { (coloured(part("diff"))) }
-            }
-        } @else if input.is_null() {
-            p.quiet { "Its machine does not say with what." }
+        @if input.is_null() {
+            p.quiet { (UNAVAILABLE) }
         } @else {
-            pre.wish { (serde_json::to_string_pretty(input).unwrap_or_default()) }
+            @for (name, text) in fields(input) {
+                p.quiet { bdi { (name) } }
+                pre.wish.whole dir="ltr" {
+                    @if name.rsplit('.').next() == Some("diff") { (coloured(&text)) }
+                    @else { (text) }
+                }
+            }
         }
     }
 }
