@@ -28,6 +28,10 @@ while [ $# -gt 0 ]; do
   shift
 done
 read -r told
+case "$told" in *'"subtype":"initialize"'*)
+  echo '{"type":"control_response","response":{"subtype":"success","request_id":"policy"}}'
+  read -r told
+esac
 told=${told#*'"content":"'}
 told=${told%%'","role"'*}
 same="\"session_id\":\"$session\""

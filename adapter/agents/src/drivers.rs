@@ -16,10 +16,12 @@ mod tests;
 use std::ffi::OsString;
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use nexus_contract::agents::{AgentKind, Freedom};
 use serde_json::Value;
 
+use crate::confinement::Confinement;
 use crate::programs::Programs;
 use crate::sessions::reader::Reader;
 pub(crate) use claude::background::Background;
@@ -40,6 +42,8 @@ pub(crate) struct Turn<'a> {
     pub(crate) text: &'a str,
     /// Whether others speak with the same program: then it asks them what they may do.
     pub(crate) is_shared: bool,
+    /// Restrictions that override the settings of the owner and of the folder.
+    pub(crate) confinement: Option<&'a Arc<Confinement>>,
 }
 
 /// What a server is asked that terminals share.
@@ -66,6 +70,11 @@ pub(crate) trait AgentDriver: Debug + Sync {
 
     /// Returns the arguments with which the program is started for a turn.
     fn arguments(&self, turn: &Turn<'_>) -> Vec<OsString>;
+
+    /// Returns true if the driver enforces a [`Confinement`].
+    fn can_confine(&self) -> bool {
+        false
+    }
 
     /// Begins to speak with the program.
     fn talk(&self, turn: &Turn<'_>) -> Box<dyn Talk>;

@@ -14,9 +14,10 @@
 //!    a task. Files in a user's folder are deleted only through `preserve`.
 //! 7. [`terminals`]: the programs that have a session open in front of somebody.
 //! 8. [`endpoints`]: other models, which work in Codex.
-//! 9. `drivers`: how each program is spoken to.
+//! 9. `drivers`: how each program is spoken to; [`confinement`]: the restrictions of a run.
 
 pub mod changes;
+pub mod confinement;
 mod drivers;
 pub mod endpoints;
 mod git;

@@ -17,6 +17,7 @@ mod background;
 mod board;
 mod broken_off;
 mod chatter;
+mod confined;
 mod crossed;
 mod guest;
 mod moved;

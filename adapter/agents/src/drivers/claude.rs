@@ -1,9 +1,11 @@
 //! Claude Code: `claude -p` that speaks and reads JSON, and asks for permission over its pipes.
 
 pub(super) mod background;
+mod policy;
 mod usage;
 
 use std::ffi::OsString;
+use std::sync::Arc;
 
 use nexus_contract::agents::{Freedom, Phase};
 use serde_json::{Value, json};
@@ -12,6 +14,7 @@ use super::said::{failure, message_text, result, text_at, tool_label};
 use super::{AgentDriver, Decision, Said, Talk, Turn, Wish};
 use crate::sessions::claude::Written;
 use crate::sessions::reader::Reader;
+use policy::{Policy, REGISTRATION};
 
 #[derive(Debug)]
 pub(super) struct Claude;
@@ -31,12 +34,17 @@ impl AgentDriver for Claude {
         all.extend(["--verbose", "--permission-prompt-tool", "stdio", "--replay-user-messages"]);
         all.extend(["--include-partial-messages", "--permission-mode", mode]);
         all.extend(turn.session.into_iter().flat_map(|id| ["--resume", id]));
-        all.into_iter().map(OsString::from).collect()
+        let confined = policy(turn).map(|policy| policy.arguments()).unwrap_or_default();
+        all.into_iter().map(OsString::from).chain(confined).collect()
+    }
+
+    fn can_confine(&self) -> bool {
+        true
     }
 
     fn talk(&self, turn: &Turn<'_>) -> Box<dyn Talk> {
         let text = turn.text.to_owned();
-        Box::new(Pipes { text, told: 0, taken: 0, is_interrupted: false })
+        Box::new(Pipes { text, policy: policy(turn), told: 0, taken: 0, is_interrupted: false })
     }
 
     fn is_unknown_session(&self, error: &str) -> bool {
@@ -47,10 +55,15 @@ impl AgentDriver for Claude {
     }
 }
 
+fn policy(turn: &Turn<'_>) -> Option<Policy> {
+    Some(Policy { confinement: Arc::clone(turn.confinement?), freedom: turn.freedom })
+}
+
 /// The conversation over its pipes.
 #[derive(Debug)]
 struct Pipes {
     text: String,
+    policy: Option<Policy>,
     /// How many messages it was told, and how many it has repeated, which it does when it begins
     /// to work on one: a message that comes too late for a turn opens the next one.
     told: u32,
@@ -67,11 +80,28 @@ impl Pipes {
 
 impl Talk for Pipes {
     fn begin(&mut self) -> Option<String> {
+        // The prompt waits until Claude Code has confirmed the callback.
+        if self.policy.is_some() {
+            return Some(Policy::registration());
+        }
         let text = std::mem::take(&mut self.text);
         Some(self.tell(&text))
     }
 
     fn hear(&mut self, line: &Value) -> Vec<Said> {
+        if let Some(policy) = &self.policy {
+            if text_at(line, "/request/subtype") == "hook_callback" {
+                return vec![Said::Expects(policy.answer(line))];
+            }
+            if self.told == 0 && text_at(line, "/response/request_id") == REGISTRATION {
+                if text_at(line, "/response/subtype") != "success" {
+                    let error = "this version of Claude Code cannot be restricted: update it";
+                    return vec![Said::Over(Err(error.to_owned()))];
+                }
+                let text = std::mem::take(&mut self.text);
+                return vec![Said::Expects(self.tell(&text))];
+            }
+        }
         self.taken += u32::from(line.get("isReplay") == Some(&Value::Bool(true)));
         let mut said: Vec<_> = usage::of(line).map(Said::Used).into_iter().collect();
         said.extend(read(line));
@@ -82,7 +112,7 @@ impl Talk for Pipes {
     }
 
     fn add(&mut self, text: &str) -> Option<String> {
-        Some(self.tell(text))
+        (self.told > 0).then(|| self.tell(text))
     }
 
     fn interrupt(&mut self) -> Option<String> {

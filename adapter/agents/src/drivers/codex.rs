@@ -4,12 +4,14 @@
 //! and ends one without losing what was written.
 
 mod asks;
+mod profile;
 pub(crate) mod provider;
 mod shared;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use nexus_contract::agents::{AgentKind, Freedom, Phase, Usage};
 use serde_json::{Value, json};
@@ -17,6 +19,7 @@ use serde_json::{Value, json};
 use super::codex_exec::CodexExec;
 use super::said::{count_at, step_text, text_at};
 use super::{AgentDriver, Ask, Decision, Said, Talk, Turn};
+use crate::confinement::Confinement;
 use crate::programs::Programs;
 use crate::sessions::codex::Written;
 use crate::sessions::reader::Reader;
@@ -36,6 +39,10 @@ impl AgentDriver for Codex {
 
     fn arguments(&self, _turn: &Turn<'_>) -> Vec<OsString> {
         vec!["app-server".into()]
+    }
+
+    fn can_confine(&self) -> bool {
+        true
     }
 
     fn talk(&self, turn: &Turn<'_>) -> Box<dyn Talk> {
@@ -85,6 +92,7 @@ struct Server {
     text: String,
     /// What the thread may do at most; one that terminals share has its own.
     freedom: Freedom,
+    confinement: Option<Arc<Confinement>>,
     /// How the last turn ended, until the server has let the thread go.
     over: Option<Result<String, String>>,
     is_interrupted: bool,
@@ -99,6 +107,8 @@ struct Server {
 #[derive(Debug)]
 enum Request {
     Greeting,
+    /// The configuration that a confined thread has to override.
+    Config,
     Thread,
     /// A message, with which a turn begins.
     Turn,
@@ -117,6 +127,8 @@ impl Server {
         let mut thread = if turn.is_shared { json!({}) } else { rights };
         if let (Some(fields), Some(id)) = (thread.as_object_mut(), turn.session) {
             fields.insert("threadId".to_owned(), json!(id));
+            // The history of a long session exceeds the size limit of a line.
+            fields.insert("excludeTurns".to_owned(), json!(true));
         }
         let method = if turn.session.is_some() { "thread/resume" } else { "thread/start" };
         Self {
@@ -127,6 +139,10 @@ impl Server {
             turn: String::new(),
             text: turn.text.to_owned(),
             freedom: if turn.is_shared { Freedom::Full } else { turn.freedom },
+            confinement: turn
+                .confinement
+                .filter(|confinement| turn.freedom != Freedom::Full || confinement.has_sandbox)
+                .cloned(),
             over: None,
             is_interrupted: false,
             is_shared: turn.is_shared,
@@ -139,6 +155,24 @@ impl Server {
         self.last_request += 1;
         self.requests.insert(self.last_request, about);
         json!({"id": self.last_request, "method": method, "params": params}).to_string()
+    }
+
+    /// Returns the request that starts or resumes the thread.
+    fn open_thread(&mut self, config: &Value) -> String {
+        let (method, mut params) = self.open.clone();
+        if let (Some(confinement), Some(fields)) = (&self.confinement, params.as_object_mut()) {
+            fields.remove("sandbox");
+            fields.insert("permissions".into(), json!(profile::PROFILE));
+            fields.insert("approvalsReviewer".into(), json!("user"));
+            fields.insert("config".into(), profile::overrides(confinement, self.freedom, config));
+            // Codex does not load this file in an untrusted folder.
+            let has_own = !text_at(config, "/config/developer_instructions").is_empty();
+            if self.freedom != Freedom::Full && !has_own {
+                let text = "If the working directory has an AGENTS.md, read it first.";
+                fields.insert("developerInstructions".into(), json!(text));
+            }
+        }
+        self.request(Request::Thread, method, &params)
     }
 
     fn begin_turn(&mut self, text: &str) -> Said {
@@ -161,12 +195,20 @@ impl Server {
     fn answered(&mut self, about: Request, answer: Result<&Value, &str>) -> Vec<Said> {
         match (about, answer) {
             (Request::Greeting, Ok(_)) => {
-                let (method, params) = self.open.clone();
                 let hello = json!({"method": "initialized"}).to_string();
-                vec![
-                    Said::Expects(hello),
-                    Said::Expects(self.request(Request::Thread, method, &params)),
-                ]
+                let next = match self.confinement {
+                    Some(_) => self.request(Request::Config, "config/read", &json!({})),
+                    None => self.open_thread(&Value::Null),
+                };
+                vec![Said::Expects(hello), Said::Expects(next)]
+            }
+            (Request::Config, Ok(config)) => vec![Said::Expects(self.open_thread(config))],
+            (Request::Thread, Ok(answer))
+                if self.confinement.is_some()
+                    && text_at(answer, "/activePermissionProfile/id") != profile::PROFILE =>
+            {
+                let error = "Codex did not apply the restrictions of this run: update Codex";
+                vec![Said::Over(Err(error.to_owned()))]
             }
             (Request::Thread, Ok(answer)) if is_wider(answer, self.freedom) => {
                 let asked = sandbox(self.freedom);
@@ -188,7 +230,7 @@ impl Server {
             (Request::Added(_), _) => self.leave(),
             (Request::Leave, _) => self.over.take().map(Said::Over).into_iter().collect(),
             (Request::Interrupt, _) => Vec::new(),
-            (Request::Greeting | Request::Thread | Request::Turn, Err(error)) => {
+            (Request::Greeting | Request::Config | Request::Thread | Request::Turn, Err(error)) => {
                 vec![Said::Over(Err(error.to_owned()))]
             }
         }

@@ -22,6 +22,8 @@ impl AgentDriver for Cursor {
 
     fn arguments(&self, turn: &Turn<'_>) -> Vec<OsString> {
         let mut all = vec!["-p", "--output-format", "stream-json", "--stream-partial-output"];
+        // Without this flag it exits in any folder that was not trusted interactively.
+        all.push("--trust");
         // There is nothing between asking for everything and asking for nothing.
         all.extend((turn.freedom == Freedom::Full).then_some("--force"));
         if turn.freedom == Freedom::ReadOnly {

@@ -6,7 +6,7 @@ use super::*;
 use nexus_contract::agents::Phase;
 
 fn turn<'a>(freedom: Freedom, session: Option<&'a str>, text: &'a str) -> Turn<'a> {
-    Turn { session, folder: Path::new("/w"), freedom, text, is_shared: false }
+    Turn { session, folder: Path::new("/w"), freedom, text, is_shared: false, confinement: None }
 }
 
 fn line(driver: &dyn AgentDriver, turn: &Turn<'_>) -> String {
@@ -54,7 +54,7 @@ fn codex_is_told_its_sandbox_also_when_it_goes_on() {
 
 #[test]
 fn cursor_is_forced_only_with_full_freedom() {
-    let begin = "-p --output-format stream-json --stream-partial-output";
+    let begin = "-p --output-format stream-json --stream-partial-output --trust";
     let of = |freedom, session| line(&cursor::Cursor, &turn(freedom, session, "-x"));
     let edit = of(Freedom::Edit, Some("s"));
     assert_eq!(edit, format!("{begin} --resume s --workspace /w -- -x"));

@@ -2,8 +2,9 @@
 
 use std::mem;
 use std::path::Path;
+use std::sync::Arc;
 
-use nexus_contract::agents::AgentKind;
+use nexus_contract::agents::{AgentKind, Freedom};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -16,6 +17,7 @@ use super::process::{Ended, Launch, live};
 use super::record::Outcome;
 use super::shared;
 use super::typed::Typed;
+use crate::confinement::Confinement;
 use crate::drivers::{self, AgentDriver, Said, Talk, provider};
 use crate::endpoints::relay::Relay;
 
@@ -29,6 +31,10 @@ const NOT_UNDERSTOOD: &str = "Invalid request";
 const IN_TURN: &str = "a turn in this session had not ended: if a program still works there, \
                        neither sees what the other says";
 
+/// Shown when a run with full access cannot be kept from the node's keys.
+const NO_SANDBOX: &str = "no sandbox is available for this agent here: its commands can read the \
+                          node's keys (on Linux, install bubblewrap)";
+
 /// Gives an agent its message, in a new session if it does not know the one that was asked for.
 pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
     let (_, unused) = mpsc::channel(1);
@@ -39,6 +45,9 @@ pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
         until: Instant::now() + shared.limits.whole,
     };
     let order = &task.order;
+    if let Some(remark) = order.remark {
+        shared.change(&task.run, |record| record.note(remark.to_owned()));
+    }
     let continued = || with_prior(order.prior.as_ref(), &order.text);
     let again = |remark: &str| shared.change(&task.run, |record| record.begin_again(remark));
     let Some(session) = order.session_id.as_deref() else {
@@ -139,7 +148,12 @@ impl Work<'_> {
             Err(error) => return Attempt::refused(driver, error.to_string()),
         };
         let environment = shared.environment(agent, &program);
+        let confinement = match self.confinement(driver, &program, &folder).await {
+            Ok(confinement) => confinement,
+            Err(reason) => return Attempt::refused(driver, reason),
+        };
         let turn = self.turn(&folder, session, text, false);
+        let turn = drivers::Turn { confinement: confinement.as_ref(), ..turn };
         let arguments = driver.arguments(&turn);
         let (mut ear, input) = Ear::new(shared, task, driver.talk(&turn));
         let mut launch = Launch { run: &task.run, arguments, folder, program, environment, input };
@@ -159,6 +173,34 @@ impl Work<'_> {
         Attempt { driver, heard: ear.heard, ended }
     }
 
+    /// Prepares the restrictions that the run needs, or explains why it is refused.
+    async fn confinement(
+        &self,
+        driver: &dyn AgentDriver,
+        program: &Path,
+        folder: &Path,
+    ) -> Result<Option<Arc<Confinement>>, String> {
+        let (order, programs) = (&self.task.order, &self.shared.programs);
+        let (agent, is_full) = (order.agent, order.freedom == Freedom::Full);
+        if order.freedom != Freedom::ReadOnly && order.protected.is_none() {
+            return Ok(None);
+        }
+        if !driver.can_confine() && !is_full {
+            return Err(format!(
+                "this version of {agent} cannot be restricted, which read-only runs and runs for \
+                 others require: use Claude Code or a current Codex"
+            ));
+        }
+        let (home, path) = (programs.home_of(agent), programs.path_for(program));
+        let prepared = Confinement::prepare((agent, home), folder, order.protected.as_ref(), &path);
+        let confinement =
+            prepared.await.map_err(|error| format!("{agent} cannot be started: {error}"))?;
+        if is_full && !(confinement.has_sandbox && driver.can_confine()) {
+            self.shared.change(&self.task.run, |record| record.note(NO_SANDBOX.to_owned()));
+        }
+        Ok(Some(Arc::new(confinement)))
+    }
+
     fn turn<'a>(
         &self,
         folder: &'a Path,
@@ -166,7 +208,8 @@ impl Work<'_> {
         text: &'a str,
         is_shared: bool,
     ) -> drivers::Turn<'a> {
-        drivers::Turn { session, folder, freedom: self.task.order.freedom, text, is_shared }
+        let freedom = self.task.order.freedom;
+        drivers::Turn { session, folder, freedom, text, is_shared, confinement: None }
     }
 }
 

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use nexus_contract::agents::{AgentKind, Freedom, SessionMessage};
 
+use crate::confinement::Protected;
 use crate::endpoints::Endpoint;
 use crate::programs::Programs;
 
@@ -31,6 +32,10 @@ pub struct Order {
     pub freedom: Freedom,
     /// Whether it must not come to more, as it would in a session that is open.
     pub stays_held: bool,
+    /// The node's data, if the run is started for someone else and must not access it.
+    pub protected: Option<Protected>,
+    /// A remark that is shown as the first step of the run.
+    pub remark: Option<&'static str>,
     /// Who gives the message.
     pub by: String,
     /// The id of the member from which it comes, if that is another machine.

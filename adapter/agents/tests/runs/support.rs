@@ -169,6 +169,8 @@ pub(crate) fn order(agent: AgentKind, text: &str) -> Order {
         workspace: None,
         within: Vec::new(),
         stays_held: false,
+        protected: None,
+        remark: None,
         from_node: None,
         freedom: Freedom::Edit,
         by: "a test".to_owned(),

@@ -36,11 +36,21 @@ async fn a_text_arrives_whole_whatever_it_begins_with() {
 async fn codex_keeps_to_its_sandbox_when_it_goes_on() {
     let machine = Machine::new(WRITE_TEXT);
     let session_id = Some(SESSION.to_owned());
-    let freedom = Freedom::ReadOnly;
+    let freedom = Freedom::Edit;
     machine.finish(Order { session_id, freedom, ..order(AgentKind::Codex, "x") }).await;
     let arguments = machine.written("arguments").await;
     assert!(arguments.starts_with(&format!("exec\nresume\n{SESSION}\n")), "{arguments}");
-    assert!(arguments.contains("\n-c\nsandbox_mode=\"read-only\"\n"), "{arguments}");
+    assert!(arguments.contains("\n-c\nsandbox_mode=\"workspace-write\"\n"), "{arguments}");
+}
+
+#[tokio::test]
+async fn read_only_runs_are_refused_for_agents_that_cannot_be_restricted() {
+    let machine = Machine::new(WRITE_TEXT);
+    for agent in [AgentKind::Codex, AgentKind::Cursor] {
+        let run = machine.finish(Order { freedom: Freedom::ReadOnly, ..order(agent, "x") }).await;
+        assert!(run.error.contains("cannot be restricted"), "{run:?}");
+        assert!(!machine.home("text").exists());
+    }
 }
 
 #[tokio::test]

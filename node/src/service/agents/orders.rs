@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use nexus_agents::confinement::Protected;
 use nexus_agents::runs::{Order, Prior, RunError};
 use nexus_agents::sessions::{FRESH, Origin};
 use nexus_contract::agents::{AgentKind, Freedom, Run, Session, SessionStatus};
@@ -24,6 +25,10 @@ const OF_GUEST_MAX: usize = 2;
 /// How many orders a machine that may only send has in a minute; fewer than runs are kept.
 const RATE_MAX: usize = 20;
 const RATE_SPAN: Duration = Duration::from_secs(60);
+
+/// Explains why a run that asked to edit files is read-only.
+const NO_FOLDER_GRANTED: &str = "read-only, because the permission names no folder: to allow \
+                                 edits, grant `send` with --folder";
 
 /// An order that this machine has taken.
 #[derive(Debug)]
@@ -160,7 +165,11 @@ impl Agents {
             }
             None => (None, None),
         };
+        let lacks_folder = freedom == Freedom::Edit && stays_held && within.is_empty();
+        let freedom = if lacks_folder { Freedom::ReadOnly } else { freedom };
         let order = Order {
+            protected: self.protected(asker, rights, freedom, workspace.as_deref()),
+            remark: lacks_folder.then_some(NO_FOLDER_GRANTED),
             agent,
             endpoint: self.endpoint_for(endpoint, prior.as_ref().map(|prior| &prior.session))?,
             text: request.text,
@@ -184,6 +193,24 @@ impl Agents {
         let run = self.runs.start(order).map_err(refused)?;
         self.follow_to_end(run.clone(), asker.node);
         Ok(run)
+    }
+
+    /// Returns the data to hide from a run for another machine, an agent or a task. A person who
+    /// may steer and asks for full access is treated like the owner.
+    fn protected(
+        &self,
+        asker: Asker<'_>,
+        rights: &Rights,
+        freedom: Freedom,
+        workspace: Option<&str>,
+    ) -> Option<Protected> {
+        let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+        let data = real(&self.data);
+        let worktrees = real(&data.join(nexus_domain::board::WORKTREES));
+        let is_task = workspace.is_some_and(|it| real(Path::new(it)).starts_with(&worktrees));
+        let is_owner = asker.node == self.cluster.node()
+            || (freedom == Freedom::Full && rights.has(Access::Steer));
+        (is_task || !asker.is_person() || !is_owner).then_some(Protected { data, worktrees })
     }
 
     /// Returns the folders for which an order needs a right, one at least: that which is named, and

@@ -98,7 +98,10 @@ impl Wishes {
             self.followed.remove(thread);
             return Some(self.request("thread/unsubscribe", &json!({"threadId": thread})));
         }
-        let params = json!({"threadId": thread});
+        // The whole history of a long session exceeds the size limit of a message.
+        let last_turn = json!({"limit": 1, "itemsView": "full"});
+        let params =
+            json!({"threadId": thread, "excludeTurns": true, "initialTurnsPage": last_turn});
         let said = self.request("thread/resume", &params);
         self.followed.insert(thread.to_owned(), (self.last_request, PathBuf::new()));
         Some(said)
@@ -118,6 +121,7 @@ impl Wishes {
                     // What it wants to change was told before anybody here followed it.
                     let turn =
                         thread.get("turns").and_then(Value::as_array).and_then(|all| all.last());
+                    let turn = line.pointer("/result/initialTurnsPage/data/0").or(turn);
                     let items = turn.and_then(|turn| turn.get("items")?.as_array());
                     let items = items.into_iter().flatten();
                     for item in items.filter(|item| text_at(item, "/status") == "inProgress") {

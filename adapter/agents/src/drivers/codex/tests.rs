@@ -14,6 +14,7 @@ fn begun(session: Option<&str>) -> (Box<dyn Talk>, Vec<Value>) {
         freedom: Freedom::Edit,
         text: "mend it",
         is_shared: false,
+        confinement: None,
     });
     let mut told = vec![parsed(&talk.begin().unwrap())];
     for answer in [
@@ -77,11 +78,18 @@ fn a_session_begins_in_its_folder_and_goes_on_by_its_id() {
 fn a_server_that_terminals_share_keeps_what_they_have_allowed() {
     let folder = std::path::Path::new("/w");
     let freedom = Freedom::Full;
-    let turn = Turn { session: Some("t-1"), folder, freedom, text: "x", is_shared: true };
+    let turn = Turn {
+        session: Some("t-1"),
+        folder,
+        freedom,
+        text: "x",
+        is_shared: true,
+        confinement: None,
+    };
     let mut talk = Codex.talk(&turn);
     talk.begin();
     let told = expected(&talk.hear(&json!({"id": 1, "result": {}})));
-    assert_eq!(told[1]["params"], json!({"threadId": "t-1"}));
+    assert_eq!(told[1]["params"], json!({"threadId": "t-1", "excludeTurns": true}));
     talk.hear(&json!({"id": 2, "result": {"thread": {"id": "t-1"}}}));
     let params = json!({"threadId": "t-1"});
     let asked = json!({"id": 7, "method": "item/tool/requestUserInput", "params": params});
@@ -180,6 +188,7 @@ fn a_turn_can_be_interrupted_also_before_it_has_an_id() {
         freedom: Freedom::Full,
         text: "x",
         is_shared: false,
+        confinement: None,
     });
     early.begin();
     assert_eq!(early.interrupt(), None);
@@ -278,8 +287,14 @@ fn a_thread_with_a_wider_sandbox_than_was_asked_is_told_nothing() {
         (Freedom::Edit, true, 2),
     ] {
         for (width, kind) in kinds.into_iter().enumerate() {
-            let mut talk =
-                Codex.talk(&Turn { session: Some("t"), folder, freedom, text: "x", is_shared });
+            let mut talk = Codex.talk(&Turn {
+                session: Some("t"),
+                folder,
+                freedom,
+                text: "x",
+                is_shared,
+                confinement: None,
+            });
             talk.begin();
             talk.hear(&json!({"id": 1, "result": {}}));
             let opened = json!({"thread": {"id": "t"}, "sandbox": {"type": kind}});

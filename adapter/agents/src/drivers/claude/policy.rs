@@ -1,0 +1,158 @@
+//! Enforces a [`Confinement`] in Claude Code.
+//!
+//! Claude Code calls nexus before each use of a tool, and the answer overrides the owner's allow
+//! rules. Tools that are not known to be safe need a person's approval.
+
+use std::ffi::OsString;
+use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
+
+use nexus_contract::agents::Freedom;
+use serde_json::{Value, json};
+
+use super::super::said::text_at;
+use crate::confinement::Confinement;
+
+/// The id of the request that registers the callback.
+pub(super) const REGISTRATION: &str = "policy";
+/// Tools that touch no file and run no command.
+const HARMLESS: [&str; 8] = [
+    "AskUserQuestion",
+    "ToolSearch",
+    "TodoWrite",
+    "TaskCreate",
+    "TaskGet",
+    "TaskList",
+    "TaskUpdate",
+    "WebSearch",
+];
+/// Prefixes of the tools of nexus, which checks permissions itself.
+const NEXUS_TOOLS: [&str; 2] = ["mcp__plugin_nexus_n2n-nexus__", "mcp__n2n-nexus__"];
+/// Claude Code does not load this file without the folder's settings.
+const INSTRUCTIONS: &str = "If the working directory has a CLAUDE.md, read it first. Prefer the \
+                            Read, Grep and Glob tools: shell commands wait for approval.";
+
+/// The rules of one run.
+#[derive(Debug)]
+pub(super) struct Policy {
+    pub(super) confinement: Arc<Confinement>,
+    pub(super) freedom: Freedom,
+}
+
+impl Policy {
+    /// Returns the additional command-line arguments.
+    pub(super) fn arguments(&self) -> Vec<OsString> {
+        let mut env = serde_json::Map::new();
+        if let Some(shell) = &self.confinement.shell {
+            env.insert("CLAUDE_CODE_SHELL".into(), shell.to_string_lossy().into());
+        }
+        let (mut deny, mut ask, mut all) = (self.data_rules(), Vec::new(), Vec::new());
+        if self.freedom != Freedom::Full {
+            // A background task could outlive the turn, and with it the callback.
+            env.insert("CLAUDE_CODE_DISABLE_BACKGROUND_TASKS".into(), "1".into());
+            deny.extend(self.folder_rules("deny"));
+            ask.extend(self.folder_rules("ask"));
+            all.extend(["--setting-sources", "user", "--disable-slash-commands"]);
+            all.extend(["--allowedTools", "Grep,Glob", "--append-system-prompt", INSTRUCTIONS]);
+        }
+        let permissions = json!({"deny": deny, "ask": ask});
+        let settings =
+            json!({"permissions": permissions, "env": env, "useAutoModeDuringPlan": false});
+        let settings = settings.to_string();
+        all.into_iter().chain(["--settings", &settings]).map(OsString::from).collect()
+    }
+
+    /// Returns deny rules for the data folder. They also cover searches and `@file` mentions.
+    fn data_rules(&self) -> Vec<String> {
+        let Some(data) = &self.confinement.hidden else { return Vec::new() };
+        let mut paths = vec![PathBuf::from("/proc")];
+        if self.confinement.enclosing_data().is_some() {
+            let entries = std::fs::read_dir(data).into_iter().flatten().flatten();
+            let entries = entries.map(|entry| entry.path());
+            paths.extend(entries.filter(|entry| !self.confinement.folder.starts_with(entry)));
+        } else {
+            paths.push(data.clone());
+        }
+        let rules = |path: &PathBuf| {
+            let mut pattern = String::new();
+            for letter in path.to_string_lossy().chars() {
+                pattern
+                    .extend("\\*?[]".contains(letter).then_some('\\').into_iter().chain([letter]));
+            }
+            [format!("Read(/{pattern})"), format!("Read(/{pattern}/**)")]
+        };
+        paths.iter().flat_map(rules).collect()
+    }
+
+    /// Returns restricting rules from the folder's settings, which are otherwise ignored.
+    fn folder_rules(&self, kind: &str) -> Vec<String> {
+        let rules = |name: &str| {
+            let file = self.confinement.folder.join(".claude").join(name);
+            let text = std::fs::read(Some(file).filter(|file| file.is_file())?).ok()?;
+            let settings: Value = serde_json::from_slice(&text).ok()?;
+            serde_json::from_value::<Vec<String>>(settings.get("permissions")?.get(kind)?.clone())
+                .ok()
+        };
+        ["settings.json", "settings.local.json"].into_iter().filter_map(rules).flatten().collect()
+    }
+
+    /// Returns the request that registers the callback.
+    pub(super) fn registration() -> String {
+        let hooks = json!({"PreToolUse": [{"hookCallbackIds": [REGISTRATION]}]});
+        let request = json!({"subtype": "initialize", "hooks": hooks});
+        json!({"type": "control_request", "request_id": REGISTRATION, "request": request})
+            .to_string()
+    }
+
+    /// Returns the answer to a callback.
+    pub(super) fn answer(&self, line: &Value) -> String {
+        let event = line.pointer("/request/input").unwrap_or(&Value::Null);
+        let output = self.decide(event).map_or_else(
+            || json!({}),
+            |(decision, reason)| {
+                json!({"hookSpecificOutput": {"hookEventName": "PreToolUse",
+                    "permissionDecision": decision, "permissionDecisionReason": reason}})
+            },
+        );
+        let id = text_at(line, "/request_id");
+        let response = json!({"subtype": "success", "request_id": id, "response": output});
+        json!({"type": "control_response", "response": response}).to_string()
+    }
+
+    /// Returns a decision and its reason, or nothing if Claude Code's own rules apply.
+    fn decide(&self, event: &Value) -> Option<(&'static str, &'static str)> {
+        let Confinement { folder, hidden, agent_home, .. } = &*self.confinement;
+        let (tool, input) = (text_at(event, "/tool_name"), event.get("tool_input"));
+        let field = |name: &str| input?.get(name)?.as_str();
+        let named = ["file_path", "notebook_path", "path"].into_iter().find_map(field);
+        let path = resolve(Path::new(text_at(event, "/cwd")), named.unwrap_or_default());
+        let is_in = |root: &Path| path.as_ref().is_some_and(|path| path.starts_with(root));
+        let reads = ["Read", "Grep", "Glob"].contains(&tool);
+        let writes = ["Write", "Edit", "MultiEdit", "NotebookEdit"].contains(&tool);
+        let is_in_worktree = self.confinement.enclosing_data().is_some() && is_in(folder);
+        if (reads || writes) && hidden.as_deref().is_some_and(is_in) && !is_in_worktree {
+            return Some(("deny", "this run has no access to the data folder of nexus"));
+        }
+        let plans = resolve(agent_home, "plans");
+        let is_safe = self.freedom == Freedom::Full
+            || HARMLESS.contains(&tool)
+            || NEXUS_TOOLS.iter().any(|prefix| tool.starts_with(prefix))
+            || (["Agent", "Task"].contains(&tool) && field("isolation").is_none())
+            || (reads && path.is_some())
+            || (writes && self.freedom == Freedom::Edit && is_in(folder))
+            || (writes && self.freedom == Freedom::ReadOnly && plans.as_deref().is_some_and(is_in));
+        (!is_safe).then_some(("ask", "this run needs approval for this tool"))
+    }
+}
+
+/// Resolves the symbolic links of a path that need not exist. Returns nothing for a path that
+/// Claude Code may resolve differently, and for a dangling link.
+fn resolve(cwd: &Path, named: &str) -> Option<PathBuf> {
+    let path = cwd.join(named);
+    let goes_up = path.components().any(|part| part == Component::ParentDir);
+    if goes_up || named.starts_with('~') || named.trim() != named || !path.is_absolute() {
+        return None;
+    }
+    let existing = path.ancestors().find(|part| part.symlink_metadata().is_ok())?;
+    Some(existing.canonicalize().ok()?.join(path.strip_prefix(existing).ok()?))
+}
