@@ -122,7 +122,10 @@ async fn install(args: Install, out: &mut Out) -> Result<Exit, Failure> {
     let folder = Folder::find(args.data.as_deref())?;
     let is_usual = folder == Folder::find(None)?;
     let (user, log) = (config::account(), log_file()?);
+    // Under sudo, the environment is root's and not that of the service's user.
+    let is_sudo = std::env::var_os("SUDO_USER").is_some();
     let unit = Unit {
+        environment: if is_sudo { Vec::new() } else { unit::inherited(std::env::vars_os()) },
         program: &program,
         data: (!is_usual).then(|| folder.path()),
         user: manager.is_system().then_some(&user),

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use nexus_contract::agents::AgentKind;
 
 /// The folders below a user's home in which the programs, or what installs them, put them.
-const INSTALL_FOLDERS: [&str; 9] = [
+const INSTALL_FOLDERS: [&str; 12] = [
     ".local/bin",
     ".claude/local",
     ".npm-global/bin",
@@ -18,6 +18,9 @@ const INSTALL_FOLDERS: [&str; 9] = [
     ".asdf/shims",
     ".local/share/mise/shims",
     ".nix-profile/bin",
+    ".local/share/pnpm",
+    "Library/pnpm",
+    ".local/share/fnm/aliases/default/bin",
     "bin",
 ];
 /// Below it, nvm has a folder for each version of Node.js.

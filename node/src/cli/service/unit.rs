@@ -13,6 +13,56 @@ pub(super) struct Unit<'a> {
     pub(super) user: Option<&'a str>,
     /// Where launchd puts the log.
     pub(super) log: &'a Path,
+    /// Environment variables of the service, which reads no shell profile.
+    pub(super) environment: Vec<(String, String)>,
+}
+
+/// Variables that agents need to find tools, logins and the network. None is a secret.
+const INHERITED: [&str; 24] = [
+    "PATH",
+    "LANG",
+    "CLAUDE_CONFIG_DIR",
+    "CODEX_HOME",
+    "CARGO_HOME",
+    "RUSTUP_HOME",
+    "JAVA_HOME",
+    "ANTHROPIC_BASE_URL",
+    "ANTHROPIC_MODEL",
+    "OPENAI_BASE_URL",
+    "CLAUDE_CODE_USE_BEDROCK",
+    "CLAUDE_CODE_USE_VERTEX",
+    "ANTHROPIC_VERTEX_PROJECT_ID",
+    "CLOUD_ML_REGION",
+    "AWS_PROFILE",
+    "AWS_REGION",
+    "HTTP_PROXY",
+    "HTTPS_PROXY",
+    "ALL_PROXY",
+    "NO_PROXY",
+    "CURL_CA_BUNDLE",
+    "SSL_CERT_FILE",
+    "SSL_CERT_DIR",
+    "NODE_EXTRA_CA_CERTS",
+];
+
+/// Selects the variables that the service inherits from the installing shell. URLs that contain
+/// credentials are left out, because other users can read the unit.
+pub(super) fn inherited(
+    shell: impl Iterator<Item = (std::ffi::OsString, std::ffi::OsString)>,
+) -> Vec<(String, String)> {
+    let texts =
+        shell.filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    let mut kept: Vec<_> = texts
+        .filter(|(name, value)| {
+            let name = name.to_uppercase();
+            let is_url = name.ends_with("_PROXY") || name.ends_with("_URL");
+            let is_unsafe =
+                value.contains(char::is_control) || (is_url && value.contains(['@', '?']));
+            INHERITED.contains(&name.as_str()) && !is_unsafe
+        })
+        .collect();
+    kept.sort();
+    kept
 }
 
 impl Unit<'_> {
@@ -35,9 +85,15 @@ impl Unit<'_> {
             None => (String::new(), "", "default.target"),
         };
         let command = command.join(" ");
+        // Unlike a command line, an assignment does not expand `$`.
+        let assignment = |(name, value): &(String, String)| {
+            ["Environment=", &quoted(&format!("{name}={value}")).replace("$$", "$"), "\n"].concat()
+        };
+        let environment: String = self.environment.iter().map(assignment).collect();
         format!(
             "[Unit]\nDescription=nexus: lets AI agents on different machines work together\n\
-             {network}\n[Service]\nType=exec\n{user}ExecStart={command}\n{RESTARTS}\n[Install]\n\
+             {network}\n[Service]\nType=exec\n{user}{environment}ExecStart={command}\n\
+             {RESTARTS}\n[Install]\n\
              WantedBy={target}\n"
         )
     }
@@ -47,6 +103,10 @@ impl Unit<'_> {
         let words = self.arguments();
         let words: String =
             words.iter().map(|word| format!("    <string>{}</string>\n", escaped(word))).collect();
+        let entry = |(name, value): &(String, String)| {
+            ["    <key>", name, "</key>\n    <string>", &escaped(value), "</string>\n"].concat()
+        };
+        let environment: String = self.environment.iter().map(entry).collect();
         format!(
             "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\
              <!DOCTYPE plist PUBLIC \"-//Apple//DTD PLIST 1.0//EN\" \
@@ -55,18 +115,22 @@ impl Unit<'_> {
              <key>ProgramArguments</key>\n  <array>\n{words}  </array>\n  <key>RunAtLoad</key>\n  \
              <true/>\n  <key>KeepAlive</key>\n  <dict>\n    <key>SuccessfulExit</key>\n    \
              <false/>\n  </dict>\n  <key>ExitTimeOut</key>\n  <integer>30</integer>\n  \
+             <key>EnvironmentVariables</key>\n  <dict>\n{environment}  </dict>\n  \
              <key>StandardErrorPath</key>\n  <string>{}</string>\n</dict>\n</plist>\n",
             escaped(&self.log.display().to_string())
         )
     }
 }
 
-/// When systemd starts the node again, and how long that may take to stop.
+/// When systemd starts the node again, and how long that may take to stop. Agents share the
+/// node's cgroup: the node outlives an out-of-memory kill of one of them, and stops them itself.
 const RESTARTS: &str = "\
 Restart=on-failure
 RestartSec=2
 RestartPreventExitStatus=2
 TimeoutStopSec=30
+OOMPolicy=continue
+KillMode=mixed
 ";
 
 /// The name by which launchd knows the agent.
@@ -103,13 +167,25 @@ mod tests {
             data: Some(Path::new("/data/100% \"mine\" & $HOME")),
             user: Some("anna"),
             log: Path::new("/tmp/<log>"),
+            environment: inherited(
+                [
+                    ("PATH", "/a%/$b&"),
+                    ("ANTHROPIC_API_KEY", "secret"),
+                    ("https_proxy", "a:secret@b"),
+                ]
+                .into_iter()
+                .map(|(name, value)| (name.into(), value.into())),
+            ),
         };
         let systemd = unit.systemd();
         let command =
             r#"ExecStart="/opt/my tools/nexus" "up" "--data" "/data/100%% \"mine\" & $$HOME""#;
         assert!(systemd.lines().any(|line| line == command), "{systemd}");
         assert!(systemd.contains("\nUser=anna\n") && systemd.contains("multi-user.target"));
+        assert!(systemd.contains("\nEnvironment=\"PATH=/a%%/$b&\"\n"), "{systemd}");
+        assert!(systemd.contains("\nOOMPolicy=continue\n") && !systemd.contains("secret"));
         let launchd = unit.launchd();
+        assert!(launchd.contains("<key>PATH</key>\n    <string>/a%/$b&amp;</string>"), "{launchd}");
         assert!(launchd.contains("<string>/data/100% \"mine\" &amp; $HOME</string>"), "{launchd}");
         assert!(launchd.contains("<string>/tmp/&lt;log&gt;</string>"), "{launchd}");
     }
