@@ -15,15 +15,13 @@ use crate::sessions::Sessions;
 const SHELL: &str = "/shell-snapshots/";
 /// How that of nexus is known which wakes the conversation.
 const MONITOR: &str = " claude --monitor";
-/// The place of the start time among the fields of `/proc/PID/stat` that follow the name, and how
-/// many of its units a second has.
-const START_FIELD: usize = 19;
+/// Clock ticks per second.
 const TICKS: u64 = 100;
 
 /// Ends the commands of the turn that goes on in a session; returns how many there were. What an
 /// earlier turn has left running stays: that may be a server.
 pub async fn end_commands(sessions: &Sessions, agent: AgentKind, session: &str) -> usize {
-    let programs = programs(sessions, agent, session);
+    let programs = programs(sessions, agent, session).await;
     let of_session = processes::own().await.into_iter().filter(|process| {
         let is_of_turn = |began: &u64| started(process.id).is_none_or(|at| at >= *began);
         let is_command =
@@ -36,8 +34,8 @@ pub async fn end_commands(sessions: &Sessions, agent: AgentKind, session: &str) 
 }
 
 /// Asks the programs to end that have a session open; returns whether there was one.
-pub fn close(sessions: &Sessions, agent: AgentKind, session: &str) -> bool {
-    let programs = programs(sessions, agent, session).into_keys().filter_map(Pid::from_raw);
+pub async fn close(sessions: &Sessions, agent: AgentKind, session: &str) -> bool {
+    let programs = programs(sessions, agent, session).await.into_keys().filter_map(Pid::from_raw);
     programs.filter(|program| kill_process(*program, Signal::TERM).is_ok()).count() > 0
 }
 
@@ -45,15 +43,19 @@ pub fn close(sessions: &Sessions, agent: AgentKind, session: &str) -> bool {
 fn started(process: i32) -> Option<u64> {
     let system = std::fs::read_to_string("/proc/stat").ok()?;
     let boot: u64 = system.lines().find_map(|line| line.strip_prefix("btime "))?.parse().ok()?;
-    let own = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
-    let ticks: u64 = own.rsplit_once(") ")?.1.split(' ').nth(START_FIELD)?.parse().ok()?;
+    let ticks = processes::start_ticks(process)?;
     // Both are rounded down.
     Some(boot + ticks / TICKS + 1)
 }
 
-fn programs(sessions: &Sessions, agent: AgentKind, session: &str) -> BTreeMap<i32, u64> {
+/// Returns the processes that have a session open and are verified to be the agent.
+async fn programs(sessions: &Sessions, agent: AgentKind, session: &str) -> BTreeMap<i32, u64> {
     match agent {
-        AgentKind::Claude => sessions.processes(session),
+        AgentKind::Claude => {
+            let (mut named, all) = (sessions.processes(session), processes::own().await);
+            named.retain(|id, _| all.iter().any(|process| process.id == *id && process.is(agent)));
+            named
+        }
         // Nothing tells which of their processes has which session.
         AgentKind::Codex | AgentKind::Cursor => BTreeMap::new(),
     }
@@ -64,7 +66,27 @@ fn programs(sessions: &Sessions, agent: AgentKind, session: &str) -> BTreeMap<i3
 pub async fn close_codex(id: u32) -> bool {
     let mut all = processes::own().await.into_iter();
     let found = all.find(|process| u32::try_from(process.id) == Ok(id));
-    let found = found.filter(|process| !process.says("app-server"));
+    let found = found.filter(|process| process.is(AgentKind::Codex) && !process.says("app-server"));
     let program = found.and_then(|process| Pid::from_raw(process.id));
     program.is_some_and(|program| kill_process(program, Signal::TERM).is_ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::homes::Homes;
+
+    #[tokio::test]
+    async fn a_process_that_is_not_the_agent_gets_no_signal() {
+        let home = tempfile::tempdir().unwrap();
+        let mut command = tokio::process::Command::new("sleep");
+        let other = command.arg("600").kill_on_drop(true).spawn().unwrap();
+        let (id, folder) = (other.id().unwrap(), home.path().join(".claude/sessions"));
+        std::fs::create_dir_all(&folder).unwrap();
+        let stale = format!(r#"{{"pid": {id}, "sessionId": "s"}}"#);
+        std::fs::write(folder.join("1.json"), stale).unwrap();
+        let sessions = Sessions::new(Homes::find(home.path(), |_| None));
+        assert!(!close(&sessions, AgentKind::Claude, "s").await);
+        assert!(!close_codex(id).await);
+    }
 }

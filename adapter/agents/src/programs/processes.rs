@@ -32,6 +32,11 @@ pub(crate) struct Process {
 }
 
 impl Process {
+    /// Returns true if the process is the program of this agent.
+    pub(crate) fn is(&self, kind: AgentKind) -> bool {
+        agent(self) == Some(kind)
+    }
+
     /// Returns whether something stands at the begin of its command line.
     pub(crate) fn says(&self, text: &str) -> bool {
         self.words.iter().any(|word| word.contains(text))
@@ -46,6 +51,14 @@ pub(crate) async fn own() -> Vec<Process> {
         let (rows, programs) = tokio::join!(ps("pid=,ppid=,pgid=,stat=,args="), ps("pid=,comm="));
         from_ps(&rows, &programs)
     }
+}
+
+/// Returns the start time of a process in clock ticks since boot. Only Linux reports it.
+pub(crate) fn start_ticks(process: i32) -> Option<u64> {
+    /// The position of the start time among the fields that follow the name.
+    const START_FIELD: usize = 19;
+    let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
+    stat.rsplit_once(") ")?.1.split(' ').nth(START_FIELD)?.parse().ok()
 }
 
 fn from_proc(root: &Path, user: u32) -> Vec<Process> {

@@ -8,6 +8,8 @@ use std::path::Path;
 use rustix::process::{Pid, test_kill_process};
 use serde::Deserialize;
 
+use crate::programs::processes::start_ticks;
+
 /// Where Claude Code says what each of its processes does.
 const PROCESSES: &str = "sessions";
 /// How it says that no turn goes on: the second while a monitor or a command runs beside it.
@@ -29,6 +31,24 @@ struct Process {
     status_updated_at: u64,
     /// Only one in the background has it.
     job_id: Option<String>,
+    /// The start time of the process; on Linux, in clock ticks since boot.
+    proc_start: Option<String>,
+    /// Identifies the PID namespace in which `pid` is valid.
+    pid_domain: Option<String>,
+}
+
+impl Process {
+    /// Returns true if the file is stale or from a container, so that its PID now belongs to an
+    /// unrelated process.
+    fn names_another_process(&self) -> bool {
+        let recorded = self.proc_start.as_ref().and_then(|start| start.parse::<u64>().ok());
+        let own = std::fs::read_link("/proc/self/ns/pid").ok();
+        let domain = self.pid_domain.as_ref().filter(|domain| domain.contains("pid:["));
+        recorded.zip(start_ticks(self.pid)).is_some_and(|(recorded, actual)| recorded != actual)
+            || domain
+                .zip(own)
+                .is_some_and(|(domain, own)| !domain.contains(&*own.to_string_lossy()))
+    }
 }
 
 /// Returns the sessions that run in the background, each with the name to attach to it by.
@@ -77,6 +97,7 @@ fn running(home: &Path) -> Vec<Process> {
     });
     let is_running = |process: &Process| {
         Pid::from_raw(process.pid).is_some_and(|id| test_kill_process(id).is_ok())
+            && !process.names_another_process()
     };
     processes.filter(is_running).collect()
 }
@@ -94,6 +115,8 @@ mod tests {
         for (name, text) in [
             ("1.json", format!("{{\"pid\": {own}, \"sessionId\": \"a\", \"status\":\"shell\"}}")),
             ("2.json", "{\"pid\": 2147483000, \"sessionId\": \"b\"}".to_owned()),
+            ("4.json", format!(r#"{{"pid": {own}, "sessionId": "old", "procStart": "0"}}"#)),
+            ("5.json", format!(r#"{{"pid": {own}, "sessionId": "far", "pidDomain": "pid:[1]"}}"#)),
             ("3.json", "{\"pid\": ".to_owned()),
         ] {
             std::fs::write(home.path().join(PROCESSES).join(name), text).unwrap();

@@ -162,7 +162,7 @@ impl Agents {
             Some(process) => terminals::close_codex(process.id).await,
             None => {
                 self.runs.close_background(agent, id).await
-                    || terminals::close(&self.sessions, agent, id)
+                    || terminals::close(&self.sessions, agent, id).await
             }
         };
         // Claude Code still writes after it has said that the session is closed.
