@@ -12,7 +12,6 @@
 
 mod api;
 mod app;
-mod approval_details;
 mod backups;
 mod cli;
 mod config;

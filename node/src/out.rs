@@ -5,6 +5,8 @@
 //! A command waits until what it says can be written, as every tool does. What stays, a node or an
 //! MCP server, waits for nobody: its words go the way of its log.
 
+pub(crate) mod approval;
+
 use std::io::Write as _;
 
 use anstyle::AnsiColor;

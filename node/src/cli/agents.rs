@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::machine::MachineArgs;
 use super::{Exit, Failure, Local};
-use crate::approval_details::{UNAVAILABLE, fields, one_line};
+use crate::out::approval::{UNAVAILABLE, fields, one_line};
 use crate::out::{Out, local_text};
 
 const AFTER_HELP: &str = "\

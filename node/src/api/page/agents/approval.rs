@@ -10,7 +10,7 @@ use super::super::address::{Form, link};
 use super::super::parts;
 use super::super::visit::Visit;
 use super::session::coloured;
-use crate::approval_details::{UNAVAILABLE, fields, one_line};
+use crate::out::approval::{UNAVAILABLE, fields, one_line};
 use crate::service::time;
 
 /// How many questions an agent asks at a time; more are answered at its keyboard.
@@ -26,7 +26,8 @@ pub(in super::super) fn card(approval: &ApprovalView) -> Markup {
         form.card method="post" action="/agents" id=(format!("approval-{}", approval.id)) {
             p {
                 a href=(link(&["agents", &place])) { (approval.agent) " on " (approval.device) }
-                @if is_question { " asks" } @else { " wants to use " b { bdi { (one_line(&approval.tool)) } } }
+                @if is_question { " asks" }
+                @else { " wants to use " b { bdi { (one_line(&approval.tool)) } } }
                 @if !approval.workspace.is_empty() {
                     ", in " code { (one_line(&approval.workspace)) }
                 }

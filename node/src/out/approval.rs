@@ -36,7 +36,9 @@ fn collect(name: &str, value: &Value, all: &mut Vec<(String, String)>) {
             }
         }
         Value::String(text) => all.push((one_line(name), revealed(text))),
-        other => all.push((one_line(name), other.to_string())),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::Array(_) | Value::Object(_) => {
+            all.push((one_line(name), value.to_string()));
+        }
     }
 }
 
