@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::io::{self, BufRead};
 
+use aho_corasick::packed::Searcher;
 use aho_corasick::{AhoCorasick, Input, MatchKind};
 use memchr::{memchr, memrchr};
 
@@ -29,6 +30,9 @@ pub(super) struct Filter {
     anchor: String,
     /// Finds the spellings of its beginning. Without an anchor, all lines are candidates.
     beginnings: Option<AhoCorasick>,
+    /// The same with SIMD, where the processor has it. The automaton alone would stop at every
+    /// occurrence of the first letter.
+    simd: Option<Searcher>,
 }
 
 impl Filter {
@@ -41,8 +45,9 @@ impl Filter {
         let anchor: String = longest.chars().take(ANCHOR_CHARS_MAX).collect();
         let mut builder = AhoCorasick::builder();
         builder.match_kind(MatchKind::LeftmostFirst);
-        let beginnings = (!anchor.is_empty()).then(|| builder.build(patterns(&anchor)).ok());
-        Self { anchor, beginnings: beginnings.flatten() }
+        let patterns = (!anchor.is_empty()).then(|| patterns(&anchor));
+        let beginnings = patterns.as_ref().and_then(|patterns| builder.build(patterns).ok());
+        Self { anchor, beginnings, simd: patterns.as_ref().and_then(Searcher::new) }
     }
 
     /// Returns how selective the filter is: a longer anchor matches fewer lines.
@@ -110,7 +115,11 @@ impl Filter {
             return (from < bytes.len()).then_some(from);
         };
         loop {
-            let at = beginnings.find(Input::new(bytes).range(from..))?.start();
+            let found = match &self.simd {
+                Some(simd) => simd.find_in(bytes, (from..bytes.len()).into()),
+                None => beginnings.find(Input::new(bytes).range(from..)),
+            };
+            let at = found?.start();
             if self.may_match(bytes.get(at..)?) {
                 return Some(at);
             }
