@@ -13,6 +13,10 @@ const LIBRARIES: [(&str, &str); 2] =
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
+    // The options below are those of ELF linkers; Apple's linker refuses them.
+    if std::env::var_os("CARGO_CFG_TARGET_OS").is_none_or(|system| system != "linux") {
+        return;
+    }
     // `ops/package` links with Zig, which has libraries of its own, and not all of these options.
     let linker = std::env::var_os("RUSTC_LINKER").unwrap_or_default();
     if linker.to_string_lossy().contains("zig") {
