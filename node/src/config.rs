@@ -5,6 +5,7 @@
 //! the flags' own declarations, and for hooks in the adapter, nowhere else.
 
 pub(crate) mod folder;
+pub(crate) mod predecessor;
 pub(crate) mod settings;
 pub(crate) mod value;
 
@@ -40,9 +41,6 @@ const REMINDER_DEFAULT: u32 = 10;
 
 /// How many daily backups are kept.
 const BACKUPS_DEFAULT: u32 = 7;
-
-/// The database of n2n-nexus, whose folder this may have been.
-const FORMER_DATABASE: &str = "nexus.db";
 
 /// What `nexus up` takes on its command line.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -279,7 +277,8 @@ impl Config {
         let mut seeds: Vec<GivenSeed> = flags.seeds.into_iter().map(of_flag).collect();
         seeds.extend(settings.seeds);
         let name = flags.name.or(settings.name);
-        let warnings = settings.warnings.into_iter().chain(former_database(&folder)).collect();
+        let warnings =
+            settings.warnings.into_iter().chain(predecessor::data_warning(folder.path())).collect();
         Ok(Self {
             name_given: name.is_some(),
             name: name.unwrap_or_else(host_name),
@@ -312,20 +311,6 @@ impl Config {
             folder,
         })
     }
-}
-
-/// Says what to do with the database of n2n-nexus, if the folder has one.
-fn former_database(folder: &Folder) -> Option<String> {
-    let path = folder.path().join(FORMER_DATABASE);
-    path.exists().then(|| {
-        format!(
-            "{} is the database of n2n-nexus, which nexus neither reads nor changes. To keep its \
-             projects and documents, start n2n-nexus on another port and copy them from there: \
-             what its get_project returns is for sync_project_assets here, and get_global_doc for \
-             sync_global_doc. Then move the file away.",
-            path.display()
-        )
-    })
 }
 
 /// Returns whether a name may have this letter.

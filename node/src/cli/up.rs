@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Exit, Failure, detach};
 use crate::app::{App, Ended, Signals, at_once};
-use crate::config::{Config, Flags, Folder};
+use crate::config::{Config, Flags, Folder, predecessor};
 use crate::out::Out;
 use crate::service::program;
 use crate::telemetry::LogFormat;
@@ -61,7 +61,8 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
             anyhow::Error::new(error).into()
         }
     })?;
-    for warning in &config.warnings {
+    let old_data = predecessor::home_warning(config.folder.path());
+    for warning in config.warnings.iter().chain(&old_data) {
         out.warning(warning);
     }
     let mut signals = Signals::listen();

@@ -23,8 +23,8 @@ use serde_json::{Map, Value};
 
 use super::folder::{FolderError, advice as advice_for, write_whole};
 use super::{
-    Advertised, AgentRules, Bus, FORMER_DATABASE, GivenSeed, HTTP_DEFAULT, LocalTrust,
-    check_cluster, check_name,
+    Advertised, AgentRules, Bus, GivenSeed, HTTP_DEFAULT, LocalTrust, check_cluster, check_name,
+    predecessor,
 };
 
 /// Every key, in the order of the documentation.
@@ -124,7 +124,7 @@ impl Settings {
     pub(crate) fn read(path: &Path) -> Result<Self, SettingsError> {
         let object = parse_object(path, &read_bytes(path)?)?;
         let is_inherited = FORMER.iter().any(|key| object.contains_key(*key))
-            || path.with_file_name(FORMER_DATABASE).exists();
+            || path.with_file_name(predecessor::DATABASE).exists();
         if is_inherited { Self::inherited(path, object) } else { Self::of(path, &object) }
     }
 
