@@ -6,6 +6,7 @@ mod docs;
 mod floors;
 mod manifests;
 mod modules;
+mod security;
 mod text;
 
 use crate::{Finding, Tree};
@@ -16,7 +17,7 @@ pub(crate) const COLUMNS_MAX: usize = 100;
 /// Returns what is not in order, by path and line.
 #[must_use]
 pub fn check(tree: &Tree) -> Vec<Finding> {
-    let rules: [fn(&Tree) -> Vec<Finding>; 12] = [
+    let rules: [fn(&Tree) -> Vec<Finding>; 13] = [
         text::sizes,
         text::leftovers,
         text::ignored_tests,
@@ -29,6 +30,7 @@ pub fn check(tree: &Tree) -> Vec<Finding> {
         docs::modules,
         docs::pages_and_limits,
         contract::check,
+        security::check,
     ];
     let mut findings: Vec<Finding> = rules.iter().flat_map(|rule| rule(tree)).collect();
     findings.sort();

@@ -106,7 +106,7 @@ impl Entry {
 }
 
 /// Returns the names of all functions that are tests.
-fn tests(tree: &Tree) -> BTreeSet<&str> {
+pub(super) fn tests(tree: &Tree) -> BTreeSet<&str> {
     let mut found = BTreeSet::new();
     for (_, text) in tree.rust() {
         let mut lines_left = 0_usize;
@@ -127,6 +127,6 @@ fn tests(tree: &Tree) -> BTreeSet<&str> {
 }
 
 /// Returns what stands between backquotes.
-fn quoted(line: &str) -> impl Iterator<Item = &str> {
+pub(super) fn quoted(line: &str) -> impl Iterator<Item = &str> {
     line.split('`').skip(1).step_by(2)
 }
