@@ -352,6 +352,11 @@ impl Attempt {
             (_, Some(Ok(()))) => Outcome::Done,
             (_, Some(Err(error))) => Outcome::Failed(error),
             (Why::TooLong, None) => Outcome::Failed("the agent took too long".to_owned()),
+            (Why::Oversized, None) => Outcome::Failed(format!(
+                "the agent sent a message over the limit of {} MiB: update the agent, or continue \
+                 the session in a terminal",
+                super::lines::LINE_BYTES_MAX >> 20
+            )),
             (Why::Silent, None) => {
                 Outcome::Failed("nothing came from the agent any longer".to_owned())
             }

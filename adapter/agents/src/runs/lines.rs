@@ -2,8 +2,14 @@
 
 use tokio::io::{AsyncBufRead, AsyncBufReadExt as _};
 
-/// Longer lines are passed over: no program says something of use in them.
-const LINE_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// Longer lines are skipped, unless the run cannot continue without them.
+pub(super) const LINE_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// The length of the start of such a line that is kept to tell its kind.
+const HEAD_BYTES: usize = 128;
+
+/// A line over the limit that is a response to nexus, or a request that needs its answer.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Oversized;
 
 /// Reads lines; what was read stays here when nobody waits any longer.
 #[derive(Debug)]
@@ -19,19 +25,19 @@ impl<R: AsyncBufRead + Unpin> Lines<R> {
     }
 
     /// Returns the next line; none at the end, or when reading fails.
-    pub(super) async fn next(&mut self) -> Option<String> {
+    pub(super) async fn next(&mut self) -> Option<Result<String, Oversized>> {
         loop {
             // A flood is always there to be read, and would keep everything else from its turn.
             tokio::task::coop::consume_budget().await;
             let chunk = self.from.fill_buf().await.unwrap_or_default();
             if chunk.is_empty() {
-                return self.take().filter(|line| !line.is_empty());
+                return self.take().filter(|line| line.as_deref() != Ok(""));
             }
             let end = chunk.iter().position(|byte| *byte == b'\n');
             let part = chunk.get(..end.unwrap_or(chunk.len())).unwrap_or_default();
-            if self.line.len() + part.len() > LINE_BYTES_MAX {
+            if !self.is_too_long && self.line.len() + part.len() > LINE_BYTES_MAX {
                 self.is_too_long = true;
-                self.line = Vec::new();
+                self.line = self.line.iter().chain(part).take(HEAD_BYTES).copied().collect();
             }
             if !self.is_too_long {
                 self.line.extend_from_slice(part);
@@ -46,12 +52,22 @@ impl<R: AsyncBufRead + Unpin> Lines<R> {
         }
     }
 
-    /// Takes the line that has ended, unless it was too long.
-    fn take(&mut self) -> Option<String> {
-        let line = std::mem::take(&mut self.line);
-        let is_too_long = std::mem::take(&mut self.is_too_long);
-        (!is_too_long).then(|| String::from_utf8_lossy(&line).into_owned())
+    /// Takes the line that has ended, unless it is too long and can be skipped.
+    fn take(&mut self) -> Option<Result<String, Oversized>> {
+        let line = String::from_utf8_lossy(&std::mem::take(&mut self.line)).into_owned();
+        if std::mem::take(&mut self.is_too_long) {
+            return is_awaited(&line).then_some(Err(Oversized));
+        }
+        Some(Ok(line))
     }
+}
+
+/// Returns whether a line starts like a JSON-RPC message with an id, or like a control message.
+fn is_awaited(head: &str) -> bool {
+    let envelope = head.split("\"params\":").next().unwrap_or_default();
+    head.starts_with(r#"{"id":"#)
+        || head.starts_with(r#"{"type":"control_"#)
+        || (head.starts_with(r#"{"method":"#) && envelope.contains(r#""id":"#))
 }
 
 #[cfg(test)]
@@ -66,7 +82,7 @@ mod tests {
         let mut lines = Lines::new(tokio::io::BufReader::new(text.as_slice()));
         let mut all = Vec::new();
         while let Some(line) = lines.next().await {
-            all.push(line);
+            all.push(line.unwrap());
         }
         assert_eq!(all, ["one\r", "", "two", "three"]);
     }
@@ -76,7 +92,7 @@ mod tests {
         for (bytes, is_read) in [(16 << 20, true), ((16 << 20) + 1, false)] {
             let text = vec![b'x'; bytes];
             let line = Lines::new(text.as_slice()).next().await;
-            assert_eq!(line.map(|line| line.len()), is_read.then_some(bytes));
+            assert_eq!(line.map(|line| line.unwrap().len()), is_read.then_some(bytes));
         }
     }
 }

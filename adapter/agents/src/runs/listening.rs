@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::Limits;
 use super::conversation::Word;
-use super::lines::Lines;
+use super::lines::{Lines, Oversized};
 
 /// How much of what a program writes to its standard error is kept.
 const ERRORS_CHARACTERS_MAX: usize = 2_000;
@@ -51,6 +51,8 @@ pub(super) enum Why {
     Silent,
     /// It has taken longer than a run may take.
     TooLong,
+    /// A message that the run needs was too large to read.
+    Oversized,
 }
 
 /// What is heard of a program.
@@ -107,8 +109,9 @@ pub(super) async fn listen<O: AsyncRead + Unpin, E: AsyncRead + Unpin, X: Future
                     watch.heard = Instant::now();
                 }
                 match line {
-                    Some(line) if watch.turn != Turn::Over => watch.turn = listener.line(&line),
-                    Some(line) => drop(listener.line(&line)),
+                    Some(Ok(line)) if watch.turn != Turn::Over => watch.turn = listener.line(&line),
+                    Some(Ok(line)) => drop(listener.line(&line)),
+                    Some(Err(Oversized)) => break Why::Oversized,
                     None => watch.has_output = false,
                 }
             }

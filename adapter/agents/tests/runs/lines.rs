@@ -36,6 +36,18 @@ async fn a_message_of_five_megabytes_leaves_its_end() {
 }
 
 #[tokio::test]
+async fn an_oversized_response_fails_the_run_and_an_oversized_notification_is_skipped() {
+    let large = "x".repeat(17 << 20);
+    let run = run_of(AgentKind::Codex, &[json!({"id": 2, "result": large})]).await;
+    assert!(run.error.contains("over the limit of 16 MiB"), "{}", run.error);
+    let notification = json!({"method": "item/completed", "params": {"id": 1, "text": large}});
+    assert_done(
+        &run_of(AgentKind::Claude, &[notification, says("assistant", &["ok"])]).await,
+        "ok",
+    );
+}
+
+#[tokio::test]
 async fn cursor_names_its_chat_its_tools_and_its_end_in_several_ways() {
     let uses = |name: &str, arguments: Value| {
         let call = json!({name: {"args": arguments}});
