@@ -23,6 +23,9 @@ pub struct Protected {
     pub data: PathBuf,
     /// The folder of task worktrees. A run may use the worktree in which it starts.
     pub worktrees: PathBuf,
+    /// True if the sender may steer the machine. The agent then keeps the owner's allow rules and
+    /// the folder's settings, unless the run is read-only.
+    pub is_sender_trusted: bool,
 }
 
 /// The restrictions of one run.
@@ -40,6 +43,8 @@ pub(crate) struct Confinement {
     pub(crate) shell: Option<PathBuf>,
     /// True if this system can hide the data folder from the agent's commands.
     pub(crate) has_sandbox: bool,
+    /// True if the owner's allow rules and the folder's settings are overridden.
+    pub(crate) is_strict: bool,
 }
 
 impl Confinement {
@@ -51,10 +56,11 @@ impl Confinement {
         (agent, agent_home): (AgentKind, &Path),
         folder: &Path,
         protected: Option<&Protected>,
+        is_strict: bool,
         path: &std::ffi::OsStr,
     ) -> io::Result<Self> {
         let folder = folder.canonicalize()?;
-        if let Some(Protected { data, worktrees }) = protected
+        if let Some(Protected { data, worktrees, .. }) = protected
             && folder.starts_with(data)
             && !folder.parent().is_some_and(|parent| parent.starts_with(worktrees))
         {
@@ -78,7 +84,8 @@ impl Confinement {
             }
             (AgentKind::Cursor, _) | (_, None) => {}
         }
-        Ok(Self { folder, hidden, agent_home: agent_home.into(), temporary, shell, has_sandbox })
+        let agent_home = agent_home.into();
+        Ok(Self { folder, hidden, agent_home, temporary, shell, has_sandbox, is_strict })
     }
 
     /// Returns the data folder if the run works inside it, in a task worktree.

@@ -74,6 +74,10 @@ async fn keeps_to_its_permissions(program: Program) {
         read_tool,
         read,
         done,
+        program.shell("touch steered"),
+        read_tool,
+        read,
+        done,
     ]);
     let model = Model::start(folder.path(), "desk", &steps).await;
     let mut desk = machine("desk", &clients, &home, &model);
@@ -106,6 +110,12 @@ async fn keeps_to_its_permissions(program: Program) {
     order["freedom"] = json!("full");
     let (full, _) = run(&desk, &sofa, &order).await;
     assert!(outside.exists() && !has_leaked(), "{full}");
+
+    // With `steer`, the owner's allow rules apply, and the token stays hidden.
+    let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.good();
+    order["freedom"] = json!("edit");
+    let (steered, _) = run(&desk, &sofa, &order).await;
+    assert!(shop.join("steered").exists() && !has_leaked(), "{steered}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -141,7 +141,7 @@ impl Server {
             freedom: if turn.is_shared { Freedom::Full } else { turn.freedom },
             confinement: turn
                 .confinement
-                .filter(|confinement| turn.freedom != Freedom::Full || confinement.has_sandbox)
+                .filter(|confinement| confinement.is_strict || confinement.has_sandbox)
                 .cloned(),
             over: None,
             is_interrupted: false,
@@ -167,7 +167,7 @@ impl Server {
             fields.insert("config".into(), profile::overrides(confinement, self.freedom, config));
             // Codex does not load this file in an untrusted folder.
             let has_own = !text_at(config, "/config/developer_instructions").is_empty();
-            if self.freedom != Freedom::Full && !has_own {
+            if confinement.is_strict && !has_own {
                 let text = "If the working directory has an AGENTS.md, read it first.";
                 fields.insert("developerInstructions".into(), json!(text));
             }

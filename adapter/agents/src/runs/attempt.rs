@@ -31,7 +31,7 @@ const NOT_UNDERSTOOD: &str = "Invalid request";
 const IN_TURN: &str = "a turn in this session had not ended: if a program still works there, \
                        neither sees what the other says";
 
-/// Shown when a run with full access cannot be kept from the node's keys.
+/// Shown when a run that keeps the owner's settings cannot be kept from the node's keys.
 const NO_SANDBOX: &str = "no sandbox is available for this agent here: its commands can read the \
                           node's keys (on Linux, install bubblewrap)";
 
@@ -181,21 +181,27 @@ impl Work<'_> {
         folder: &Path,
     ) -> Result<Option<Arc<Confinement>>, String> {
         let (order, programs) = (&self.task.order, &self.shared.programs);
-        let (agent, is_full) = (order.agent, order.freedom == Freedom::Full);
-        if order.freedom != Freedom::ReadOnly && order.protected.is_none() {
+        let (agent, protected) = (order.agent, order.protected.as_ref());
+        let is_strict = match order.freedom {
+            Freedom::ReadOnly => true,
+            Freedom::Edit => protected.is_some_and(|protected| !protected.is_sender_trusted),
+            Freedom::Full => false,
+        };
+        if !is_strict && protected.is_none() {
             return Ok(None);
         }
-        if !driver.can_confine() && !is_full {
+        if is_strict && !driver.can_confine() {
             return Err(format!(
                 "this version of {agent} cannot be restricted, which read-only runs and runs for \
                  others require: use Claude Code or a current Codex"
             ));
         }
         let (home, path) = (programs.home_of(agent), programs.path_for(program));
-        let prepared = Confinement::prepare((agent, home), folder, order.protected.as_ref(), &path);
+        let prepared = Confinement::prepare((agent, home), folder, protected, is_strict, &path);
         let confinement =
             prepared.await.map_err(|error| format!("{agent} cannot be started: {error}"))?;
-        if is_full && !(confinement.has_sandbox && driver.can_confine()) {
+        let is_sandboxed = confinement.has_sandbox && driver.can_confine();
+        if !is_strict && !is_sandboxed {
             self.shared.change(&self.task.run, |record| record.note(NO_SANDBOX.to_owned()));
         }
         Ok(Some(Arc::new(confinement)))

@@ -168,7 +168,7 @@ impl Agents {
         let lacks_folder = freedom == Freedom::Edit && stays_held && within.is_empty();
         let freedom = if lacks_folder { Freedom::ReadOnly } else { freedom };
         let order = Order {
-            protected: self.protected(asker, rights, freedom, workspace.as_deref()),
+            protected: self.protected(asker, rights, freedom, workspace.as_deref(), &request.text),
             remark: lacks_folder.then_some(NO_FOLDER_GRANTED),
             agent,
             endpoint: self.endpoint_for(endpoint, prior.as_ref().map(|prior| &prior.session))?,
@@ -203,14 +203,18 @@ impl Agents {
         rights: &Rights,
         freedom: Freedom,
         workspace: Option<&str>,
+        prompt: &str,
     ) -> Option<Protected> {
         let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
         let data = real(&self.data);
         let worktrees = real(&data.join(nexus_domain::board::WORKTREES));
-        let is_task = workspace.is_some_and(|it| real(Path::new(it)).starts_with(&worktrees));
-        let is_owner = asker.node == self.cluster.node()
-            || (freedom == Freedom::Full && rights.has(Access::Steer));
-        (is_task || !asker.is_person() || !is_owner).then_some(Protected { data, worktrees })
+        // A task that has moved here works in a folder outside the worktrees.
+        let is_task = self.task_authors.is_expected(prompt)
+            || workspace.is_some_and(|it| real(Path::new(it)).starts_with(&worktrees));
+        let is_sender_trusted = !is_task && asker.is_person() && rights.has(Access::Steer);
+        let is_owner =
+            is_sender_trusted && (asker.node == self.cluster.node() || freedom == Freedom::Full);
+        (!is_owner).then_some(Protected { data, worktrees, is_sender_trusted })
     }
 
     /// Returns the folders for which an order needs a right, one at least: that which is named, and

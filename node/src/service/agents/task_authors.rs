@@ -33,6 +33,12 @@ impl TaskAuthors {
         prompts.truncate(PROMPTS_MAX);
     }
 
+    /// Returns whether a prompt is that of a task which has no run yet.
+    pub(super) fn is_expected(&self, text: &str) -> bool {
+        let sha256 = HEXLOWER.encode(&Sha256::digest(text.as_bytes()));
+        nexus_rt::lock(&self.0).iter().any(|prompt| prompt.run.is_none() && prompt.sha256 == sha256)
+    }
+
     /// Puts the author into an entry for the start or the end of a task's run.
     pub(super) fn attribute(&self, mut entry: AuditEntry) -> AuditEntry {
         let matches = |prompt: &&mut Prompt| match &prompt.run {

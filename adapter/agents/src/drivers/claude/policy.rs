@@ -47,7 +47,7 @@ impl Policy {
             env.insert("CLAUDE_CODE_SHELL".into(), shell.to_string_lossy().into());
         }
         let (mut deny, mut ask, mut all) = (self.data_rules(), Vec::new(), Vec::new());
-        if self.freedom != Freedom::Full {
+        if self.confinement.is_strict {
             // A background task could outlive the turn, and with it the callback.
             env.insert("CLAUDE_CODE_DISABLE_BACKGROUND_TASKS".into(), "1".into());
             deny.extend(self.folder_rules("deny"));
@@ -134,7 +134,7 @@ impl Policy {
             return Some(("deny", "this run has no access to the data folder of nexus"));
         }
         let plans = resolve(agent_home, "plans");
-        let is_safe = self.freedom == Freedom::Full
+        let is_safe = !self.confinement.is_strict
             || HARMLESS.contains(&tool)
             || NEXUS_TOOLS.iter().any(|prefix| tool.starts_with(prefix))
             || (["Agent", "Task"].contains(&tool) && field("isolation").is_none())

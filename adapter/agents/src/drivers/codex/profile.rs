@@ -28,10 +28,20 @@ pub(super) fn overrides(confinement: &Confinement, freedom: Freedom, current: &V
         }
         Freedom::Full => {}
     }
+    // A profile replaces the owner's settings for the usual sandbox.
+    let owners = current.pointer("/config/sandbox_workspace_write");
+    let setting = |name| owners.filter(|_| !confinement.is_strict)?.get(name);
+    let roots = setting("writable_roots").and_then(Value::as_array).into_iter().flatten();
+    files.extend(roots.filter_map(Value::as_str).map(|root| (root.to_owned(), json!("write"))));
+    let has_network = is_full || setting("network_access") == Some(&Value::Bool(true));
     files.insert(key(confinement.hidden.as_deref().unwrap_or(temporary)), json!("deny"));
-    let permissions = json!({PROFILE: {"filesystem": files, "network": {"enabled": is_full}}});
+    let permissions = json!({PROFILE: {"filesystem": files, "network": {"enabled": has_network}}});
     if is_full {
         return json!({"permissions": permissions});
+    }
+    let environment = json!({"set": {"TMPDIR": key(temporary)}});
+    if !confinement.is_strict {
+        return json!({"permissions": permissions, "shell_environment_policy": environment});
     }
     // MCP servers, plugins and the hooks of trusted folders all run outside the sandbox.
     let names = |pointer| current.pointer(pointer).and_then(Value::as_object).into_iter().flatten();
@@ -47,6 +57,6 @@ pub(super) fn overrides(confinement: &Confinement, freedom: Freedom, current: &V
     json!({
         "permissions": permissions, "mcp_servers": servers, "projects": projects,
         "features": {"apps": false, "plugins": false, "browser_use": false, "computer_use": false},
-        "shell_environment_policy": {"set": {"TMPDIR": key(temporary)}},
+        "shell_environment_policy": environment,
     })
 }
