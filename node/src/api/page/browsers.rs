@@ -5,7 +5,7 @@
 //! of the cookie. It also records which session created a phone or an invite, so that revoking the
 //! session revokes those as well.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use axum::http::HeaderMap;
@@ -13,12 +13,12 @@ use axum::http::header::{COOKIE, USER_AGENT};
 use data_encoding::HEXLOWER;
 use nexus_contract::ApiError;
 use nexus_contract::browsers::{BrowserList, BrowserView};
+use nexus_rt::state_file::StateFile;
 use nexus_rt::{Clock, Jobs};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use super::{ENTER, session_path};
-use crate::config::folder::write_whole;
 use crate::service::time;
 
 /// The file in the data folder.
@@ -116,7 +116,7 @@ impl Inner {
 /// The browsers of this machine's people.
 #[derive(Debug)]
 pub(crate) struct Browsers {
-    path: PathBuf,
+    file: StateFile,
     cookie: String,
     clock: Arc<dyn Clock>,
     jobs: Jobs,
@@ -128,20 +128,12 @@ pub(crate) struct Browsers {
 impl Browsers {
     /// Loads the sessions. `token` is this machine's, and makes the cookie's name.
     pub(crate) fn open(data: &Path, token: &str, clock: Arc<dyn Clock>, jobs: Jobs) -> Self {
-        let path = data.join(FILE);
-        let read = std::fs::read(&path).and_then(|text| Ok(serde_json::from_slice(&text)?));
-        let browsers = read.unwrap_or_else(|error| {
-            if error.kind() != std::io::ErrorKind::NotFound {
-                let aside = data.join(format!("{FILE}.damaged-{}", clock.wall_millis()));
-                let kept = std::fs::rename(&path, &aside).map_or(&path, |()| &aside).display();
-                tracing::warn!(%kept, %error, "{FILE} is damaged: browsers must sign in again");
-            }
-            Vec::new()
-        });
+        let file = StateFile::new(data.join(FILE));
+        let browsers = file.load(|bytes| serde_json::from_slice::<Vec<Browser>>(bytes));
         let own: String = hash(token).chars().take(8).collect();
-        let inner = Mutex::new(Inner { browsers, links: Vec::new() });
+        let inner = Mutex::new(Inner { browsers: browsers.unwrap_or_default(), links: Vec::new() });
         let saving = tokio::sync::Mutex::default();
-        Self { path, cookie: format!("nexus-{own}"), clock, jobs, inner, saving }
+        Self { file, cookie: format!("nexus-{own}"), clock, jobs, inner, saving }
     }
 
     /// Locks the sessions, drops what has ended, and returns the time as well.
@@ -322,8 +314,8 @@ impl Browsers {
     pub(crate) async fn save(&self) -> Result<(), ApiError> {
         let _one_at_a_time = self.saving.lock().await;
         let text = serde_json::to_vec(&self.lock().0.browsers);
-        let path = self.path.clone();
-        let write = move || write_whole(&path, &text?, 0o600).map_err(std::io::Error::other);
+        let file = self.file.clone();
+        let write = move || file.save(&text?);
         let saved = self.jobs.blocking("save browsers", write).await;
         saved.map_err(std::io::Error::other).flatten().map_err(|error| {
             ApiError::internal(format!("cannot save {FILE}: {}", nexus_rt::error_chain(&error)))
