@@ -2,12 +2,7 @@
 //! for it, and every message and document whole, however long.
 //!
 //! Skipped, with a line that says why, where the clients are not installed.
-#![expect(
-    clippy::unwrap_used,
-    clippy::print_stderr,
-    clippy::indexing_slicing,
-    reason = "all of this file is a test"
-)]
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "all of this file is a test")]
 
 use std::path::Path;
 use std::process::Command;

@@ -3,12 +3,7 @@
 //!
 //! Their models answer only to what they are told, so a step that is taken shows what woke it.
 //! Skipped, with a line that says why, where the clients or tmux are not installed.
-#![expect(
-    clippy::unwrap_used,
-    clippy::print_stderr,
-    clippy::indexing_slicing,
-    reason = "all of this file is a test"
-)]
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "all of this file is a test")]
 
 mod added;
 mod asked;
