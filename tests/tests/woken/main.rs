@@ -15,6 +15,7 @@ mod chatter;
 mod confined;
 mod crossed;
 mod guest;
+mod long_session;
 mod moved;
 mod phone;
 mod private;
