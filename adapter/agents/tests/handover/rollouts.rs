@@ -21,8 +21,7 @@ fn path(homes: &Homes, name: &str) -> PathBuf {
 /// Returns a rollout with a line for each turn. `base` is a rollout and the text that counts of it.
 fn rollout(base: Option<(&str, &str)>, turns: &[u32]) -> String {
     let base = base.map(|(id, text)| json!({"thread_id": id, "end_byte_offset": text.len()}));
-    let meta =
-        json!({"type": "session_meta", "payload": {"cwd": "/srv/none", "history_base": base}});
+    let meta = json!({"type": "session_meta", "payload": {"history_base": base}});
     let lines = [meta].into_iter().chain(turns.iter().map(|turn| json!({"turn": turn})));
     lines.map(|line: Value| format!("{line}\n")).collect()
 }

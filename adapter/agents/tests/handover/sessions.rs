@@ -13,7 +13,8 @@ use serde_json::json;
 use super::support::{ID, Machines, line, write};
 
 fn codex(machines: &Machines, name: &str, text: &str) {
-    let meta = json!({"type": "session_meta", "payload": {"id": ID, "cwd": "/srv/none"}});
+    let deleted = machines.here.user.join("deleted");
+    let meta = json!({"type": "session_meta", "payload": {"id": ID, "cwd": deleted}});
     write(&machines.here.codex.join(name), format!("{meta}\n{text}"));
 }
 
