@@ -190,6 +190,7 @@ async function send(form, button) {
     // A short one arrives even if its page is left before the answer.
     const keepalive = fields.toString().length < 60000;
     const to = form.getAttribute("action");
+    const versionBefore = live.dataset.version;
     const response = await fetch(session.url(to), { method: "POST", body: fields, keepalive });
     const page = new DOMParser().parseFromString(await response.text(), "text/html");
     notice.replaceChildren(...(page.getElementById("notice")?.childNodes ?? []));
@@ -204,9 +205,11 @@ async function send(form, button) {
     form.reset();
     const moved = place(response.url) !== place(location);
     if (moved) history.pushState(null, "", session.plain(response.url));
+    // The stream may have shown a newer page than this response has, and does not send it twice.
+    const mayBeStale = ![versionBefore, next.dataset.version].includes(live.dataset.version);
     show(next, next.dataset.version);
+    if (moved || mayBeStale) connect();
     if (moved) {
-      connect();
       reveal();
       document.getElementById("main").focus();
     }

@@ -288,6 +288,8 @@ async fn what_somebody_types_outlives_the_changes_of_others() {
         if read["messages"][0].is_null() { Err(read) } else { Ok(read["messages"][0].clone()) }
     });
     assert!(text(&asked.await["text"]).contains(&format!("{meeting:?}")));
+    // The response to that form replaces the notice.
+    browser.wait_for("guests.querySelector('input').value === ''");
     browser.run("document.querySelector('#say textarea').value = 'half a thought'");
     call(&node, &other, "end_meeting", json!({"meetingId": meeting, "summary": "over"})).await;
     browser.wait_for("document.querySelector('#notice').innerText.includes('half a thought')");
