@@ -136,12 +136,16 @@ impl Door {
         let (access, verb) =
             if missing == Access::Read { (missing, "see") } else { (Access::Steer, "steer") };
         let wish = Wish { node: asker.node, by: asker.by.to_owned(), access };
+        let narrower = match missing {
+            Access::Send => " (or only `read,send --folder DIR` in place of `steer`)",
+            Access::Read | Access::Stop | Access::Full | Access::Steer | Access::Approve => "",
+        };
         let refused = match self.wishes.is_refused(&wish, asker.insists) {
             true => format!("whoever uses {here} does not let you {verb} its coding agents"),
             false if !asker.insists => format!("{here} has not let you {verb} its coding agents"),
             false => format!(
                 "{here} has not let you {verb} its coding agents. Its pages ask for that now: \
-                 answer there, or type there: nexus agents allow {there} {}",
+                 answer there, or type there: nexus agents allow {there} {}{narrower}",
                 access.word()
             ),
         };
