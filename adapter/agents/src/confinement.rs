@@ -1,6 +1,6 @@
 //! Restrictions for read-only runs and for runs started on behalf of someone else.
 //!
-//! The drivers translate a [`Confinement`] into the settings of their agent. The agent's process
+//! The drivers translate a `Confinement` into the settings of their agent. The agent's process
 //! itself is not confined, because its MCP server and hooks need the node's token.
 
 use std::io;
