@@ -96,6 +96,6 @@ async fn what_claude_code_asks_is_answered_on_another_machine() {
     // Whoever sits there is never held up, and the others see that it is done.
     seat.terminal.enter("write four").await;
     asked(sofa, "Write").await;
-    seat.presses("Enter", || folder.join("four").exists()).await;
+    seat.presses(&["Enter"], || folder.join("four").exists()).await;
     settled(sofa).await;
 }

@@ -38,7 +38,8 @@ async fn codex_without_its_server_asks_elsewhere_only_while_its_user_is_away() {
     let seat = Seat::start(program, "desk", model, &command).await;
     let refuses = async || {
         seat.terminal.shows(DIALOG).await;
-        seat.presses("Escape", || !seat.terminal.screen().contains(DIALOG)).await;
+        // Codex sometimes ignores every Escape until another key has come.
+        seat.presses(&["Down", "Escape"], || !seat.terminal.screen().contains(DIALOG)).await;
         session(&desk, "desk", false).await
     };
     seat.says("present").await;

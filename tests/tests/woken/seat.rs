@@ -182,23 +182,23 @@ impl Seat {
     /// for a paste, in which Enter only ends a line: then it is pressed again.
     pub(crate) async fn types(&self, line: &str, is_done: impl Fn() -> bool) {
         self.terminal.enter(line).await;
-        self.repeats("Enter", line, is_done).await;
+        self.repeats(&["Enter"], line, is_done).await;
     }
 
-    /// Presses a key in a dialog, and waits for what it leads to. One that comes too early is lost.
-    pub(crate) async fn presses(&self, key: &str, is_done: impl Fn() -> bool) {
-        self.terminal.press(&[key]);
-        self.repeats(key, &format!("an answer to {key}"), is_done).await;
+    /// Presses keys in a dialog, and waits for their effect. Keys that come too early are lost.
+    pub(crate) async fn presses(&self, keys: &[&str], is_done: impl Fn() -> bool) {
+        self.terminal.press(keys);
+        self.repeats(keys, &format!("an answer to {keys:?}"), is_done).await;
     }
 
-    async fn repeats(&self, key: &str, what: &str, is_done: impl Fn() -> bool) {
+    async fn repeats(&self, keys: &[&str], what: &str, is_done: impl Fn() -> bool) {
         let mut pressed = Instant::now();
         wait::until(what, CLIENT, async || {
             if is_done() {
                 return Ok(());
             }
             if pressed.elapsed() > PRESS_AGAIN {
-                self.terminal.press(&[key]);
+                self.terminal.press(keys);
                 pressed = Instant::now();
             }
             self.check();
