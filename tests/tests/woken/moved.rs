@@ -107,6 +107,19 @@ async fn is_counted_once(node: &Node, models: [(&str, &Model); 2]) {
     assert_eq!(whole["rows"][0]["usage"], used["total"]["usage"], "{whole}");
 }
 
+/// Waits until the desk's session has the tokens of all responses, if the test checks them later.
+/// Codex may start a command before it has recorded the tokens of that response.
+async fn recorded(desk: &Node, model: &Model, way: Way) {
+    if way == Way::Cut {
+        return;
+    }
+    wait::until("the tokens of the last response", LIMIT, async || {
+        let used = desk.nexus(&["usage", "--on", "desk", "--json"]).await.json();
+        if used["total"]["usage"]["input_tokens"] == answered(model) { Ok(()) } else { Err(used) }
+    })
+    .await;
+}
+
 async fn goes_on(program: Program, way: Way) {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
@@ -138,6 +151,7 @@ async fn goes_on(program: Program, way: Way) {
         copied(&sofa, &format!("{}-{id}", program.word()), "done: added").await;
     }
     seat.types(WORK, || folder.join("busy").exists()).await;
+    recorded(&desk, &seat.model, way).await;
     let (writer, ping) =
         (Speaker::Codex("writer".to_owned()), json!({"to": "counter", "text": "ping"}));
     if way == Way::Cut {
