@@ -15,7 +15,7 @@ use nexus_domain::command::projects::UploadTarget;
 use nexus_domain::command::revisions::{Expected, Revision};
 use nexus_domain::rejection::Thing;
 use nexus_domain::{Fault, Reply, bodies, limits, projects};
-use nexus_raft::{Committed, View};
+use nexus_raft::{Committed, ProposeError, View};
 
 use super::caller::{Caller, CallerState};
 use super::uploads::{self, Payload, Source, Timeouts};
@@ -125,7 +125,7 @@ async fn store(
 ) -> Result<Stored, ApiError> {
     let AssetPath { project, name } = service.known_form(path)?;
     if expected.is_none() {
-        check_same_file(service, &project, &name).await?;
+        check_same_file(service, call, (&project, &name)).await?;
     }
     let outcome = if file.size <= limits::CHUNK_BYTES {
         let bytes = file.source.read(0, file.size).await?;
@@ -163,25 +163,18 @@ async fn store(
 
 /// Refuses to replace a file that was uploaded under another name, such as `x|y.csv` by `x_y.csv`.
 ///
-/// The log itself refuses two different names that both had to be cleaned. It accepts the cleaned
-/// name, and any name for a file from before state version 2.
-async fn check_same_file(service: &Service, project: &str, name: &str) -> Result<(), ApiError> {
+/// The log checks this too from state version 8. This check covers older clusters, and fails before
+/// a large file is replicated.
+async fn check_same_file(
+    service: &Service,
+    call: &Call<'_>,
+    (project, name): (&str, &str),
+) -> Result<(), ApiError> {
     if !projects::clean_name(name).is_some_and(|clean| clean.contains('_')) {
         return Ok(());
     }
-    let found = service.read(|view| projects::asset(view, project, name)).await?.value;
-    let Some(asset) = found else { return Ok(()) };
-    let first = asset.given.as_ref().unwrap_or(&asset.name);
-    if first == name {
-        return Ok(());
-    }
-    let text = format!(
-        "fileName: {name:?} would overwrite the file that was uploaded as {first:?}, since both \
-         are stored as {:?}; choose another name, or replace that file by uploading as {first:?} \
-         or with expectedUpdatedAt or If-Match",
-        asset.name
-    );
-    Err(ApiError::new(ErrorCode::Conflict, text))
+    let collision = service.read(|view| projects::name_collision(view, project, name)).await?.value;
+    collision.map_or(Ok(()), |it| Err(errors::write_failed(call.tool, ProposeError::Rejected(it))))
 }
 
 /// A request to change an asset.

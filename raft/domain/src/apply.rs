@@ -194,7 +194,7 @@ fn run_command(
         Command::Cluster(command) => cluster::run(context, command),
         Command::Conversation(command) => conversations::run(context, command),
         Command::Chat(command) => chat::run(context, command),
-        Command::Project(command) => projects::run(context, command),
+        Command::Project(command) => projects::run_unconditional(context, command),
         Command::Document(command) => documents::run(context, command),
         Command::Meeting(command) => meetings::run(context, command),
         Command::Task(command) => tasks::run(context, command),

@@ -153,5 +153,9 @@ pub const SIXTH_VERSION: u32 = 6;
 /// The state version that adds temporary grants, and grants to a person on one machine.
 pub const SEVENTH_VERSION: u32 = 7;
 
+/// The state version in which a project file is replaced only under its original name, unless the
+/// upload has a precondition.
+pub const EIGHTH_VERSION: u32 = 8;
+
 /// The newest state version that this program supports.
-pub const SUPPORTED: u32 = SEVENTH_VERSION;
+pub const SUPPORTED: u32 = EIGHTH_VERSION;

@@ -18,8 +18,8 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-pub use crate::projects::assets::{Asset, asset, assets, clean_name};
-pub(crate) use crate::projects::commands::{run, written};
+pub use crate::projects::assets::{Asset, asset, assets, clean_name, name_collision};
+pub(crate) use crate::projects::commands::{run, run_unconditional, written};
 pub use crate::projects::queries::{Found, Project, ids, internal_docs, project, search};
 pub(crate) use crate::projects::references::{Label, References};
 pub use crate::projects::topology::{

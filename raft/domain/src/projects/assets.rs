@@ -48,6 +48,19 @@ impl Asset {
         name == self.name || self.given.as_deref().is_none_or(|given| given == name)
     }
 
+    /// Returns a refusal unless `name` is the name under which this file was first uploaded.
+    fn collision(&self, name: &str) -> Option<Rejection> {
+        let first = self.given.as_ref().unwrap_or(&self.name);
+        (first != name).then(|| {
+            Rejection::conflict(format!(
+                "fileName: \"{name}\" would overwrite the file that was uploaded as \"{first}\", \
+                 since both are stored as \"{}\"; choose another name, or replace that file by \
+                 uploading under its original name or with expectedUpdatedAt or If-Match",
+                self.name
+            ))
+        })
+    }
+
     fn written(self) -> Written {
         Written { at: self.updated_at, by: self.updated_by, sha256: Some(self.sha256) }
     }
@@ -66,6 +79,30 @@ pub fn asset(state: &impl Read, project: &str, name: &str) -> Result<Option<Asse
         }
         _ => Ok(None),
     }
+}
+
+/// Returns a refusal if an upload would replace a file that has another original name, as `x_y.csv`
+/// would replace `x|y.csv`.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn name_collision(
+    state: &impl Read,
+    project: &str,
+    name: &str,
+) -> Result<Option<Rejection>, Fault> {
+    Ok(asset(state, project, name)?.and_then(|asset| asset.collision(name)))
+}
+
+/// Like [`name_collision`], for a complete chunked upload.
+pub(super) fn upload_collision(
+    context: &Context<'_, impl Store>,
+    upload: u64,
+) -> Result<Option<Rejection>, Stop> {
+    let upload = bodies::complete(context, upload)?;
+    let UploadFor::Asset { project, name, given } = &upload.target else { return Ok(None) };
+    let stored = tables::ASSETS.get(context.state, (*project, name))?;
+    Ok(stored.and_then(|asset| asset.collision(given.as_ref().unwrap_or(name))))
 }
 
 /// Returns all assets of a project in the order of their names, at most 1,000; `None` if there is

@@ -14,7 +14,25 @@ use crate::rejection::{Rejection, Thing};
 use crate::reply::Reply;
 use crate::revisions::{self, Written};
 use crate::store::{Fault, Read, Store};
-use crate::{SECOND_VERSION, conversations, events, limits, tables};
+use crate::{EIGHTH_VERSION, SECOND_VERSION, conversations, events, limits, tables};
+
+/// Runs a command that does not say which revision it expects to replace.
+pub(crate) fn run_unconditional(
+    context: &mut Context<'_, impl Store>,
+    command: &ProjectCommand,
+) -> Result<Reply, Stop> {
+    if context.version >= EIGHTH_VERSION {
+        let collision = if let ProjectCommand::PutAsset { project, name, .. } = command {
+            assets::name_collision(context.state, project, name)?
+        } else if let ProjectCommand::CommitAsset { upload } = command {
+            assets::upload_collision(context, *upload)?
+        } else {
+            None
+        };
+        collision.map_or(Ok(()), Err)?;
+    }
+    run(context, command)
+}
 
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,

@@ -5,6 +5,7 @@
 
 mod base;
 pub(crate) mod bus;
+mod eighth;
 pub(crate) mod fifth;
 pub(crate) mod fourth;
 pub(crate) mod meetings;
@@ -32,7 +33,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 11] {
+pub(crate) fn all() -> [Log; 12] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -46,5 +47,6 @@ pub(crate) fn all() -> [Log; 11] {
         Log { prefix: "v5/bus-", entries: bus::log(), shared: 0 },
         Log { prefix: "v6/", entries: sixth::log(), shared: 0 },
         Log { prefix: "v7/", entries: seventh::log(), shared: 0 },
+        Log { prefix: "v8/", entries: eighth::log(), shared: 0 },
     ]
 }

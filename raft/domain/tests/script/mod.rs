@@ -100,6 +100,7 @@ impl goldenscript::Runner for Runner {
             "cluster-5" => self.upgraded(5)?,
             "cluster-6" => self.upgraded(6)?,
             "cluster-7" => self.upgraded(7)?,
+            "cluster-8" => self.upgraded(8)?,
             "team" => self.team()?,
             "hints" => {
                 self.shows_hints = true;
