@@ -24,6 +24,7 @@ mod spent;
 mod talk;
 mod text;
 mod threads;
+mod tool_output;
 mod value;
 
 #[cfg(test)]

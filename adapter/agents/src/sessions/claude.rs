@@ -6,6 +6,7 @@ mod typed;
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::LazyLock;
 
 use nexus_contract::agents::{AgentKind, Role};
 use serde::Deserialize;
@@ -15,6 +16,7 @@ use super::files::{Found, entries, entries_named};
 use super::ledger::Ledger;
 use super::notes::{Notes, Said};
 use super::reader::{Label, Reader};
+use super::tool_output::ToolOutput;
 use super::value::{Content, Word};
 use super::{open, slug};
 use crate::homes::Homes;
@@ -34,6 +36,15 @@ impl Reader for Written {
 
     fn read(&self, notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
         take(notes, object)
+    }
+
+    fn tool_output(&self) -> Option<&ToolOutput> {
+        static PATTERNS: LazyLock<ToolOutput> = LazyLock::new(|| {
+            let refusal = typed::REFUSAL.trim_end();
+            let messages = [r#""text""#, r#""tool_use""#, r#""prompt""#, r#""answers""#, refusal];
+            ToolOutput::new(r#""type":"tool_result""#, r#""message""#, &messages)
+        });
+        Some(&PATTERNS)
     }
 
     fn count(&self, ledger: &mut Ledger, file: &Found) -> std::io::Result<()> {

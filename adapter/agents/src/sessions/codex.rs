@@ -9,6 +9,7 @@ mod steps;
 use std::collections::BTreeMap;
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::Path;
+use std::sync::LazyLock;
 
 use nexus_contract::agents::{AgentKind, Role};
 use serde::Deserialize;
@@ -20,6 +21,7 @@ use super::ledger::Ledger;
 use super::notes::{Notes, Position, Said};
 use super::reader::{Label, Reader};
 use super::text::{added_kind, after_elements, is_made_up};
+use super::tool_output::ToolOutput;
 use super::value::{Content, Word};
 use crate::drivers::provider;
 use crate::homes::Homes;
@@ -48,6 +50,13 @@ impl Reader for Written {
 
     fn read(&self, notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
         take(notes, object)
+    }
+
+    fn tool_output(&self) -> Option<&ToolOutput> {
+        static PATTERNS: LazyLock<ToolOutput> = LazyLock::new(|| {
+            ToolOutput::new(r#"_call_output""#, r#""payload""#, &[r#""content""#, r#""message""#])
+        });
+        Some(&PATTERNS)
     }
 
     fn count(&self, ledger: &mut Ledger, file: &Found) -> std::io::Result<()> {

@@ -8,6 +8,7 @@ use super::beside::Beside;
 use super::files::Found;
 use super::ledger::Ledger;
 use super::notes::{Notes, Said};
+use super::tool_output::ToolOutput;
 use crate::homes::Homes;
 
 /// Lists and reads the sessions of one program.
@@ -17,6 +18,11 @@ pub(crate) trait Reader: Sync {
 
     /// Takes notes of a line of such a file, and returns what is said in it.
     fn read(&self, notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>>;
+
+    /// Returns the patterns of lines that a search can skip.
+    fn tool_output(&self) -> Option<&ToolOutput> {
+        None
+    }
 
     /// Returns how the program itself shows a session.
     fn label(&self, beside: &Beside<'_>, file: &Found, notes: &Notes) -> Label;

@@ -1,7 +1,7 @@
 //! Search in the messages of all sessions.
 //!
 //! 1. A [`Filter`] reads all bytes of a session and finds the lines that may have the longest word.
-//! 2. Only those lines are parsed, to tell messages from tool output.
+//! 2. Lines that are plainly tool output are skipped, and the others are parsed.
 //! 3. Only sessions with such a message are indexed, which drops rewound turns and gives the title.
 
 mod filter;
@@ -24,6 +24,7 @@ use super::scan::Depth;
 use super::text::one_line;
 use super::threads::on_threads;
 use super::{Listing, Sessions, TOGETHER, Visible};
+use crate::drivers;
 use filter::Filter;
 use fold::{fold, fold_char};
 
@@ -160,8 +161,12 @@ impl Words {
     ) -> io::Result<Candidates> {
         let mut found = Candidates::default();
         let mut notes = None;
+        let tool_output = drivers::of(file.agent).reader().tool_output();
         for piece in lineage.pieces(file, 0, u64::MAX) {
             let is_missed = filter.lines(piece.open()?, piece.from, |at, line| {
+                if tool_output.is_some_and(|patterns| patterns.is_all_of(line)) {
+                    return;
+                }
                 let notes = notes.get_or_insert_with(|| header(file));
                 walk(file.agent, line, at, notes, |at, Said { role, text, .. }| {
                     let text = fold(&text);

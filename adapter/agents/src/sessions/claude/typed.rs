@@ -27,7 +27,7 @@ const INJECTED: [&str; 8] = [
     "user-prompt-submit-hook",
 ];
 /// Precedes the words with which the user refused a tool call or a plan.
-const REFUSAL: &str = "the user said:\n";
+pub(super) const REFUSAL: &str = "the user said:\n";
 /// Starts the advice to the model that may follow those words.
 const ADVICE: &str = "\n\nNote: The user's next message";
 
