@@ -141,11 +141,11 @@ pub enum HandoverError {
         /// Out of which folder.
         home: PathBuf,
     },
-    /// The parcel has not all that it should, or something that it should not.
-    #[error("the parcel is damaged or incomplete ({0}): pack the session again")]
+    /// The archive has missing or unexpected content.
+    #[error("the session archive is damaged or incomplete ({0}): try the move again")]
     Damaged(String),
     /// A newer nexus has made the parcel.
-    #[error("the parcel has format {0}, and this nexus knows {FORMAT}: upgrade nexus here")]
+    #[error("the session archive has format {0}, but this nexus reads {FORMAT}: upgrade it")]
     Newer(u32),
     /// A file with earlier turns of a rewound or forked Codex thread is missing.
     #[error(

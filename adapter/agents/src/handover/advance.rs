@@ -297,7 +297,7 @@ fn check_branch(
     let Some(was) = git.line(&["rev-parse", "-q", "--verify", &name])? else { return Ok(None) };
     if git.line(&["merge-base", "--is-ancestor", &was, commit])?.is_none() {
         let why = format!(
-            "has commits on the branch {branch} that the parcel lacks: bring them together on one \
+            "has commits on the branch {branch} that the session lacks: bring them together on one \
              machine first"
         );
         return refuse(repository, why);

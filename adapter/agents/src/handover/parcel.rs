@@ -89,7 +89,7 @@ pub(super) fn manifest(parcel: &Path) -> Result<Manifest, HandoverError> {
     }
     let manifest: Manifest = serde_json::from_slice(&text).map_err(damaged)?;
     match &manifest.state {
-        Some(state) if !state.is_sound(&manifest) => Err(damaged("it says what no parcel says")),
+        Some(state) if !state.is_sound(&manifest) => Err(damaged("inconsistent manifest")),
         _ => Ok(manifest),
     }
 }

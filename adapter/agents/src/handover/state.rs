@@ -147,7 +147,7 @@ pub(super) fn bundle(
     let Some(bundle) = bundle.to_str() else {
         return Err(HandoverError::Folder {
             folder: scratch.to_owned(),
-            why: "has a name that is no text: write the parcel elsewhere".to_owned(),
+            why: "has a name that is not UTF-8: use another data folder".to_owned(),
         });
     };
     let mut arguments = vec!["bundle", "create", "-q", bundle, REFERENCE];

@@ -78,7 +78,7 @@ fn changes_and_commits_of_its_own_are_kept() {
     write(&there.join("mine"), "mine");
     refused(&machines, &there, "uncommitted changes of its own");
     commit(&there, "mine");
-    refused(&machines, &there, "has commits on the branch main that the parcel lacks");
+    refused(&machines, &there, "has commits on the branch main that the session lacks");
     git(&there, &["reset", "-q", "--hard", "HEAD~1"]);
     write(&there.join(".git/info/exclude"), "staged\n");
     write(&there.join("staged"), "mine, and ignored");

@@ -91,7 +91,7 @@ impl Parcels {
 
     /// Returns a part of a parcel; nothing after its end.
     pub(crate) async fn part(&self, ticket: &str, from: u64) -> Result<Bytes, String> {
-        let gone = "the parcel is gone: pack the session again";
+        let gone = "the session archive has expired: try the move again";
         match nexus_rt::lock(&self.open).get_mut(ticket) {
             Some(asked) => *asked = Instant::now(),
             None => return Err(gone.to_owned()),
@@ -154,7 +154,7 @@ pub(super) async fn fetch(
         if part.is_empty() {
             return Err(CodingError::new(
                 Reason::Failed,
-                "the parcel came only in part: try again",
+                "the session archive is incomplete: try again",
             ));
         }
         file.write_all(&part).map_err(failed)?;
