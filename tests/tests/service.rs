@@ -40,6 +40,9 @@ unit=$HOME/.config/systemd/user/nexus.service
 systemd-analyze --user verify "$unit"
 
 first=$(pid)
+# The node has the installing shell's PATH, and survives a child that runs out of memory.
+tr '\0' '\n' <"/proc/$first/environ" | grep -qxF "PATH=$PATH"
+[ "$(systemctl --user show --property OOMPolicy --value nexus)" = continue ]
 kill -9 "$first"
 await restarted "$first"
 echo "started again"

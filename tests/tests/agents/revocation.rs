@@ -1,6 +1,6 @@
 //! Grants end when they should, and damaged local files neither extend them nor get lost.
 
-use nexus_tests::agent::SESSION;
+use nexus_tests::agent::{Home, SESSION};
 use nexus_tests::process::{LIMIT, Node, text, upgraded};
 use nexus_tests::wait;
 use serde_json::{Value, json};
@@ -109,4 +109,21 @@ async fn a_move_drops_and_names_a_prompt_whose_sender_has_no_permission_there() 
     assert!(text(&moved["trouble"]).contains(" on ci "), "{moved}");
     let runs = get(&team.sofa, "/api/coding").await["runs"].take();
     assert!(runs.as_array().unwrap().len() == 1 && runs[0]["text"] != "from ci", "{runs}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_temporary_grant_expires_without_a_quorum() {
+    let mut voter = Node::found("hub").await;
+    let home = Home::new();
+    let mut desk = Node::with("desk", home.setup());
+    desk.join_at(&voter, &["--learner"]).await;
+    let sofa = sofa(&voter).await;
+    upgraded(&desk).await;
+    allow(&desk, &["sofa", "steer", "--for", "1h"]).await;
+    let (_, path) = begin(&sofa).await;
+    allow(&desk, &["sofa", "steer", "--for", "3s"]).await;
+    voter.kill();
+    run_is(&desk, &path, |run| run["status"] == "stopped").await;
+    let order = json!({"agent": "claude", "text": "x", "device": "desk"});
+    assert_eq!(outcome(&sofa, "send", order).await, "not_allowed");
 }

@@ -39,6 +39,11 @@ async fn without_the_token_nobody_is_a_person_or_starts_an_agent() {
         let args = json!({"action": action, "taskId": "1", "text": "do something else"});
         assert_eq!(call(&agent, "board", args).await, 401, "{action}");
     }
+    // A hook registers an agent, whatever its session id looks like.
+    let input = json!({"hook_event_name": "SessionStart", "session_id": "person:anna", "cwd": "/"});
+    post(node, "/api/hook", &json!({"client": "claude", "input": input})).await;
+    let peers = get(node, "/api/peers?includeOffline=true").await.to_string();
+    assert!(!peers.contains("\"person:anna"), "{peers}");
     for path in [
         "/mcp",
         "/api/ask",
