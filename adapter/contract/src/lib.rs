@@ -33,10 +33,10 @@
 //!    `FooOutput`, and a line for it in the table of `node/src/service/dispatch.rs`. A test fails
 //!    while a tool has no handler.
 //! 5. **Tests.** Add a valid call with every field to `testing/calls.rs` (invalid calls are made
-//!    from it), the rules of `check` to `tests/families/rules.rs`, results to
-//!    `tests/families/results.rs`, and the tool to the table in `tests/golden.rs`. Then run
+//!    from it), the rules of `check` to `tests/contract/families/rules.rs`, results to
+//!    `tests/contract/families/results.rs`, and the tool to the table in `tests/contract/golden.rs`. Then run
 //!    `UPDATE_GOLDENFILES=1 cargo test -p nexus-contract`, and read the diff. What running nodes
-//!    must refuse goes into a table in `tests/tests/bad_input/`.
+//!    must refuse goes into a table in `tests/tests/api/bad_input/`.
 //!
 //! Good reading order: [`tool`], [`catalog`], [`chat`], [`validate`], [`error`], [`http`].
 

@@ -44,11 +44,11 @@
 //!    ([`system`]). Add queries for whoever reads the result.
 //! 4. Add to [`invariants`] what must hold between its rows and others.
 //! 5. Test it: one script for each situation, including every refusal, in
-//!    `tests/scripts/<family>/`; `tests/script/` defines the words of the scripts. Teach
-//!    `testing::Sequence` and `tests/common` to generate the command, and list it in
-//!    `tests/properties.rs`. If its cost could grow with the state, measure that in
-//!    `tests/families/`.
-//! 6. Pin its encoding: add it to `number` in `tests/golden.rs` and to a log in `tests/logs/` (a
+//!    `tests/scripts/<family>/`; `tests/domain/script/` defines the words of the scripts. Teach
+//!    `testing::Sequence` and `tests/domain/common` to generate the command, and list it in
+//!    `tests/domain/properties.rs`. If its cost could grow with the state, measure that in
+//!    `tests/domain/families/`.
+//! 6. Pin its encoding: add it to `number` in `tests/domain/golden.rs` and to a log in `tests/domain/logs/` (a
 //!    new log, if a longer one would change lines of later families). Then write the golden files
 //!    with `cargo run -p nexus-xtask -- fix`, and review the diff: lines may be added, but never
 //!    change.

@@ -150,8 +150,8 @@ mod tests {
             let search = Search { path: "".into(), home: home.path().to_owned() };
             assert_eq!(search.program(AgentKind::Claude), Some(program));
         }
-        let search = Search { path: "tests/runs".into(), home: "/nowhere".into() };
-        assert!(is_program(Path::new("tests/runs/fake-agent")));
+        let search = Search { path: "tests/agents/runs".into(), home: "/nowhere".into() };
+        assert!(is_program(Path::new("tests/agents/runs/fake-agent")));
         assert_eq!(search.all("fake-agent").count(), 0);
     }
 }

@@ -1,0 +1,20 @@
+//! Runs of programs that do what a test wants: stream, hang, flood, leave children behind.
+
+mod asking;
+mod bounds;
+mod endings;
+mod fallback;
+mod installed;
+mod kept;
+mod lines;
+mod namesake;
+mod processes;
+mod queue;
+mod records;
+#[expect(unreachable_pub, reason = "the file is public in the crate that it belongs to")]
+#[path = "../../../../tests/src/skip.rs"]
+mod skip;
+mod stopping;
+mod stubborn;
+mod support;
+mod turns;

@@ -1,0 +1,101 @@
+//! An agent asks before it does something.
+
+use std::pin::Pin;
+use std::sync::Arc;
+
+use nexus_agents::runs::{Answers, Asked, Decision};
+use nexus_contract::agents::AgentKind;
+use serde_json::{Value, json};
+
+use crate::runs::support::{Machine, assert_done, order};
+
+/// Reads its message, asks, and says what it was told.
+const ASKS: &str = r#"
+printf '%s\n' "$message" > message
+begin s-1
+echo '{"type":"control_request","request_id":"r-1","request":{"subtype":"can_use_tool",
+"tool_name":"Bash","input":{"command":"make"}}}' | tr -d '\n'; echo
+read -r answer
+printf '%s\n' "$answer" > answer
+say done
+success
+read -r nothing || echo closed > closed
+"#;
+
+#[derive(Debug)]
+struct Says(Decision);
+
+impl Answers for Says {
+    fn answer(&self, asked: Asked) -> Pin<Box<dyn Future<Output = Decision> + Send>> {
+        assert_eq!((asked.tool.as_str(), asked.session_id.as_str()), ("Bash", "s-1"));
+        assert_eq!(asked.input, json!({"command": "make"}));
+        let decision = self.0.clone();
+        Box::pin(async move { decision })
+    }
+}
+
+#[tokio::test]
+async fn an_agent_is_told_what_somebody_allows() {
+    let allowed = json!({"behavior": "allow", "updatedInput": {"command": "make"}});
+    let denied = json!({"behavior": "deny", "message": "not now"});
+    for (decision, told) in [
+        (Decision::Allow(json!({"command": "make"})), allowed),
+        (Decision::Deny("not now".to_owned()), denied),
+    ] {
+        let machine = Machine::new(ASKS);
+        machine.runs.answer_with(Arc::new(Says(decision)));
+        let run = machine.finish(order(AgentKind::Claude, "-x\n\"mend\" it")).await;
+        assert_done(&run, "done");
+        let message: Value = serde_json::from_str(&machine.written("message").await).unwrap();
+        assert_eq!(message["message"]["content"], "-x\n\"mend\" it");
+        let answer: Value = serde_json::from_str(&machine.written("answer").await).unwrap();
+        assert_eq!(answer["response"]["response"], told);
+        assert_eq!(answer["response"]["request_id"], "r-1");
+        // When its turn is over, nothing more comes, and it can end.
+        machine.written("closed").await;
+    }
+}
+
+#[tokio::test]
+async fn without_anybody_to_ask_an_agent_is_refused() {
+    let machine = Machine::new(ASKS);
+    assert_done(&machine.finish(order(AgentKind::Claude, "mend it")).await, "done");
+    assert!(machine.written("answer").await.contains("Nobody can be asked"));
+}
+
+/// Repeats each message when it begins to work on it, and takes a second one during its turn.
+const JOINS: &str = r#"
+again() { echo '{"type":"user","isReplay":true}'; }
+begin s-1; again
+read -r second
+printf '%s\n' "$second" > second
+success
+again; say both; success
+read -r nothing || echo closed > closed
+"#;
+
+#[tokio::test]
+async fn a_message_joins_the_turn_that_goes_on() {
+    let machine = Machine::new(JOINS);
+    let run = machine.runs.start(order(AgentKind::Claude, "first")).unwrap();
+    machine.until(&run.id, |run| run.session_id == "s-1").await;
+    assert_eq!(machine.runs.add(AgentKind::Claude, "s-2", "x").await, None);
+    let joined = machine.runs.add(AgentKind::Claude, "s-1", "second").await.unwrap();
+    assert_eq!(joined.id, run.id);
+    let second: Value = serde_json::from_str(&machine.written("second").await).unwrap();
+    assert_eq!(second["message"]["content"], "second");
+    let run = machine.ended(&run.id).await;
+    assert_done(&run, "both");
+    assert!(run.steps.contains(&"told: second".to_owned()), "{run:?}");
+    assert_eq!(machine.runs.add(AgentKind::Claude, "s-1", "x").await, None);
+}
+
+#[tokio::test]
+async fn a_program_that_takes_no_message_during_a_turn_leaves_it_to_wait() {
+    let machine = Machine::new("begin s-1; until test -e go; do sleep 0.01; done; say a; success");
+    let run = machine.runs.start(order(AgentKind::Cursor, "first")).unwrap();
+    machine.until(&run.id, |run| run.session_id == "s-1").await;
+    assert_eq!(machine.runs.add(AgentKind::Cursor, "s-1", "second").await, None);
+    std::fs::write(machine.home("go"), "").unwrap();
+    machine.ended(&run.id).await;
+}

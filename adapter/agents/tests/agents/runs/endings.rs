@@ -1,0 +1,179 @@
+//! How a run ends: well, badly, late, or with a program that will not end.
+
+use std::time::Duration;
+
+use nexus_agents::runs::Limits;
+use nexus_contract::agents::{AgentKind, Run};
+
+use crate::runs::support::{LIMIT, Machine, assert_done, assert_failed, gone, is_gone, order};
+
+const SHORT: Duration = Duration::from_secs(1);
+
+async fn run_of(agent: AgentKind, act: &str) -> Run {
+    Machine::new(act).finish(order(agent, "x")).await
+}
+
+async fn run(act: &str) -> Run {
+    run_of(AgentKind::Claude, act).await
+}
+
+#[tokio::test]
+async fn a_result_counts_more_than_an_exit_code() {
+    assert_done(&run("say a; success; exit 3").await, "a");
+    assert_failed(&run("say a; failure full; exit 0").await, "full");
+    assert_done(&run("say a; success; failure stray; exit 1").await, "a");
+    assert_done(&run("say a; exit 0").await, "a");
+}
+
+#[tokio::test]
+async fn without_a_result_the_best_reason_is_told() {
+    assert_failed(
+        &run("begin s; echo one >&2; echo 'not logged in' >&2; exit 1").await,
+        "not logged in",
+    );
+    assert_failed(&run("begin s; exit 4").await, "exit 4");
+    assert_failed(&run("begin s; kill -9 $$").await, "a signal");
+    let long = run("printf '%0999d' 1 >&2; exit 1").await;
+    assert_eq!(long.error.len(), 300);
+    // Cursor asks in this way whether it may trust a folder.
+    let asked = run_of(AgentKind::Cursor, "echo 'Trust this folder first'").await;
+    assert_failed(&asked, "Trust this folder first");
+}
+
+#[tokio::test]
+async fn trouble_on_the_way_is_no_failure() {
+    let trouble = r#"echo '{"type":"error","message":"Reconnecting... 1/5"}'"#;
+    let speak = r#"echo '{"type":"item.completed","item":{"type":"agent_message","text":"a"}}'"#;
+    let end = r#"echo '{"type":"turn.completed"}'"#;
+    let well = run_of(AgentKind::Codex, &format!("{trouble}; {speak}; {end}")).await;
+    assert_done(&well, "a");
+    let badly = run_of(AgentKind::Codex, &format!("{trouble}; exit 1")).await;
+    assert_failed(&badly, "Reconnecting... 1/5");
+}
+
+#[tokio::test]
+async fn a_child_that_holds_the_output_does_not_hold_the_run() {
+    for child in ["while :; do echo x; sleep 0.1; done", "sleep 60"] {
+        let machine = Machine::new(&format!("{child} & echo $! > child; say a; success"));
+        let run = machine.finish(order(AgentKind::Claude, "x")).await;
+        assert_done(&run, "a");
+        let took = run.ended_at.unwrap() - run.started_at;
+        assert!(took < 10.0, "{took} seconds");
+        let process = machine.written("child").await;
+        // It may be a server that somebody has asked for; but nobody reads any longer what it says.
+        assert!(child != "sleep 60" || !is_gone(&process));
+        end(&process);
+    }
+}
+
+#[tokio::test]
+async fn a_program_that_fails_leaves_nothing_behind() {
+    let machine = Machine::new("sleep 60 & echo $! > child; begin s; kill -9 $$");
+    assert_failed(&machine.finish(order(AgentKind::Claude, "x")).await, "a signal");
+    gone(&machine.written("child").await).await;
+}
+
+fn end(process: &str) {
+    let process = rustix::process::Pid::from_raw(process.trim().parse().unwrap()).unwrap();
+    rustix::process::kill_process(process, rustix::process::Signal::KILL).ok();
+}
+
+#[tokio::test]
+async fn a_program_that_does_not_end_after_its_turn_is_ended() {
+    let limits = Limits { exit: SHORT, ..Limits::default() };
+    let well = Machine::with_limits("echo $$ > pid; say a; success; sleep 60", limits.clone());
+    assert_done(&well.finish(order(AgentKind::Claude, "x")).await, "a");
+    gone(&well.written("pid").await).await;
+    let badly = Machine::with_limits("failure full; sleep 60", limits);
+    assert_failed(&badly.finish(order(AgentKind::Claude, "x")).await, "full");
+}
+
+#[tokio::test]
+async fn a_program_that_says_nothing_or_takes_too_long_is_ended() {
+    let ends = async |limits: Limits, act: &str, error: &str| {
+        let machine = Machine::with_limits(&format!("echo $$ > pid; {act}"), limits);
+        assert_failed(&machine.finish(order(AgentKind::Claude, "x")).await, error);
+        gone(&machine.written("pid").await).await;
+    };
+    let silent = "nothing came from the agent any longer";
+    ends(Limits { silence: SHORT, ..Limits::default() }, "begin s; sleep 60", silent).await;
+    let closed = "begin s; exec >&-; sleep 60";
+    ends(Limits { closed: SHORT, ..Limits::default() }, closed, silent).await;
+    let busy = "while :; do part x; done";
+    ends(Limits { whole: SHORT, ..Limits::default() }, busy, "the agent took too long").await;
+}
+
+#[tokio::test]
+async fn long_lines_and_floods_are_survived() {
+    let line = |bytes: u32| {
+        format!("printf '{{\"x\":\"'; head -c {bytes} /dev/zero | tr '\\0' x; echo '\"}}'")
+    };
+    let long = format!("{}; {}; say a; success", line(5_000_000), line(100_000_000));
+    assert_done(&run(&long).await, "a");
+    let noise = "head -c 2000000 /dev/zero | tr '\\0' '\\n'; head -c 9000000 /dev/zero >&2";
+    assert_done(&run(&format!("{noise}; say a; success")).await, "a");
+}
+
+#[tokio::test]
+async fn any_program_that_ends_at_once_or_is_not_logged_in_fails_with_its_reason() {
+    for agent in AgentKind::ALL {
+        assert_failed(&run_of(agent, "exit 0").await, "exit 0");
+        assert_failed(&run_of(agent, "echo 'log in first' >&2; exit 1").await, "log in first");
+        assert_failed(&run_of(agent, "echo 'log in first'; exit 1").await, "log in first");
+    }
+}
+
+#[tokio::test]
+async fn a_server_that_hangs_or_refuses_is_not_tried_in_another_way() {
+    let refuses = r#"read -r asked; id=${asked#*'"id":'}
+        echo '{"id":'"${id%%,*}"',"error":{"message":"log in first"}}'"#;
+    for (server, silence, error) in [
+        ("sleep 60", SHORT, "nothing came from the agent any longer"),
+        (refuses, LIMIT, "log in first"),
+    ] {
+        let machine = Machine::with_limits("exit 7", Limits { silence, ..Limits::default() });
+        std::fs::write(machine.path("bin/server"), server).unwrap();
+        assert_failed(&machine.finish(order(AgentKind::Codex, "x")).await, error);
+    }
+}
+
+#[tokio::test]
+async fn an_endless_flood_ends_at_the_limit_even_if_the_program_does_not_want_to() {
+    let ends = async |flood: &str| {
+        let limits = Limits { whole: SHORT, polite: SHORT / 10, ..Limits::default() };
+        let machine =
+            Machine::with_limits(&format!("trap '' TERM; echo $$ > pid; {flood}"), limits);
+        let run = machine.finish(order(AgentKind::Cursor, "x")).await;
+        assert_failed(&run, "the agent took too long");
+        gone(&machine.written("pid").await).await;
+    };
+    for flood in ["yes 'a line that is no object'", "yes >&2", "cat /dev/zero"] {
+        ends(flood).await;
+    }
+}
+
+#[tokio::test]
+async fn only_the_word_success_is_one_for_claude_code_and_it_outweighs_an_error_before() {
+    for rest in [r#""is_error":true"#, r#""is_error":false"#] {
+        let act = format!(r#"say a; echo '{{"type":"result",{rest}}}'"#);
+        assert_failed(&run(&act).await, "no reason given");
+    }
+    assert_done(&run("failure early; say a; success").await, "a");
+}
+
+#[tokio::test]
+async fn the_last_two_thousand_characters_of_the_errors_are_kept() {
+    for letter in ["x", "🫖"] {
+        let errors = format!("{}!{}", "lost".repeat(3_000), letter.repeat(1_999));
+        let run = run(&format!("printf %s '{errors}' >&2; exit 1")).await;
+        assert_failed(&run, &format!("!{}", letter.repeat(299)));
+    }
+}
+
+#[tokio::test]
+async fn the_last_trouble_is_a_better_reason_than_the_errors() {
+    let trouble = |text| format!(r#"echo '{{"type":"error","message":"{text}"}}'"#);
+    let act = format!("{}; {}; echo noise >&2; exit 1", trouble("one"), trouble("two"));
+    assert_failed(&run_of(AgentKind::Codex, &act).await, "two");
+    assert_failed(&run("say a; exit 1").await, "exit 1");
+}

@@ -1,0 +1,162 @@
+//! A session with which the program cannot go on.
+
+use std::time::Duration;
+
+use nexus_agents::runs::{Limits, Order, Prior};
+use nexus_contract::agents::{AgentKind, Phase, Role, SessionMessage};
+
+use crate::runs::support::{Machine, SESSION, assert_done, assert_failed, further, order};
+
+/// Counts its starts, and does not know any session.
+const UNKNOWN: &str = r#"
+echo >> starts
+case "$*" in *resume*) echo "No conversation found with session ID: x" >&2; exit 1;; esac
+printf '%s\n' "$last" > text
+begin new; say fresh; success
+"#;
+
+fn prior(resumable: bool) -> Option<Prior> {
+    let (role, text) = (Role::Assistant, "Twelve bobbins.".to_owned());
+    let said = SessionMessage { role, text, steps: Vec::new() };
+    Some(Prior {
+        folder: None,
+        title: "Loom".to_owned(),
+        resumable,
+        last: vec![said],
+        is_in_turn: false,
+    })
+}
+
+async fn starts(machine: &Machine) -> usize {
+    machine.written("starts").await.lines().count()
+}
+
+#[tokio::test]
+async fn a_session_that_the_program_does_not_know_is_continued_in_a_new_one() {
+    let machine = Machine::new(UNKNOWN);
+    let run = machine.finish(Order { prior: prior(true), ..further("and now?") }).await;
+    assert_done(&run, "fresh");
+    assert_eq!((run.session_id.as_str(), run.asked_session_id.as_str()), ("new", SESSION));
+    assert!(!run.resumed);
+    assert_eq!(starts(&machine).await, 2);
+    let text = machine.written("text").await;
+    assert!(text.contains("Twelve bobbins.") && text.ends_with("and now?\n"), "{text}");
+    let notes = machine.events(&run.id).await;
+    assert_eq!(notes.iter().filter(|event| event.phase == Some(Phase::Note)).count(), 1);
+}
+
+#[tokio::test]
+async fn a_chat_of_an_editor_is_continued_in_a_new_one_at_once() {
+    for (agent, prior) in [
+        (AgentKind::Claude, prior(false)),
+        (AgentKind::Cursor, prior(false)),
+        // Cursor would take an id that it does not know, and answer without the history.
+        (AgentKind::Cursor, None),
+    ] {
+        let machine = Machine::new(UNKNOWN);
+        let is_known = prior.is_some();
+        let run = machine.finish(Order { agent, prior, ..further("x") }).await;
+        assert_done(&run, "fresh");
+        assert_eq!((run.resumed, run.session_id.as_str(), run.text.as_str()), (false, "new", "x"));
+        let text = machine.written("text").await;
+        assert_eq!(text.contains("Loom") && text.contains("assistant: Twelve bobbins."), is_known);
+        assert_eq!(machine.events(&run.id).await[0].phase, Some(Phase::Note));
+        assert_eq!(starts(&machine).await, 1);
+    }
+}
+
+#[tokio::test]
+async fn nothing_is_done_twice() {
+    let error = "echo >> starts; echo 'No conversation found' >&2; exit 1";
+    for begin in ["begin s", "tool", "say a", "part a"] {
+        let machine = Machine::new(&format!("{begin}; {error}"));
+        assert_failed(&machine.finish(further("x")).await, "No conversation found");
+        assert_eq!(starts(&machine).await, 1, "{begin}");
+    }
+    let machine = Machine::new("echo >> starts; echo 'cannot resume: file not found' >&2; exit 1");
+    assert_failed(&machine.finish(further("x")).await, "cannot resume: file not found");
+    assert_eq!(starts(&machine).await, 1);
+}
+
+#[tokio::test]
+async fn a_program_that_silently_begins_a_new_session_is_found_out() {
+    let machine = Machine::new("begin other; say a; success");
+    let run = machine.finish(further("x")).await;
+    assert_eq!((run.session_id.as_str(), run.resumed), ("other", false));
+    let known = Machine::new(&format!("begin {SESSION}; say a; success"));
+    assert!(known.finish(further("x")).await.resumed);
+}
+
+#[tokio::test]
+async fn both_attempts_share_one_limit() {
+    let whole = Duration::from_secs(4);
+    let act = UNKNOWN.replace("exit 1", "sleep 2; exit 1").replace("begin new", "sleep 60");
+    let machine = Machine::with_limits(&act, Limits { whole, ..Limits::default() });
+    let run = machine.finish(further("x")).await;
+    assert_failed(&run, "the agent took too long");
+    assert_eq!(starts(&machine).await, 2);
+    let took = Duration::from_secs_f64(run.ended_at.unwrap() - run.started_at);
+    assert!(took < Duration::from_secs(6), "{took:?}");
+}
+
+#[tokio::test]
+async fn a_program_that_has_gone_meanwhile_is_told() {
+    let machine = Machine::new("until test -e go; do sleep 0.01; done; success");
+    let first = machine.runs.start(further("x")).unwrap();
+    let second = machine.runs.start(further("y")).unwrap();
+    std::fs::remove_file(machine.path("bin/claude")).unwrap();
+    std::fs::write(machine.home("go"), "").unwrap();
+    machine.ended(&first.id).await;
+    let run = machine.ended(&second.id).await;
+    assert_failed(&run, "Claude Code is not installed on this machine");
+    let other = machine.finish(order(AgentKind::Codex, "x")).await;
+    assert!(!other.error.contains("installed"), "{other:?}");
+}
+
+#[tokio::test]
+async fn each_way_to_say_that_a_session_is_unknown_leads_to_a_new_one() {
+    for (agent, words) in [
+        (AgentKind::Claude, "--resume requires a valid session"),
+        (AgentKind::Codex, "No saved session found"),
+        (AgentKind::Codex, "no rollout found"),
+    ] {
+        let machine = Machine::new(&UNKNOWN.replace("No conversation found", words));
+        machine.finish(Order { agent, ..further("plain") }).await;
+        assert_eq!(starts(&machine).await, 2, "{words}");
+        assert_eq!(machine.written("text").await, "plain\n");
+    }
+}
+
+#[tokio::test]
+async fn such_words_count_only_as_the_error_of_a_program_that_fails() {
+    for act in [
+        "say 'No conversation found to resume'; exit 1",
+        "echo 'No conversation found'; exit 1",
+        "echo 'No conversation found' >&2; exit 0",
+    ] {
+        let machine = Machine::new(&format!("echo >> starts; {act}"));
+        assert!(!machine.finish(further("x")).await.resumed);
+        assert_eq!(starts(&machine).await, 1, "{act}");
+    }
+}
+
+#[tokio::test]
+async fn a_chat_that_cursor_has_on_the_disk_goes_on() {
+    let machine = Machine::new(r#"while [ "$1" != --resume ]; do shift; done; begin $2; success"#);
+    let order = Order { agent: AgentKind::Cursor, prior: prior(true), ..further("x") };
+    assert!(machine.finish(order).await.resumed);
+}
+
+#[tokio::test]
+async fn a_server_that_does_not_know_a_thread_is_asked_for_a_new_one() {
+    let server = r#"read -r hello; echo '{"id":1,"result":{}}'; read -r ready; read -r thread
+        printf '%s\n' "$thread" >> threads
+        echo '{"id":2,"error":{"message":"no rollout found for thread id x"}}'"#;
+    let machine = Machine::new("exit 7");
+    std::fs::write(machine.path("bin/server"), server).unwrap();
+    let run = machine.finish(Order { agent: AgentKind::Codex, ..further("x") }).await;
+    let threads = machine.written("threads").await;
+    let [first, second] = threads.lines().collect::<Vec<_>>().try_into().unwrap();
+    assert!(first.contains("thread/resume") && second.contains("thread/start"), "{threads}");
+    assert!(!run.resumed);
+}

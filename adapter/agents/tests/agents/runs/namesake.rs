@@ -1,0 +1,79 @@
+//! A program called `agent`, which may be Cursor's or anybody's.
+
+use std::fs;
+
+use nexus_agents::runs::RunError;
+use nexus_contract::agents::AgentKind;
+
+use crate::runs::support::{Machine, assert_done, assert_failed, gone, order};
+
+const CURSOR: AgentKind = AgentKind::Cursor;
+
+/// A machine whose only program for Cursor is called `agent`, and notes how it is started.
+fn machine(version: &str, help: &str) -> Machine {
+    let machine = Machine::new(&act(version, help));
+    fs::rename(machine.path("bin/cursor-agent"), machine.path("bin/agent")).unwrap();
+    machine
+}
+
+fn act(version: &str, help: &str) -> String {
+    format!(
+        r#"case $0 in */agent) echo "$1" >> "${{0%/*}}/../home/asked";; *) exit;; esac
+        case $1 in --version) {version};; --help) {help};; *) say hello; success;; esac"#
+    )
+}
+
+#[tokio::test]
+async fn a_program_called_agent_is_cursors_if_its_version_or_its_help_says_so() {
+    for (version, help) in [
+        ("echo Cursor 1.2", "exit 2"),
+        ("echo 2026.01.02", "echo Usage: agent; echo; echo Start the Cursor Agent"),
+        ("echo 2026.01.02", "echo Start the Cursor Agent >&2"),
+    ] {
+        let listed = machine(version, help);
+        let cursor = listed.programs.agents(false).await.remove(2);
+        assert_eq!(cursor.cli.as_deref(), listed.path("bin/agent").to_str(), "{help}");
+        assert_eq!(Some(cursor.version.as_str()), version.strip_prefix("echo "));
+        assert_eq!(listed.programs.cli(CURSOR), Some(listed.path("bin/agent")));
+        // Nobody has to look at the list first.
+        assert_done(&machine(version, help).finish(order(CURSOR, "x")).await, "hello");
+    }
+}
+
+#[tokio::test]
+async fn a_strangers_agent_gets_no_message_and_is_asked_once() {
+    let machine = machine("echo Other Agent 3", "echo 'Usage: agent [--cursor N]'");
+    let run = machine.finish(order(CURSOR, "x")).await;
+    assert_failed(&run, "Cursor is not installed on this machine");
+    let cursor = machine.programs.agents(false).await.remove(2);
+    assert_eq!((cursor.installed, cursor.cli), (false, None));
+    assert_eq!(machine.runs.start(order(CURSOR, "x")).unwrap_err(), RunError::NoProgram(CURSOR));
+    let asked = machine.written("asked").await;
+    let mut asked: Vec<_> = asked.lines().collect();
+    asked.sort_unstable();
+    assert_eq!(asked, ["--help", "--version"]);
+
+    fs::write(machine.path("bin/act"), act("echo Cursor 1.2", ":")).unwrap();
+    assert!(machine.programs.agents(true).await[2].installed, "somebody has asked anew");
+    fs::remove_file(machine.path("bin/agent")).unwrap();
+    std::os::unix::fs::symlink("/bin/false", machine.path("bin/agent")).unwrap();
+    assert_eq!(machine.programs.find(CURSOR).await, None, "it is another program now");
+}
+
+#[tokio::test]
+async fn a_strangers_agent_sees_nothing_of_our_environment_and_does_not_stay() {
+    let stays = r#"env > "$HOME/all"; echo $$ > "$HOME/pid"; exec sleep 300 >&- 2>&-"#;
+    let machine = machine(stays, "yes");
+    assert_eq!(machine.programs.find(CURSOR).await, None);
+    gone(&machine.written("pid").await).await;
+    let all = machine.written("all").await;
+    assert!(all.contains("PATH=") && !all.contains("CARGO_MANIFEST_DIR"), "{all}");
+}
+
+#[tokio::test]
+async fn a_program_whose_own_name_is_there_keeps_a_stranger_from_being_asked() {
+    let machine = machine("echo Cursor 1.2", ":");
+    std::os::unix::fs::symlink("claude", machine.path("bin/cursor-agent")).unwrap();
+    assert_eq!(machine.programs.find(CURSOR).await, Some(machine.path("bin/cursor-agent")));
+    assert!(!machine.home("asked").exists());
+}

@@ -1,0 +1,124 @@
+//! Runs that somebody stops.
+
+use std::time::Duration;
+
+use nexus_agents::runs::Limits;
+use nexus_contract::agents::{AgentKind, RunEventKind, RunStatus};
+
+use crate::runs::support::{Machine, further, gone, order};
+
+fn patient() -> Limits {
+    let short = Duration::from_millis(300);
+    Limits { polite: short, interrupt: short, ..Limits::default() }
+}
+
+#[tokio::test]
+async fn everything_that_belongs_to_a_run_ends_with_it() {
+    // A plain child; one in a group of its own, with an environment of its own; one in a group of
+    // its own whose parent has ended; and a program that does not want to end.
+    let machine = Machine::with_limits(
+        "trap '' TERM
+         sleep 300 & echo $! > plain
+         setsid env -i sleep 300 & echo $! > own
+         (setsid sleep 300 & echo $! > orphan)
+         echo $$ > program; begin s; part Wor
+         while :; do sleep 0.1; done",
+        patient(),
+    );
+    let run = machine.runs.start(order(AgentKind::Claude, "x")).unwrap();
+    machine.until(&run.id, |run| run.output == "Wor").await;
+    assert!(machine.runs.stop(&run.id));
+    assert_eq!(machine.runs.get(&run.id).unwrap().status, RunStatus::Stopped);
+    assert!(!machine.runs.stop(&run.id));
+    let run = machine.ended(&run.id).await;
+    assert_eq!((run.status, run.output.as_str()), (RunStatus::Stopped, "Wor"));
+    for name in ["plain", "own", "orphan", "program"] {
+        gone(&machine.written(name).await).await;
+    }
+    let events = machine.events(&run.id).await;
+    let last = events.last().unwrap();
+    assert_eq!(
+        (last.kind, last.text.as_str(), last.stopped),
+        (RunEventKind::Error, "stopped", true)
+    );
+    assert!(!machine.runs.stop(&run.id) && !machine.runs.stop("run_0"));
+}
+
+#[tokio::test]
+async fn a_program_ends_its_turn_itself_if_it_can() {
+    let machine = Machine::new(
+        "begin s; read -r stop; printf '%s\\n' \"$stop\" > stop
+         part end; failure interrupted; read -r nothing || echo closed > closed",
+    );
+    let run = machine.runs.start(order(AgentKind::Claude, "x")).unwrap();
+    machine.until(&run.id, |run| run.session_id == "s").await;
+    assert!(machine.runs.stop(&run.id));
+    let run = machine.ended(&run.id).await;
+    assert_eq!((run.status, run.output.as_str()), (RunStatus::Stopped, "end"));
+    assert!(machine.written("stop").await.contains("interrupt"));
+    machine.written("closed").await;
+}
+
+#[tokio::test]
+async fn a_session_is_free_only_when_its_processes_are_gone() {
+    let act = "trap '' TERM; echo $$ > pid; begin s
+               until test -e go; do sleep 0.01; done; success";
+    let machine = Machine::with_limits(act, patient());
+    let first = machine.runs.start(further("a")).unwrap();
+    let process = machine.written("pid").await;
+    assert!(machine.runs.stop(&first.id));
+    let second = machine.runs.start(further("b")).unwrap();
+    assert_eq!(second.status, RunStatus::Queued);
+    machine.until(&second.id, |run| run.status == RunStatus::Running).await;
+    gone(&process).await;
+    std::fs::write(machine.home("go"), "").unwrap();
+    assert_eq!(machine.ended(&second.id).await.status, RunStatus::Done);
+}
+
+#[tokio::test]
+async fn a_run_can_be_stopped_in_the_moment_in_which_it_begins() {
+    let machine = Machine::new("echo $$ > pid; sleep 300");
+    let run = machine.runs.start(order(AgentKind::Claude, "x")).unwrap();
+    assert!(machine.runs.stop(&run.id));
+    assert_eq!(machine.ended(&run.id).await.status, RunStatus::Stopped);
+    if let Ok(process) = std::fs::read_to_string(machine.home("pid")) {
+        gone(&process).await;
+    }
+}
+
+#[tokio::test]
+async fn children_end_also_when_their_program_has_ended_already() {
+    let rest = Duration::from_secs(20);
+    let limits = Limits { rest, rest_whole: rest, ..Limits::default() };
+    let act = "sleep 300 & echo $! > child; echo $$ > pid; begin s";
+    let machine = Machine::with_limits(act, limits);
+    let run = machine.runs.start(order(AgentKind::Claude, "x")).unwrap();
+    gone(&machine.written("pid").await).await;
+    assert!(machine.runs.stop(&run.id));
+    machine.ended(&run.id).await;
+    gone(&machine.written("child").await).await;
+}
+
+#[tokio::test]
+async fn a_node_that_ends_stops_its_runs() {
+    let machine = Machine::new("echo $$ > pid; begin s; sleep 300");
+    let first = machine.runs.start(further("a")).unwrap();
+    let second = machine.runs.start(further("b")).unwrap();
+    let process = machine.written("pid").await;
+    machine.runs.shutdown().await;
+    gone(&process).await;
+    for run in [first, second] {
+        let run = machine.runs.get(&run.id).unwrap();
+        assert!(run.status == RunStatus::Stopped && run.ended_at.is_some(), "{run:?}");
+    }
+    assert_eq!(machine.jobs.shutdown(Duration::from_secs(9)).await, Vec::<&str>::new());
+}
+
+#[tokio::test]
+async fn a_runtime_that_ends_does_the_same() {
+    let machine = Machine::new("echo $$ > pid; begin s; sleep 300");
+    machine.runs.start(further("a")).unwrap();
+    let process = machine.written("pid").await;
+    assert_eq!(machine.jobs.shutdown(Duration::from_secs(9)).await, Vec::<&str>::new());
+    gone(&process).await;
+}

@@ -1,0 +1,223 @@
+//! What a program is told, and what is seen of its work.
+
+use std::process::Command;
+
+use nexus_agents::runs::{Order, Prior, RunError};
+use nexus_contract::agents::{AgentKind, Freedom, RunEventKind, RunStatus};
+
+use crate::runs::skip::skip;
+use crate::runs::support::{LIMIT, Machine, SESSION, assert_done, further, order};
+
+/// Writes down what it is told, and ends well.
+const WRITE_TEXT: &str = r#"
+printf '%s' "$last" > text
+say ok; success
+printf '%s\n' "$@" > arguments
+"#;
+
+#[tokio::test]
+async fn a_text_arrives_whole_whatever_it_begins_with() {
+    let machine = Machine::new(WRITE_TEXT);
+    for agent in AgentKind::ALL {
+        for text in ["-x", "--help", "review", "resume", "two\n  lines\n", "$HOME `ls` \"'%s ä"] {
+            let run = machine.finish(order(agent, text)).await;
+            assert_eq!(run.text, text);
+            let arrived = std::fs::read_to_string(machine.home("text")).unwrap();
+            let arrived = match agent {
+                AgentKind::Claude => serde_json::from_str(&format!("\"{arrived}\"")).unwrap(),
+                AgentKind::Codex | AgentKind::Cursor => arrived,
+            };
+            assert_eq!(arrived, text, "{agent}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn codex_keeps_to_its_sandbox_when_it_goes_on() {
+    let machine = Machine::new(WRITE_TEXT);
+    let session_id = Some(SESSION.to_owned());
+    let freedom = Freedom::Edit;
+    machine.finish(Order { session_id, freedom, ..order(AgentKind::Codex, "x") }).await;
+    let arguments = machine.written("arguments").await;
+    assert!(arguments.starts_with(&format!("exec\nresume\n{SESSION}\n")), "{arguments}");
+    assert!(arguments.contains("\n-c\nsandbox_mode=\"workspace-write\"\n"), "{arguments}");
+}
+
+#[tokio::test]
+async fn read_only_runs_are_refused_for_agents_that_cannot_be_restricted() {
+    let machine = Machine::new(WRITE_TEXT);
+    for agent in [AgentKind::Codex, AgentKind::Cursor] {
+        let run = machine.finish(Order { freedom: Freedom::ReadOnly, ..order(agent, "x") }).await;
+        assert!(run.error.contains("cannot be restricted"), "{run:?}");
+        assert!(!machine.home("text").exists());
+    }
+}
+
+#[tokio::test]
+async fn a_message_is_seen_while_it_is_written_and_never_twice() {
+    let machine = Machine::new(
+        "begin s-1; part Hel; until test -e go; do sleep 0.01; done
+         part lo; say Hello; tool; say Bye; success",
+    );
+    let run = machine.runs.start(order(AgentKind::Claude, "x")).unwrap();
+    assert_eq!(run.status, RunStatus::Running);
+    let seen = machine.until(&run.id, |run| run.output == "Hel").await;
+    assert_eq!((seen.session_id.as_str(), seen.ended_at), ("s-1", None));
+    std::fs::write(machine.home("go"), "").unwrap();
+    let events = machine.events(&run.id).await;
+    let told: Vec<_> = events
+        .iter()
+        .map(|event| (event.seq, event.kind, event.text.as_str(), event.partial))
+        .collect();
+    let expected = [
+        (1, RunEventKind::Started, "", false),
+        (2, RunEventKind::Text, "Hel", true),
+        (3, RunEventKind::Text, "lo", true),
+        (4, RunEventKind::Text, "Hello", false),
+        (5, RunEventKind::Tool, "Bash", false),
+        (6, RunEventKind::Text, "Bye", false),
+        (7, RunEventKind::Done, "", false),
+    ];
+    assert_eq!(told, expected);
+    let run = machine.ended(&run.id).await;
+    assert_done(&run, "Hello\nBye");
+    assert_eq!((run.tools, run.resumed), (1, false));
+    assert_eq!(machine.runs.follow(&run.id, 7, LIMIT).await, Some(Vec::new()));
+    assert_eq!(machine.runs.follow("run_0", 0, LIMIT).await, None);
+}
+
+#[tokio::test]
+async fn each_program_is_understood() {
+    for (agent, lines, output) in [
+        (AgentKind::Claude, include_str!("../../../src/drivers/claude.jsonl"), "Looking.\nBuilt."),
+        (AgentKind::Codex, include_str!("../../../src/drivers/codex.jsonl"), "One file."),
+        (AgentKind::Cursor, include_str!("../../../src/drivers/cursor.jsonl"), "Adding.\nDone."),
+    ] {
+        let machine = Machine::new(&format!("cat <<'END'\n{lines}END\n"));
+        assert_done(&machine.finish(order(agent, "x")).await, output);
+    }
+}
+
+#[tokio::test]
+async fn a_program_does_not_wait_for_input() {
+    let machine = Machine::new("cat; say read; success");
+    assert_done(&machine.finish(order(AgentKind::Cursor, "x")).await, "read");
+    let codex =
+        Machine::new(r#"test /dev/stdin -ef /dev/null && echo '{"type":"turn.completed"}'"#);
+    assert_done(&codex.finish(order(AgentKind::Codex, "x")).await, "");
+}
+
+#[tokio::test]
+async fn a_run_works_in_the_folder_that_was_named() {
+    let machine = Machine::new("say \"$(pwd -P)\"; success");
+    let home = machine.home("").canonicalize().unwrap();
+    let plain = machine.finish(order(AgentKind::Claude, "x")).await;
+    assert_done(&plain, home.to_str().unwrap());
+    let folder = home.join("käse lab");
+    std::fs::create_dir(&folder).unwrap();
+    let workspace = Some(folder.clone());
+    let run = machine.finish(Order { workspace, ..order(AgentKind::Claude, "x") }).await;
+    assert_done(&run, folder.to_str().unwrap());
+}
+
+#[tokio::test]
+async fn a_session_goes_on_in_its_own_folder_unless_another_is_named() {
+    let machine = Machine::new("say \"${PWD##*/}\"; success");
+    let prior = Prior { folder: Some(machine.path("bin")), resumable: true, ..Prior::default() };
+    let order = Order { prior: Some(prior), ..further("x") };
+    assert_done(&machine.finish(order.clone()).await, "bin");
+    let workspace = Some(machine.path("home"));
+    assert_done(&machine.finish(Order { workspace, ..order }).await, "home");
+}
+
+#[tokio::test]
+async fn a_run_has_its_id_at_once_and_its_program_leads_a_group() {
+    let machine = Machine::new("kill -s 0 -- -$$ && say leads; success");
+    let run = machine.runs.start(further("x")).unwrap();
+    let digits = run.id.strip_prefix("run_").unwrap();
+    assert!(digits.len() == 8 && u32::from_str_radix(digits, 16).is_ok(), "{digits}");
+    assert_eq!((run.session_id.as_str(), run.ended_at), (SESSION, None));
+    assert_done(&machine.ended(&run.id).await, "leads");
+}
+
+#[tokio::test]
+async fn an_order_that_cannot_be_done_is_refused_with_what_would_help() {
+    let machine = Machine::new("success");
+    let refused = |order: Order| machine.runs.start(order).unwrap_err();
+    let plain = || order(AgentKind::Codex, "x");
+    assert_eq!(refused(order(AgentKind::Codex, " \n")), RunError::NoText(AgentKind::Codex));
+    let long = "ä".repeat(20_001);
+    assert_eq!(refused(order(AgentKind::Codex, &long)), RunError::TooLong(20_001));
+    for id in ["", "-p", "../x", "*", "a b"] {
+        let session_id = Some(id.to_owned());
+        let error = refused(Order { session_id, ..plain() });
+        assert_eq!(error, RunError::NoSession(id.to_owned()));
+    }
+    for folder in ["/nowhere/at/all", "relative"] {
+        let error = refused(Order { workspace: Some(folder.into()), ..plain() });
+        assert_eq!(error, RunError::NoFolder(folder.into()));
+    }
+    std::fs::remove_file(machine.path("bin/codex")).unwrap();
+    assert_eq!(refused(order(AgentKind::Codex, "")), RunError::NoText(AgentKind::Codex));
+    let prior = Some(Prior { folder: Some("/gone".into()), ..Prior::default() });
+    assert_eq!(refused(Order { prior, ..further("x") }), RunError::NoFolder("/gone".into()));
+    let error = refused(plain()).to_string();
+    assert!(error.contains("npm install -g @openai/codex"), "{error}");
+    assert!(machine.runs.list(9).is_empty());
+    let whole = order(AgentKind::Claude, &"ä".repeat(20_000));
+    assert_done(&machine.finish(whole).await, "");
+}
+
+#[tokio::test]
+async fn root_does_not_write_into_the_files_of_somebody_else() {
+    if !rustix::process::geteuid().is_root() {
+        skip("files of another user", "chown needs root");
+        return;
+    }
+    let machine = Machine::new("success");
+    let files = machine.home(".claude");
+    std::fs::create_dir(&files).unwrap();
+    std::os::unix::fs::chown(&files, Some(12_345), None).unwrap();
+    let error = machine.runs.start(order(AgentKind::Claude, "x")).unwrap_err();
+    assert_eq!(error, RunError::OtherUser(files));
+}
+
+/// The environment of a test cannot be changed, so this one starts another.
+#[test]
+fn a_program_gets_an_environment_without_secrets_of_others() {
+    let mut inner = Command::new(std::env::current_exe().unwrap());
+    inner.args(["--exact", "runs::turns::environment_of_a_program", "--ignored", "--nocapture"]);
+    inner.envs([("CLAUDECODE", "1"), ("DB_PASSWORD", "x"), ("ANTHROPIC_API_KEY", "k")]);
+    inner.envs([("NEXUS_TOKEN", "x"), ("HOME", "/home/of/somebody")]);
+    inner.envs([("CI", "0"), ("NO_COLOR", ""), ("NEXUS_RUN", "run_of_another")]);
+    let output = inner.output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
+#[tokio::test]
+#[ignore = "it is started by the test above, with an environment"]
+async fn environment_of_a_program() {
+    let machine = Machine::new("env > all; echo >> all; success");
+    let further = further("x");
+    let run = machine.finish(further).await;
+    let all = machine.written("all").await;
+    let has = |line: &str| all.lines().any(|own| own == line);
+    for line in ["ANTHROPIC_API_KEY=k", "HOME=/home/of/somebody", "NO_COLOR=1", "CI=1"] {
+        assert!(has(line), "{line} is missing in {all}");
+    }
+    assert!(has(&format!("NEXUS_RUN={}", run.id)), "{all}");
+    for name in ["CLAUDECODE", "DB_PASSWORD", "NEXUS_TOKEN"] {
+        assert!(!all.contains(name), "{name} is in {all}");
+    }
+}
+
+#[tokio::test]
+async fn the_last_event_of_codex_has_its_whole_answer() {
+    let machine = Machine::new(
+        r#"echo '{"type":"item.completed","item":{"type":"agent_message","text":"One file."}}'
+        echo '{"type":"turn.completed"}'"#,
+    );
+    let run = machine.finish(order(AgentKind::Codex, "count")).await;
+    let last = machine.events(&run.id).await.pop().unwrap();
+    assert_eq!((last.kind, last.text.as_str()), (RunEventKind::Done, "One file."));
+}

@@ -1,0 +1,8 @@
+//! The tool contract: schemas, validation and results.
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod families;
+mod golden;
+mod limits;
+mod meant;
+mod validation;

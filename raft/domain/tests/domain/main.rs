@@ -1,0 +1,12 @@
+//! The state machine: scripts, golden data and properties.
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod common;
+mod families;
+mod faults;
+mod golden;
+mod logs;
+mod overlay;
+mod properties;
+mod script;
+mod scripts;

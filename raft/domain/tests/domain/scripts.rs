@@ -1,0 +1,13 @@
+//! Golden scripts: commands in; answers, events and state out; one situation in each file.
+//!
+//! `UPDATE_GOLDENFILES=1 cargo nextest run -p nexus-domain scripts` writes the output; its
+//! diff is reviewed like code. The scripts are in `tests/scripts/`, one folder for each family, and
+//! `order` for the fixed order of checks. Their language is described at [`script::Runner`].
+
+use crate::script;
+
+test_each_file::test_each_path! { in "./raft/domain/tests/scripts" => run }
+
+fn run(path: &std::path::Path) {
+    goldenscript::run(&mut script::Runner::default(), path).unwrap();
+}

@@ -1,0 +1,276 @@
+//! Coding agents of several machines: who sees and steers them, runs, what survives a crash, and
+//! the page. The agent is a script that prints what Claude Code prints.
+
+mod faces;
+mod guests;
+mod inbox;
+mod lists;
+mod measure;
+mod moves;
+mod remote;
+mod revocation;
+mod rights;
+mod tokenless;
+mod web_sessions;
+
+use std::path::PathBuf;
+
+use nexus_tests::agent::{Home, SESSION as KNOWN};
+use nexus_tests::browser::Browser;
+use nexus_tests::call::Speaker;
+use nexus_tests::process::{LIMIT, Node, Setup, text};
+use nexus_tests::{skip, wait};
+use serde_json::{Value, json};
+
+/// A machine whose user has Claude Code, and a session of it.
+struct Desk {
+    home: Home,
+    node: Node,
+}
+
+impl Desk {
+    async fn found() -> Self {
+        Self::with(json!({})).await
+    }
+
+    async fn with(settings: Value) -> Self {
+        let home = Home::new();
+        home.say(home.path(), "why does the kiln test flake", "It reads the clock **twice**.");
+        let mut setup = home.setup();
+        setup.settings.as_object_mut().unwrap().extend(settings.as_object().unwrap().clone());
+        let mut node = Node::with("desk", setup);
+        node.start(&[]).await;
+        Self { home, node }
+    }
+
+    fn go(&self) -> PathBuf {
+        self.home.go()
+    }
+}
+
+/// Joins a machine without agents.
+async fn sofa(desk: &Node) -> Node {
+    guest("sofa", desk).await
+}
+
+async fn guest(name: &str, desk: &Node) -> Node {
+    let nowhere = ("NEXUS_AGENTS_HOME".to_owned(), "/nonexistent".to_owned());
+    let setup = Setup { variables: vec![nowhere], ..Setup::default() };
+    let mut node = Node::with(name, setup);
+    node.join_at(desk, &["--learner"]).await;
+    node
+}
+
+async fn get(node: &Node, path: &str) -> Value {
+    node.http().get(path).await.unwrap_or_else(|failed| panic!("{path}: {failed}"))
+}
+
+/// Posts something, and returns the code of its refusal, or `ok`.
+async fn outcome(node: &Node, path: &str, body: Value) -> String {
+    let answer = node.http().post(&format!("/api/coding/{path}"), &body).await;
+    answer.map_or_else(|failed| failed.code().to_owned(), |_| "ok".to_owned())
+}
+
+/// Waits until a run is so, and returns it.
+async fn run_is(node: &Node, path: &str, is: impl Fn(&Value) -> bool) -> Value {
+    wait::until(path, LIMIT, async || {
+        let found = get(node, path).await["run"].take();
+        if is(&found) { Ok(found) } else { Err(found) }
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn other_machines_may_do_what_somebody_there_allows() {
+    let desk = Desk::found().await;
+    let sofa = sofa(&desk.node).await;
+    let list = sofa.nexus(&["sessions", "--json"]).await.json();
+    let machine = list["machines"].as_array().unwrap().iter().find(|it| it["name"] == "desk");
+    assert!(text(&machine.unwrap()["trouble"]).contains("has not let you see"), "{list}");
+    assert_eq!(list["sessions"], json!([]));
+    // A list of all asks nobody; whoever wants one machine has its people asked.
+    assert_eq!(
+        desk.node.nexus(&["agents", "--json"]).await.json()["grants"]["requests"],
+        json!([])
+    );
+    let refused = sofa.nexus(&["sessions", "--on", "desk"]).await;
+    assert!(refused.stderr.contains("nexus agents allow sofa read"), "{refused:?}");
+    let asked = &desk.node.nexus(&["agents", "--json"]).await.json()["grants"]["requests"][0];
+    assert_eq!((&asked["machine"], &asked["access"]), (&json!("sofa"), &json!("read")));
+
+    let _ended = desk.node.nexus(&["agents", "allow", "sofa", "read"]).await.good();
+    let seen = wait::until("the session", LIMIT, async || {
+        let list = sofa.nexus(&["sessions", "--json"]).await.json();
+        list["sessions"].as_array().unwrap().first().cloned().ok_or(list)
+    });
+    let seen = seen.await;
+    assert_eq!((&seen["id"], &seen["device"]), (&json!(KNOWN), &json!("desk")));
+    assert_eq!(seen["title"], "why does the kiln test flake");
+    let said = sofa.nexus(&["sessions", "5f0c"]).await.good();
+    assert!(said.stdout.contains("It reads the clock **twice**."), "{said:?}");
+    let order = ["runs", "start", "claude", "mend it", "--on", "desk"];
+    assert!(sofa.nexus(&order).await.stderr.contains("has not let you steer"));
+
+    let _ended = desk.node.nexus(&["agents", "allow", "SOFA", "steer"]).await.good();
+    let said = wait::until("an answer", LIMIT, async || {
+        let ended = sofa.nexus(&order).await;
+        if ended.status.success() { Ok(ended.stdout) } else { Err(format!("{ended:?}")) }
+    });
+    assert_eq!(said.await.trim(), "Looking at: mend it");
+
+    // What it asks while it works is answered from there, too.
+    let run = sofa.nexus(&["runs", "start", "claude", "ask", "--on", "desk", "--detach"]).await;
+    let asked = wait::until("the question", LIMIT, async || {
+        let list = get(&sofa, "/api/coding/approvals").await;
+        let first = list["approvals"][0].clone();
+        if first.is_null() { Err(list) } else { Ok(first) }
+    });
+    let asked = asked.await;
+    assert_eq!((&asked["tool"], &asked["input"]["command"]), (&json!("Bash"), &json!("make")));
+    let _ended = sofa.nexus(&["agents", "answer", &text(&asked["id"]), "yes"]).await.good();
+    let shown = sofa.nexus(&["runs", "show", run.stdout.trim(), "--on", "desk"]).await.good();
+    assert!(shown.stdout.contains("Looking at: ask, allowed"), "{shown}");
+
+    // An agent cannot have another one do more than read, nor stop what a person has begun.
+    let other = Speaker::Codex("other".to_owned());
+    let order = json!({"action": "send", "agent": "claude", "text": "wait", "device": "desk"});
+    let sent = sofa.http().call_as(&other, "coding_agents", order, None).await.unwrap();
+    assert_eq!(sent["runs"][0]["status"], "running", "{sent}");
+    let run = desk.home.path().join("arguments");
+    wait::until("a run that only reads", LIMIT, async || {
+        let arguments = std::fs::read_to_string(&run).unwrap_or_default();
+        if arguments.contains("--permission-mode plan") { Ok(()) } else { Err(arguments) }
+    })
+    .await;
+    std::fs::write(desk.go(), "").unwrap();
+
+    let found = sofa.nexus(&["agents", "search", "CLOCK", "twice", "--json"]).await.json();
+    assert_eq!(found["hits"][0]["id"], KNOWN, "{found}");
+
+    let _ended = desk.node.nexus(&["agents", "deny", "sofa"]).await.good();
+    wait::until("a refusal", LIMIT, async || {
+        let ended = sofa.nexus(&["sessions", "--on", "desk"]).await;
+        if ended.status.success() { Err(format!("{ended:?}")) } else { Ok(()) }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_session_has_one_run_at_a_time_and_a_dead_node_says_what_it_left() {
+    let mut desk = Desk::found().await;
+    let order = |text: &str| json!({"agent": "claude", "text": text, "session_id": KNOWN});
+    let post = async |node: &Node, path: &str, body: Value| node.http().post(path, &body).await;
+    let first = post(&desk.node, "/api/coding/send", order("wait one")).await.unwrap();
+    let second = post(&desk.node, "/api/coding/send", order("two")).await.unwrap();
+    let path = |run: &Value| format!("/api/coding/runs/{}", text(&run["id"]));
+    assert_eq!((&first["status"], &second["status"]), (&json!("running"), &json!("queued")));
+    // Its first word is there before it has finished.
+    let live = run_is(&desk.node, &path(&first), |run| run["output"] == "Look").await;
+    assert_eq!((&live["session_id"], &live["resumed"]), (&json!(KNOWN), &json!(true)));
+    let listed = get(&desk.node, "/api/coding/sessions").await["sessions"][0].take();
+    assert_eq!((&listed["status"], &listed["run"]), (&json!("running"), &first["id"]));
+    std::fs::write(desk.go(), "").unwrap();
+    let done = run_is(&desk.node, &path(&second), |run| run["status"] == "done").await;
+    assert_eq!(done["output"], "Looking at: two");
+    let session = get(&desk.node, &format!("/api/coding/sessions/claude/{KNOWN}")).await;
+    let said = session["transcript"].as_array().unwrap().iter().map(|it| text(&it["text"]));
+    let said: Vec<String> = said.skip(2).collect();
+    assert_eq!(said, ["wait one", "Looking at: wait one", "two", "Looking at: two"]);
+
+    std::fs::remove_file(desk.go()).unwrap();
+    let lost = post(&desk.node, "/api/coding/send", order("wait three")).await.unwrap();
+    run_is(&desk.node, &path(&lost), |run| run["output"] == "Look").await;
+    let ended = desk.go().with_file_name("ended");
+    assert!(!ended.exists());
+    desk.node.kill();
+    wait::until("the agent's end with its node", LIMIT, async || std::fs::metadata(&ended)).await;
+    desk.node.start(&[]).await;
+    let lost = run_is(&desk.node, &path(&lost), |run| run["ended_at"].is_number()).await;
+    assert_eq!(lost["status"], "stopped", "{lost}");
+    assert!(!text(&lost["error"]).is_empty(), "{lost}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_wrong_is_refused_with_the_codes_that_programs_know() {
+    let desk = Desk::found().await;
+    let sessions = "/api/coding/sessions";
+    for (path, status, code) in [
+        (format!("{sessions}/aider/1"), 404, "unknown_agent"),
+        (format!("{sessions}/claude/none"), 404, "no_session"),
+        (format!("{sessions}/claude/..%2F..%2F{KNOWN}"), 404, "no_session"),
+        (format!("{sessions}/claude/*"), 404, "no_session"),
+        (format!("{sessions}/claude/%00"), 404, "no_session"),
+        ("/api/coding?device=nowhere".to_owned(), 404, "no_device"),
+        ("/api/coding/runs/run_none".to_owned(), 404, "no_run"),
+        ("/api/coding/search".to_owned(), 400, "usage"),
+        (format!("{sessions}?agent=aider"), 404, "unknown_agent"),
+        ("/api/coding/restart".to_owned(), 400, "unknown_action"),
+    ] {
+        let failed = desk.node.http().get(&path).await.unwrap_err().to_string();
+        assert!(failed.contains(code) && failed.contains(&status.to_string()), "{path}: {failed}");
+    }
+    for (body, code) in [
+        (json!({"agent": "claude", "text": "  "}), "usage"),
+        (json!({"agent": "claude"}), "usage"),
+        (json!({"agent": "aider", "text": " "}), "unknown_agent"),
+        (json!({"agent": "cursor", "text": " "}), "usage"),
+        (json!({"agent": "claude", "text": "x", "workspace": "/".repeat(1_001)}), "too_large"),
+        (json!({"agent": "claude", "text": "x", "workspace": "relative"}), "usage"),
+        (json!({"agent": "claude", "text": "x", "session_id": "../x"}), "no_session"),
+        (json!({"agent": "cursor", "text": "x"}), "not_installed"),
+        (json!({"agent": "claude", "text": "x".repeat(20_001)}), "too_large"),
+    ] {
+        let failed = desk.node.http().post("/api/coding/send", &body).await.unwrap_err();
+        assert!(failed.to_string().contains(code), "{code}: {failed}");
+    }
+    let stopped = desk.node.http().post("/api/coding/stop", &json!({"run_id": "run_none"})).await;
+    assert_eq!(stopped.unwrap(), json!({"stopped": false}));
+    for body in [json!({}), json!({"run": ""})] {
+        assert_eq!(outcome(&desk.node, "stop", body).await, "usage");
+    }
+    assert_eq!(get(&desk.node, "/api/coding").await["runs"], json!([]), "no run is made");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_phone_reads_and_steers_an_agent_on_another_machine() {
+    let mut browser = match Browser::start().await {
+        Ok(browser) => browser,
+        Err(why) => return skip("agents on a phone", why),
+    };
+    let desk = Desk::found().await;
+    let sofa = sofa(&desk.node).await;
+    browser.look((390, 800), true);
+    let link = text(&sofa.nexus(&["open", "--as", "anna", "--json"]).await.json()["url"]);
+    browser.open(&link);
+    browser.open(&format!("{}/agents", sofa.http().url()));
+    browser.wait_for("document.querySelector('#agents-desk form button')");
+    browser.run("document.querySelector('#agents-desk form button').click()");
+    // Whoever sits at the desk lets her in.
+    let link = text(&desk.node.nexus(&["open", "--as", "ben", "--json"]).await.json()["url"]);
+    wait::until("the question", LIMIT, async || {
+        let list = desk.node.nexus(&["agents", "--json"]).await.json();
+        if list["grants"]["requests"] == json!([]) { Err(list) } else { Ok(()) }
+    })
+    .await;
+    browser.open(&link);
+    browser.wait_for("document.querySelector('#to-let-in button[value=once]')");
+    browser.run("document.querySelector('#to-let-in button[value=once]').click()");
+    browser.wait_for("!document.querySelector('#to-let-in')");
+    let grants = desk.node.nexus(&["agents", "--json"]).await.json()["grants"]["grants"].take();
+    assert!(grants[0]["until"].is_string() && grants[0]["access"] == "read", "{grants}");
+    let _ended = desk.node.nexus(&["agents", "allow", "sofa", "steer"]).await.good();
+
+    browser.open(&format!("{}/agents", sofa.http().url()));
+    browser.wait_for("document.querySelector('.cards a.title')");
+    browser.run("document.querySelector('.cards a.title').click()");
+    browser.wait_for("document.querySelector('.letter strong')?.innerText === 'twice'");
+    browser.run(
+        "document.querySelector('#say textarea').value = 'wait for me'; \
+         document.querySelector('#say').requestSubmit(document.querySelector('#say .main'))",
+    );
+    browser.wait_for("document.querySelector('[role=log]').innerText.includes('Look')");
+    std::fs::write(desk.go(), "").unwrap();
+    browser
+        .wait_for("document.querySelector('main').innerText.includes('Looking at: wait for me')");
+    assert_eq!(browser.troubles(), Vec::<String>::new());
+}

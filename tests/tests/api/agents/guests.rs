@@ -1,0 +1,157 @@
+//! Who says yes: somebody elsewhere for a machine at which nobody sits, and a person for a
+//! conversation.
+
+use nexus_tests::agent::SESSION;
+use nexus_tests::browser::Browser;
+use nexus_tests::call::Speaker;
+use nexus_tests::process::{LIMIT, Node, text, upgraded};
+use nexus_tests::{skip, wait};
+use serde_json::{Value, json};
+
+use crate::agents::{Desk, get, guest, outcome, sofa};
+
+/// Has a machine ask to see the agents of the desk; returns whether it may.
+async fn sees(node: &Node) -> bool {
+    node.http().get("/api/coding/sessions?device=desk").await.is_ok()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_machine_without_people_goes_by_its_settings_and_by_who_approves_for_it() {
+    let desk = Desk::with(json!({"agentRights": [{"who": "Sofa", "rights": ["approve"]}]})).await;
+    assert!(desk.node.nexus(&["agents"]).await.stderr.contains("sofa, which is no machine"));
+    let (sofa, lap) = (sofa(&desk.node).await, guest("lap", &desk.node).await);
+    upgraded(&desk.node).await;
+    let listed = desk.node.nexus(&["agents"]).await.good().stdout;
+    assert!(listed.contains("sofa may approve here, by agentRights"), "{listed}");
+    assert!(desk.node.nexus(&["agents", "deny", "sofa"]).await.stderr.contains("agentRights"));
+    let answer = async |node: &Node, words: &[&str]| {
+        node.nexus(&[&["agents"], words, &["--on", "desk"]].concat()).await
+    };
+    let unasked = answer(&sofa, &["allow", "lap", "read"]).await;
+    assert!(unasked.stderr.contains("have just asked"), "{unasked}");
+    assert!(!sees(&lap).await && !sees(&sofa).await);
+    let shown = sofa.nexus(&["agents"]).await.good().to_string();
+    assert!(shown.contains("nexus agents allow lap read --on desk"), "{shown}");
+    for (node, words, why) in [
+        (&lap, ["allow", "lap", "read"], "needs the right approve"),
+        (&sofa, ["allow", "sofa", "read"], "only other machines"),
+        (&sofa, ["allow", "all", "read"], "only other machines"),
+        (&sofa, ["allow", "lap", "steer"], "give no more"),
+        (&sofa, ["allow", "lap", "read,approve"], "give no more"),
+    ] {
+        let refused = answer(node, &words).await;
+        assert!(!refused.status.success() && refused.stderr.contains(why), "{refused}");
+    }
+    assert!(!sees(&lap).await);
+    let allowed = answer(&sofa, &["allow", "lap", "read"]).await.good();
+    assert!(allowed.stdout.contains("lap may read on desk") && sees(&lap).await, "{allowed}");
+
+    // No is an answer, too; and a person who approves does not let themselves in from elsewhere.
+    let order = json!({"agent": "claude", "text": "x", "device": "desk", "by": "person:anna"});
+    assert_eq!(outcome(&lap, "send", order.clone()).await, "not_allowed");
+    let _ended = answer(&sofa, &["deny", "lap"]).await.good();
+    let refused = lap.http().post("/api/coding/send", &order).await.unwrap_err().to_string();
+    assert!(refused.contains("does not let you") && sees(&lap).await, "{refused}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_person_who_approves_lets_others_in_on_the_page_and_never_themselves() {
+    let mut browser = match Browser::start().await {
+        Ok(browser) => browser,
+        Err(why) => return skip("approving on the page", why),
+    };
+    let desk = Desk::found().await;
+    let (sofa, lap) = (sofa(&desk.node).await, guest("lap", &desk.node).await);
+    upgraded(&desk.node).await;
+    let _ended = desk.node.nexus(&["agents", "allow", "person:anna", "read"]).await.good();
+    let order = |by: &str| json!({"agent": "claude", "text": "x", "device": "desk", "by": by});
+    assert_eq!(outcome(&lap, "send", order("person:anna")).await, "not_allowed");
+    let _ended = desk.node.nexus(&["agents", "allow", "person:anna", "approve"]).await.good();
+    assert_eq!(outcome(&lap, "send", order("person:anna")).await, "not_allowed");
+    let own =
+        sofa.nexus(&["agents", "allow", "lap", "steer", "--on", "desk", "--as", "anna"]).await;
+    assert!(!own.status.success(), "{own}");
+    assert_eq!(outcome(&lap, "send", order("person:ben")).await, "not_allowed");
+    browser.open(&text(&sofa.nexus(&["open", "--as", "anna", "--json"]).await.json()["url"]));
+    browser.open(&format!("{}/agents", sofa.http().url()));
+    browser
+        .wait_for("document.querySelector('#agents-desk form')?.innerText.includes('ben at lap')");
+    browser.run("document.querySelector('#agents-desk button[value=once]').click()");
+    browser.wait_for("!document.querySelector('#agents-desk form')");
+    assert_eq!(outcome(&lap, "send", order("person:ben")).await, "ok");
+    let grant = get(&desk.node, "/api/coding/grants").await["grants"][0].take();
+    assert!(grant["who"] == "lap" && grant["until"].is_string(), "{grant}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_conversation_orders_and_stops_only_with_a_persons_yes_if_the_settings_say_so() {
+    let desk = Desk::with(json!({"confirmOrders": true})).await;
+    upgraded(&desk.node).await;
+    let speaker = Speaker::Codex("other".to_owned());
+    let call = async |input: &Value, request| {
+        desk.node.http().call_as(&speaker, "coding_agents", input.clone(), Some(request)).await
+    };
+    let say = async |word| {
+        let asked = wait::until("the question", LIMIT, async || {
+            let list = get(&desk.node, "/api/coding/approvals").await;
+            let first = list["approvals"][0].clone();
+            if first["input"].is_null() { Err(list) } else { Ok(first) }
+        });
+        let asked = asked.await;
+        let _ended = desk.node.nexus(&["agents", "answer", &text(&asked["id"]), word]).await.good();
+        text(&asked["input"]["command"])
+    };
+    call(&json!({"action": "sessions"}), "look").await.unwrap();
+    let send = json!({"action": "send", "agent": "claude", "session_id": SESSION, "text": "wait"});
+    let silence = call(&send, "early").await.unwrap();
+    assert!(text(&silence["note"]).contains("Not done yet"), "{silence}");
+    assert_eq!(get(&desk.node, "/api/coding").await["runs"], json!([]));
+    let words =
+        format!(r#"codex:other wants to tell Claude Code on desk, in session "{SESSION}": "wait""#);
+    assert_eq!(say("yes").await, words);
+    let run = wait::until("the run that was allowed", LIMIT, async || {
+        let view = get(&desk.node, "/api/coding").await;
+        view["runs"][0].get("id").cloned().ok_or(view)
+    });
+    let run = run.await;
+    for _ in 0..2 {
+        assert_eq!(call(&send, "later").await.unwrap()["runs"][0]["run_id"], run);
+    }
+
+    // One yes is for one call.
+    let (_in_time, _) = tokio::join!(call(&send, "again"), say("no"));
+    assert!(call(&send, "again").await.unwrap_err().to_string().contains("says no"));
+    assert_eq!(get(&desk.node, "/api/coding").await["runs"].as_array().unwrap().len(), 1);
+    let stop = json!({"action": "stop", "run_id": run});
+    let (_in_time, words) = tokio::join!(call(&stop, "stop"), say("yes"));
+    assert_eq!(call(&stop, "stop").await.unwrap()["stopped"], true);
+    assert_eq!(words, format!("codex:other wants to stop {run}"));
+    assert_eq!(get(&desk.node, "/api/coding").await["runs"][0]["status"], "stopped");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_owner_says_always_or_no_on_their_own_page() {
+    let mut browser = match Browser::start().await {
+        Ok(browser) => browser,
+        Err(why) => return skip("letting in on the page", why),
+    };
+    let desk = Desk::found().await;
+    let sofa = sofa(&desk.node).await;
+    upgraded(&desk.node).await;
+    browser.open(&text(&desk.node.nexus(&["open", "--as", "ben", "--json"]).await.json()["url"]));
+    let mut press = |button: &str| {
+        let button = format!("document.querySelector('#to-let-in button[value={button}]')");
+        browser.wait_for(&button);
+        browser.run(&format!("{button}.click()"));
+        browser.wait_for("!document.querySelector('#to-let-in')");
+    };
+    assert!(!sees(&sofa).await);
+    press("always");
+    let grants = get(&desk.node, "/api/coding/grants").await["grants"].take();
+    assert_eq!(grants, json!([{"who": "sofa", "access": "read", "rights": ["read"]}]));
+    let order = json!({"agent": "claude", "text": "x", "device": "desk"});
+    assert_eq!(outcome(&sofa, "send", order.clone()).await, "not_allowed");
+    press("never");
+    let refused = sofa.http().post("/api/coding/send", &order).await.unwrap_err().to_string();
+    assert!(refused.contains("does not let you steer") && sees(&sofa).await, "{refused}");
+}

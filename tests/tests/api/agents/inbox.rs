@@ -1,0 +1,41 @@
+//! `nexus inbox` lists the same items as the web UI, until they are settled.
+
+use nexus_tests::call::Speaker;
+use nexus_tests::process::{LIMIT, text, upgraded};
+use nexus_tests::wait;
+use nexus_tests::web::Session;
+use serde_json::json;
+
+use crate::agents::Desk;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_inbox_lists_approvals_and_reviews() {
+    let desk = Desk::found().await;
+    upgraded(&desk.node).await;
+    let anna =
+        async |words: &[&str]| desk.node.nexus(&[words, &["--as", "anna"]].concat()).await.good();
+    let agent = Speaker::Codex("one".to_owned());
+    let call = async |tool: &str, args| {
+        desk.node.http().call_as(&agent, tool, args, None).await.unwrap();
+    };
+    call("set_profile", json!({"name": "one"})).await;
+    let _added = anna(&["task", "add", "Add a cart", "-a", "it works", "--owner", "one"]).await;
+    call("board", json!({"action": "hand_in", "taskId": "1", "files": ["cart.rs"]})).await;
+    let folder = desk.home.path().to_str().unwrap();
+    let _started = anna(&["runs", "start", "claude", "ask", "--detach", "--folder", folder]).await;
+    let inbox = wait::until("the approval", LIMIT, async || {
+        let inbox = anna(&["inbox", "--json"]).await.json();
+        if inbox["pending"]["approvals"][0].is_null() { Err(inbox) } else { Ok(inbox) }
+    });
+    let inbox = inbox.await;
+    assert!(inbox["messages"].is_array(), "{inbox}");
+    assert_eq!(inbox["pending"]["approvals"][0]["input"]["command"], "make");
+    assert_eq!(inbox["pending"]["tasks"][0]["board"]["stage"], "review");
+
+    let shown = anna(&["inbox"]).await;
+    for part in ["Waiting for you: 2", "make", "Task 1 (in review): Add a cart"] {
+        assert!(shown.stdout.contains(part), "{part}: {shown}");
+    }
+    let session = Session::sign_in(&text(&anna(&["open", "--json"]).await.json()["url"])).await;
+    assert!(session.get("/").await.1.contains("<span class=\"count\">2</span>"));
+}

@@ -1,0 +1,366 @@
+//! Single rights to the agents of a machine, their limits, and what is noted of their use.
+
+use std::path::PathBuf;
+
+use nexus_tests::agent::{SESSION, repository};
+use nexus_tests::browser::Browser;
+use nexus_tests::call::Speaker;
+use nexus_tests::process::{LIMIT, Node, text, upgraded};
+use nexus_tests::{skip, wait};
+use serde_json::{Value, json};
+
+use crate::agents::remote::begin;
+use crate::agents::{Desk, get, outcome, run_is, sofa};
+
+async fn pair() -> (Desk, Node) {
+    let desk = Desk::found().await;
+    let sofa = sofa(&desk.node).await;
+    upgraded(&desk.node).await;
+    (desk, sofa)
+}
+
+async fn allow(desk: &Desk, terms: &[&str]) {
+    let _ended = desk.node.nexus(&[&["agents", "allow", "sofa"], terms].concat()).await.good();
+}
+
+fn order(more: Value) -> Value {
+    let mut order = json!({"agent": "claude", "text": "x", "device": "desk", "wait": true});
+    order.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    order
+}
+
+async fn look(node: &Node, path: &str) -> String {
+    let sign = if path.contains('?') { '&' } else { '?' };
+    let answer = node.http().get(&format!("/api/coding/{path}{sign}device=desk")).await;
+    answer.map_or_else(|failed| failed.code().to_owned(), |_| "ok".to_owned())
+}
+
+fn folder(desk: &Desk, name: &str) -> PathBuf {
+    let folder = desk.home.path().canonicalize().unwrap().join(name);
+    std::fs::create_dir_all(&folder).unwrap();
+    folder
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_right_allows_its_own_thing_and_no_other() {
+    let (desk, sofa) = pair().await;
+    let (mut own, mut path) = begin(&desk.node).await;
+    // Reading, sending, with full freedom, stopping another's run, ending a turn, moving.
+    for (rights, may) in [
+        ("", "------"),
+        ("read", "r-----"),
+        ("send", "-s----"),
+        ("stop", "---xi-"),
+        ("read,send", "rs----"),
+        ("send,full", "-sf---"),
+        ("approve", "------"),
+        ("steer", "rsfxim"),
+    ] {
+        if !rights.is_empty() {
+            allow(&desk, &[rights]).await;
+        }
+        let turn = json!({"agent": "claude", "session_id": SESSION, "device": "desk"});
+        let outcomes = [
+            ('r', look(&sofa, "sessions").await),
+            ('s', outcome(&sofa, "send", order(json!({"session_id": SESSION}))).await),
+            (
+                'f',
+                outcome(&sofa, "send", order(json!({"session_id": SESSION, "freedom": "full"})))
+                    .await,
+            ),
+            ('x', outcome(&sofa, "stop", json!({"run": own, "device": "desk"})).await),
+            ('i', outcome(&sofa, "interrupt", turn).await),
+            ('m', look(&sofa, "copies").await),
+        ];
+        let letter = |(letter, outcome): &(char, String)| match outcome.as_str() {
+            "ok" => *letter,
+            "not_allowed" => '-',
+            _ => '?',
+        };
+        assert_eq!(outcomes.iter().map(letter).collect::<String>(), may, "{rights}: {outcomes:?}");
+        let is_stopped = get(&desk.node, &path).await["run"]["status"] == "stopped";
+        assert_eq!(is_stopped, may.contains('x'), "{rights}");
+        if is_stopped {
+            run_is(&desk.node, &path, |run| run["ended_at"].is_number()).await;
+            (own, path) = begin(&desk.node).await;
+        }
+    }
+
+    // Who may only send follows and stops their own runs, sees no other, and has two at a time.
+    allow(&desk, &["send"]).await;
+    let ((first, _), (second, path)) = (begin(&sofa).await, begin(&sofa).await);
+    let third = order(json!({"by": "person:another"}));
+    assert_eq!(outcome(&sofa, "send", third).await, "busy");
+    assert_eq!(look(&sofa, &format!("runs/{own}")).await, "not_allowed");
+    let view = get(&sofa, "/api/coding?device=desk").await;
+    assert_eq!(view["may"], json!([{"rights": ["send"]}]));
+    assert!(view["runs"][0]["id"] == second && !view.to_string().contains(&own), "{view}");
+    let stopped = sofa.http().post("/api/coding/stop", &json!({"run": first})).await;
+    assert_eq!(stopped.unwrap()["stopped"], true);
+    allow(&desk, &["read"]).await;
+    assert_eq!(get(&desk.node, &path).await["run"]["status"], "stopped");
+
+    // Who may only stop names what is meant in full.
+    allow(&desk, &["stop"]).await;
+    for (what, said) in [(own, "stopped"), (format!("claude:{SESSION}"), "nothing goes on there")] {
+        let ended = sofa.nexus(&["runs", "stop", &what, "--on", "desk"]).await.good();
+        assert_eq!(ended.stdout.trim(), said);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rights_hold_only_for_their_agents_and_folders() {
+    let (desk, sofa) = pair().await;
+    let (shop, private) = (folder(&desk, "shop"), folder(&desk, "private"));
+    std::os::unix::fs::symlink(&private, shop.join("out")).unwrap();
+    let (shown, link) = (shop.display().to_string(), desk.home.path().join("link"));
+    std::os::unix::fs::symlink(&shop, &link).unwrap();
+    for (terms, remedy) in [
+        (vec!["steer", "--folder", &shown], "give read,send,stop"),
+        (vec!["read", "--folder", "/no/such"], "there is no folder"),
+        (vec!["full"], "give send"),
+    ] {
+        let refused = desk.node.nexus(&[&["agents", "allow", "sofa"], &terms[..]].concat()).await;
+        assert!(!refused.status.success() && refused.stderr.contains(remedy), "{refused}");
+    }
+    let limited = json!({"who": "sofa", "access": "read", "folders": [shop]});
+    assert_eq!(outcome(&desk.node, "grants", limited).await, "usage");
+    assert_eq!(get(&desk.node, "/api/coding/grants").await["grants"], json!([]));
+    allow(&desk, &["Read,", "send,stop", "--agent", "claude", "--folder", link.to_str().unwrap()])
+        .await;
+    let grant = get(&desk.node, "/api/coding/grants").await["grants"][0].take();
+    assert_eq!((&grant["folders"], &grant["agents"]), (&json!([shop]), &json!(["claude"])));
+    let events = desk.node.nexus(&["call", "list_events", "{}"]).await.good().stdout;
+    assert!(events.contains("may read, send, stop with claude in /"), "{events}");
+
+    // The session that is there is about the home.
+    let session = format!("sessions/claude/{SESSION}");
+    for path in [session.clone(), format!("{session}?since=1"), format!("{session}/changes")] {
+        assert_eq!(look(&sofa, &path).await, "not_allowed", "{path}");
+    }
+    let turn = json!({"agent": "claude", "session_id": SESSION, "device": "desk"});
+    assert_eq!(outcome(&sofa, "interrupt", turn).await, "not_allowed");
+    assert_eq!(look(&sofa, "usage").await, "not_allowed");
+    assert_eq!(get(&sofa, "/api/coding/search?words=clock").await["hits"], json!([]));
+    for more in [
+        json!({"workspace": private}),
+        json!({"workspace": shop.join("out")}),
+        json!({"workspace": shop.join("../private")}),
+        json!({"workspace": shop, "agent": "codex"}),
+        json!({"workspace": shop, "session_id": SESSION}),
+        json!({"session_id": SESSION}),
+    ] {
+        assert_eq!(outcome(&sofa, "send", order(more.clone())).await, "not_allowed", "{more}");
+    }
+    for (folder, code) in
+        [("shop".into(), "usage"), (shop.join("typo"), "usage"), (private.join("x"), "not_allowed")]
+    {
+        assert_eq!(outcome(&sofa, "send", order(json!({"workspace": folder}))).await, code);
+    }
+    assert!(!desk.home.path().join("arguments").exists(), "no program was started");
+    let refused =
+        sofa.nexus(&["runs", "start", "claude", "x", "--on", "desk", "--folder", "/"]).await;
+    assert!(refused.stderr.contains(&format!("Claude Code in {shown}")), "{refused}");
+    assert_eq!(get(&desk.node, "/api/coding/grants").await["requests"], json!([]));
+
+    // Without a folder, it works in the one that is allowed.
+    let run = sofa.http().post("/api/coding/send", &order(json!({}))).await.unwrap();
+    assert_eq!((&run["status"], &run["workspace"]), (&json!("done"), &json!(shop)));
+    let listed = get(&sofa, "/api/coding/sessions?device=desk").await["sessions"].take();
+    assert_eq!((listed.as_array().unwrap().len(), &listed[0]["id"]), (1, &run["session_id"]));
+    repository(desk.home.path()).await;
+    let changes = format!("sessions/claude/{}/changes", text(&run["session_id"]));
+    assert_eq!(look(&sofa, &changes).await, "not_allowed", "they reach beyond the folder");
+    repository(&shop).await;
+    assert_eq!(look(&sofa, &changes).await, "ok");
+    let (own, _) = begin(&desk.node).await;
+    assert_eq!(outcome(&sofa, "stop", json!({"run": own, "device": "desk"})).await, "not_allowed");
+    assert_eq!(get(&sofa, "/api/coding?device=desk").await["runs"].as_array().unwrap().len(), 1);
+
+    // A narrower right ends the runs that it does not cover.
+    let (_, path) = begin(&sofa).await;
+    allow(&desk, &["send", "--folder", private.to_str().unwrap()]).await;
+    assert_eq!(get(&desk.node, &path).await["run"]["status"], "stopped");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_guest_comes_to_no_more_through_its_agent_or_a_session_that_is_open() {
+    let (mut desk, sofa) = pair().await;
+    allow(&desk, &["read,send,stop"]).await;
+    let (_, path) = begin(&sofa).await;
+    let session = text(&get(&sofa, &path).await["run"]["session_id"]);
+    let tool = async |speaker| {
+        let input = json!({"action": "sessions"});
+        desk.node.http().call_as(&speaker, "coding_agents", input, None).await
+    };
+    let used_in = async |session: &str| {
+        let hook = json!({
+            "hook_event_name": "PreToolUse", "session_id": session, "tool_use_id": session,
+            "tool_name": "mcp__n2n-nexus__coding_agents", "cwd": "/",
+        });
+        desk.node.http().hook("claude", &hook).await.unwrap();
+        Speaker::Claude { tool_use: session.to_owned(), instance: format!("mcp-{}", &session[..8]) }
+    };
+    let unknown = Speaker::Claude { tool_use: "none".into(), instance: "mcp-0a1b2c3d".into() };
+    for speaker in [used_in(&session).await, unknown] {
+        let refused = tool(speaker).await.unwrap_err().to_string();
+        assert!(refused.contains("uses no others"), "{refused}");
+    }
+    tool(used_in(SESSION).await).await.unwrap();
+
+    // What its agent asks is for those who steer.
+    let asking = order(json!({"text": "ask", "session_id": SESSION, "wait": false}));
+    let asking = sofa.http().post("/api/coding/send", &asking).await.unwrap();
+    let asked = wait::until("the question", LIMIT, async || {
+        let list = get(&desk.node, "/api/coding/approvals").await;
+        list["approvals"][0]["id"].as_str().map(str::to_owned).ok_or(list)
+    });
+    let answer = json!({"id": asked.await, "allow": true});
+    assert_ne!(outcome(&sofa, "approvals", answer).await, "ok");
+    assert_eq!(get(&sofa, "/api/coding/approvals").await["approvals"], json!([]));
+    let stopped = desk.node.http().post("/api/coding/stop", &json!({"run": asking["id"]})).await;
+    assert_eq!(stopped.unwrap()["stopped"], true, "the machine's own people stop anybody's");
+
+    // Its runs stay its own when the node has died.
+    allow(&desk, &["send"]).await;
+    desk.node.kill();
+    desk.node.start(&[]).await;
+    wait::until("the end of its run", LIMIT, async || {
+        let found = sofa.http().get(&path).await.map_err(|failed| failed.to_string())?;
+        (found["run"]["status"] == "stopped").then_some(()).ok_or(found.to_string())
+    })
+    .await;
+
+    // It joins no turn of another, and nothing is typed for it into a session in the background.
+    let own = json!({"agent": "claude", "text": "wait", "session_id": SESSION});
+    let own = desk.node.http().post("/api/coding/send", &own).await.unwrap();
+    let now = order(json!({"session_id": SESSION, "now": true, "wait": false}));
+    let next = sofa.http().post("/api/coding/send", &now).await.unwrap();
+    assert!(next["status"] == "queued" && next["id"] != own["id"], "{next}");
+    let says = json!({"pid": std::process::id(), "sessionId": SESSION, "jobId": "j"});
+    std::fs::write(folder(&desk, ".claude/sessions").join("1.json"), says.to_string()).unwrap();
+    std::fs::write(desk.go(), "").unwrap();
+    let path = format!("/api/coding/runs/{}", text(&next["id"]));
+    let held = run_is(&sofa, &path, |run| run["ended_at"].is_number()).await;
+    assert!(text(&held["error"]).contains("cannot be held"), "{held}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_right_for_a_while_ends_with_its_runs_and_the_old_one_comes_back() {
+    let (desk, sofa) = pair().await;
+    allow(&desk, &["read", "--agent", "claude"]).await;
+    allow(&desk, &["steer", "--for", "1h"]).await;
+    let (_, path) = begin(&sofa).await;
+    assert!(get(&desk.node, "/api/coding/grants").await["grants"][0]["until"].is_string());
+    allow(&desk, &["steer", "--for", "1s"]).await;
+    run_is(&desk.node, &path, |run| run["status"] == "stopped").await;
+    assert_eq!(outcome(&sofa, "send", order(json!({}))).await, "not_allowed");
+    let grants = get(&desk.node, "/api/coding/grants").await["grants"].take();
+    let before = json!({"who": "sofa", "access": "read", "rights": ["read"], "agents": ["claude"]});
+    assert_eq!(grants, json!([before]));
+    wait::until("the log to have it back", LIMIT, async || {
+        let events = sofa.nexus(&["call", "list_events", "{}"]).await.good().stdout;
+        (events.matches("may read with claude").count() == 2).then_some(()).ok_or(events)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_machine_that_only_sends_has_twenty_runs_a_minute() {
+    let (desk, sofa) = pair().await;
+    allow(&desk, &["send"]).await;
+    let begun = tokio::time::Instant::now();
+    for _ in 0..20 {
+        assert_eq!(outcome(&sofa, "send", order(json!({}))).await, "ok");
+    }
+    let next = sofa.http().post("/api/coding/send", &order(json!({}))).await;
+    match next {
+        Ok(_) => assert!(begun.elapsed().as_secs() >= 60, "the twenty-first within a minute"),
+        Err(refused) => assert!(refused.to_string().contains("within a minute"), "{refused}"),
+    }
+    assert_eq!(outcome(&desk.node, "send", order(json!({}))).await, "ok");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn both_machines_note_who_has_asked_what_and_nothing_that_was_answered() {
+    let (mut desk, sofa) = pair().await;
+    let long = format!("{}, and a secret end", "mend ".repeat(20));
+    let send = order(json!({"text": long, "session_id": SESSION, "by": "person:anna"}));
+    assert_eq!(outcome(&sofa, "send", send.clone()).await, "not_allowed");
+    allow(&desk, &["steer"]).await;
+    let run = sofa.http().post("/api/coding/send", &send).await.unwrap();
+    for _ in 0..3 {
+        get(&sofa, &format!("/api/coding/sessions/claude/{SESSION}?device=desk")).await;
+    }
+    let noted = async |node: &Node| {
+        wait::until("the end of the run", LIMIT, async || {
+            let notes = node.nexus(&["agents", "audit", "--json"]).await.json()["entries"].take();
+            if notes.to_string().contains(r#""end""#) { Ok(notes) } else { Err(notes) }
+        })
+        .await
+    };
+    noted(&desk.node).await;
+    desk.node.kill();
+    desk.node.start(&[]).await;
+    for node in [&desk.node, &sofa] {
+        let notes = noted(node).await;
+        let all = notes.as_array().unwrap();
+        let of = |action: &str| all.iter().filter(|it| it["action"] == action).collect::<Vec<_>>();
+        let ([sent, refused], [end], [_read]) =
+            (&of("send")[..], &of("end")[..], &of("session")[..])
+        else {
+            panic!("{notes}")
+        };
+        assert!(all.iter().all(|it| it["from"] == "sofa" && it["on"] == "desk"), "{notes}");
+        assert_eq!(
+            [&refused["outcome"], &sent["outcome"], &end["outcome"]],
+            ["not_allowed", "ok", "done"]
+        );
+        assert_eq!(
+            [&sent["by"], &sent["agent"], &sent["session"]],
+            ["person:anna", "claude", &SESSION[..12]]
+        );
+        assert_eq!(
+            [&sent["run"], &end["run"], &sent["workspace"]],
+            [&run["id"], &run["id"], &run["workspace"]]
+        );
+        assert_eq!(
+            (text(&sent["text"]), text(&sent["text_sha256"]).len()),
+            (long[..100].into(), 64)
+        );
+        let file = std::fs::read_to_string(node.data().join("coding/audit.jsonl")).unwrap();
+        assert!(sent["at"].is_string() && !file.contains("Looking") && !file.contains("secret"));
+    }
+    assert!(desk.node.nexus(&["agents", "audit"]).await.good().stdout.contains("person:anna"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn single_rights_are_given_and_taken_back_on_a_phone() {
+    let mut browser = match Browser::start().await {
+        Ok(browser) => browser,
+        Err(why) => return skip("rights on a phone", why),
+    };
+    let (desk, sofa) = pair().await;
+    let shop = folder(&desk, "<i>shop");
+    browser.look((390, 800), false);
+    browser.open(&text(&desk.node.nexus(&["open", "--as", "ben", "--json"]).await.json()["url"]));
+    browser.open(&format!("{}/agents", desk.node.http().url()));
+    browser.wait_for("document.querySelector('#single')");
+    browser.run(&format!(
+        "for (const id of ['access', 'single']) document.getElementById(id).open = true; \
+         const fields = document.querySelector('#single').closest('form').elements; \
+         fields.who.value = 'sofa'; fields.for.value = '2H'; fields.folders.value = {}; \
+         for (const name of ['read', 'send', 'codex']) fields[name].click(); \
+         document.querySelector('#single button').click()",
+        json!(shop)
+    ));
+    browser
+        .wait_for("document.querySelector('#grant-sofa')?.textContent.includes('<i>shop, until')");
+    assert_eq!(browser.run("document.documentElement.scrollWidth <= 390"), true);
+    let may = json!([{"rights": ["read", "send"], "agents": ["codex"], "folders": [shop]}]);
+    assert_eq!(get(&sofa, "/api/coding?device=desk").await["may"], may);
+    browser.run("document.querySelector('#grant-sofa button').click()");
+    browser.wait_for("!document.querySelector('#grant-sofa')");
+    assert_eq!(look(&sofa, "sessions").await, "not_allowed");
+    assert_eq!(browser.troubles(), Vec::<String>::new());
+}

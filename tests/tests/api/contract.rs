@@ -1,0 +1,365 @@
+//! The whole contract: every tool of the catalogue, called on the leader, on followers and on a
+//! learner, gives the same; and every node says which contract that is.
+
+use std::collections::BTreeSet;
+
+use nexus_contract::http::ToolList;
+use nexus_contract::testing::manifest;
+use nexus_contract::{CONTRACT_VERSION, catalog};
+use nexus_tests::call::Speaker;
+use nexus_tests::process::{LIMIT, Node, agree, every_role, text};
+use nexus_tests::wait;
+use serde_json::{Value, json};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_tool_gives_the_same_from_every_role() {
+    let nodes = every_role(["node-one", "node-two", "node-three", "node-four"]).await;
+    let mut lives: Vec<Life<'_>> = Vec::new();
+    for (node, tag) in nodes.iter().zip(["qa1", "qa2", "qa3", "qa4"]) {
+        let life = live(Life::new(node, &nodes, tag)).await;
+        // A tool that is new in the catalogue gets its step in `live`, or this fails.
+        let served: BTreeSet<&str> = catalog::all().iter().map(|tool| tool.name).collect();
+        let called: BTreeSet<&str> = life.seen.iter().map(|(tool, _)| *tool).collect();
+        assert_eq!(called, served, "the tools that were called, and those that are served");
+        lives.push(life);
+    }
+    let first = &lives[0];
+    for life in &lives[1..] {
+        assert_eq!(life.seen.len(), first.seen.len());
+        for (at, (own, of_first)) in life.seen.iter().zip(&first.seen).enumerate() {
+            let on = life.node.name();
+            assert_eq!(own, of_first, "step {at} on {on} gives something else than on the leader");
+        }
+    }
+    agree(&[&nodes[0], &nodes[1], &nodes[2], &nodes[3]], LIMIT).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_says_which_contract_it_serves() {
+    let node = Node::found("sole").await;
+    let listed = node.http().get("/api/tools").await.unwrap();
+    assert_eq!(listed, json!(ToolList::own()));
+    let keys: Vec<&String> = listed.as_object().unwrap().keys().collect();
+    assert_eq!(keys, ["contractVersion", "tools"]);
+    let health = node.http().get("/health").await.unwrap();
+    assert_eq!((&health["ok"], &health["name"]), (&json!(true), &json!("nexus")), "{health}");
+    assert_eq!(health["contractVersion"], CONTRACT_VERSION, "{health}");
+}
+
+/// What callers of one node do with every tool, and what they see.
+struct Life<'a> {
+    node: &'a Node,
+    all: &'a [Node],
+    /// Stands in every name of this life, and in no other's.
+    tag: &'static str,
+    /// What is another word in each life, and what is written for it.
+    own: Vec<(String, String)>,
+    /// The number of this life's first message in the global chat.
+    chat: Option<u64>,
+    /// Each tool that was called, and its result without what is this life's own.
+    seen: Vec<(&'static str, Value)>,
+}
+
+impl<'a> Life<'a> {
+    fn new(node: &'a Node, all: &'a [Node], tag: &'static str) -> Self {
+        let own = [(tag, "TAG"), (node.name(), "NODE")];
+        let own = own.map(|(from, to)| (from.to_owned(), to.to_owned())).into();
+        Self { node, all, tag, own, chat: None, seen: Vec::new() }
+    }
+
+    fn speaker(&self, name: &str) -> Speaker {
+        Speaker::Codex(format!("{name}-{}", self.tag))
+    }
+
+    /// Calls a tool on the node of this life. What only looks, and for nobody, is asked of every
+    /// node, and gives the same everywhere.
+    async fn call(&mut self, by: &Speaker, tool: &str, args: Value) -> Value {
+        let spec = catalog::find(tool).unwrap_or_else(|| panic!("{tool} is not served"));
+        // A machine that is busy may answer with what it knows, and says so: nothing was done then.
+        let ask = async |node: &Node, by: &Speaker| {
+            wait::until("an answer that is up to date", LIMIT, async || {
+                let answer = node.http().call_as(by, tool, args.clone(), None).await;
+                let result = answer
+                    .unwrap_or_else(|failed| panic!("{tool} {args} on {}: {failed}", node.name()));
+                if result.get("stale").is_some() { Err(result) } else { Ok(result) }
+            })
+            .await
+        };
+        let result = ask(self.node, by).await;
+        // These are about who asks.
+        if spec.hints.read_only && !["peers", "receipts"].contains(&tool) {
+            for other in self.all {
+                let there = ask(other, &Speaker::Nobody).await;
+                assert_eq!(there, result, "{tool} {args} on {}", other.name());
+            }
+        }
+        let plain = self.plain(tool, &result);
+        self.seen.push((spec.name, plain));
+        result
+    }
+
+    /// Calls a tool, and writes `word` for what the result has at that place, from now on.
+    async fn make(
+        &mut self,
+        by: &Speaker,
+        (tool, args): (&str, Value),
+        field: &str,
+        word: &str,
+    ) -> String {
+        let result = self.call(by, tool, args).await;
+        let made = text(&result[field]);
+        self.own.insert(0, (made.clone(), word.to_owned()));
+        // It was seen before it was known.
+        let (name, _) = self.seen.pop().unwrap();
+        let plain = self.plain(tool, &result);
+        self.seen.push((name, plain));
+        made
+    }
+
+    /// Returns a result without what differs from life to life.
+    fn plain(&mut self, tool: &str, result: &Value) -> Value {
+        let mut result = result.clone();
+        // Whether this node has applied it already is a matter of its haste.
+        result.as_object_mut().unwrap().remove("appliedHere");
+        // Before the first life's there is nothing.
+        if tool.starts_with("list_") {
+            result.as_object_mut().unwrap().remove("more");
+        }
+        // Lists of everything show the other lives too.
+        for list in ["peers", "docs"] {
+            if let Some(rows) = result.get_mut(list).and_then(Value::as_array_mut) {
+                let (tag, before) = (self.tag, rows.len());
+                rows.retain(|row| row.to_string().contains(tag));
+                if list == "docs" {
+                    assert_eq!(result["count"], before);
+                    result["count"] = "ALL".into();
+                }
+            }
+        }
+        if result["sentTo"] == "global" || result["source"] == "global" {
+            self.count_from_one(&mut result);
+        }
+        unnumber(&mut result);
+        let is_of_tasks =
+            tool.ends_with("_task") || ["list_tasks", "board", "principles"].contains(&tool);
+        self.words(&result, is_of_tasks)
+    }
+
+    /// Numbers of the global chat go on from life to life.
+    fn count_from_one(&mut self, result: &mut Value) {
+        if let Some(id) = result["messageId"].as_u64() {
+            let own = id + 1 - *self.chat.get_or_insert(id);
+            result["messageId"] = own.into();
+            let says = text(&result["message"]);
+            result["message"] =
+                says.replace(&format!("Message {id} "), &format!("Message {own} ")).into();
+        }
+        let messages = result.get_mut("messages").and_then(Value::as_array_mut);
+        for message in messages.into_iter().flatten() {
+            let id = message["id"].as_u64().unwrap();
+            message["id"] = (id + 1 - self.chat.unwrap()).into();
+        }
+    }
+
+    fn words(&self, value: &Value, is_of_tasks: bool) -> Value {
+        match value {
+            Value::String(text) if text.ends_with('Z') && text.starts_with("20") => json!("TIME"),
+            Value::String(text) => {
+                let mut text = text.clone();
+                for (from, to) in &self.own {
+                    let is_number = from.chars().all(|digit| digit.is_ascii_digit());
+                    if !is_number {
+                        text = text.replace(from, to);
+                    } else if is_of_tasks && text == *from {
+                        text.clone_from(to);
+                    } else if is_of_tasks {
+                        text = text.replace(&format!("Task {from} "), &format!("Task {to} "));
+                    }
+                }
+                json!(text)
+            }
+            Value::Array(items) => items.iter().map(|item| self.words(item, is_of_tasks)).collect(),
+            Value::Object(fields) => {
+                let key = |key: &String| text(&self.words(&json!(key), false));
+                let fields = fields.iter();
+                fields.map(|(name, value)| (key(name), self.words(value, is_of_tasks))).collect()
+            }
+            Value::Null | Value::Bool(_) | Value::Number(_) => value.clone(),
+        }
+    }
+}
+
+/// Decisions, reminders and lessons are numbered on from life to life, and their sentences have
+/// times. Tasks say how long they took.
+fn unnumber(result: &mut Value) {
+    if let Some(seconds) = result.pointer_mut("/task/board/seconds") {
+        *seconds = "TIME".into();
+    }
+    for list in ["decisions", "reminders", "lessons"] {
+        let Some(rows) = result.get_mut(list).and_then(Value::as_array_mut) else { continue };
+        for row in rows.iter_mut().filter(|row| row["id"].is_number()) {
+            row["id"] = "NUMBER".into();
+        }
+        if let Some(Value::String(says)) = result.get_mut("message") {
+            says.retain(|letter| !letter.is_ascii_digit());
+        }
+    }
+}
+
+async fn live(mut life: Life<'_>) -> Life<'_> {
+    people_and_mail(&mut life).await;
+    chat(&mut life).await;
+    meeting(&mut life).await;
+    tasks(&mut life).await;
+    project(&mut life).await;
+    documents(&mut life).await;
+    team(&mut life).await;
+    life
+}
+
+async fn people_and_mail(life: &mut Life<'_>) {
+    let (a, b, tag) = (life.speaker("a"), life.speaker("b"), life.tag);
+    for (by, name) in [(&a, "anna"), (&b, "bert")] {
+        let args = json!({"name": format!("{name}-{tag}"), "note": "the ü", "title": "T"});
+        life.call(by, "set_profile", args).await;
+    }
+    let peers = life.call(&a, "peers", json!({"includeOffline": true})).await;
+    assert_eq!(peers["self"]["name"], format!("anna-{tag}"));
+    life.call(&b, "listen", json!({"on": true})).await;
+    life.call(&b, "listen", json!({"on": false})).await;
+    let send = json!({"to": format!("bert-{tag}"), "text": "how\nis it?", "wake": false});
+    let sent = life.make(&a, ("send", send), "messageId", "FIRST").await;
+    let read = life.call(&b, "read", json!({"count": 5})).await;
+    assert_eq!(read["messages"][0]["text"], "how\nis it?");
+    let reply = json!({"messageId": sent, "text": "well", "expectsReply": false});
+    life.make(&b, ("reply", reply), "messageId", "SECOND").await;
+    // What agents there are depends on the machine.
+    let stop = json!({"action": "stop", "run_id": "run_none"});
+    assert_eq!(life.call(&a, "coding_agents", stop).await["stopped"], false);
+    let receipts = life.call(&a, "receipts", json!({"limit": 1})).await;
+    assert_eq!(receipts["receipts"][0]["state"], "answered", "{receipts}");
+    let read = life.call(&a, "read", json!({})).await;
+    assert_eq!((&read["messages"][0]["replyTo"], &read["remaining"]), (&json!(sent), &json!(0)));
+}
+
+async fn chat(life: &mut Life<'_>) {
+    let (a, b) = (life.speaker("a"), life.speaker("b"));
+    let tool = Speaker::Instance(format!("tool-{}", life.tag));
+    life.call(&tool, "send_message", json!({"message": "one", "category": "UPDATE"})).await;
+    // Who comes new begins at the newest.
+    life.call(&b, "read_messages", json!({})).await;
+    life.call(&a, "send_message", json!({"message": "two, ü"})).await;
+    let unread = life.call(&b, "read_messages", json!({})).await;
+    assert_eq!(
+        (&unread["messages"][0]["text"], &unread["count"]),
+        (&json!("two, ü"), &json!(1)),
+        "{unread}"
+    );
+    let history = life.call(&tool, "read_messages", json!({"latest": true})).await;
+    assert_eq!(history["count"], 2, "{history}");
+    let pruned = life.call(&tool, "host_maintenance", json!({"action": "prune", "count": 1})).await;
+    assert_eq!((&pruned["removed"], &pruned["remaining"]), (&json!(1), &json!(1)));
+    life.call(&tool, "list_events", json!({"action": "maintenance", "limit": 1})).await;
+    let cleared = life.call(&tool, "host_maintenance", json!({"action": "clear"})).await;
+    assert_eq!((&cleared["removed"], &cleared["remaining"]), (&json!(1), &json!(0)));
+}
+
+async fn meeting(life: &mut Life<'_>) {
+    let (a, b) = (life.speaker("a"), life.speaker("b"));
+    let topic = format!("plan {}", life.tag);
+    let id = life.make(&a, ("start_meeting", json!({"topic": topic})), "meetingId", "MEETING");
+    let id = id.await;
+    let with = |mut fields: Value| {
+        fields["meetingId"] = json!(id);
+        fields
+    };
+    life.call(&b, "join_meeting", with(json!({"since": "beginning"}))).await;
+    life.call(&a, "send_message", json!({"message": "so?", "draft": true})).await;
+    life.call(&b, "read_messages", with(json!({}))).await;
+    let object = with(json!({"messageId": 1, "stance": "object", "note": "why?"}));
+    life.call(&b, "stance", object).await;
+    for by in [&b, &a] {
+        life.call(by, "stance", with(json!({"messageId": 1, "stance": "endorse"}))).await;
+    }
+    life.call(&a, "read_messages", with(json!({"afterId": 0, "count": 500}))).await;
+    let list = life.call(&a, "list_meetings", json!({"limit": 1})).await;
+    assert_eq!(list["meetings"][0]["endReason"], "consensus", "{list}");
+    life.call(&a, "archive_meeting", with(json!({}))).await;
+    life.call(&b, "reopen_meeting", with(json!({}))).await;
+    life.call(&b, "leave_meeting", with(json!({}))).await;
+    life.call(&a, "end_meeting", json!({"summary": "enough"})).await;
+    life.call(&a, "list_meetings", json!({"limit": 1, "status": "closed"})).await;
+    life.call(&a, "list_events", json!({"action": "meeting", "limit": 6})).await;
+}
+
+async fn tasks(life: &mut Life<'_>) {
+    let (a, b) = (life.speaker("a"), life.speaker("b"));
+    let args = json!({"metadata": {"goal": "ü", "target": life.tag}, "ttl": 86_400_000});
+    let id = life.make(&a, ("create_task", args), "task_id", "TASK").await;
+    let claim = json!({"taskId": id, "status": "running", "expected_status": "pending"});
+    life.call(&b, "update_task", claim).await;
+    life.call(&a, "get_task", json!({"taskId": id})).await;
+    life.call(&a, "list_tasks", json!({"limit": 1, "status": "running"})).await;
+    life.call(&b, "update_task", json!({"taskId": id, "progress": 0.5})).await;
+    life.call(&a, "cancel_task", json!({"taskId": id, "expected_status": "running"})).await;
+    let found = life.call(&a, "get_task", json!({"taskId": id})).await;
+    assert_eq!((&found["status"], &found["progress"]), (&json!("cancelled"), &json!(0.5)));
+}
+
+async fn project(life: &mut Life<'_>) {
+    let by = Speaker::Instance(format!("tool-{}", life.tag));
+    let (id, new) = (format!("web_{}", life.tag), format!("lib_{}", life.tag));
+    let mut whole = manifest();
+    whole["id"] = json!(id);
+    whole["relations"] = json!([{"targetId": id, "type": "related"}]);
+    let sync = json!({"manifest": whole, "internalDocs": "# Notes\n"});
+    life.call(&by, "sync_project_assets", sync).await;
+    let patch = json!({"projectId": id, "patch": {"name": "The other shop"}});
+    life.call(&by, "update_project", patch).await;
+    let file = json!({"projectId": id, "fileName": "a b.png", "base64Content": "TWE="});
+    life.call(&by, "upload_project_asset", file).await;
+    life.call(&by, "search_projects", json!({"query": life.tag})).await;
+    life.call(&by, "rename_project", json!({"oldId": id, "newId": new})).await;
+    let found = life.call(&by, "get_project", json!({"projectId": new})).await;
+    assert_eq!(found["manifest"]["name"], "The other shop", "{found}");
+    life.call(&by, "get_global_topology", json!({"projectId": new})).await;
+    life.call(&by, "list_events", json!({"action": "project", "limit": 4})).await;
+    life.call(&by, "host_delete_project", json!({"projectId": new})).await;
+    life.call(&by, "get_global_topology", json!({})).await;
+}
+
+async fn documents(life: &mut Life<'_>) {
+    let by = Speaker::Instance(format!("tool-{}", life.tag));
+    let plan = format!("# {}\n", life.tag);
+    // The other lives have written one, and whoever replaces it without a word is told so.
+    let before = life.node.http().call_as(&by, "get_global_strategy", json!({}), None).await;
+    let read_at = before.unwrap()["lastUpdated"].clone();
+    let write = json!({"content": plan, "expectedUpdatedAt": read_at});
+    life.call(&by, "update_global_strategy", write).await;
+    let found = life.call(&by, "get_global_strategy", json!({})).await;
+    assert_eq!(found["content"], plan);
+    let id = format!("rules-{}", life.tag);
+    let write = json!({"docId": id, "title": "Rules", "content": "ü\n"});
+    life.call(&by, "sync_global_doc", write).await;
+    life.call(&by, "get_global_doc", json!({"docId": id})).await;
+    life.call(&by, "list_global_docs", json!({})).await;
+}
+
+async fn team(life: &mut Life<'_>) {
+    let (a, b, tag) = (life.speaker("a"), life.speaker("b"), life.tag);
+    for by in [&a, &b] {
+        life.call(by, "room", json!({"action": "join", "name": tag})).await;
+    }
+    let open = json!({"action": "open", "question": "Which?", "options": ["x", "y"], "room": tag});
+    let id = life.call(&a, "decide", open).await["decisions"][0]["id"].take();
+    life.call(&b, "decide", json!({"action": "vote", "id": id, "option": "y"})).await;
+    life.call(&a, "remind", json!({"at": "2h", "text": "the lid"})).await;
+
+    let plan = json!({"title": "Mend it", "criteria": ["it shuts"], "project": tag});
+    let id = life.make(&a, ("create_task", plan), "task_id", "WORK").await;
+    life.call(&b, "board", json!({"action": "claim", "taskId": id})).await;
+    life.call(&b, "board", json!({"action": "hand_in", "taskId": id, "output": "3 passed"})).await;
+    let accept = json!({"action": "accept", "taskId": id, "text": "it does"});
+    assert_eq!(life.call(&a, "board", accept).await["task"]["status"], "completed");
+    life.call(&b, "principles", json!({"action": "learn", "taskId": id, "text": "Oil it"})).await;
+}

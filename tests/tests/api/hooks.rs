@@ -1,0 +1,346 @@
+//! What hooks tell: which conversations there are, what they do, and which calls are theirs.
+
+use std::time::Duration;
+
+use nexus_tests::call::{Failed, Speaker};
+use nexus_tests::process::{LIMIT, Node, Setup, every_role, text, three_voters};
+use nexus_tests::wait;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+/// Tells a node an event of a conversation of Claude Code.
+async fn hook(node: &Node, session: &str, event: &str, more: Value) {
+    let mut input = json!({"hook_event_name": event, "session_id": session, "cwd": "/src/app"});
+    input.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    let answer = node.http().hook("claude", &input).await;
+    answer.unwrap_or_else(|failed| panic!("{input} on {}: {failed}", node.name()));
+}
+
+async fn start(node: &Node, session: &str) {
+    hook(node, session, "SessionStart", json!({"source": "startup"})).await;
+}
+
+/// Has a conversation call a tool as Claude Code does: the hook tells first.
+async fn call(node: &Node, session: &str, tool: &str, args: Value) -> Value {
+    let by = using(node, session).await;
+    let answer = node.http().call_as(&by, tool, args.clone(), None).await;
+    answer.unwrap_or_else(|failed| panic!("{tool} {args} of {session}: {failed}"))
+}
+
+/// Binds a new use of a tool to a conversation; all of them have one MCP server's instance id.
+async fn using(node: &Node, session: &str) -> Speaker {
+    static NEXT: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(0);
+    let number = NEXT.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+    let tool_use = format!("toolu_{session}_{number}");
+    let told = json!({"tool_use_id": tool_use, "tool_name": "mcp__n2n-nexus__read"});
+    hook(node, session, "PreToolUse", told).await;
+    claude(&tool_use)
+}
+
+fn claude(tool_use: &str) -> Speaker {
+    Speaker::Claude { tool_use: tool_use.to_owned(), instance: "mcp-app".to_owned() }
+}
+
+/// Returns how people see a conversation on a node; null when it is not listed.
+async fn shown(node: &Node, session: &str) -> Value {
+    let path = "/api/peers?includeOffline=true";
+    let list = node.http().get(path).await.unwrap_or_else(|failed| panic!("peers: {failed}"));
+    let mut peers = list["peers"].as_array().unwrap().iter();
+    let id = format!("claude:{session}");
+    peers.find(|peer| peer["id"] == *id).cloned().unwrap_or(Value::Null)
+}
+
+/// Waits until a conversation is as wanted, on all of these nodes.
+async fn until(nodes: &[&Node], session: &str, field: &str, wanted: &str) {
+    for node in nodes {
+        wait::until(&format!("{session} with {field} {wanted}"), LIMIT, async || {
+            let shown = shown(node, session).await;
+            if shown[field] == wanted { Ok(()) } else { Err(shown) }
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn events_tell_every_node_what_a_conversation_does() {
+    let nodes = every_role(["one", "two", "three", "four"]).await;
+    let all: Vec<&Node> = nodes.iter().collect();
+    for (at, node) in nodes.iter().enumerate() {
+        let session = format!("s-{at}");
+        start(node, &session).await;
+        until(&all, &session, "status", "idle").await;
+        let row = shown(node, &session).await;
+        assert_eq!((&row["client"], &row["cwd"]), (&json!("claude"), &json!("/src/app")));
+        assert_eq!(row["node"], node.name(), "{row}");
+        let prompt = json!({"title": "\n Mend the ü\nand more"});
+        hook(node, &session, "UserPromptSubmit", prompt).await;
+        until(&all, &session, "status", "working").await;
+        until(&all, &session, "title", "Mend the ü").await;
+        hook(node, &session, "SessionStart", json!({"source": "compact"})).await;
+        let own = call(node, &session, "peers", json!({})).await["self"].clone();
+        assert_eq!((&own["id"], &own["status"]), (&row["id"], &json!("working")), "{own}");
+        let unknown = json!({"tool_use_id": null, "title": null, "tool_response": [1, {"a": 2}]});
+        hook(node, &session, "PostToolUse", unknown).await;
+        hook(node, &session, "Stop", json!({"stop_hook_active": true})).await;
+        until(&all, &session, "status", "idle").await;
+    }
+    // One directory, four conversations: names are unique in the whole cluster.
+    let mut names = Vec::new();
+    for at in 0..4 {
+        names.push(text(&shown(&nodes[0], &format!("s-{at}")).await["name"]));
+    }
+    assert_eq!(names, ["claude@app", "claude@app#2", "claude@app#3", "claude@app#4"]);
+    // An end frees the name, and who comes back gets another one if it is taken.
+    hook(&nodes[1], "s-1", "SessionEnd", json!({"reason": "clear"})).await;
+    until(&all, "s-1", "status", "offline").await;
+    start(&nodes[2], "s-5").await;
+    until(&all, "s-5", "name", "claude@app#2").await;
+    hook(&nodes[1], "s-1", "UserPromptSubmit", json!({})).await;
+    until(&all, "s-1", "name", "claude@app#5").await;
+    // Events that programs have and we do not know are let pass.
+    hook(&nodes[3], "s-9", "SubagentStop", json!({"agent_id": 7})).await;
+    assert_eq!(shown(&nodes[3], "s-9").await, Value::Null);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn codex_names_itself_and_its_hooks_say_what_it_does() {
+    let nodes = three_voters(["one", "two", "three"]).await;
+    let told = async |event: &str| {
+        let input = json!({
+            "hook_event_name": event, "session_id": "x", "cwd": "/srv/app", "tool_use_id": "call_1",
+        });
+        nodes[1].http().hook("codex", &input).await.unwrap();
+    };
+    let by = Speaker::Codex("x".into());
+    for (event, status) in
+        [("SessionStart", "idle"), ("UserPromptSubmit", "working"), ("Stop", "idle")]
+    {
+        told(event).await;
+        for node in &nodes {
+            wait::until(&format!("codex:x {status}"), LIMIT, async || {
+                let list = node.http().get("/api/peers").await.map_err(|e| e.to_string())?;
+                let shown = list["peers"][0].clone();
+                let is = shown["id"] == "codex:x" && shown["status"] == status;
+                if is { Ok(()) } else { Err(list.to_string()) }
+            })
+            .await;
+        }
+    }
+    let own = nodes[1].http().call_as(&by, "peers", json!({}), None).await.unwrap();
+    assert_eq!(own["self"]["name"], "codex@app", "{own}");
+    // Its uses of tools are bound to nobody: who names one is no conversation of Claude Code.
+    told("PreToolUse").await;
+    let other = nodes[1].http().call_as(&claude("call_1"), "read", json!({}), None).await;
+    assert_eq!(other.unwrap_err().code(), "unidentified");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn conversations_of_one_mcp_server_are_kept_apart() {
+    let node = Node::found("sole").await;
+    let sessions = ["a", "b", "c", "d", "e"];
+    for session in sessions {
+        start(&node, session).await;
+        until(&[&node], session, "status", "idle").await;
+    }
+    for round in 0..10 {
+        for (at, session) in sessions.iter().enumerate() {
+            let to = sessions[(at + 1) % sessions.len()];
+            let note = json!({"to": format!("claude:{to}"), "text": format!("{round} for {to}")});
+            call(&node, session, "send", note).await;
+        }
+    }
+    for session in sessions {
+        let read = call(&node, session, "read", json!({"count": 50})).await;
+        let texts: Vec<String> =
+            read["messages"].as_array().unwrap().iter().map(|one| text(&one["text"])).collect();
+        let expected: Vec<String> = (0..10).map(|round| format!("{round} for {session}")).collect();
+        assert_eq!(texts, expected);
+    }
+    // Their calls at once do not mix either.
+    let mut calls = Vec::new();
+    for session in sessions {
+        calls.push((session, using(&node, session).await));
+    }
+    let asked = calls.iter().map(|(_, by)| node.http().call_as(by, "peers", json!({}), None));
+    let asked: Vec<_> = asked.collect();
+    for ((session, _), own) in calls.iter().zip(asked) {
+        let own = own.await.unwrap()["self"].clone();
+        assert_eq!(own["id"], format!("claude:{session}"), "{own}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_call_that_lost_its_conversation_is_not_taken_for_its_instance() {
+    let node = Node::found("sole").await;
+    // Before any hook told of it the instance speaks for itself.
+    let unknown = claude("toolu_unknown");
+    let said = node.http().call_as(&unknown, "send_message", json!({"message": "x"}), None).await;
+    assert_eq!(said.unwrap()["identity"], "instance");
+    let none = node.http().call_as(&unknown, "read", json!({}), None).await.unwrap_err();
+    // As when the conversation began before nexus was installed.
+    let said = none.to_string();
+    assert!(said.contains("This call carries no agent session"), "{said}");
+    assert!(said.contains("in conversations that began after that"), "{said}");
+    let said = call(&node, "a", "send_message", json!({"message": "y"})).await;
+    assert_eq!(said["identity"], "session", "{said}");
+    // Now a call without a conversation is one whose hook was late.
+    for tool in ["send_message", "read_messages", "peers", "send"] {
+        let args = match tool {
+            "send_message" => json!({"message": "z"}),
+            "send" => json!({"to": "claude:a", "text": "z"}),
+            _ => json!({}),
+        };
+        match node.http().call_as(&unknown, tool, args, None).await {
+            Err(Failed::Refused { status: 403, body }) => {
+                let said = text(&body["error"]);
+                assert!(said.contains("had one within the last 30 minutes"), "{tool}: {said}");
+                assert!(said.ends_with("call again"), "{tool}: {said}");
+            }
+            other => panic!("{tool}: {other:?}"),
+        }
+    }
+    assert_eq!(node.http().history().await.unwrap().len(), 2);
+    // Called again, with its hook in time, it works.
+    call(&node, "a", "peers", json!({})).await;
+    // What needs no caller is answered, and who was never identified goes on as before.
+    node.http().call_as(&unknown, "list_tasks", json!({}), None).await.unwrap();
+    let other = Speaker::Instance("script".into());
+    node.http().call_as(&other, "send_message", json!({"message": "x"}), None).await.unwrap();
+}
+
+/// The client died with the answer in its hands; it names no process, but its hook says that it
+/// begins again.
+#[tokio::test(flavor = "multi_thread")]
+async fn what_one_run_was_handed_and_never_showed_comes_again_in_the_next() {
+    let node = Node::found("sole").await;
+    start(&node, "b").await;
+    for (tool, args) in [
+        ("send", json!({"to": "claude:b", "text": "for b"})),
+        ("send_message", json!({"message": "for all"})),
+    ] {
+        let read = if tool == "send" { "read" } else { "read_messages" };
+        call(&node, "b", read, json!({})).await;
+        call(&node, "a", tool, args).await;
+        let first = call(&node, "b", read, json!({})).await["messages"].clone();
+        assert_eq!(first.as_array().unwrap().len(), 1, "{first}");
+        hook(&node, "b", "SessionStart", json!({"source": "resume"})).await;
+        let again = call(&node, "b", read, json!({})).await["messages"].clone();
+        assert_eq!((&again[0]["text"], &again[0]["again"]), (&first[0]["text"], &json!(true)));
+        let rest = call(&node, "b", read, json!({})).await["messages"].clone();
+        assert_eq!(rest, json!([]), "{read}");
+    }
+}
+
+/// Names are free when their conversation is gone, and `senderName` is what `send` takes.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_name_that_somebody_else_has_now_is_not_shown_for_its_former_owner() {
+    let node = Node::found("sole").await;
+    call(&node, "a", "send_message", json!({"message": "from a"})).await;
+    hook(&node, "a", "SessionEnd", json!({"reason": "other"})).await;
+    until(&[&node], "a", "status", "offline").await;
+    call(&node, "b", "send_message", json!({"message": "from b"})).await;
+    let read = call(&node, "c", "read_messages", json!({"latest": true})).await;
+    let names: Vec<&Value> = (0..2).map(|at| &read["messages"][at]["senderName"]).collect();
+    assert_eq!(names, [&json!("claude:a"), &json!("claude@app")], "{read}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restart_of_the_node_loses_no_conversation() {
+    let mut node = Node::found("sole").await;
+    start(&node, "a").await;
+    let by = using(&node, "a").await;
+    let kept = node.data().join("local/presence.json");
+    wait::until("a binding on the disk", LIMIT, async || {
+        let said = std::fs::read_to_string(&kept).unwrap_or_default();
+        if said.contains("toolu_a_") { Ok(()) } else { Err(said) }
+    })
+    .await;
+    node.kill();
+    node.start(&[]).await;
+    // The MCP server sends its call again under the same id: it is still the conversation's.
+    let own = node.http().call_as(&by, "peers", json!({}), None).await.unwrap()["self"].clone();
+    assert_eq!(own["id"], "claude:a", "{own}");
+    until(&[&node], "a", "status", "working").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hook_is_answered_at_once_without_a_majority_too() {
+    let [mut one, mut two, mut three] = three_voters(["one", "two", "three"]).await;
+    start(&one, "known").await;
+    until(&[&one], "known", "status", "idle").await;
+    two.kill();
+    three.kill();
+    let mut slowest = Duration::ZERO;
+    for round in 0..20 {
+        for session in ["known", "new"] {
+            let since = Instant::now();
+            let event = if round % 2 == 0 { "UserPromptSubmit" } else { "PostToolUse" };
+            hook(&one, session, event, json!({})).await;
+            slowest = slowest.max(since.elapsed());
+        }
+    }
+    // Far below any wait for the log, which takes seconds; machines that build are slow.
+    assert!(slowest < Duration::from_secs(1), "{slowest:?}");
+    // It works at once under its id; its name comes when the log takes it.
+    let by = using(&one, "new").await;
+    let read = one.http().call_as(&by, "read", json!({}), None).await.unwrap();
+    assert_eq!((&read["messages"], &read["stale"]), (&json!([]), &json!(true)), "{read}");
+    // The log takes nothing, so what was told is on the disk, over a restart as well.
+    let kept = one.data().join("local/presence.json");
+    wait::until("a binding on the disk", LIMIT, async || {
+        let said = std::fs::read_to_string(&kept).unwrap_or_default();
+        if said.contains("toolu_new_") { Ok(()) } else { Err(said) }
+    })
+    .await;
+    one.kill();
+    one.start(&[]).await;
+    two.start(&[]).await;
+    until(&[&one, &two], "known", "status", "working").await;
+    until(&[&one, &two], "new", "name", "claude@app#2").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_conversation_is_at_home_where_its_last_event_came() {
+    let nodes = three_voters(["one", "two", "three"]).await;
+    let all: Vec<&Node> = nodes.iter().collect();
+    call(&nodes[0], "a", "set_profile", json!({"name": "roamer"})).await;
+    until(&all, "a", "node", "one").await;
+    hook(&nodes[1], "a", "SessionStart", json!({"source": "resume"})).await;
+    until(&all, "a", "node", "two").await;
+    // The end of what ran elsewhere is told by that node alone, and it is not there any more.
+    hook(&nodes[0], "a", "SessionEnd", json!({"reason": "other"})).await;
+    hook(&nodes[1], "a", "UserPromptSubmit", json!({})).await;
+    until(&all, "a", "status", "working").await;
+    let own = call(&nodes[1], "a", "peers", json!({})).await["self"].clone();
+    assert_eq!((&own["name"], &own["status"]), (&json!("roamer"), &json!("working")), "{own}");
+    // A use of a tool is known where it was bound and nowhere else.
+    let by = using(&nodes[1], "a").await;
+    let elsewhere = nodes[2].http().call_as(&by, "read", json!({}), None).await.unwrap_err();
+    assert_eq!(elsewhere.code(), "unidentified", "{elsewhere}");
+    nodes[1].http().call_as(&by, "peers", json!({}), None).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hooks_have_a_budget_of_their_own() {
+    let settings = json!({"timing": "wired", "rateLimit": 1, "rateBurst": 3});
+    let mut node = Node::with("strict", Setup { settings, ..Setup::default() });
+    node.start(&[]).await;
+    let event = json!({"hook_event_name": "Stop", "session_id": "a"});
+    let mut refused = 0;
+    for _ in 0..6 {
+        match node.http().hook("claude", &event).await {
+            Ok(_) => {}
+            Err(failed) => {
+                assert_eq!(failed.code(), "rate_limited", "{failed}");
+                assert!(failed.to_string().contains("Rate limit exceeded"), "{failed}");
+                refused += 1;
+            }
+        }
+    }
+    assert!((1..=3).contains(&refused), "{refused} of 6 were refused");
+    // Another conversation, and the tools of this one, are not held up by it.
+    let other = json!({"hook_event_name": "Stop", "session_id": "b"});
+    node.http().hook("claude", &other).await.unwrap();
+    let codex = Speaker::Codex("a".into());
+    node.http().call_as(&codex, "peers", json!({}), None).await.unwrap();
+}

@@ -1,0 +1,129 @@
+//! Who a conversation is when its client does not say so plainly: it goes on in another session, in
+//! another process, or in a program without hooks.
+
+use nexus_tests::call::{As, Speaker};
+use nexus_tests::process::{LIMIT, Node, text};
+use nexus_tests::wait;
+use serde_json::{Value, json};
+
+/// Tells a node an event of a session of Claude Code.
+async fn hook(node: &Node, session: &str, event: &str, more: Value) -> Value {
+    let mut input = json!({"hook_event_name": event, "session_id": session, "cwd": "/src/app"});
+    input.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    let answer = node.http().hook("claude", &input).await;
+    answer.unwrap_or_else(|failed| panic!("{input} on {}: {failed}", node.name()))
+}
+
+async fn call(node: &Node, by: &Speaker, tool: &str, args: Value) -> Value {
+    let answer = node.http().call_as(by, tool, args.clone(), None).await;
+    answer.unwrap_or_else(|failed| panic!("{tool} {args} on {}: {failed}", node.name()))
+}
+
+/// Has a session call a tool as Claude Code does: the hook tells first whose call it is.
+async fn call_of(node: &Node, session: &str, number: u32, tool: &str, args: Value) -> Value {
+    let tool_use = format!("toolu_{session}_{number}");
+    let told = json!({"tool_use_id": tool_use, "tool_name": format!("mcp__n2n-nexus__{tool}")});
+    hook(node, session, "PreToolUse", told).await;
+    call(node, &Speaker::Claude { tool_use, instance: "mcp-app".into() }, tool, args).await
+}
+
+/// Waits until a conversation is listed as wanted.
+async fn until(node: &Node, id: &str, status: &str) {
+    wait::until(&format!("{id} {status}"), LIMIT, async || {
+        let path = "/api/peers?includeOffline=true";
+        let list = node.http().get(path).await.unwrap_or_default();
+        let peers = list["peers"].as_array().cloned().unwrap_or_default();
+        let is_so = |peer: &Value| peer["id"] == id && peer["status"] == status;
+        if peers.iter().any(is_so) { Ok(()) } else { Err(list) }
+    })
+    .await;
+}
+
+/// Waits until the cluster knows what came with state version 2, as it does soon after it began.
+async fn is_upgraded(node: &Node) {
+    wait::until("state version 2", LIMIT, async || {
+        let who = As { instance: "test", request: None };
+        let events = node.http().call("list_events", json!({}), who).await;
+        let events = events.unwrap_or_default();
+        if events.to_string().contains("cluster.upgrade") { Ok(()) } else { Err(events) }
+    })
+    .await;
+}
+
+fn texts(read: &Value) -> Vec<String> {
+    read["messages"].as_array().unwrap().iter().map(|one| text(&one["text"])).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_sent_to_the_background_keeps_its_name_and_inbox() {
+    let mut node = Node::found("sole").await;
+    let writer = Speaker::Codex("writer".to_owned());
+    hook(&node, "front", "SessionStart", json!({"source": "startup"})).await;
+    call_of(&node, "front", 1, "set_profile", json!({"name": "builder"})).await;
+    call(&node, &writer, "send", json!({"to": "builder", "text": "before"})).await;
+
+    let moved = json!({"source": "fork", "continued_session": "front"});
+    let told = hook(&node, "back", "SessionStart", moved).await.to_string();
+    assert!(told.contains("called builder (claude:front)"), "{told}");
+    // The end of the session that it came from may be told later.
+    hook(&node, "front", "SessionEnd", json!({"reason": "prompt_input_exit"})).await;
+    until(&node, "claude:front", "idle").await;
+    call(&node, &writer, "send", json!({"to": "builder", "text": "after"})).await;
+    let read = call_of(&node, "back", 1, "read", json!({})).await;
+    assert_eq!(texts(&read), ["before", "after"]);
+
+    // The node remembers it, and the session that was left is nobody's double.
+    node.kill();
+    node.start(&[]).await;
+    let own = call_of(&node, "back", 2, "peers", json!({})).await["self"].clone();
+    assert_eq!((&own["name"], &own["id"]), (&json!("builder"), &json!("claude:front")), "{own}");
+    hook(&node, "front", "SessionStart", json!({"source": "resume"})).await;
+    let own = call_of(&node, "front", 2, "set_profile", json!({"note": "resumed"})).await;
+    assert_eq!(own["profile"]["id"], "claude:back", "{own}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_sent_after_a_resume_is_not_earlier() {
+    let node = Node::found("sole").await;
+    is_upgraded(&node).await;
+    let writer = Speaker::Codex("writer".to_owned());
+    let process = |name: &str| Speaker::Process("reader".to_owned(), name.to_owned());
+    let tell = async |event: &str, more: Value| {
+        let mut input = json!({"hook_event_name": event, "session_id": "reader", "cwd": "/x"});
+        input.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        node.http().hook("codex", &input).await.unwrap();
+    };
+    tell("SessionStart", json!({"source": "startup"})).await;
+    call(&node, &process("first"), "set_profile", json!({"name": "reader"})).await;
+    call(&node, &writer, "send", json!({"to": "reader", "text": "for the first"})).await;
+    tell("SessionEnd", json!({})).await;
+    until(&node, "codex:reader", "offline").await;
+    tell("SessionStart", json!({"source": "resume"})).await;
+    until(&node, "codex:reader", "idle").await;
+    call(&node, &writer, "send", json!({"to": "codex:reader", "text": "for the second"})).await;
+    let read = call(&node, &process("second"), "read", json!({})).await;
+    let messages = read["messages"].as_array().unwrap().iter();
+    let marks: Vec<bool> = messages.map(|one| one.get("earlier").is_some()).collect();
+    assert_eq!((texts(&read).len(), marks), (2, vec![true, false]), "{read}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_program_without_hooks_is_told_with_its_answers() {
+    let node = Node::found("sole").await;
+    is_upgraded(&node).await;
+    let writer = Speaker::Codex("writer".to_owned());
+    let reader = Speaker::Other("opencode:ses_1".to_owned());
+    let own = call(&node, &reader, "set_profile", json!({"name": "open"})).await;
+    assert_eq!(own["profile"]["client"], "opencode", "{own}");
+    let sent = call(&node, &writer, "send", json!({"to": "open", "text": "psst"})).await;
+    assert!(text(&sent["delivery"]).contains("has no hooks"), "{sent}");
+    // It is told once, with whatever it does next, and never the text itself beyond its first line.
+    let answer = call(&node, &reader, "list_tasks", json!({})).await;
+    let note = text(&answer["note"]);
+    assert!(note.contains("1 new direct message") && note.contains("psst"), "{answer}");
+    assert!(call(&node, &reader, "list_tasks", json!({})).await.get("note").is_none());
+    let read = call(&node, &reader, "read", json!({})).await;
+    assert_eq!((texts(&read), read.get("note")), (vec!["psst".to_owned()], None));
+    let refused = node.http().call_as(&reader, "listen", json!({"on": true}), None).await;
+    assert!(refused.unwrap_err().to_string().contains("needs a conversation with hooks"));
+}

@@ -1,0 +1,119 @@
+//! Tasks from the command line and from the page.
+
+use nexus_tests::browser::Browser;
+use nexus_tests::process::{LIMIT, text};
+use nexus_tests::{skip, wait};
+use serde_json::{Value, json};
+
+use crate::team::{Agent, anna, desk, has, is_in};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tasks_are_delivered_in_order_and_teach_a_principle() {
+    let node = desk().await;
+    let one = Agent::start(&node, "one").await;
+    let add = ["task", "add", "Mend it", "-a", "it shuts", "--owner", "one", "--project", "Shop"];
+    has(&anna(&node, &[&add[..], &["--high-risk"]].concat()).await, "waits for a person");
+    has(&anna(&node, &[&add[..], &["--after", "1"]].concat()).await, "waits for task 1");
+    has(&node.nexus(&["task", "depend", "1", "2"]).await.stderr, "cycle");
+    has(
+        &node.nexus(&["task", "add", "x", "-a", " "]).await.stderr,
+        "criteria[0]: is only white space",
+    );
+    assert!(one.letters().await.is_empty());
+    anna(&node, &["task", "confirm", "1"]).await;
+    for id in ["1", "2"] {
+        is_in(&node, id, "in_progress").await;
+        let hand_in = |diff, epoch| {
+            one.try_call(
+                "board",
+                json!({"action": "hand_in", "taskId": id, "diff": diff, "epoch": epoch}),
+            )
+        };
+        has(&hand_in("Will do!", 1).await.unwrap_err(), "nothing shows that it is done");
+        hand_in("+oil\n", 1).await.unwrap();
+        anna(&node, &["task", "return", id, "it", "creaks"]).await;
+        has(&one.letters().await.concat(), "It was not accepted: it creaks");
+        has(&hand_in("+oil\n", 1).await.unwrap_err(), "its epoch is 2");
+        hand_in("+more oil\n", 2).await.unwrap();
+        has(&anna(&node, &["inbox"]).await, "+more oil");
+        anna(&node, &["task", "accept", id, "it is quiet"]).await;
+        assert!(!Agent(&node, id).told("SessionStart").await.contains("Oil hinges"));
+        one.call("principles", json!({"action": "learn", "taskId": id, "text": "Oil hinges"}))
+            .await;
+    }
+    assert_eq!(anna(&node, &["task", "show", "2", "--diff"]).await, "+more oil\n");
+    has(
+        &anna(&node, &["task", "show", "2"]).await,
+        "Accepted by anna: it is quiet. Returned before: 1.",
+    );
+    has(&Agent(&node, "new").told("SessionStart").await, "Oil hinges");
+    anna(&node, &["principles", "retire", "1"]).await;
+    assert!(!Agent(&node, "newer").told("SessionStart").await.contains("Oil hinges"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tools_renew_a_lease_and_silence_passes_it_on() {
+    let node = desk().await;
+    let (one, two) = (Agent::start(&node, "one").await, Agent::start(&node, "two").await);
+    two.call("listen", json!({"on": true})).await;
+    two.told("Stop").await;
+    anna(&node, &["task", "add", "Mend it", "-a", "it shuts", "--owner", "one", "--lease", "2s"])
+        .await;
+    let first = is_in(&node, "1", "in_progress").await["task"].take();
+    wait::until("a renewal after the first lease", LIMIT, async || {
+        one.told("PostToolUse").await;
+        let task = is_in(&node, "1", "in_progress").await["task"].take();
+        assert_eq!(task["board"]["epoch"], 1);
+        (text(&task["updated_at"]) > text(&first["board"]["until"])).then_some(()).ok_or(task)
+    })
+    .await;
+    let end = is_in(&node, "1", "escalated").await;
+    assert_eq!(end["task"]["board"]["owner"]["name"], "two", "{end}");
+    let late = json!({"action": "hand_in", "taskId": "1", "output": "3 passed"});
+    has(&one.try_call("board", late).await.unwrap_err(), "it is two's");
+    has(&anna(&node, &["inbox"]).await, "needs a person");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cards_are_dragged_and_moved_with_keys() {
+    let mut browser = match Browser::start().await {
+        Ok(browser) => browser,
+        Err(why) => return skip("the board's page", why),
+    };
+    let node = desk().await;
+    let one = Agent::start(&node, "one").await;
+    let link: Value = anna(&node, &["open", "--json"]).await.parse().unwrap();
+    browser.open(&text(&link["url"]));
+    let question =
+        json!({"action": "open", "question": "Which?", "options": ["a", "b"], "within": "2s"});
+    one.call("decide", question).await;
+    browser.wait_for("document.querySelector('#to-settle [value=settle]')");
+    browser.run("document.querySelector('#to-settle [value=b]').click()");
+    browser.wait_for("!document.querySelector('#to-settle')");
+    has(&one.letters().await.concat(), "is made by anna: b");
+
+    browser.open(&format!("{}/tasks", node.http().url()));
+    anna(&node, &["task", "add", "First", "-a", "it shuts", "--owner", "one"]).await;
+    anna(&node, &["task", "add", "Second", "-a", "it opens"]).await;
+    one.call("board", json!({"action": "hand_in", "taskId": "1", "files": ["lid.rs"]})).await;
+    let card = |column, id| format!("document.querySelector('[data-column={column}] #task-{id}')");
+    browser.wait_for(&card("review", 1));
+    browser.run("document.querySelector('#task-1 .title').focus()");
+    for (key, shift, then) in
+        [("Left", false, "pending"), ("Right", true, "running"), ("Left", true, "pending")]
+    {
+        browser.run(&format!(
+            "document.activeElement.dispatchEvent(new KeyboardEvent('keydown', \
+             {{key: 'Arrow{key}', shiftKey: {shift}, bubbles: true}}))"
+        ));
+        browser.wait_for(&format!("{}?.contains(document.activeElement)", card(then, 2)));
+    }
+    for (event, place) in [("dragstart", "#task-1"), ("drop", "[data-column=completed]")] {
+        browser.run(&format!(
+            "document.querySelector('{place}').dispatchEvent(new DragEvent('{event}', \
+             {{bubbles: true, dataTransfer: new DataTransfer()}}))"
+        ));
+    }
+    browser.wait_for(&card("completed", 1));
+    assert_eq!(browser.troubles(), Vec::<String>::new());
+}

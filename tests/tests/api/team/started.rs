@@ -1,0 +1,96 @@
+//! Agents that a machine starts for tasks. The agent is a script; `woken/board.rs` has the real
+//! ones.
+
+use nexus_tests::agent::{Home, git, repository};
+use nexus_tests::process::{LIMIT, Node, text, upgraded};
+use nexus_tests::wait;
+use serde_json::json;
+
+use crate::team::{Agent, anna, has, is_in};
+
+/// Waits until an agent is at work on a task, and returns its run.
+async fn at_work(node: &Node, task: &str) -> String {
+    wait::until("a run", LIMIT, async || {
+        let run = node.http().get("/api/coding").await.unwrap()["runs"][0].clone();
+        let is_it =
+            run["status"] == "running" && text(&run["text"]).starts_with(&format!("Task {task},"));
+        let has_begun =
+            is_it && std::path::Path::new(&text(&run["workspace"])).join("done.txt").exists();
+        if has_begun { Ok(text(&run["id"])) } else { Err(run) }
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_machine_starts_as_many_as_it_offers_and_goes_on_after_a_restart() {
+    let home = Home::new();
+    let shop = home.path().join("shop");
+    let mut node = Node::with("desk", home.setup());
+    node.start(&[]).await;
+    upgraded(&node).await;
+    let offer = ["task", "offer", shop.to_str().unwrap()];
+    has(&node.nexus(&offer).await.stderr, "is in no git repository");
+    repository(&shop).await;
+    anna(&node, &offer).await;
+    let unasked = json!({"title": "Of an agent", "criteria": ["x"]});
+    Agent(&node, "one").call("create_task", unasked).await;
+    for title in ["Stopped", "Cancelled", "Finished"] {
+        anna(&node, &["task", "add", title, "-a", "it shuts"]).await;
+    }
+    let run = at_work(&node, "2").await;
+    is_in(&node, "3", "ready").await;
+    anna(&node, &["runs", "stop", &run]).await;
+    is_in(&node, "2", "escalated").await;
+    at_work(&node, "3").await;
+    anna(&node, &["task", "cancel", "3", "nobody needs it"]).await;
+    at_work(&node, "4").await;
+    node.terminate().await;
+    std::fs::write(home.go(), "").unwrap();
+    node.start(&[]).await;
+    let shown = is_in(&node, "4", "review").await;
+    assert_eq!(shown["task"]["board"]["epoch"], 1);
+    has(&text(&shown["evidence"]["diff"]), "+Task 4, epoch 1");
+    anna(&node, &["task", "accept", "4"]).await;
+    wait::until("only the worktree of the open task", LIMIT, async || {
+        let left = git(&shop, &["worktree", "list"]).await;
+        (left.lines().count() == 2).then_some(()).ok_or(left)
+    })
+    .await;
+    assert_eq!(git(&shop, &["branch", "--list", "nexus/*"]).await.lines().count(), 3);
+    assert!(!shop.join("done.txt").exists());
+    // What an agent has written gets none until a person says so.
+    is_in(&node, "1", "ready").await;
+    anna(&node, &["task", "confirm", "1"]).await;
+    is_in(&node, "1", "review").await;
+    let audit = node.http().get("/api/coding/audit").await.unwrap();
+    let sent = audit["entries"].as_array().unwrap().iter().find(|it| it["action"] == "send");
+    assert!(text(&sent.unwrap()["by"]).ends_with(":one"), "{audit}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_task_and_a_day_end_at_their_limits() {
+    let home = Home::new();
+    let shop = home.path().join("shop");
+    repository(&shop).await;
+    let mut setup = home.setup();
+    // A zone in which it is about noon, so that the day lasts.
+    let hour = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() / 3600 % 24;
+    setup.variables.push(("TZ".into(), format!("MID{:+}", hour.cast_signed() - 12)));
+    let mut node = Node::with("desk", setup);
+    node.start(&[]).await;
+    upgraded(&node).await;
+    anna(&node, &["task", "offer", shop.to_str().unwrap()]).await;
+    anna(&node, &["task", "add", "Costly", "-a", "it shuts", "--max-tokens", "50"]).await;
+    has(&is_in(&node, "1", "escalated").await.to_string(), "tokens");
+    wait::until("its agent stopped", LIMIT, async || {
+        let view = node.http().get("/api/coding").await.unwrap();
+        (view["runs"][0]["status"] == "stopped").then_some(()).ok_or(view)
+    })
+    .await;
+
+    has(&anna(&node, &["task", "limit", "100"]).await, "used up");
+    has(&anna(&node, &["task", "add", "Later", "-a", "it shuts"]).await, "used up on desk");
+    is_in(&node, "2", "ready").await;
+    anna(&node, &["task", "limit", "101"]).await;
+    at_work(&node, "2").await;
+}

@@ -1,0 +1,42 @@
+//! What is due later happens once, whoever leads then.
+
+use nexus_tests::process::{LIMIT, three_voters, upgraded};
+use nexus_tests::wait;
+use serde_json::json;
+
+use crate::team::{Agent, anna, has};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reminders_promises_and_decisions_outlive_the_leader() {
+    let [mut leader, lap, _box] = three_voters(["desk", "lap", "box"]).await;
+    upgraded(&lap).await;
+    let one = Agent::start(&lap, "one").await;
+    anna(&lap, &["task", "add", "Mend it", "-a", "it shuts", "--owner", "one"]).await;
+    anna(&lap, &["task", "promise", "1", "3s", "--ask", "one"]).await;
+    one.call("board", json!({"action": "promise", "taskId": "1"})).await;
+    anna(&lap, &["remind", "one", "in", "2", "seconds", "on", "the", "lid"]).await;
+    let question = json!({
+        "action": "open", "question": "Which?", "options": ["a", "b"], "default": "B",
+        "within": "1s",
+    });
+    one.call("decide", question).await;
+    leader.kill();
+    let expected = ["Reminder from anna: on the lid", "is broken", "made by default: b"];
+    wait::until("all that was due", LIMIT, async || {
+        let left = anna(&lap, &["decide"]).await + &anna(&lap, &["task", "show", "1"]).await;
+        (left.contains("by default") && left.contains("broken")).then_some(()).ok_or(left)
+    })
+    .await;
+    leader.start(&[]).await;
+    let letters = one.letters().await.concat();
+    assert_eq!(expected.map(|words| letters.matches(words).count()), [1; 3], "{letters}");
+    has(&anna(&lap, &["inbox"]).await, "Decision 1 needs a person: Which?");
+
+    anna(&lap, &["decide", "reopen", "1", "b is slow"]).await;
+    let vote = |option, round| {
+        one.try_call("decide", json!({"action": "vote", "id": 1, "option": option, "round": round}))
+    };
+    has(&vote("a", 1).await.unwrap_err(), "is in round 2");
+    has(&vote("c", 2).await.unwrap_err(), "must be one of: a | b");
+    assert_eq!(vote("a", 2).await.unwrap()["decisions"][0]["decided_by"], "quorum");
+}

@@ -1,0 +1,146 @@
+//! The real Claude Code and Codex, each in a terminal beside a node of its own, connected by
+//! `nexus install`: they write to each other, and an idle one wakes with nobody typing.
+//!
+//! Their models answer only to what they are told, so a step that is taken shows what woke it.
+//! Skipped, with a line that says why, where the clients or tmux are not installed.
+
+mod added;
+mod asked;
+mod away;
+mod background;
+mod board;
+mod broken_off;
+mod chatter;
+mod confined;
+mod crossed;
+mod guest;
+mod long_session;
+mod moved;
+mod phone;
+mod private;
+mod resumed;
+mod rewound;
+mod seat;
+mod steered;
+
+use std::path::Path;
+
+use nexus_tests::process::{LIMIT, Node, three_voters};
+use nexus_tests::scripted::Clients;
+use nexus_tests::terminal::Terminal;
+use nexus_tests::wait;
+use nexus_tests::{command, skip};
+use serde_json::{Value, json};
+
+use broken_off::Cut;
+use seat::{Program, Seat, reached, step};
+
+/// The one that writes first, and is woken by the answer.
+fn asks(of: Program, folder: &Path) -> Value {
+    let file = |name: &str| json!(folder.join(name));
+    json!([
+        {"text": "ready"},
+        step(of.tool("peers", json!({})), json!({"after": "ask the other one"})),
+        step(
+            of.tool("send", json!({"to": "answerer", "text": "ping"})),
+            json!({"expect": "answerer"})
+        ),
+        step(json!({"text": "it is sent"}), json!({"expect": "messageId", "touch": file("sent")})),
+        step(of.tool("read", json!({})), json!({"after": "pong"})),
+        step(json!({"text": "thanks"}), json!({"expect": "pong", "touch": file("thanks")})),
+    ])
+}
+
+/// The one that is woken, reads and replies.
+fn answers(of: Program, folder: &Path) -> Value {
+    let reply = json!({"text": "pong", "expectsReply": false});
+    json!([
+        of.tool("set_profile", json!({"name": "answerer"})),
+        step(json!({"text": "ready"}), json!({"touch": json!(folder.join("named"))})),
+        step(of.tool("read", json!({})), json!({"after": "ping"})),
+        step(
+            of.tool("reply", reply),
+            json!({"expect": "ping", "take": {"messageId": "dm-[0-9]+"}})
+        ),
+        step(json!({"text": "answered"}), json!({"expect": "messageId"})),
+    ])
+}
+
+/// Returns the clients, or says why there are none.
+fn clients() -> Option<Clients> {
+    let found = Terminal::missing().map_or_else(Clients::find, Err);
+    found.map_err(|why| skip("clients that wake each other", why)).ok()
+}
+
+/// What happens before the message is read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mishap {
+    None,
+    /// The leader dies.
+    Leader,
+    /// The node of the one that is to be woken dies, and is started again.
+    BesideAnswerer,
+    /// The last turn of the one that is to be woken did not end by itself.
+    CutShort(Cut),
+}
+
+async fn converse(asker: Program, answerer: Program, mishap: Mishap) {
+    let Some(clients) = clients() else { return };
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let folder = folder.path();
+    let mut nodes = three_voters(["leader", "one", "other"]).await;
+    let mut steps = answers(answerer, folder);
+    if let Mishap::CutShort(cut) = mishap {
+        steps.as_array_mut().unwrap().insert(2, cut.step(answerer, folder));
+    }
+    let answering = ("answering", steps);
+    let answering = Seat::take(&clients, answerer, answering, &nodes[2], folder).await;
+    let asking = ("asking", asks(asker, folder));
+    let asking = Seat::take(&clients, asker, asking, &nodes[1], folder).await;
+    reached(folder, "named", &[&asking, &answering]).await;
+    if let Mishap::CutShort(cut) = mishap {
+        cut.happens(&answering, &nodes[1], folder).await;
+    }
+    is_seen(&nodes[1], "answerer", "listening").await;
+    if mishap == Mishap::BesideAnswerer {
+        nodes[2].kill();
+    }
+    asking.says("ask the other one").await;
+    reached(folder, "sent", &[&asking, &answering]).await;
+    match mishap {
+        Mishap::None | Mishap::CutShort(_) => {}
+        Mishap::Leader => nodes[0].kill(),
+        Mishap::BesideAnswerer => {
+            nodes[2].start(&[]).await;
+        }
+    }
+    reached(folder, "thanks", &[&asking, &answering]).await;
+    answering.has_read_once("ping");
+    asking.has_read_once("pong");
+}
+
+/// Waits until others see a conversation do this, and returns what they see.
+async fn is_seen(node: &Node, name: &str, status: &str) -> Value {
+    wait::until(&format!("{name} {status}"), LIMIT, async || {
+        let list = node.http().get("/api/peers?includeOffline=true").await.unwrap_or_default();
+        let peers = list["peers"].as_array().cloned().unwrap_or_default();
+        let is_it = |peer: &Value| peer["name"] == name && peer["status"] == status;
+        peers.into_iter().find(is_it).ok_or(list)
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn codex_wakes_for_claude_code_and_claude_code_for_its_answer() {
+    converse(Program::Claude, Program::Codex, Mishap::None).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn claude_code_wakes_for_codex_though_the_leader_dies() {
+    converse(Program::Codex, Program::Claude, Mishap::Leader).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn claude_code_wakes_for_claude_code_though_its_node_dies() {
+    converse(Program::Claude, Program::Claude, Mishap::BesideAnswerer).await;
+}

@@ -1,0 +1,101 @@
+//! Claude Code asks its user for permission, or something else: whoever may steer it can answer on
+//! another machine, while the dialog stays on its own screen.
+
+use nexus_tests::command;
+use nexus_tests::process::{LIMIT, Node, text, three_voters};
+use nexus_tests::wait;
+use serde_json::{Value, json};
+
+use crate::agents::clients;
+use crate::agents::seat::{CLIENT, Program, Seat, reached, step};
+
+/// Waits until a machine shows what an agent asks with a tool.
+pub(crate) async fn asked(node: &Node, tool: &str) -> Value {
+    wait::until(&format!("a wish for {tool}"), CLIENT, async || {
+        let list = node.http().get("/api/coding/approvals").await.unwrap_or_default();
+        let found = list["approvals"].as_array().cloned().unwrap_or_default();
+        found.into_iter().find(|approval| approval["tool"] == tool).ok_or(list)
+    })
+    .await
+}
+
+/// Waits until nothing is asked any more.
+async fn settled(node: &Node) {
+    wait::until("no open wishes", LIMIT, async || {
+        let list = node.http().get("/api/coding/approvals").await.unwrap_or_default();
+        if list["approvals"] == json!([]) { Ok(()) } else { Err(list) }
+    })
+    .await;
+}
+
+pub(crate) async fn answer(node: &Node, approval: &Value, words: &[&str]) {
+    let id = text(&approval["id"]);
+    let command = [&["agents", "answer", &id], words].concat();
+    let _ended = node.nexus(&command).await.good();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_claude_code_asks_is_answered_on_another_machine() {
+    let Some(clients) = clients() else { return };
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let folder = folder.path();
+    let nodes = three_voters(["leader", "desk", "sofa"]).await;
+    let (desk, sofa) = (&nodes[1], &nodes[2]);
+    let write = |name: &str| {
+        let input = json!({"file_path": folder.join(name), "content": "hello"});
+        json!({"tool": "Write", "input": input})
+    };
+    let says = |expected: &str, point: &str| {
+        step(json!({"text": "I see"}), json!({"expect": expected, "touch": folder.join(point)}))
+    };
+    let options =
+        json!([{"label": "Red", "description": "r"}, {"label": "Blue", "description": "b"}]);
+    let question =
+        json!({"question": "Which?", "header": "Colour", "options": options, "multiSelect": false});
+    let steps = json!([
+        {"text": "ready"},
+        write("allowed"), says("allowed", "one"),
+        write("denied"), says("says no", "two"),
+        {"tool": "AskUserQuestion", "input": {"questions": [question]}}, says("Blue", "three"),
+        write("typed"), says("typed", "four"),
+    ]);
+    let seat = Seat::take(&clients, Program::Claude, ("asking", steps), desk, folder).await;
+
+    // Nobody elsewhere sees it before somebody at the desk lets them.
+    seat.terminal.enter("write one").await;
+    let own = asked(desk, "Write").await;
+    assert_eq!(own["input"]["content"], "hello", "{own}");
+    let others = sofa.http().get("/api/coding/approvals").await.unwrap();
+    assert_eq!(others["approvals"], json!([]));
+    let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.good();
+    let seen = asked(sofa, "Write").await;
+    assert_eq!((&seen["device"], &seen["input"]), (&json!("desk"), &own["input"]));
+    answer(sofa, &seen, &["yes"]).await;
+    reached(folder, "one", &[&seat]).await;
+    assert!(folder.join("allowed").exists());
+
+    // The first answer counts.
+    seat.terminal.enter("write two").await;
+    let seen = asked(sofa, "Write").await;
+    answer(sofa, &seen, &["no"]).await;
+    let late = desk.nexus(&["agents", "answer", &text(&seen["id"]), "yes"]).await;
+    assert!(!late.status.success(), "{late:?}");
+    reached(folder, "two", &[&seat]).await;
+    assert!(!folder.join("denied").exists());
+
+    seat.terminal.enter("ask me").await;
+    let seen = asked(sofa, "AskUserQuestion").await;
+    let shown = sofa.nexus(&["agents"]).await.good();
+    assert!(shown.stdout.contains("Which?\n  - Red\n  - Blue"), "{shown}");
+    let other = json!({"id": seen["id"], "allow": true, "answers": {"Where?": "Here"}});
+    let refused = sofa.http().post("/api/coding/approvals", &other).await.unwrap_err();
+    assert!(refused.to_string().contains("Which?"), "{refused}");
+    answer(sofa, &seen, &["yes", "Blue"]).await;
+    reached(folder, "three", &[&seat]).await;
+
+    // Whoever sits there is never held up, and the others see that it is done.
+    seat.terminal.enter("write four").await;
+    asked(sofa, "Write").await;
+    seat.presses(&["Enter"], || folder.join("four").exists()).await;
+    settled(sofa).await;
+}

@@ -1,0 +1,75 @@
+//! Codex without its shared server shows its dialog only after its hooks. Whoever sits there never
+//! waits for them; who is away answers from elsewhere.
+
+use nexus_tests::command;
+use nexus_tests::process::text;
+use nexus_tests::scripted::{Home, Model};
+use nexus_tests::wait;
+use serde_json::json;
+
+use crate::agents::asked::{answer, asked};
+use crate::agents::clients;
+use crate::agents::seat::{CLIENT, Program, Seat, reached, step};
+use crate::agents::steered::{asks_for, machine, says, session};
+
+const DIALOG: &str = "run the following";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn codex_without_its_server_asks_elsewhere_only_while_its_user_is_away() {
+    let Some(clients) = clients() else { return };
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let (folder, program) = (folder.path(), Program::Codex);
+    let thinks = json!({"touch": folder.join("thinks"), "wait_file": folder.join("late")});
+    let steps = json!([
+        asks_for(program, folder, "present"),
+        asks_for(program, folder, "absent"),
+        says("", folder, "one"),
+        asks_for(program, folder, "returned"),
+        step(asks_for(program, folder, "halted"), thinks),
+        says("has stopped", folder, "two"),
+        says("from the sofa", folder, "three"),
+    ]);
+    let (home, model) = (Home::new(folder, "desk"), Model::start(folder, "desk", &steps).await);
+    let mut desk = machine("desk", &clients, &home, &model);
+    desk.start(&[]).await;
+    let mut command = clients.codex_of_server(&home, &model, true);
+    command.args(["--no-daemon", "--dangerously-bypass-hook-trust"]);
+    program.connect(&desk, &home).await;
+    let seat = Seat::start(program, "desk", model, &command).await;
+    let refuses = async || {
+        seat.terminal.shows(DIALOG).await;
+        // Codex sometimes ignores every Escape until another key has come.
+        seat.presses(&["Down", "Escape"], || !seat.terminal.screen().contains(DIALOG)).await;
+        session(&desk, "desk", false).await
+    };
+    seat.says("present").await;
+    refuses().await;
+
+    let _ended = desk.nexus(&["agents", "away"]).await.good();
+    seat.says("absent").await;
+    answer(&desk, &asked(&desk, "Bash").await, &["yes"]).await;
+    reached(folder, "one", &[&seat]).await;
+    session(&desk, "desk", false).await;
+    seat.says("returned").await;
+    asked(&desk, "Bash").await;
+    wait::until("the dialog after a key", CLIENT, async || {
+        seat.terminal.press(&["End"]);
+        let list = desk.http().get("/api/coding/approvals").await.unwrap();
+        if list["approvals"] == json!([]) { Ok(()) } else { Err(&seat) }
+    })
+    .await;
+    let id = text(&refuses().await["id"]);
+
+    // A turn that is stopped uses no tool any more; closed there, the session goes on elsewhere.
+    seat.types("halted", || folder.join("thinks").exists()).await;
+    assert_eq!(desk.nexus(&["runs", "stop", &id]).await.good().stdout.trim(), "stopped");
+    std::fs::write(folder.join("late"), "").unwrap();
+    reached(folder, "two", &[&seat]).await;
+    let made = ["present", "absent", "returned", "halted"].map(|name| folder.join(name).exists());
+    assert_eq!(made, [false, true, false, false]);
+    assert_eq!(session(&desk, "desk", false).await["open"], true);
+    let _ended = desk.nexus(&["runs", "stop", &id, "--close"]).await.good();
+    let order = json!({"agent": "codex", "text": "from the sofa", "session_id": id, "wait": true});
+    let run = desk.http().post("/api/coding/send", &order).await.unwrap();
+    assert_eq!((&run["output"], &run["resumed"]), (&json!("done: three"), &json!(true)), "{run}");
+}

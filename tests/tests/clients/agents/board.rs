@@ -1,0 +1,196 @@
+//! A person writes three tasks on the page. An agent that is started for them and a conversation on
+//! another machine do them in order, while the leader dies. A started agent that moves takes its
+//! task along.
+
+use std::path::Path;
+
+use nexus_tests::agent::{git, repository};
+use nexus_tests::command;
+use nexus_tests::process::{Node, start_voters, text, upgraded};
+use nexus_tests::scripted::{Home, Model};
+use nexus_tests::wait;
+use serde_json::{Value, json};
+
+use crate::agents::phone::Phone;
+use crate::agents::seat::{CLIENT, Program, Seat, reached, step};
+use crate::agents::steered::machine;
+use crate::agents::{clients, is_seen};
+
+/// The agents that are started: for the first task, its rework, and the third.
+fn started(of: Program, folder: &Path) -> Value {
+    let dies = json!({"touch": folder.join("begun"), "wait_file": folder.join("killed")});
+    json!([
+        step(of.shell("echo cart >> cart.txt"), json!({"after": "Task 1, epoch 1.*has a cart"})),
+        step(json!({"text": "there is a cart"}), dies),
+        step(of.shell("echo wheels >> cart.txt"), json!({"after": "epoch 2.*has no wheels"})),
+        {"text": "it has wheels", "wait_file": folder.join("returned")},
+        step(of.shell("cat cart.txt till.txt >> shop.txt"), json!({"after": "Task 3, epoch 1"})),
+        {"text": "the shop is open"},
+    ])
+}
+
+/// The conversation: it judges the first task, and does the second.
+fn seated(of: Program, folder: &Path) -> Value {
+    let woken = |by: &str| step(of.tool("read", json!({})), json!({"after": by}));
+    let judge = |action: &str, why: &str, seen: &str| {
+        let input = json!({"action": action, "taskId": "1", "text": why});
+        step(of.tool("board", input), json!({"expect": seen}))
+    };
+    let work = "git worktree add -q ../till && cd ../till && echo till >> till.txt && \
+                git add . && git --no-pager diff --cached";
+    let hand_in = of.tool("board", json!({"action": "hand_in", "taskId": "2", "epoch": 1}));
+    // The next task may be announced before this turn is over, or begin another.
+    let next = step(of.tool("read", json!({})), json!({"until": "Task 2 is yours"}));
+    json!([
+        of.tool("set_profile", json!({"name": "judge"})),
+        {"text": "ready"},
+        woken("Task 1 .*review"),
+        judge("return", "it has no wheels", "has a cart.*[+]cart"),
+        {"text": "returned", "touch": folder.join("returned")},
+        woken("Task 1 .*review"),
+        judge("accept", "it rolls", "[+]wheels"),
+        next,
+        of.shell(work),
+        step(hand_in, json!({"take": {"diff": "(?s)diff --git.*[+]till"}})),
+        {"text": "handed in", "expect": "waits for anna", "touch": folder.join("second")},
+    ])
+}
+
+async fn work(new: Program, there: Program) {
+    let Some(clients) = clients() else { return };
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let folder = folder.path();
+    let (home, shop) = (Home::new(folder, "desk"), folder.join("desk/shop"));
+    repository(&shop).await;
+    repository(&folder.join("lap/project")).await;
+    let model = Model::start(folder, "desk", &started(new, folder)).await;
+    // That writes the program's settings.
+    drop(new.command(&clients, &home, &model));
+    let desk = machine("desk", &clients, &home, &model);
+    let (other, judge) = (Home::new(folder, "lap"), seated(there, folder));
+    let judge = Model::start(folder, "lap", &judge).await;
+    let lap = machine("lap", &clients, &other, &judge);
+    let [mut leader, desk, lap] = start_voters([Node::new("leader"), desk, lap]).await;
+    let Some(mut phone) = Phone::at(&lap).await else { return };
+    new.connect(&desk, &home).await;
+    let seat = Seat::sit(&clients, there, "lap", (&other, judge), &lap).await;
+    is_seen(&lap, "judge", "listening").await;
+    let offer = ["task", "offer", shop.to_str().unwrap(), "--agent", new.word(), "--full"];
+    let _ended = desk.nexus(&offer).await.good();
+
+    phone.opens("/tasks");
+    let fields = ["title", "criteria", "project", "assignee", "approver", "depends_on"];
+    for task in [
+        ["A cart", "it has a cart", "shop", "", "judge", ""],
+        ["A till", "it has a till", "shop", "judge", "", "1"],
+        ["A shop", "it has both", "shop", "", "", "2"],
+    ] {
+        for (name, words) in fields.into_iter().zip(task) {
+            phone.fills(&format!("#new [name={name}]"), words);
+        }
+        phone.taps("#new button");
+        phone.shows(task[0]);
+    }
+    reached(folder, "begun", &[&seat]).await;
+    phone.shows("in progress · an agent on desk");
+    leader.kill();
+    std::fs::write(folder.join("killed"), "").unwrap();
+    reached(folder, "second", &[&seat]).await;
+    phone.shows("waiting for #2");
+    for id in [2, 3] {
+        phone.taps(&format!("[data-column=review] #task-{id} [value=accept]"));
+    }
+    phone.shows("Done 3");
+
+    let branch = git(&shop, &["branch", "--list", "nexus/task-3-*", "--format=%(refname)"]).await;
+    let result = git(&shop, &["show", &format!("{}:shop.txt", branch.trim())]).await;
+    assert_eq!(result, "cart\nwheels\ntill\n");
+    assert_eq!(desk.http().get("/api/coding").await.unwrap()["runs"].as_array().unwrap().len(), 3);
+    phone.opens("/tasks/1");
+    phone.shows("Accepted by judge: it rolls. Returned before: 1.");
+    let costs = lap.nexus(&["usage", "--by", "task", "--json"]).await.json();
+    assert!((0..3).all(|row| costs["rows"][row]["sum"].as_u64() > Some(0)), "{costs}");
+}
+
+/// Waits until the first task is handed in with a line, and returns what the board shows of it.
+async fn handed_in(node: &Node, line: &str) -> Value {
+    wait::until(line, CLIENT, async || {
+        let shown = node.nexus(&["task", "show", "1", "--json"]).await.json();
+        if shown["evidence"]["diff"].to_string().contains(line) { Ok(shown) } else { Err(shown) }
+    })
+    .await
+}
+
+/// A started agent moves in the middle of its work, and back while that is in review.
+async fn moves(of: Program) {
+    let Some(clients) = clients() else { return };
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let folder = folder.path();
+    let adds = |word: &str| of.shell(&format!("echo {word} >> cart.txt"));
+    let here = json!([
+        adds("cart"),
+        of.shell(&format!("touch '{}/begun'; tail -f /dev/null", folder.display())),
+        step(adds("brakes"), json!({"after": "epoch 3"})),
+        {"text": "it has brakes"},
+    ]);
+    let there = json!([step(adds("wheels"), json!({"after": "epoch 2"})), {"text": "it rolls"}]);
+    let made = async |name: &'static str, steps: Value| {
+        let (home, model) = (Home::new(folder, name), Model::start(folder, name, &steps).await);
+        repository(&folder.join(name).join("shop")).await;
+        drop(of.command(&clients, &home, &model));
+        (machine(name, &clients, &home, &model), model)
+    };
+    let ((desk, _one), (lap, _other)) = (made("desk", here).await, made("lap", there).await);
+    let [desk, lap, _third] = start_voters([desk, lap, Node::new("third")]).await;
+    upgraded(&desk).await;
+    let types = async |node: &Node, words: &[&str]| drop(node.nexus(words).await.good());
+    let offers = async |node: &Node| {
+        let shop = folder.join(node.name()).join("shop");
+        types(node, &["task", "offer", shop.to_str().unwrap(), "--agent", of.word(), "--full"])
+            .await;
+    };
+    for node in [&desk, &lap] {
+        types(node, &["agents", "allow", "all", "steer"]).await;
+    }
+    offers(&desk).await;
+    types(&desk, &["task", "add", "A cart", "-a", "it rolls"]).await;
+    reached(folder, "begun", &[]).await;
+    let id = wait::until("its owner", CLIENT, async || {
+        let shown = desk.nexus(&["task", "show", "1", "--json"]).await.json();
+        let owner = shown["task"]["board"]["owner"]["id"].as_str().unwrap_or_default();
+        owner.split_once(':').map(|(_, id)| id.to_owned()).ok_or(shown)
+    })
+    .await;
+    let away = ["move", &id, "--to", "lap", "--folder", "cart"];
+    let refused = desk.nexus(&away).await;
+    assert!(refused.stderr.contains("nexus task offer"), "{refused}");
+    offers(&lap).await;
+    types(&desk, &away).await;
+    handed_in(&desk, "+wheels").await;
+    assert_eq!(lap.http().get("/api/coding").await.unwrap()["runs"].as_array().unwrap().len(), 1);
+
+    types(&desk, &["move", &id, "--to", "desk", "--folder", "again"]).await;
+    types(&desk, &["task", "return", "1", "it does not stop"]).await;
+    let shown = handed_in(&desk, "+brakes").await;
+    assert!(text(&shown["evidence"]["diff"]).ends_with("@@\n+cart\n+wheels\n+brakes\n"), "{shown}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn claude_code_takes_its_task_along() {
+    moves(Program::Claude).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn codex_takes_its_task_along() {
+    moves(Program::CodexOfServer).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn claude_code_is_started_for_tasks_and_codex_judges() {
+    work(Program::Claude, Program::Codex).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn codex_is_started_for_tasks_and_claude_code_judges() {
+    work(Program::CodexOfServer, Program::Claude).await;
+}

@@ -1,0 +1,96 @@
+//! Turns that do not end by themselves: their user presses Esc, or the model's API refuses. Claude
+//! Code tells no hook of the first. Whoever was to be woken still is.
+
+use std::path::Path;
+
+use nexus_tests::process::Node;
+use serde_json::{Value, json};
+
+use crate::agents::seat::{Program, Seat, step};
+use crate::agents::{Mishap, converse, is_seen};
+
+/// What the user types, and the model works on.
+const WORK: &str = "count the stars";
+/// A file that says that the turn goes on.
+const BUSY: &str = "busy";
+/// A file for which the model or its command waits.
+const LATE: &str = "late";
+
+/// What ends a turn.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Cut {
+    /// Esc, while the model answers.
+    Answer,
+    /// Esc, while a command runs.
+    Command,
+    /// An error of the model's API.
+    Refusal,
+}
+
+impl Cut {
+    /// Returns what the model does in that turn.
+    pub(crate) fn step(self, of: Program, folder: &Path) -> Value {
+        let busy = folder.join(BUSY);
+        let late = folder.join(LATE);
+        // Codex only looks away from a command that is interrupted: this one ends then.
+        let command = format!(
+            "touch '{}'; until [ -e '{}' ]; do sleep 0.1; done",
+            busy.display(),
+            late.display()
+        );
+        match (self, of) {
+            (Self::Answer, _) => json!({
+                "text": "too late", "after": WORK, "touch": busy, "wait_file": late,
+            }),
+            (Self::Command, _) => step(of.shell(&command), json!({"after": WORK})),
+            (Self::Refusal, _) => {
+                json!({"error": 400, "after": WORK, "touch": busy, "wait_file": late})
+            }
+        }
+    }
+
+    /// Has a turn begin, and end like this; another node sees both.
+    pub(crate) async fn happens(self, seat: &Seat, node: &Node, folder: &Path) {
+        seat.types(WORK, || folder.join(BUSY).exists()).await;
+        is_seen(node, "answerer", "working").await;
+        let late = || std::fs::write(folder.join(LATE), "").unwrap();
+        if self == Self::Refusal {
+            late();
+            seat.terminal.shows("the script refuses this").await;
+        } else {
+            seat.terminal.press(&["Escape"]);
+        }
+        is_seen(node, "answerer", "listening").await;
+        late();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn claude_code_wakes_though_its_answer_was_interrupted() {
+    converse(Program::Codex, Program::Claude, Mishap::CutShort(Cut::Answer)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn claude_code_wakes_though_its_command_was_interrupted() {
+    converse(Program::Claude, Program::Claude, Mishap::CutShort(Cut::Command)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn claude_code_wakes_after_an_error_of_its_model() {
+    converse(Program::Claude, Program::Claude, Mishap::CutShort(Cut::Refusal)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn codex_wakes_though_its_answer_was_interrupted() {
+    converse(Program::Claude, Program::CodexOfServer, Mishap::CutShort(Cut::Answer)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn codex_wakes_though_its_command_was_interrupted() {
+    converse(Program::Claude, Program::CodexOfServer, Mishap::CutShort(Cut::Command)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn codex_wakes_after_an_error_of_its_model() {
+    converse(Program::Claude, Program::Codex, Mishap::CutShort(Cut::Refusal)).await;
+}

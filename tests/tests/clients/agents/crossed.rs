@@ -1,0 +1,94 @@
+//! Two conversations of Claude Code in one folder write to each other at the same time: each keeps
+//! its identity, its name and its place in what it reads.
+
+use nexus_tests::command;
+use nexus_tests::process::{Node, text};
+use nexus_tests::scripted::{Home, Model};
+use serde_json::{Value, json};
+
+use crate::agents::seat::{Program, Seat, reached, step};
+use crate::agents::{clients, is_seen};
+
+/// How many messages each of them sends.
+const MESSAGES: usize = 100;
+/// How many of them the model sends at once; it looks for news in between.
+const AT_ONCE: usize = 10;
+
+/// Returns the message of a conversation with that number.
+fn message(from: &str, number: usize) -> String {
+    format!("{from} {number:03}")
+}
+
+/// Sends all messages, and reads whenever nexus says that there is something.
+fn steps(own: &str, other: &str, folder: &std::path::Path) -> Value {
+    let of = Program::Claude;
+    let file = |name: &str| json!(folder.join(format!("{own}-{name}")));
+    let read = || of.tool("read", json!({"count": 50}));
+    let mut steps = vec![
+        of.tool("set_profile", json!({"name": own})),
+        step(json!({"text": "ready"}), json!({"touch": file("named")})),
+    ];
+    let numbers: Vec<usize> = (1..=MESSAGES).collect();
+    for numbers in numbers.chunks(AT_ONCE) {
+        let send =
+            |number: &usize| of.tool("send", json!({"to": other, "text": message(own, *number)}));
+        let calls: Vec<Value> = numbers.iter().map(send).collect();
+        // Only the first waits for the user's word: the others follow in the same turn.
+        let after = if numbers[0] == 1 { "write to the other one" } else { "" };
+        steps.extend([json!({"calls": calls, "after": after}), read()]);
+    }
+    let news = r"\[nexus\]|remaining[^0-9]+[1-9]";
+    let last = message(other, MESSAGES);
+    steps.push(step(read(), json!({"after": news, "until": last})));
+    steps.push(json!({"text": "that was all", "touch": file("done")}));
+    json!(steps)
+}
+
+/// Returns what the model was given to read: the sender's name, and the text.
+fn read(model: &Model) -> Vec<(String, String)> {
+    let mut requests = model.requests();
+    requests.retain(|request| request["tools"].as_array().is_some_and(|tools| !tools.is_empty()));
+    let mut found = Vec::new();
+    for pair in requests.windows(2) {
+        let tool = pair[0]["answer"]["tool"].as_str().unwrap_or_default();
+        if tool.ends_with("__read") {
+            let result = text(&pair[1]["result"]);
+            let read: Value = serde_json::from_str(&result).unwrap_or_else(|_| panic!("{result}"));
+            let messages = read["messages"].as_array().unwrap().iter();
+            found.extend(messages.map(|it| (text(&it["from"]["name"]), text(&it["text"]))));
+        }
+    }
+    found
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_in_one_folder_get_each_message_of_the_other_once_and_in_order() {
+    let Some(clients) = clients() else { return };
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let folder = folder.path();
+    let node = Node::found("desk").await;
+    let home = Home::new(folder, "home");
+    let mut seats = Vec::new();
+    for (own, other) in [("left", "right"), ("right", "left")] {
+        let model = Model::start(folder, own, &steps(own, other, folder)).await;
+        let command = Program::Claude.command(&clients, &home, &model);
+        if seats.is_empty() {
+            Program::Claude.connect(&node, &home).await;
+        }
+        let seat = Seat::start(Program::Claude, own, model, &command).await;
+        seat.says("hello").await;
+        reached(folder, &format!("{own}-named"), &[&seat]).await;
+        seats.push(seat);
+    }
+    let [left, right] = seats.as_slice() else { panic!("two were started") };
+    let ids =
+        [is_seen(&node, "left", "listening").await, is_seen(&node, "right", "listening").await];
+    assert_ne!(ids[0]["id"], ids[1]["id"]);
+    let line = "write to the other one";
+    tokio::join!(left.says(line), right.says(line));
+    for (seat, own, other) in [(left, "left", "right"), (right, "right", "left")] {
+        reached(folder, &format!("{own}-done"), &[seat]).await;
+        let sent = (1..=MESSAGES).map(|number| (other.to_owned(), message(other, number)));
+        assert_eq!(read(&seat.model), sent.collect::<Vec<_>>(), "{own}");
+    }
+}

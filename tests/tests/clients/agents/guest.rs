@@ -1,0 +1,70 @@
+//! A machine with single rights has the real programs work, and comes to no more through them.
+
+use nexus_tests::command;
+use nexus_tests::process::{Node, text, upgraded};
+use nexus_tests::scripted::{Home, Model};
+use nexus_tests::wait;
+use serde_json::{Value, json};
+
+use crate::agents::clients;
+use crate::agents::seat::{CLIENT, Program};
+use crate::agents::steered::{machine, permits};
+
+/// Has an agent on the desk do something, whose owner allows whatever it asks; returns the run.
+async fn run(desk: &Node, sofa: &Node, order: &Value) -> Value {
+    let begun = sofa.http().post("/api/coding/send", order).await.unwrap();
+    let path = format!("/api/coding/runs/{}", text(&begun["id"]));
+    wait::until("the end of a run", CLIENT, async || {
+        let asked = desk.http().get("/api/coding/approvals").await.unwrap();
+        if let Some(id) = asked["approvals"][0].get("id") {
+            let answer = json!({"id": id, "allow": true});
+            desk.http().post("/api/coding/approvals", &answer).await.ok();
+        }
+        let run = sofa.http().get(&path).await.unwrap()["run"].take();
+        if run["ended_at"].is_number() { Ok(run) } else { Err(run) }
+    })
+    .await
+}
+
+async fn works_for_a_guest(program: Program) {
+    let Some(clients) = clients() else { return };
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let (home, shop) = (Home::new(folder.path(), "desk"), folder.path().join("shop"));
+    std::fs::create_dir(&shop).unwrap();
+    let looks = program.tool("coding_agents", json!({"action": "sessions"}));
+    let steps = json!([
+        looks, {"text": "refused", "expect": "uses no others"},
+        looks, {"text": "listed", "expect": "session_id"},
+    ]);
+    permits(&home, &json!({"allow": ["mcp__plugin_nexus_n2n-nexus"]}));
+    let model = Model::start(folder.path(), "desk", &steps).await;
+    let mut desk = machine("desk", &clients, &home, &model);
+    desk.start(&[]).await;
+    let sofa = Node::join("sofa", &desk, &["--learner"]).await;
+    upgraded(&desk).await;
+    // This writes the settings into the home by which Codex asks the scripted model.
+    drop(program.command(&clients, &home, &model));
+    program.connect(&desk, &home).await;
+
+    let allow = ["agents", "allow", "sofa", "send", "--folder", shop.to_str().unwrap()];
+    let _ended = desk.nexus(&allow).await.good();
+    let mut order = json!({"agent": program.word(), "text": "look around", "device": "desk"});
+    let first = run(&desk, &sofa, &order).await;
+    assert_eq!((&first["status"], &first["output"]), (&json!("done"), &json!("refused")));
+    assert_eq!(first["workspace"], json!(shop.canonicalize().unwrap()));
+
+    let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.good();
+    order["session_id"] = first["session_id"].clone();
+    let second = run(&desk, &sofa, &order).await;
+    assert_eq!((&second["resumed"], &second["output"]), (&json!(true), &json!("listed")));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn claude_code_works_in_the_folder_of_a_guest_and_reads_no_other_agent_for_it() {
+    works_for_a_guest(Program::Claude).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn codex_works_in_the_folder_of_a_guest_and_reads_no_other_agent_for_it() {
+    works_for_a_guest(Program::CodexThatAsks).await;
+}

@@ -1,0 +1,213 @@
+//! A conversation moves to another machine in the middle of a task, or its machine loses power: it
+//! goes on there with its history, its inbox and its files, and nothing is done twice.
+
+use std::path::Path;
+use std::process::Command;
+
+use nexus_tests::call::Speaker;
+use nexus_tests::command;
+use nexus_tests::process::{LIMIT, Node, start_voters, text};
+use nexus_tests::scripted::{Home, Model};
+use nexus_tests::wait;
+use serde_json::{Value, json};
+
+use crate::agents::clients;
+use crate::agents::seat::{CLIENT, Program, Seat, step};
+use crate::agents::steered::{WORK, answered, machine, permits, says, session, works};
+
+/// How the conversation leaves its machine.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Way {
+    /// Somebody moves it while it works.
+    Moved,
+    /// The power goes; another machine has a copy.
+    Cut,
+}
+
+fn git(folder: &Path, arguments: &[&str]) {
+    let mut git = Command::new("git");
+    git.args(["-c", "user.name=a", "-c", "user.email=a@localhost"]).args(arguments);
+    let output = git.current_dir(folder).output().unwrap();
+    assert!(output.status.success(), "git {arguments:?}: {output:?}");
+}
+
+/// Writes a repository with a change that is not committed.
+fn write_project(home: &Home) {
+    let project = home.path().join("project");
+    std::fs::write(project.join("stars.txt"), "one\n").unwrap();
+    for arguments in [&["init", "-q", "-b", "main"][..], &["add", "-A"], &["commit", "-qm", "one"]]
+    {
+        git(&project, arguments);
+    }
+    std::fs::write(project.join("stars.txt"), "two\n").unwrap();
+}
+
+/// Returns what the model does at the desk, and on the sofa.
+fn scripts(program: Program, folder: &Path) -> (Value, Value) {
+    let here = json!([
+        program.tool("set_profile", json!({"name": "counter"})), {"text": "ready"},
+        step(program.shell("echo three >> stars.txt"), json!({"after": "add one"})),
+        says("", folder, "added"),
+        works(program, folder),
+        step(program.shell("touch returned"), json!({"after": "back again"})),
+        says("", folder, "back"),
+    ]);
+    let mail = json!({"after": "is done already", "wait_file": folder.join("mailed")});
+    let there = json!([
+        step(program.tool("read", json!({})), mail),
+        {"text": "I went on", "expect": "ping"},
+    ]);
+    (here, there)
+}
+
+/// Gives the session a message on a machine.
+async fn order(node: &Node, moved: &Value, words: &str) -> Value {
+    let order = json!({"agent": moved["agent"], "text": words, "session_id": moved["session_id"]});
+    node.http().post("/api/coding/send", &order).await.unwrap()
+}
+
+/// Waits until a run on a machine has said something, and has ended.
+async fn answers(node: &Node, words: &str) {
+    let run = wait::until(words, CLIENT, async || {
+        let mut view = node.http().get("/api/coding").await.unwrap_or_default();
+        if view["runs"][0]["ended_at"].is_number() { Ok(view["runs"][0].take()) } else { Err(view) }
+    });
+    let run = run.await;
+    assert_eq!((&run["output"], &run["resumed"]), (&json!(words), &json!(true)), "{run}");
+}
+
+/// Waits until the copy on a machine has these words.
+async fn copied(node: &Node, name: &str, words: &str) {
+    let file = node.data().join("coding/copies").join(name);
+    wait::until("a copy of the last turn", LIMIT, async || {
+        let copy = std::fs::read(&file).unwrap_or_default();
+        if String::from_utf8_lossy(&copy).contains(words) { Ok(()) } else { Err(copy.len()) }
+    })
+    .await;
+}
+
+/// Returns whether a process names a file in its command line.
+fn is_running(file: &Path) -> bool {
+    let processes = std::fs::read_dir("/proc").unwrap().flatten();
+    let mut lines =
+        processes.filter_map(|it| std::fs::read_to_string(it.path().join("cmdline")).ok());
+    lines.any(|line| line.contains(file.to_str().unwrap()))
+}
+
+/// Checks that each machine has used what its model was asked, though both files have more.
+async fn is_counted_once(node: &Node, models: [(&str, &Model); 2]) {
+    let used = node.nexus(&["usage", "--by", "machine", "--json"]).await.json();
+    for (place, (machine, model)) in models.into_iter().enumerate() {
+        let row = &used["rows"][place];
+        assert_eq!(row["name"], machine, "{used}");
+        assert_eq!(row["usage"]["input_tokens"], answered(model), "{used}");
+        assert!(row["duration_ms"].as_u64() > Some(0), "{used}");
+    }
+    let whole = node.nexus(&["usage", "--json"]).await.json();
+    assert_eq!(whole["rows"][0]["usage"], used["total"]["usage"], "{whole}");
+}
+
+/// Waits until the desk's session has the tokens of all responses, if the test checks them later.
+/// Codex may start a command before it has recorded the tokens of that response.
+async fn recorded(desk: &Node, model: &Model, way: Way) {
+    if way == Way::Cut {
+        return;
+    }
+    wait::until("the tokens of the last response", LIMIT, async || {
+        let used = desk.nexus(&["usage", "--on", "desk", "--json"]).await.json();
+        if used["total"]["usage"]["input_tokens"] == answered(model) { Ok(()) } else { Err(used) }
+    })
+    .await;
+}
+
+async fn goes_on(program: Program, way: Way) {
+    let Some(clients) = clients() else { return };
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let folder = folder.path();
+    let (here, there) = (Home::new(folder, "desk"), Home::new(folder, "sofa"));
+    write_project(&here);
+    let steps = scripts(program, folder);
+    let model = Model::start(folder, "desk", &steps.0).await;
+    let model_there = Model::start(folder, "sofa", &steps.1).await;
+    let desk = machine("desk", &clients, &here, &model);
+    let sofa = machine("sofa", &clients, &there, &model_there);
+    let [mut desk, sofa, third] = start_voters([desk, sofa, Node::new("third")]).await;
+    for (node, other) in [(&desk, "sofa"), (&sofa, "desk")] {
+        let _ended = node.nexus(&["agents", "allow", other, "steer"]).await.good();
+    }
+    // What its user on the sofa has set up, without a session yet.
+    let _command = program.command(&clients, &there, &model_there);
+    program.connect(&sofa, &there).await;
+    permits(&there, &json!({"allow": ["mcp__plugin_nexus_n2n-nexus"]}));
+    let seat = Seat::sit(&clients, program, "desk", (&here, model), &desk).await;
+    seat.terminal.shows("ready").await;
+    let id = text(&session(&sofa, "desk", false).await["id"]);
+    if way == Way::Cut {
+        let _ended = desk.nexus(&["move", "counter", "--keep-copy", "on", "sofa"]).await.good();
+    }
+    seat.types("add one", || folder.join("added").exists()).await;
+    session(&sofa, "desk", false).await;
+    if way == Way::Cut {
+        copied(&sofa, &format!("{}-{id}", program.word()), "done: added").await;
+    }
+    seat.types(WORK, || folder.join("busy").exists()).await;
+    recorded(&desk, &seat.model, way).await;
+    let (writer, ping) =
+        (Speaker::Codex("writer".to_owned()), json!({"to": "counter", "text": "ping"}));
+    if way == Way::Cut {
+        desk.kill();
+    }
+    let moved = sofa.nexus(&["move", "counter", "--to", "sofa", "--json"]).await.good().json();
+    third.http().call_as(&writer, "send", ping, None).await.unwrap();
+    std::fs::write(folder.join("mailed"), "").unwrap();
+    assert_eq!(moved["as_of"].is_string(), way == Way::Cut, "{moved}");
+    if way == Way::Cut {
+        // Its file still names the folder at the desk.
+        assert_eq!(session(&sofa, "sofa", false).await["workspace"], moved["workspace"]);
+        order(&sofa, &moved, "look at what is done already").await;
+    }
+    answers(&sofa, "I went on").await;
+    let stars = std::fs::read_to_string(there.path().join("project/stars.txt"));
+    assert_eq!(stars.unwrap(), "two\nthree\n");
+    // The model was shown what was said at the desk, where nothing has happened since.
+    let input = json!(model_there.requests()).to_string();
+    assert!(input.contains("done: added") && (input.contains(WORK) || way == Way::Cut), "{input}");
+    if way == Way::Moved {
+        assert!(!is_running(&folder.join("late")), "the command goes on at the desk");
+        let told = || seat.terminal.screen().matches("has moved to sofa").count();
+        let before = told();
+        seat.types("are you there", || told() > before).await;
+    }
+    let went_on = |request: &Value| request["answer"]["text"] == "waiting";
+    assert!(way == Way::Cut || !seat.model.requests().iter().any(went_on), "{seat}");
+    std::fs::write(folder.join("late"), "").unwrap();
+    if way == Way::Moved {
+        // It comes back, though its old terminal is still open.
+        let _ended = desk.nexus(&["move", &id, "--to", "desk"]).await.good();
+        order(&desk, &moved, "back again").await;
+        answers(&desk, "done: back").await;
+        assert!(json!(seat.model.requests()).to_string().contains("I went on"));
+        assert!(here.path().join("project/returned").exists());
+        is_counted_once(&sofa, [("desk", &seat.model), ("sofa", &model_there)]).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn claude_code_goes_on_on_another_machine_in_the_middle_of_a_task() {
+    goes_on(Program::Claude, Way::Moved).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn codex_goes_on_on_another_machine_in_the_middle_of_a_task() {
+    goes_on(Program::CodexOfServer, Way::Moved).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn claude_code_goes_on_from_a_copy_when_the_power_is_cut() {
+    goes_on(Program::Claude, Way::Cut).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn codex_goes_on_from_a_copy_when_the_power_is_cut() {
+    goes_on(Program::CodexOfServer, Way::Cut).await;
+}

@@ -1,0 +1,89 @@
+//! A conversation that is closed gets a message, and is resumed a day later: the message is offered
+//! then, and read once.
+//!
+//! The day passes on the clocks of the node alone, as on a machine that sleeps that long.
+
+use std::path::Path;
+
+use nexus_tests::process::{Node, Setup, text};
+use nexus_tests::scripted::Home;
+use nexus_tests::{command, skip};
+use serde_json::{Value, json};
+
+use crate::agents::seat::{Program, Seat, reached, step};
+use crate::agents::{answers, clients, is_seen};
+
+const DAY_MILLIS: u64 = 24 * 60 * 60 * 1_000;
+
+/// The one that writes. Who is away has no name, so the first attempt is refused, and says what
+/// would be right.
+fn asks(of: Program, folder: &Path) -> Value {
+    let file = |name: &str| json!(folder.join(name));
+    let id = "(claude|codex):[0-9a-f-]{36}";
+    json!([
+        {"text": "ready"},
+        step(
+            of.tool("send", json!({"to": "answerer", "text": "ping"})),
+            json!({"after": "ask the other one"})
+        ),
+        step(
+            of.tool("send", json!({"text": "ping"})),
+            json!({"expect": "can be reached by id", "take": {"to": id}})
+        ),
+        step(json!({"text": "it is sent"}), json!({"expect": "messageId", "touch": file("sent")})),
+        step(of.tool("read", json!({})), json!({"after": "pong"})),
+        step(json!({"text": "thanks"}), json!({"expect": "pong", "touch": file("thanks")})),
+    ])
+}
+
+async fn is_resumed(answerer: Program) {
+    let Some(clients) = clients() else { return };
+    let binary = match command::conformance_binary() {
+        Ok(binary) => Some(binary),
+        Err(why) => {
+            skip("a day passes", why);
+            return;
+        }
+    };
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let folder = folder.path();
+    let mut node = Node::with("laptop", Setup { binary, ..Setup::default() });
+    node.start(&[]).await;
+
+    let answering = ("answering", answers(answerer, folder));
+    let answering = Seat::take(&clients, answerer, answering, &node, folder).await;
+    let asking = ("asking", asks(Program::Claude, folder));
+    let asking = Seat::take(&clients, Program::Claude, asking, &node, folder).await;
+    reached(folder, "named", &[&asking, &answering]).await;
+    let id = text(&is_seen(&node, "answerer", "listening").await["id"]);
+    let model = answering.closes();
+    is_seen(&node, "answerer", "offline").await;
+    asking.says("ask the other one").await;
+    reached(folder, "sent", &[&asking]).await;
+
+    std::fs::write(node.data().join("clock-ahead"), DAY_MILLIS.to_string()).unwrap();
+    let home = Home::new(folder, "answering");
+    let mut resume = answerer.command(&clients, &home, &model);
+    let (_, session) = id.split_once(':').unwrap();
+    resume.args([if answerer == Program::Claude { "--resume" } else { "resume" }, session]);
+    let answering = Seat::start(answerer, "answering", model, &resume).await;
+    // The hooks of Codex say nothing before its user does.
+    if answerer == Program::Codex {
+        answering.says("good morning").await;
+    }
+    reached(folder, "thanks", &[&asking, &answering]).await;
+    let (ping, pong) = (answering.has_read_once("ping"), asking.has_read_once("pong"));
+    // A day lies between them.
+    let day = |message: &Value| text(&message["createdAt"])[..10].to_owned();
+    assert!(day(&ping) < day(&pong), "{ping} {pong}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn claude_code_reads_a_message_when_it_is_resumed_a_day_later() {
+    is_resumed(Program::Claude).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn codex_reads_a_message_when_it_is_resumed_a_day_later() {
+    is_resumed(Program::Codex).await;
+}

@@ -1,0 +1,14 @@
+//! nexus with its clients: Claude Code, Codex, the MCP SDKs, hooks and a browser.
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+
+mod agents;
+mod conformance;
+mod hook_program;
+mod hooks;
+mod install;
+mod mcp_stdio;
+mod model_output;
+mod people;
+mod sdks;
+mod tools;
+mod web_ui;

@@ -1,0 +1,74 @@
+//! The benchmarks run, fill what they say they fill, and leave nothing behind. What they measure
+//! depends on the machine and is judged by nobody here.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use nexus_tests::command::{Running, binary, scratch};
+use serde_json::Value;
+
+/// How long one may take on a busy machine, in a build that is not optimised.
+const LIMIT: Duration = Duration::from_secs(300);
+
+/// Runs `nexus bench` in a folder of its own; returns its report.
+async fn bench(line: &str) -> Value {
+    let folder = tempfile::tempdir_in(scratch()).unwrap();
+    let mut command = Command::new(binary());
+    command.args(["bench"]).args(line.split(' ')).args(["--json", "--folder"]).arg(folder.path());
+    let report = Running::start(command).end(LIMIT).await.good().json();
+    assert_eq!(left(folder.path()), Vec::<String>::new(), "is left of bench {line}");
+    report
+}
+
+fn left(folder: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(folder).unwrap();
+    entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
+}
+
+#[tokio::test]
+async fn scale_asks_both_nodes_for_as_much() {
+    let report = bench("scale --messages 1000 --rounds 1 --calls 1 --idle 0").await;
+    let calls = report["calls"].as_array().unwrap();
+    assert!(calls.len() > 25, "{report}");
+    for call in calls {
+        let side = |side: &str, field: &str| call[side][field].as_u64().unwrap();
+        assert!(side("full", "p50_micros") > 0 && side("near_empty", "p50_micros") > 0, "{call}");
+        let (near, full) = (side("near_empty", "bytes"), side("full", "bytes"));
+        // The topology of all projects and the mix of events are as much as there is, and so are
+        // pages, which count what they show.
+        let name = call["name"].as_str().unwrap();
+        let is_all = ["get_global_topology of all", "list_events 500"].contains(&name);
+        if !is_all && !name.starts_with("page ") {
+            assert!(near.abs_diff(full) * 20 <= near, "rows of {name}: {near} and {full} bytes");
+        }
+    }
+    let memory = &report["memory"];
+    assert!(memory["filled"].as_u64().unwrap() > 1_000_000, "{memory}");
+}
+
+#[tokio::test]
+async fn hooks_wakes_and_idle_conversations_are_measured() {
+    let report = bench("wake --rounds 20 --idle 1").await;
+    for name in ["empty", "hook", "empty_busy", "hook_busy", "wake"] {
+        assert!(report[name]["p50_micros"].as_u64() > Some(100), "{name}: {report}");
+    }
+    assert!(report["writes"].as_f64() > Some(1.0), "{report}");
+    assert_eq!(report["idle"]["conversations"], 50, "{report}");
+    assert_eq!(report["idle"]["told"], 0, "{report}");
+}
+
+#[tokio::test]
+async fn a_file_goes_and_comes_beside_a_chat_on_three_nodes() {
+    let report = bench("file --mib 2 --seconds 1 --three").await;
+    let stretches = report["stretches"].as_array().unwrap();
+    let names: Vec<_> = stretches.iter().map(|one| one["name"].as_str().unwrap()).collect();
+    assert_eq!(names, ["quiet", "PUT", "GET x 4"]);
+    for stretch in stretches {
+        // So short a file may be fetched before the first message is through.
+        let talked = stretch["messages"].as_u64().unwrap() > 0;
+        assert!(talked || stretch["name"] == "GET x 4", "{stretch}");
+        let resident = stretch["resident_most"].as_array().unwrap();
+        assert!(resident.len() == 3 && resident.iter().all(|one| one.as_u64() > Some(1_000_000)));
+    }
+}

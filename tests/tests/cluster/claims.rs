@@ -1,0 +1,202 @@
+//! Many claim one task at once, on three nodes whose cables are pulled meanwhile: one wins, and
+//! everybody else is told who.
+//!
+//! 40 rounds, or as many as `NEXUS_TEST_CLAIMS` says; `NEXUS_TEST_SEED` repeats a run's choices.
+
+use std::time::Duration;
+
+use nexus_tests::cables::Cables;
+use nexus_tests::call::Speaker;
+use nexus_tests::choices::{Choices, number};
+use nexus_tests::process::{LIMIT, Node, agree, text};
+use nexus_tests::wait;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+const ROUNDS: u64 = 40;
+/// Who claims at each node.
+const CALLERS: usize = 2;
+/// Calls of one conversation: the log keeps at most 1,000 of its request ids in a day.
+const CALLS: u64 = 400;
+/// Rounds from one cut to the next, at most.
+const ROUNDS_BETWEEN: u64 = 40;
+/// A cut comes this long after the claims were sent, at most: most claims end within it.
+const BEGINS_MILLIS: u64 = 40;
+/// How long a cut lasts, at most: longer than an election takes.
+const LASTS_MILLIS: u64 = 2_500;
+
+/// What happens to the network in one round.
+#[derive(Debug, Clone, Copy)]
+enum Cut {
+    /// A node alone.
+    Alone(usize),
+    /// Two nodes, which both reach the third.
+    Between(usize, usize),
+}
+
+impl Cut {
+    fn chosen(choices: &mut Choices) -> Self {
+        let at = usize::try_from(choices.below(3)).unwrap();
+        if choices.below(3) == 0 { Cut::Between(at, (at + 1) % 3) } else { Cut::Alone(at) }
+    }
+
+    fn make(self, cables: &Cables) {
+        match self {
+            Cut::Alone(at) => cables.cut(at),
+            Cut::Between(one, other) => cables.part(one, other),
+        }
+    }
+}
+
+/// Someone who claims, at its own node.
+struct Claimer {
+    node: usize,
+    speaker: Speaker,
+    name: String,
+}
+
+/// Calls under one request id until it is answered or refused for good; returns the result, or the
+/// text of the refusal.
+async fn to_the_end(
+    node: &Node,
+    by: &Speaker,
+    (tool, args): (&str, &Value),
+    request: &str,
+) -> Result<Value, String> {
+    wait::until("the end of a call", 2 * LIMIT, async || {
+        match node.http().call_as(by, tool, args.clone(), Some(request)).await {
+            Ok(result) => Ok(Ok(result)),
+            Err(failed) if failed.may_pass() => Err(failed),
+            Err(failed) => Ok(Err(failed.to_string())),
+        }
+    })
+    .await
+}
+
+/// Makes callers whose request ids are all unused, and lets the cluster know them.
+async fn claimers(nodes: &[Node; 3], generation: u64) -> Vec<Claimer> {
+    let mut all = Vec::new();
+    for at in 0..nodes.len() * CALLERS {
+        let (node, name) = (at % nodes.len(), format!("worker-{at}-{generation}"));
+        let speaker = Speaker::Codex(name.clone());
+        let args = json!({"name": name});
+        let named = to_the_end(&nodes[node], &speaker, ("set_profile", &args), &name).await;
+        assert_eq!(named.unwrap()["profile"]["name"], name.as_str());
+        all.push(Claimer { node, speaker, name });
+    }
+    all
+}
+
+/// One round: a task, and all that claim it; returns who won, as a place in the list.
+async fn round(
+    nodes: &[Node; 3],
+    cables: &Cables,
+    claimers: &[Claimer],
+    number: u64,
+    cut: Option<(Cut, Duration, Duration)>,
+) -> usize {
+    let maker = &claimers[usize::try_from(number).unwrap() % claimers.len()];
+    let (make, request) = (json!({}), format!("make-{number}"));
+    let make = ("create_task", &make);
+    let made = to_the_end(&nodes[maker.node], &maker.speaker, make, &request).await;
+    let task = text(&made.unwrap()["task_id"]);
+    let args = json!({"taskId": task, "status": "running", "expected_status": "pending"});
+    let request = format!("claim-{number}");
+    let network = async {
+        if let Some((cut, after, length)) = cut {
+            tokio::time::sleep(after).await;
+            cut.make(cables);
+            tokio::time::sleep(length).await;
+            cables.mend();
+        }
+    };
+    let claim = |at: usize| {
+        let Claimer { node, speaker, .. } = &claimers[at];
+        to_the_end(&nodes[*node], speaker, ("update_task", &args), &request)
+    };
+    let (a, b, c, d, e, f, ()) =
+        tokio::join!(claim(0), claim(1), claim(2), claim(3), claim(4), claim(5), network);
+    let ends = [a, b, c, d, e, f];
+    let winners: Vec<usize> = (0..ends.len()).filter(|at| ends[*at].is_ok()).collect();
+    let [winner] = winners.as_slice() else { panic!("round {number}, {cut:?}: {ends:#?}") };
+    let Claimer { speaker, name, .. } = &claimers[*winner];
+    let told = format!("task {task}: is running, set by {name} ({}), updated_at ", speaker.id());
+    for end in &ends {
+        match end {
+            Ok(task) => assert_eq!(task["updated_by"], speaker.id(), "round {number}: {task}"),
+            Err(said) => {
+                assert!(said.starts_with("409 "), "round {number}, {cut:?}: {said}");
+                assert!(said.contains(&told), "round {number}, {cut:?}: no {told:?} in {said}");
+            }
+        }
+    }
+    *winner
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_claim_wins_whatever_the_network_does() {
+    let rounds = number("NEXUS_TEST_CLAIMS").unwrap_or(ROUNDS);
+    let (mut choices, seed) = Choices::seeded();
+    eprintln!(
+        "to repeat: NEXUS_TEST_SEED={seed} NEXUS_TEST_CLAIMS={rounds} cargo test -p nexus-tests \
+         --test cluster claims"
+    );
+    let cables = Cables::new(3);
+    let mut nodes: [Node; 3] =
+        std::array::from_fn(|at| Node::with(["one", "two", "three"][at], cables.setup(at)));
+    nodes[0].start(&[]).await;
+    let [first, others @ ..] = &mut nodes;
+    for node in others {
+        node.join_at(first, &["--voter"]).await;
+    }
+    wait::until("three voters", LIMIT, async || {
+        let status = nodes[1].status().await;
+        let members = status["members"].as_array().into_iter().flatten();
+        let voters = members.filter(|member| member["role"] == "voter").count();
+        if voters == 3 { Ok(()) } else { Err(format!("{status:#}")) }
+    })
+    .await;
+    // A cable that is pulled is pulled: else all that follows shows nothing.
+    let is_ready = async || nodes[2].http().get("/ready").await;
+    cables.cut(2);
+    wait::until("a node that is cut off", LIMIT, async || {
+        let ready = is_ready().await;
+        if ready.is_err() { Ok(()) } else { Err(format!("{ready:?}")) }
+    })
+    .await;
+    cables.mend();
+    wait::until("a node that is back", LIMIT, is_ready).await;
+    let since = Instant::now();
+    let (mut cuts, mut next_cut, mut longest) = (0_u64, 0_u64, Duration::ZERO);
+    let mut won = [0_u64; 3];
+    let mut all = Vec::new();
+    for number in 0..rounds {
+        if number % CALLS == 0 {
+            all = claimers(&nodes, number / CALLS).await;
+        }
+        let cut = (number >= next_cut).then(|| {
+            next_cut = number + 1 + choices.below(ROUNDS_BETWEEN.min(rounds / 4 + 1));
+            let after = Duration::from_millis(choices.below(BEGINS_MILLIS));
+            let length = Duration::from_millis(100 + choices.below(LASTS_MILLIS));
+            (Cut::chosen(&mut choices), after, length)
+        });
+        cuts += u64::from(cut.is_some());
+        let begun = Instant::now();
+        let winner = round(&nodes, &cables, &all, number, cut).await;
+        longest = longest.max(begun.elapsed());
+        won[all[winner].node] += 1;
+        if (number + 1) % 500 == 0 {
+            let took = since.elapsed().as_secs_f32();
+            eprintln!("{} rounds, {cuts} cuts in {took:.0} s", number + 1);
+        }
+    }
+    // What every node holds of each task is the same, and so is who has it.
+    agree(&[&nodes[0], &nodes[1], &nodes[2]], LIMIT).await;
+    eprintln!(
+        "{rounds} rounds of {} claims, {cuts} of them under a cut, in {:.1} s, the longest {:.1} \
+         s: each won by one, by node {won:?}",
+        all.len(),
+        since.elapsed().as_secs_f32(),
+        longest.as_secs_f32(),
+    );
+}

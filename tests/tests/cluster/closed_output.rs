@@ -1,0 +1,164 @@
+//! Nobody reads what nexus says: its log and its output end in a pipe that is closed, or full, or
+//! its terminal is gone.
+
+use std::io::{BufRead as _, BufReader, PipeReader, PipeWriter, Read as _, Write as _};
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::time::Duration;
+
+use nexus_tests::process::{LIMIT, Node};
+use nexus_tests::wait;
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+
+/// What a pipe holds before its writer has to wait.
+const PIPE_BYTES: usize = 64 * 1024;
+/// How long an end may take that waits for nobody: running calls and handing over take a moment.
+const SOON: Duration = Duration::from_secs(10);
+
+/// A process that is killed with its test.
+struct Started(Child);
+
+impl Started {
+    fn new(command: &mut Command) -> Self {
+        Self(command.spawn().unwrap())
+    }
+
+    async fn ended(&mut self, limit: Duration) -> ExitStatus {
+        wait::until("the end of the process", limit, async || {
+            self.0.try_wait().unwrap().ok_or("it runs")
+        })
+        .await
+    }
+}
+
+impl Drop for Started {
+    fn drop(&mut self) {
+        self.0.kill().ok();
+        self.0.wait().ok();
+    }
+}
+
+/// Returns a pipe that takes nothing more until somebody reads.
+fn full_pipe() -> (PipeReader, PipeWriter) {
+    let (reader, mut writer) = std::io::pipe().unwrap();
+    writer.write_all(&[b'\n'; PIPE_BYTES]).unwrap();
+    (reader, writer)
+}
+
+/// Returns how to start a node whose output and log go into one pipe, as after `2>&1 |`.
+fn up(node: &Node, writer: PipeWriter) -> Command {
+    let mut up = node.command(&["up", "--http", "127.0.0.1:0", "--cluster", "127.0.0.1:0"]);
+    up.arg("--no-mdns").env("NEXUS_LOG", "debug").stdin(Stdio::null());
+    up.stdout(writer.try_clone().unwrap()).stderr(writer);
+    up
+}
+
+/// Waits until the node answers, and lets it do something that it logs.
+async fn works(node: &Node) {
+    wait::until("an answer of the node", LIMIT, async || {
+        let said = node.nexus(&["call", "send_message", r#"{"message": "x"}"#]).await;
+        if said.code() == 0 { Ok(()) } else { Err(said.to_string()) }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_outlives_the_reader_of_its_first_line() {
+    let node = Node::new("piped");
+    let (reader, writer) = std::io::pipe().unwrap();
+    let mut started = Started::new(&mut up(&node, writer));
+    let mut line = String::new();
+    BufReader::new(reader).read_line(&mut line).unwrap();
+    assert!(!line.is_empty());
+    for _ in 0..3 {
+        works(&node).await;
+    }
+    let down = node.nexus(&["down"]).await.good();
+    assert!(down.stdout.contains("has stopped"), "{down}");
+    assert!(started.ended(SOON).await.success());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_works_and_ends_while_its_terminal_stands_still() {
+    let node = Node::new("still");
+    let (reader, writer) = full_pipe();
+    let mut started = Started::new(&mut up(&node, writer));
+    works(&node).await;
+    let _stopped = node.nexus(&["down"]).await.good();
+    assert!(started.ended(SOON).await.success());
+    drop(reader);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn whoever_reads_again_gets_every_line_to_the_last() {
+    let node = Node::new("again");
+    let (mut reader, writer) = full_pipe();
+    let mut started = Started::new(&mut up(&node, writer));
+    works(&node).await;
+    let reads = std::thread::spawn(move || {
+        let mut said = String::new();
+        reader.read_to_string(&mut said).unwrap();
+        said
+    });
+    let _stopped = node.nexus(&["down"]).await.good();
+    assert!(started.ended(SOON).await.success());
+    let said = reads.join().unwrap();
+    assert!(said.contains("\nnexus ready http="), "{said}");
+    assert!(said.trim_end().ends_with("stopped"), "{said}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_ends_with_its_terminal_unless_it_is_told_to_stay() {
+    let node = Node::new("hangup");
+    let (_reader, writer) = full_pipe();
+    let plain = up(&node, writer.try_clone().unwrap());
+    // As `nohup` does.
+    let mut staying = Command::new("sh");
+    staying.args(["-c", "trap '' HUP; exec \"$0\" \"$@\""]).arg(plain.get_program());
+    staying.args(plain.get_args()).env("NEXUS_ROOT", node.data()).stdin(Stdio::null());
+    staying.stdout(writer.try_clone().unwrap()).stderr(writer);
+    for (mut command, stays) in [(plain, false), (staying, true)] {
+        let mut started = Started::new(&mut command);
+        works(&node).await;
+        kill_process(Pid::from_child(&started.0), Signal::HUP).unwrap();
+        if stays {
+            works(&node).await;
+            let _stopped = node.nexus(&["down"]).await.good();
+        }
+        // In order: with an exit code, and not by the signal.
+        assert!(started.ended(SOON).await.success());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_mcp_server_answers_a_client_that_reads_no_log() {
+    let node = Node::found("quiet").await;
+    let (_reader, writer) = full_pipe();
+    let mut command = node.command(&["mcp"]);
+    command.env("NEXUS_LOG", "trace").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(writer);
+    let mut mcp = Started::new(&mut command);
+    let mut input = mcp.0.stdin.take().unwrap();
+    let output = mcp.0.stdout.take().unwrap();
+    let meta = json!({
+        "io.modelcontextprotocol/protocolVersion": "2026-07-28",
+        "io.modelcontextprotocol/clientInfo": {"name": "raw", "version": "1"},
+        "io.modelcontextprotocol/clientCapabilities": {},
+    });
+    let answers = std::thread::spawn(move || {
+        let mut lines = BufReader::new(output).lines();
+        for id in 0..50 {
+            let arguments = json!({"message": "x"});
+            let params = json!({"name": "send_message", "arguments": arguments, "_meta": meta});
+            let call = json!({
+                "jsonrpc": "2.0", "id": id, "method": "tools/call", "params": params,
+            });
+            writeln!(input, "{call}").unwrap();
+            let answer: Value = serde_json::from_str(&lines.next().unwrap().unwrap()).unwrap();
+            assert_eq!(answer["result"]["isError"], false, "{answer}");
+        }
+    });
+    wait::until("all answers", LIMIT, async || answers.is_finished().then_some(()).ok_or("")).await;
+    answers.join().unwrap();
+    // Its input is closed.
+    assert!(mcp.ended(SOON).await.success());
+}

@@ -1,0 +1,23 @@
+//! Nodes as processes: starts, crashes, sleep, networks, upgrades and packages.
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+
+mod benchmarks;
+mod claims;
+mod closed_output;
+mod exit_codes;
+mod kills;
+mod lan;
+mod membership;
+mod mixed_versions;
+mod multicast;
+mod outbox;
+mod packages;
+mod port_takeover;
+mod presence;
+mod recovery;
+mod roaming;
+mod service;
+mod sleep;
+mod unusual_networks;
+mod upgrade;
+mod working_day;

@@ -1,0 +1,209 @@
+//! Messages while no majority answers: they wait on the machine where they were written, say so,
+//! and arrive once when the others are back.
+
+use nexus_tests::call::{Failed, Speaker};
+use nexus_tests::process::{LIMIT, Node, Setup, text, three_voters};
+use nexus_tests::{command, skip, wait};
+use serde_json::{Value, json};
+
+fn codex(name: &str) -> Speaker {
+    Speaker::Codex(name.to_owned())
+}
+
+async fn call(node: &Node, by: &Speaker, tool: &str, args: Value, id: Option<&str>) -> Value {
+    let answer = node.http().call_as(by, tool, args.clone(), id).await;
+    answer.unwrap_or_else(|failed| panic!("{tool} {args} on {}: {failed}", node.name()))
+}
+
+async fn settle(node: &Node, by: &Speaker, name: &str) {
+    call(node, by, "set_profile", json!({"name": name}), None).await;
+}
+
+/// Returns what became of a message, as its sender sees it on a node.
+async fn receipt(node: &Node, sender: &Speaker, message: &str) -> Value {
+    call(node, sender, "receipts", json!({"messageId": message}), None).await["receipts"][0].clone()
+}
+
+/// Reads until that many messages have come, and returns their texts in order.
+async fn read(node: &Node, by: &Speaker, count: usize) -> Vec<String> {
+    let mut seen = Vec::new();
+    wait::until("the messages", LIMIT, async || {
+        let read = call(node, by, "read", json!({}), None).await;
+        if read.get("stale").is_none() {
+            seen.extend(read["messages"].as_array().unwrap().iter().map(|one| text(&one["text"])));
+        }
+        if seen.len() >= count { Ok(()) } else { Err(format!("{seen:?}")) }
+    })
+    .await;
+    seen
+}
+
+async fn warnings(node: &Node) -> String {
+    node.status().await["warnings"].to_string()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_a_majority_messages_wait_and_then_arrive_once_and_in_order() {
+    let [mut one, mut two, mut three] = three_voters(["one", "two", "three"]).await;
+    let (a, b) = (codex("a"), codex("b"));
+    settle(&one, &a, "a").await;
+    settle(&two, &b, "b").await;
+    call(&two, &b, "send", json!({"to": "a", "text": "question"}), None).await;
+    let question = text(&call(&one, &a, "read", json!({}), None).await["messages"][0]["messageId"]);
+    two.kill();
+    three.kill();
+
+    let sent = call(&one, &a, "send", json!({"to": "b", "text": "first"}), Some("r-1")).await;
+    assert_eq!((&sent["state"], &sent["to"]["id"]), (&json!("queued-local"), &json!(b.id())));
+    let first = text(&sent["messageId"]);
+    let again = call(&one, &a, "send", json!({"to": "b", "text": "first"}), Some("r-1")).await;
+    assert_eq!(text(&again["messageId"]), first, "the same call is the same message");
+    let other = one.http().call_as(&a, "send", json!({"to": "b", "text": "other"}), Some("r-1"));
+    assert_eq!(other.await.unwrap_err().code(), "conflict", "and another one is none");
+    let answer = json!({"messageId": question, "text": "second"});
+    let sent = call(&one, &a, "reply", answer, None).await;
+    assert_eq!((&sent["state"], &sent["to"]["name"]), (&json!("queued-local"), &json!("b")));
+    let posted = call(&one, &a, "send_message", json!({"message": "to all"}), None).await;
+    assert_eq!((&posted["ok"], &posted["state"]), (&json!(true), &json!("queued-local")));
+    assert!(posted.get("messageId").is_none(), "{posted}");
+    assert_eq!(receipt(&one, &a, &first).await["state"], "queued-local");
+    assert!(warnings(&one).await.contains("3 messages wait on this machine"));
+
+    // Nothing of it is lost with the process.
+    one.kill();
+    one.start(&[]).await;
+    assert_eq!(one.status().await["queued"], 3);
+    two.start(&[]).await;
+    assert_eq!(read(&two, &b, 2).await, ["first", "second"]);
+    wait::until("an empty outbox", LIMIT, async || {
+        let status = one.status().await;
+        if status["queued"] == 0 { Ok(()) } else { Err(status) }
+    })
+    .await;
+    let receipt = receipt(&one, &a, &first).await;
+    assert_ne!(text(&receipt["messageId"]), first, "it has got its place in the log");
+    assert!(["taken", "seen"].contains(&text(&receipt["state"]).as_str()), "{receipt}");
+    let chat = call(&two, &b, "read_messages", json!({"latest": true}), None).await;
+    assert_eq!((&chat["count"], &chat["messages"][0]["text"]), (&json!(1), &json!("to all")));
+    let again = call(&one, &a, "send", json!({"to": "b", "text": "first"}), Some("r-1")).await;
+    assert_eq!(again["messageId"], receipt["messageId"], "and a late repetition finds it");
+    let nothing = call(&two, &b, "read", json!({}), None).await;
+    assert_eq!(nothing["messages"], json!([]), "none came twice");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lid_that_closes_without_a_word_costs_no_message() {
+    let one = Node::found("one").await;
+    let two = Node::join("two", &one, &["--voter"]).await;
+    let (a, b) = (codex("a"), codex("b"));
+    settle(&one, &a, "a").await;
+    settle(&two, &b, "b").await;
+    let voter = if text(&one.status().await["leader"]) == "one" { &one } else { &two };
+    let (there, sender, reader) =
+        if voter.name() == "one" { (&two, &b, &a) } else { (&one, &a, &b) };
+    voter.freeze();
+    for number in 0..3 {
+        let note = json!({"to": reader.id(), "text": number.to_string()});
+        let id = format!("r-{number}");
+        let sent = call(there, sender, "send", note, Some(&id)).await;
+        assert_eq!(sent["state"], "queued-local", "{sent}");
+    }
+    voter.thaw();
+    assert_eq!(read(voter, reader, 3).await, ["0", "1", "2"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_cannot_wait_is_refused_as_before() {
+    let mut one = Node::found("one").await;
+    let mut two = Node::join("two", &one, &["--voter"]).await;
+    let a = codex("a");
+    settle(&two, &a, "a").await;
+    one.kill();
+    for (tool, args) in [
+        ("send", json!({"to": "nobody", "text": "x"})),
+        ("reply", json!({"messageId": "dm-000000000999", "text": "x"})),
+        ("send_message", json!({"message": "x", "meetingId": "m-unknown"})),
+        ("set_profile", json!({"name": "other"})),
+    ] {
+        let refused = two.http().call_as(&a, tool, args, None).await;
+        let code = refused.as_ref().err().map(|failed| failed.code().to_owned());
+        let code = code.unwrap_or_default();
+        assert!(["no_quorum", "unknown_outcome"].contains(&code.as_str()), "{tool}: {refused:?}");
+    }
+    two.kill();
+    std::fs::write(two.data().join("settings.json"), r#"{"outbox": false}"#).unwrap();
+    two.start(&[]).await;
+    let refused = two.http().call_as(&a, "send_message", json!({"message": "x"}), None).await;
+    assert!(matches!(&refused, Err(Failed::Refused { .. })), "{refused:?}");
+    one.start(&[]).await;
+}
+
+/// A script writes more in a day than the log keeps request ids for.
+#[tokio::test(flavor = "multi_thread")]
+async fn who_has_no_request_ids_left_is_not_forgotten() {
+    let one = Node::found("one").await;
+    let mut two = Node::join("two", &one, &["--voter"]).await;
+    let a = codex("a");
+    settle(&two, &a, "a").await;
+    for number in 0..1_000 {
+        let id = format!("r-{number}");
+        call(&two, &a, "send_message", json!({"message": "x"}), Some(&id)).await;
+    }
+    one.freeze();
+    for number in 0..3 {
+        let post = json!({"message": format!("late {number}")});
+        let id = format!("late-{number}");
+        let posted = call(&two, &a, "send_message", post, Some(&id)).await;
+        assert_eq!(posted["state"], "queued-local", "{posted}");
+    }
+    one.thaw();
+    wait::until("an empty outbox", LIMIT, async || {
+        let status = two.status().await;
+        if status["queued"] == 0 { Ok(()) } else { Err(status) }
+    })
+    .await;
+    let history = two.http().history().await.unwrap();
+    let late: Vec<String> = history[1_000..].iter().map(|message| text(&message["text"])).collect();
+    assert_eq!(late, ["late 0", "late 1", "late 2"]);
+    two.terminate().await;
+}
+
+/// A day without a majority: what was never tried ends, and its sender hears of it.
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_day_a_message_ends_and_its_sender_is_told() {
+    let binary = match command::conformance_binary() {
+        Ok(binary) => Some(binary),
+        Err(why) => return skip("a clock that can be set forward", why),
+    };
+    let one = Node::found("one").await;
+    let mut two = Node::with("two", Setup { binary, ..Setup::default() });
+    two.join_at(&one, &["--voter"]).await;
+    let (a, b) = (codex("a"), codex("b"));
+    settle(&two, &a, "a").await;
+    settle(&one, &b, "b").await;
+    // A read brings this node up to there.
+    call(&two, &a, "peers", json!({}), None).await;
+    one.freeze();
+    let mut ids = Vec::new();
+    for (words, id) in [("on its way", "m-0"), ("never tried", "m-1")] {
+        let note = json!({"to": "b", "text": words});
+        let sent = call(&two, &a, "send", note, Some(id)).await;
+        assert_eq!(sent["state"], "queued-local", "{sent}");
+        ids.push(text(&sent["messageId"]));
+    }
+    let day_and_hour = 25 * 3_600 * 1_000;
+    std::fs::write(two.data().join("clock-ahead"), day_and_hour.to_string()).unwrap();
+    let ended = wait::until("the end of the second one", LIMIT, async || {
+        let receipt = receipt(&two, &a, &ids[1]).await;
+        if receipt["state"] == "expired" { Ok(receipt) } else { Err(receipt) }
+    })
+    .await;
+    assert!(text(&ended["note"]).contains("it was not sent"), "{ended}");
+    let prompt = json!({"hook_event_name": "UserPromptSubmit", "session_id": "a", "cwd": "/"});
+    let told = two.http().hook("codex", &prompt).await.unwrap().to_string();
+    assert!(told.contains(&ids[1]) && told.contains("has failed"), "{told}");
+    let again = two.http().hook("codex", &prompt).await.unwrap().to_string();
+    assert!(!again.contains("has failed"), "told once: {again}");
+    one.thaw();
+    assert_eq!(read(&one, &b, 1).await, ["on its way"]);
+}

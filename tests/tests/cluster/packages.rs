@@ -1,0 +1,208 @@
+//! What people install: each package in an empty home, the line that brings a machine without nexus
+//! into a cluster, and what that line says where it cannot.
+//!
+//! Whatever would write outside a test's folder runs in a mount namespace, which needs root.
+
+#![cfg(target_os = "linux")]
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use nexus_tests::command::{Ended, binary, clients, run, scratch};
+use nexus_tests::process::{LIMIT, Node, text};
+use nexus_tests::{skip, wait};
+use serde_json::json;
+use tempfile::TempDir;
+
+/// What somebody types who has the command, from the first start to the last.
+const FIRST_STEPS: &str = r#"
+set -eu
+command -v nexus | grep -q "^$1"
+mkdir -p "$HOME/.claude"
+nexus up --detach
+nexus install claude
+nexus status
+echo '{"jsonrpc":"2.0","id":1,"method":"ping"}' | nexus mcp | grep -q '"result"'
+nexus uninstall
+nexus down
+[ -e "$HOME/.local/share/n2n-nexus/member" ]
+echo "all is as said"
+"#;
+
+/// An empty home, with settings that keep a node to this machine and off the usual ports.
+fn home() -> TempDir {
+    let home = tempfile::tempdir_in(scratch()).unwrap();
+    let data = home.path().join(".local/share/n2n-nexus");
+    std::fs::create_dir_all(&data).unwrap();
+    let settings = json!({"http": "127.0.0.1:0", "cluster": "127.0.0.1:0", "mdns": false});
+    std::fs::write(data.join("settings.json"), settings.to_string()).unwrap();
+    home
+}
+
+/// Returns a shell in an empty home, with these folders before the system's on its path.
+fn shell(home: &Path, path: &[PathBuf], script: &str) -> Command {
+    let mut folders: Vec<String> = path.iter().map(|it| it.display().to_string()).collect();
+    folders.extend(["/usr/local/bin", "/usr/bin", "/bin"].map(str::to_owned));
+    let mut command = Command::new("sh");
+    command.args(["-c", script]).env_clear();
+    command.env("HOME", home).env("USER", "tester").env("PATH", folders.join(":"));
+    command
+}
+
+fn only(folder: &Path, end: &str) -> PathBuf {
+    let files = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let mut found: Vec<_> = files.filter(|path| path.to_string_lossy().ends_with(end)).collect();
+    assert_eq!(found.len(), 1, "{end}: {found:?}");
+    found.remove(0)
+}
+
+#[tokio::test]
+async fn each_package_installs_runs_and_goes_again() {
+    let packages = tempfile::tempdir_in(scratch()).unwrap();
+    let mut pack = Command::new(clients().join("../../ops/package"));
+    pack.arg("--from").arg(binary().parent().unwrap()).arg("--to").arg(packages.path());
+    let packed = run(pack).await;
+    assert_eq!(packed.code(), 0, "{packed}");
+    let packages = packages.path();
+    let archive = only(packages, ".tar.gz");
+    let (own, all) = (
+        only(packages, concat!("x64-", env!("CARGO_PKG_VERSION"), ".tgz")),
+        only(packages, concat!("lan-", env!("CARGO_PKG_VERSION"), ".tgz")),
+    );
+    let (debian, wheel) = (only(packages, ".deb"), only(packages, ".whl"));
+    let at = |path: &Path| path.display().to_string();
+    for (needs, name, install, bin, remove) in [
+        (
+            "tar",
+            "archive",
+            format!("tar -xzf {} -C $P --strip-components=1", at(&archive)),
+            "",
+            "rm -r $P/*".to_owned(),
+        ),
+        (
+            "dpkg-deb",
+            "Debian",
+            format!("dpkg-deb -x {} $P", at(&debian)),
+            "usr/bin",
+            "rm -r $P/usr".to_owned(),
+        ),
+        (
+            "npm",
+            "npm",
+            format!("npm install --offline --no-audit --prefix $P {} {}", at(&own), at(&all)),
+            "node_modules/.bin",
+            "npm uninstall --offline --no-audit --prefix $P nexus-lan nexus-lan-linux-x64"
+                .to_owned(),
+        ),
+        (
+            "python3",
+            "Python",
+            format!("python3 -m venv $P && $P/bin/pip install --no-index {}", at(&wheel)),
+            "bin",
+            "$P/bin/pip uninstall -y nexus-lan".to_owned(),
+        ),
+    ] {
+        let home = home();
+        let place = home.path().join("place");
+        std::fs::create_dir(&place).unwrap();
+        let step = |script: &str| {
+            let mut command = shell(home.path(), &[place.join(bin)], script);
+            command.env("P", &place).args(["sh".as_ref(), place.as_os_str()]);
+            run(command)
+        };
+        if step(&format!("command -v {needs}")).await.code() != 0 {
+            skip(&format!("the package for {name}"), format!("{needs} is missing"));
+            continue;
+        }
+        let installed = step(&install).await;
+        assert_eq!(installed.code(), 0, "{name}: {installed}");
+        let ended = step(FIRST_STEPS).await;
+        assert!(ended.code() == 0 && ended.stdout.ends_with("all is as said\n"), "{name}: {ended}");
+        let removed = step(&remove).await;
+        assert_eq!(removed.code(), 0, "{name}: {removed}");
+        let left = step("find $P -name 'nexus*' | grep -v '/doc/' || true").await;
+        assert_eq!(left.stdout, "", "{name}");
+    }
+}
+
+/// Runs the line in a shell of an empty home; `before` may change what it finds.
+async fn paste(home: &Path, before: &str, line: &str) -> Ended {
+    let shims = home.join("shims");
+    std::fs::create_dir_all(&shims).unwrap();
+    let script = format!("{before}\n{line}");
+    let inner = shell(home, &[shims], &script);
+    // As root, the program goes where all users find it.
+    let mut command = Command::new("unshare");
+    command.args([
+        "--mount",
+        "sh",
+        "-c",
+        "mount -t tmpfs none /usr/local/bin && exec \"$@\"",
+        "sh",
+    ]);
+    command.arg(inner.get_program()).args(inner.get_args()).env_clear();
+    command.envs(inner.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    run(command).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pasted_line_brings_a_machine_that_has_nothing() {
+    let can = Command::new("unshare").args(["--mount", "true"]).output();
+    if !can.is_ok_and(|ended| ended.status.success()) {
+        skip("the pasted line", "a mount namespace needs root");
+        return;
+    }
+    let node = Node::found("desk").await;
+    // A program for machines with another processor.
+    let programs = node.data().join("programs");
+    std::fs::create_dir_all(programs.join("other")).unwrap();
+    std::fs::write(programs.join("other/nexus"), "#!/bin/sh\necho \"it runs: $*\"\n").unwrap();
+    let archive = programs.join("nexus-0.2.0-linux-mips-glibc2.28.tar.gz");
+    let mut pack = Command::new("tar");
+    pack.arg("-czf").arg(archive).arg("-C").arg(&programs).arg("other");
+    assert_eq!(run(pack).await.code(), 0);
+    let made = node.invite(&["--voter"]).await;
+    let (line, code) = (text(&made["line"]), text(&made["code"]));
+
+    // What cannot work says so before it changes anything.
+    let shim = |name: &str, says: &str| {
+        format!(
+            "printf '#!/bin/sh\\necho {says}\\n' >$HOME/shims/{name}; chmod +x $HOME/shims/{name}"
+        )
+    };
+    for (before, line, says) in [
+        (shim("uname", "FreeBSD"), line.clone(), "this machine is FreeBSD"),
+        (shim("getconf", "glibc 2.17"), line.clone(), "this system has\n2.17"),
+        (shim("getconf", ""), line.clone(), "this system has none"),
+        (String::new(), line.replace(&code, ""), "the code is missing"),
+        (shim("sha256sum", "no"), line.clone(), "is not what desk sent"),
+        (String::new(), line.replace(&code, "nexus1.voter.a.b.c"), "has not joined"),
+    ] {
+        let home = home();
+        let ended = paste(home.path(), &before, &line).await;
+        assert!(ended.code() != 0 && ended.stderr.contains(says), "{says}: {ended}");
+    }
+    assert_eq!(node.status().await["members"].as_array().unwrap().len(), 1);
+    let other = home();
+    let mips = shim("uname", "$([ $1 = -m ] && echo mips || echo Linux)");
+    let ended = paste(other.path(), &mips, &line).await;
+    assert!(ended.code() == 0 && ended.stdout.contains("it runs: up --detach"), "{ended}");
+
+    let home = home();
+    let after = "\nnexus status && nexus down && ls /usr/local/bin";
+    let ended = paste(home.path(), "", &format!("{line}{after}")).await;
+    assert_eq!(ended.code(), 0, "{ended}");
+    assert!(ended.stderr.contains("This machine is in the cluster of desk"), "{ended}");
+    assert!(ended.stdout.ends_with("nexus\nnexus-hook\n"), "{ended}");
+
+    // Once its invite is used, the program is not handed out any more.
+    let url = line.split(' ').find(|word| word.starts_with("http://")).unwrap().to_owned();
+    wait::until("the end of the handout", LIMIT, async || {
+        let answer = node.http().client().get(&url).send().await;
+        if answer.is_err() { Ok(()) } else { Err(format!("{answer:?}")) }
+    })
+    .await;
+    let other = self::home();
+    let ended = paste(other.path(), "", &line).await;
+    assert!(ended.code() != 0 && ended.stderr.contains("has the invite ended?"), "{ended}");
+}

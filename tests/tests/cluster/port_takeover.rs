@@ -1,0 +1,62 @@
+//! A node has crashed, and another program has its port: it hears neither the token nor a message.
+
+use std::io::{Read as _, Write as _};
+use std::net::TcpListener;
+use std::sync::{Arc, Mutex};
+
+use nexus_tests::command::Running;
+use nexus_tests::process::{LIMIT, Node};
+use serde_json::json;
+
+/// Answers every request as a node of an older version does that wants the token, and notes it.
+fn listen(listener: TcpListener) -> Arc<Mutex<String>> {
+    let heard = Arc::<Mutex<String>>::default();
+    let notes = Arc::clone(&heard);
+    // The thread ends with the test.
+    std::thread::spawn(move || {
+        let body = r#"{"ok":false,"code":"unauthorized","error":"token is missing"}"#;
+        let head = format!("HTTP/1.1 401 Unauthorized\r\ncontent-length: {}\r\n\r\n", body.len());
+        for stream in listener.incoming() {
+            let (mut stream, notes) = (stream.unwrap(), Arc::clone(&notes));
+            let answer = format!("{head}{body}");
+            std::thread::spawn(move || {
+                let mut bytes = [0; 4096];
+                while let Ok(count @ 1..) = stream.read(&mut bytes) {
+                    notes.lock().unwrap().push_str(&String::from_utf8_lossy(&bytes[..count]));
+                    stream.write_all(answer.as_bytes()).ok();
+                }
+            });
+        }
+    });
+    heard
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn whoever_gets_the_port_of_a_crashed_node_gets_nothing_else() {
+    let mut node = Node::found("crashed").await;
+    let (url, token) = (node.http().url().to_owned(), node.http().token());
+    node.kill();
+    let heard = listen(TcpListener::bind(url.strip_prefix("http://").unwrap()).unwrap());
+    let message = r#"{"message": "a secret"}"#;
+    for (arguments, words) in [
+        (&["status"][..], "never shut down properly"),
+        (&["down"], "does not prove to be the node"),
+        (&["call", "send_message", message], "does not prove to be the node"),
+    ] {
+        let ended = node.nexus(arguments).await;
+        assert_eq!(ended.code(), 3, "{arguments:?}: {ended}");
+        assert!(ended.stderr.contains(words), "{ended}");
+    }
+    // A hook says nothing when it fails.
+    let event = json!({"hook_event_name": "UserPromptSubmit", "session_id": "c", "prompt": "x"});
+    let hook = node.command(&["hook", "claude"]);
+    let ended = Running::fed(hook, event.to_string().as_bytes()).end(LIMIT).await;
+    assert_eq!((ended.code(), ended.stdout.as_str()), (0, ""), "{ended}");
+    let heard = heard.lock().unwrap().clone();
+    assert_eq!(heard.matches("GET /api/proof?nonce=").count(), 4, "{heard}");
+    assert_eq!(heard.matches("HTTP/1.1").count(), 4, "{heard}");
+    assert!(!heard.contains(&token) && !heard.contains("secret"), "{heard}");
+    // Once the node is back, on another port, everything works again.
+    node.start(&[]).await;
+    let _told = node.nexus(&["status"]).await.good();
+}

@@ -1,0 +1,316 @@
+//! A lid that closes with notice: systemd-logind tells the node, which lets the others go on.
+#![cfg(target_os = "linux")]
+#![expect(
+    clippy::disallowed_types,
+    reason = "all of this file is a test, and zbus makes a map of interfaces"
+)]
+
+use std::collections::BTreeMap;
+use std::io::Read as _;
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::process::{Child, Command};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+use nexus_rt::Jobs;
+use nexus_tests::call::As;
+use nexus_tests::network::Network;
+use nexus_tests::process::{LIMIT, Node, Setup, text};
+use nexus_tests::{command, skip, wait};
+use serde_json::{Value, json};
+use zbus::OwnedFd;
+use zbus::object_server::SignalEmitter;
+
+/// A logind that has a node wait, and says when the machine sleeps.
+#[derive(Default)]
+struct Logind {
+    /// Our ends of what the node holds open.
+    held: Arc<Mutex<Vec<UnixStream>>>,
+}
+
+#[zbus::interface(name = "org.freedesktop.login1.Manager")]
+impl Logind {
+    fn inhibit(&self, what: &str, _who: &str, _why: &str, mode: &str) -> OwnedFd {
+        assert_eq!((what, mode), ("sleep", "delay"));
+        let (ours, theirs) = UnixStream::pair().unwrap();
+        self.held.lock().unwrap().push(ours);
+        std::os::fd::OwnedFd::from(theirs).into()
+    }
+
+    #[zbus(signal)]
+    async fn prepare_for_sleep(emitter: &SignalEmitter<'_>, start: bool) -> zbus::Result<()>;
+}
+
+/// A machine's system bus, with its logind.
+struct Bus {
+    daemon: Child,
+    address: String,
+    connection: zbus::Connection,
+    held: Arc<Mutex<Vec<UnixStream>>>,
+    jobs: Jobs,
+}
+
+impl Drop for Bus {
+    fn drop(&mut self) {
+        self.daemon.kill().ok();
+        self.daemon.wait().ok();
+    }
+}
+
+impl Bus {
+    /// Starts one; `None` where there is no D-Bus.
+    async fn start(folder: &Path) -> Option<Self> {
+        let (socket, config) = (folder.join("bus"), folder.join("bus.conf"));
+        let address = format!("unix:path={}", socket.display());
+        let text = format!(
+            "<busconfig><type>session</type><listen>{address}</listen><policy context=\"default\">\
+             <allow user=\"*\"/><allow own=\"*\"/><allow send_destination=\"*\"/>\
+             <allow receive_sender=\"*\"/></policy></busconfig>"
+        );
+        std::fs::write(&config, text).unwrap();
+        let option = format!("--config-file={}", config.display());
+        let daemon = Command::new("dbus-daemon").args([&option, "--nofork"]).spawn().ok()?;
+        wait::until("the bus", LIMIT, async || if socket.exists() { Ok(()) } else { Err("none") })
+            .await;
+        let logind = Logind::default();
+        let held = Arc::clone(&logind.held);
+        let builder = zbus::connection::Builder::address(address.as_str());
+        let builder = builder.name("org.freedesktop.login1");
+        let builder = builder.serve_at("/org/freedesktop/login1", logind);
+        let connection = builder.build().await.unwrap();
+        Some(Self { daemon, address, connection, held, jobs: Jobs::new() })
+    }
+
+    /// Waits until the node has asked to be waited for.
+    async fn is_held(&self) {
+        wait::until("a node that wants notice", LIMIT, async || {
+            if self.held.lock().unwrap().is_empty() { Err("nobody") } else { Ok(()) }
+        })
+        .await;
+    }
+
+    async fn say(&self, start: bool) {
+        let emitter = SignalEmitter::new(&self.connection, "/org/freedesktop/login1").unwrap();
+        Logind::prepare_for_sleep(&emitter, start).await.unwrap();
+    }
+
+    /// Closes the lid: returns once the node lets the machine sleep.
+    async fn sleeps(&self) {
+        self.is_held().await;
+        let mut held = self.held.lock().unwrap().pop().unwrap();
+        self.say(true).await;
+        held.set_read_timeout(Some(LIMIT)).unwrap();
+        let closed = self.jobs.blocking("sleep", move || held.read(&mut [0])).await.unwrap();
+        assert_eq!(closed.unwrap(), 0, "the node never lets the machine sleep");
+    }
+}
+
+/// A node on a machine of its own, which has a bus.
+async fn node(name: &str, folder: &Path, inviter: Option<&Node>) -> Option<(Node, Bus)> {
+    node_with(name, folder, inviter, Setup::default()).await
+}
+
+async fn node_with(
+    name: &str,
+    folder: &Path,
+    inviter: Option<&Node>,
+    setup: Setup,
+) -> Option<(Node, Bus)> {
+    std::fs::create_dir_all(folder).unwrap();
+    let bus = Bus::start(folder).await?;
+    let variables = vec![("DBUS_SYSTEM_BUS_ADDRESS".to_owned(), bus.address.clone())];
+    let mut node = Node::with(name, Setup { variables, ..setup });
+    match inviter {
+        Some(inviter) => node.join_at(inviter, &["--voter"]).await,
+        None => drop(node.start(&[]).await),
+    }
+    bus.is_held().await;
+    Some((node, bus))
+}
+
+async fn say(node: &Node, words: &str) {
+    let who = As { instance: "writer", request: None };
+    node.http().call("send_message", json!({"message": words}), who).await.unwrap();
+}
+
+/// Waits until a node shows another one in a state.
+async fn shows(node: &Node, name: &str, state: &str) {
+    wait::until(&format!("{name} {state}"), LIMIT, async || {
+        let status = node.status().await;
+        let members = status["members"].as_array().cloned().unwrap_or_default();
+        let is = |member: &Value| member["name"] == name && member["state"] == state;
+        if members.iter().any(is) { Ok(()) } else { Err(format!("{status:#}")) }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn either_of_two_lids_closes_and_the_other_machine_goes_on() {
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let Some(one) = node("one", &folder.path().join("one"), None).await else {
+        return skip("machines that sleep", "dbus-daemon is missing");
+    };
+    let two = node("two", &folder.path().join("two"), Some(&one.0)).await.unwrap();
+    say(&one.0, "both are awake").await;
+    let (mut goes, mut stays) = (&one, &two);
+    for round in 0..4 {
+        wait::until("a second copy", LIMIT, async || {
+            let status = stays.0.status().await;
+            let warnings = status["warnings"].to_string();
+            if warnings.contains("is on the disk of") { Err(format!("{status:#}")) } else { Ok(()) }
+        })
+        .await;
+        goes.1.sleeps().await;
+        goes.0.freeze();
+        say(&stays.0, &format!("round {round}")).await;
+        shows(&stays.0, goes.0.name(), "asleep").await;
+        goes.0.thaw();
+        goes.1.say(false).await;
+        shows(&stays.0, goes.0.name(), "up").await;
+        std::mem::swap(&mut goes, &mut stays);
+    }
+    assert_eq!(one.0.http().history().await.unwrap().len(), 5);
+}
+
+/// What was written, and what the writers were told.
+#[derive(Default)]
+struct Written {
+    answered: Mutex<Vec<String>>,
+    queued: Mutex<Vec<String>>,
+    is_over: AtomicBool,
+}
+
+/// Writes one message after the other on a machine, as a script there does.
+async fn write(node: &Node, written: &Written) {
+    for number in 0.. {
+        if written.is_over.load(Ordering::Acquire) {
+            return;
+        }
+        let words = format!("{} {number}", node.name());
+        if let Some(answer) = write_one(node, &words).await {
+            let told =
+                if answer["messageId"].is_u64() { &written.answered } else { &written.queued };
+            told.lock().unwrap().push(words);
+        }
+    }
+}
+
+/// Writes a message; `None` if nobody can tell what became of it, since its machine slept
+/// meanwhile.
+async fn write_one(node: &Node, words: &str) -> Option<Value> {
+    let args = json!({"message": words}).to_string();
+    let ended = node.nexus(&["call", "send_message", &args, "--instance", node.name()]).await;
+    (ended.code() == 0).then(|| ended.json())
+}
+
+/// Returns who decides now, and who does not.
+async fn deciding(pair: [&(Node, Bus); 2]) -> [&(Node, Bus); 2] {
+    let [one, two] = pair;
+    let leader = wait::until("a machine that decides, and a copy", LIMIT, async || {
+        let (here, there) = (one.0.status().await, two.0.status().await);
+        let is_well = here["leader"] == there["leader"] && here["leader"].is_string();
+        let up = here["members"].as_array().unwrap().iter().all(|it| it["state"] == "up");
+        let is_safe = !here["warnings"].to_string().contains("is on the disk of");
+        if is_well && up && is_safe { Ok(text(&here["leader"])) } else { Err(format!("{here:#}")) }
+    })
+    .await;
+    if one.0.name() == leader { [one, two] } else { [two, one] }
+}
+
+/// Closes lids with and without a word, while both machines write; looks what the other one can do.
+async fn close_lids(pair: [&(Node, Bus); 2]) {
+    for _ in 0..2 {
+        let [goes, stays] = deciding(pair).await;
+        goes.1.sleeps().await;
+        goes.0.freeze();
+        let answer = write_one(&stays.0, "with notice").await.unwrap();
+        assert!(answer["messageId"].is_u64(), "the other one goes on: {answer}");
+        goes.0.thaw();
+        goes.1.say(false).await;
+    }
+    let [decides, other] = deciding(pair).await;
+    let shown = decides.0.nexus(&["status"]).await.good().stdout;
+    let (free, held) = (other.0.name(), decides.0.name());
+    let said = format!("may go at any time: {free}; only with notice: {held}");
+    assert!(shown.contains(&said), "{shown}");
+    other.0.freeze();
+    let answer = write_one(&decides.0, "may go at any time").await.unwrap();
+    assert!(answer["messageId"].is_u64(), "{answer}");
+    other.0.thaw();
+    let [decides, other] = deciding(pair).await;
+    decides.0.freeze();
+    let answer = write_one(&other.0, "only with notice").await.unwrap();
+    assert_eq!(answer["state"], "queued-local", "{answer}");
+    // Besides that one, those of the writer there.
+    wait::until("more that wait", LIMIT, async || {
+        let queued = other.0.status().await["queued"].clone();
+        if queued.as_u64() > Some(1) { Ok(()) } else { Err(queued) }
+    })
+    .await;
+    decides.0.thaw();
+    deciding(pair).await;
+}
+
+/// Returns how often each message is there.
+async fn said(node: &Node) -> BTreeMap<String, usize> {
+    let (mut times, mut last) = (BTreeMap::new(), json!(0));
+    loop {
+        let args = json!({"afterId": last, "count": 500}).to_string();
+        let read = node.nexus(&["call", "read_messages", &args]).await.good().json();
+        let messages = read["messages"].as_array().unwrap();
+        let Some(newest) = messages.last() else { return times };
+        last = newest["id"].clone();
+        for message in messages {
+            *times.entry(text(&message["text"])).or_default() += 1;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_machines_lose_nothing_at_any_lid_nor_one_disk() {
+    let mut network = match Network::new('z') {
+        Ok(network) => network,
+        Err(why) => return skip("network namespaces, which need root and ip", why),
+    };
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let mut setup = |number| Setup {
+        namespace: Some(network.host(number).unwrap()),
+        arguments: Vec::new(),
+        ..Setup::default()
+    };
+    let (here, there) = (setup(1), setup(2));
+    let Some(one) = node_with("one", &folder.path().join("one"), None, here).await else {
+        return skip("machines that sleep", "dbus-daemon is missing");
+    };
+    let two = node_with("two", &folder.path().join("two"), Some(&one.0), there).await.unwrap();
+    let written = Written::default();
+    let lids = async {
+        close_lids([&one, &two]).await;
+        written.is_over.store(true, Ordering::Release);
+    };
+    tokio::join!(write(&one.0, &written), write(&two.0, &written), lids);
+    for (node, _bus) in [&one, &two] {
+        wait::until("an empty outbox", LIMIT, async || {
+            let status = node.status().await;
+            if status["queued"] == 0 { Ok(()) } else { Err(status) }
+        })
+        .await;
+    }
+
+    // The machine that decides is lost with its disk, at once.
+    let is_one = deciding([&one, &two]).await[0].0.name() == "one";
+    let (mut lost, mut left) = if is_one { (one, two) } else { (two, one) };
+    lost.0.kill();
+    left.0.terminate().await;
+    let recovered = left.0.nexus(&["recover", "--yes"]).await.good();
+    assert!(recovered.stdout.contains("goes on with everything"), "{recovered}");
+    left.0.start(&[]).await;
+    let answered = written.answered.into_inner().unwrap();
+    let queued = written.queued.into_inner().unwrap();
+    assert!(answered.len() > 20 && !queued.is_empty(), "{answered:?} {queued:?}");
+    let times = said(&left.0).await;
+    for words in answered.iter().chain(queued.iter()) {
+        assert_eq!(times.get(words), Some(&1), "{words}");
+    }
+}

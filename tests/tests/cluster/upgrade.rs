@@ -1,0 +1,125 @@
+//! A machine takes the newer program of another one: it goes on as the same process, and nobody
+//! else notices.
+
+use std::path::{Path, PathBuf};
+
+use nexus_tests::command;
+use nexus_tests::process::{LIMIT, Node, Setup, text};
+use nexus_tests::wait;
+
+/// Puts the program into a folder, as another version if `digit` is given: it stands in the place
+/// of the second number.
+fn program(folder: &Path, digit: Option<u8>) -> PathBuf {
+    std::fs::create_dir(folder).unwrap();
+    let to = folder.join("nexus");
+    let mut bytes = std::fs::read(command::binary()).unwrap();
+    let version = env!("CARGO_PKG_VERSION").as_bytes();
+    // Short texts are part of the code, in pieces of four bytes.
+    let number = version.get(..4).unwrap();
+    let places: Vec<usize> =
+        bytes.windows(4).enumerate().filter(|(_, part)| *part == number).map(|it| it.0).collect();
+    for place in places {
+        bytes[place + 2] = digit.unwrap_or(bytes[place + 2]);
+    }
+    std::fs::write(&to, bytes).unwrap();
+    if digit.is_some() {
+        let hook = command::binary().with_file_name("nexus-hook");
+        std::fs::copy(hook, folder.join("nexus-hook")).unwrap();
+    }
+    let allowed = std::os::unix::fs::PermissionsExt::from_mode(0o755);
+    std::fs::set_permissions(&to, allowed).unwrap();
+    to
+}
+
+async fn version(program: &Path) -> String {
+    let mut asks = std::process::Command::new(program);
+    asks.args(["version", "--json"]);
+    text(&command::run(asks).await.good().json()["version"])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_machine_takes_the_newer_program_of_another_one() {
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let (old, new) = (folder.path().join("old"), folder.path().join("new"));
+    let with = |binary: PathBuf| Setup { binary: Some(binary), ..Setup::default() };
+    let desk = program(&old, None);
+    let mut desk_node = Node::with("desk", with(desk.clone()));
+    desk_node.start(&[]).await;
+    let mut lap = Node::with("lap", with(program(&new, Some(b'9'))));
+    lap.join_at(&desk_node, &["--voter"]).await;
+    let (before, after) = (version(&desk).await, version(&new.join("nexus")).await);
+    assert_ne!(before, after);
+
+    // Everybody sees who lags, and what to type there.
+    let advice = format!("desk runs an older nexus than {after}: type `nexus upgrade` there");
+    wait::until("the advice", LIMIT, async || {
+        let shown = lap.nexus(&["status"]).await;
+        if shown.stderr.contains(&advice) { Ok(()) } else { Err(shown.to_string()) }
+    })
+    .await;
+    let offered = desk_node.nexus(&["upgrade", "--check"]).await.good();
+    assert_eq!(offered.stdout, format!("lap has nexus {after}, and this machine {before}\n"));
+    let unknown = desk_node.nexus(&["upgrade", "--from", "box"]).await;
+    assert!(unknown.code() == 1 && unknown.stderr.contains("the others are lap"), "{unknown}");
+    assert_eq!(version(&desk).await, before, "nothing was changed");
+
+    let process = desk_node.pid();
+    let done = desk_node.nexus(&["upgrade", "--yes"]).await.good();
+    assert_eq!(done.stdout, format!("this machine runs nexus {after} now, from lap\n"));
+    assert_eq!((version(&desk).await, desk_node.pid()), (after.clone(), process));
+    assert!(old.join("nexus-hook").is_file());
+    let left: Vec<_> = std::fs::read_dir(&old).unwrap().map(|it| it.unwrap().file_name()).collect();
+    assert!(left.iter().all(|name| !name.to_string_lossy().starts_with('.')), "{left:?}");
+    wait::until("both as they were", LIMIT, async || {
+        let status = lap.status().await;
+        let members = status["members"].as_array().unwrap();
+        let is_well = members.iter().all(|it| it["state"] == "up" && it["version"] == *after);
+        let is_quiet = !status["warnings"].to_string().contains("older nexus");
+        if is_well && is_quiet { Ok(()) } else { Err(status) }
+    })
+    .await;
+    let again = desk_node.nexus(&["upgrade"]).await.good();
+    assert!(again.stdout.contains("is the newest"), "{again}");
+
+    // A program that somebody else put there is taken by a plain restart.
+    std::fs::copy(command::binary(), old.join("next")).unwrap();
+    std::fs::rename(old.join("next"), &desk).unwrap();
+    let back = desk_node.nexus(&["restart"]).await.good();
+    assert_eq!(back.stdout, format!("the node serves again, as nexus {before}\n"));
+    assert_eq!(desk_node.pid(), process);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_runs_before_consent_and_a_bad_hook_installs_nothing() {
+    use std::os::unix::fs::MetadataExt as _;
+
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let (own, other) = (folder.path().join("own"), folder.path().join("other"));
+    let with = |binary: PathBuf| Setup { binary: Some(binary), ..Setup::default() };
+    let mut desk = Node::with("desk", with(program(&own, None)));
+    desk.start(&[]).await;
+    let mut lap = Node::with("lap", with(program(&other, None)));
+    let mark = folder.path().join("has-run");
+    let hook = format!("#!/bin/sh\n: > '{}'\n", mark.display());
+    std::fs::write(other.join("nexus-hook"), hook).unwrap();
+    lap.join_at(&desk, &["--learner"]).await;
+    let installed = || std::fs::metadata(own.join("nexus")).unwrap().ino();
+    let before = installed();
+    let hash = wait::until("the offer", LIMIT, async || {
+        let offered = desk.nexus(&["upgrade", "--from", "lap", "--check", "--json"]).await.json();
+        offered["offer"]["hash"].as_str().map(str::to_owned).ok_or(offered)
+    });
+    let hash = hash.await;
+
+    let unasked = desk.nexus(&["upgrade", "--from", "lap"]).await;
+    assert_eq!(unasked.code(), 2, "{unasked}");
+    for part in ["\"lap\"", env!("CARGO_PKG_VERSION"), &hash, "  nexus\n", "  nexus-hook\n"] {
+        assert!(unasked.stderr.contains(part), "{part}: {unasked}");
+    }
+    let wrong = desk.nexus(&["upgrade", "--from", "lap", "--yes", "--sha256", "00"]).await;
+    assert!(wrong.code() == 1 && !mark.exists(), "{wrong}");
+
+    let accepted = desk.nexus(&["upgrade", "--from", "lap", "--sha256", &hash]).await;
+    assert!(accepted.stderr.contains("nexus-hook from lap does not run here"), "{accepted}");
+    assert!(mark.exists() && !own.join("nexus-hook").exists() && installed() == before);
+}

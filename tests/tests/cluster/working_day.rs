@@ -1,0 +1,253 @@
+//! A working day of several machines: lids close with and without a word, batteries run out, Wi-Fi
+//! goes away, sometimes for more machines than may be missed. Meanwhile their conversations write
+//! to each other, and each message arrives once and in order, with nobody's help.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use nexus_rt::{Backoff, Jobs};
+use nexus_tests::cables::Cables;
+use nexus_tests::call::{Http, Speaker};
+use nexus_tests::choices::{Choices, number};
+use nexus_tests::process::{LIMIT, Node, agree, text};
+use nexus_tests::wait;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+/// How many things happen, unless `NEXUS_TEST_ROUNDS` says otherwise.
+const ROUNDS: u64 = 16;
+/// How many machines there are, unless `NEXUS_TEST_NODES` says otherwise.
+const NODES: u64 = 3;
+/// The shortest pause between two messages of a conversation.
+const PAUSE: Duration = Duration::from_millis(250);
+/// The same for each thing that happens: a caller has 1,000 request ids a day, and each message
+/// takes two, so a longer day has longer pauses.
+const PAUSE_PER_ROUND: Duration = Duration::from_millis(16);
+/// How many messages a conversation writes at most.
+const MESSAGES_MAX: usize = 450;
+/// Until a call must have been answered: somebody always comes back before that.
+const ANSWERED: Duration = Duration::from_secs(90);
+
+/// What is known about the conversations, of which there is one on each machine.
+struct Day {
+    /// Where the nodes serve now.
+    nodes: Mutex<Vec<Http>>,
+    /// From, to → how many messages were accepted.
+    sent: Mutex<BTreeMap<(usize, usize), usize>>,
+    /// From, to → the numbers of the messages that were read, in their order.
+    read: Mutex<BTreeMap<(usize, usize), Vec<usize>>>,
+    /// From, to, number → the message as it was read first.
+    seen: Mutex<BTreeMap<(usize, usize, usize), String>>,
+    queued: AtomicUsize,
+    /// Nobody writes any more.
+    is_evening: AtomicBool,
+    /// What must never happen.
+    wrong: Mutex<Option<String>>,
+}
+
+fn speaker(own: usize) -> Speaker {
+    Speaker::Codex(format!("c-{own}"))
+}
+
+impl Day {
+    fn fail(&self, text: String) {
+        self.wrong.lock().unwrap().get_or_insert(text);
+    }
+
+    /// Calls a tool on a conversation's own machine until that answers, as its client does.
+    async fn call(&self, own: usize, tool: &str, args: Value, id: &str) -> Option<Value> {
+        let since = Instant::now();
+        let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
+        loop {
+            let http = self.nodes.lock().unwrap()[own].clone();
+            match http.call_as(&speaker(own), tool, args.clone(), Some(id)).await {
+                Ok(answer) => return Some(answer),
+                Err(failed) if failed.may_pass() && since.elapsed() < ANSWERED => {
+                    tokio::time::sleep(backoff.next()).await;
+                }
+                Err(failed) => {
+                    self.fail(format!("c-{own}: {tool} {id}: {failed}"));
+                    return None;
+                }
+            }
+        }
+    }
+
+    /// Enters what a conversation has read. What comes again was perhaps not seen before.
+    fn enter(&self, own: usize, answer: &Value, id: &str) {
+        for message in answer["messages"].as_array().unwrap() {
+            let words = text(&message["text"]);
+            let parts: Vec<usize> = words.split(' ').map(|part| part.parse().unwrap()).collect();
+            let mut read = self.read.lock().unwrap();
+            let from = read.entry((parts[0], own)).or_default();
+            let key = (parts[0], own, parts[1]);
+            let now = format!("{id}: {message}");
+            let first = self.seen.lock().unwrap().entry(key).or_insert(now.clone()).clone();
+            if message.get("again").is_none() || !from.contains(&parts[1]) {
+                if from.contains(&parts[1]) {
+                    self.fail(format!("c-{own} read twice: {first}, then {now}"));
+                }
+                from.push(parts[1]);
+            }
+        }
+    }
+
+    /// Returns what has not been read yet.
+    fn missing(&self) -> Vec<String> {
+        let (sent, read) = (self.sent.lock().unwrap(), self.read.lock().unwrap());
+        let came = |way| read.get(way).map_or(0, Vec::len);
+        let late = sent.iter().filter(|(way, count)| came(way) < **count);
+        late.map(|(way, count)| format!("{way:?}: {} of {count}", came(way))).collect()
+    }
+}
+
+/// A conversation: writes to all others in turn, and reads what they write.
+async fn converse(day: Arc<Day>, own: usize, all: usize, pause: Duration) {
+    for round in 0..MESSAGES_MAX {
+        if day.is_evening.load(Ordering::Acquire) && day.missing().is_empty() {
+            return;
+        }
+        if !day.is_evening.load(Ordering::Acquire) {
+            let to = (own + 1 + round % (all - 1)) % all;
+            let count = day.sent.lock().unwrap().get(&(own, to)).copied().unwrap_or_default();
+            let note = json!({"to": speaker(to).id(), "text": format!("{own} {count}")});
+            let Some(sent) = day.call(own, "send", note, &format!("s-{round}")).await else {
+                return;
+            };
+            if sent["state"] == "queued-local" {
+                day.queued.fetch_add(1, Ordering::Relaxed);
+            }
+            *day.sent.lock().unwrap().entry((own, to)).or_default() += 1;
+        }
+        let Some(read) = day.call(own, "read", json!({}), &format!("r-{round}")).await else {
+            return;
+        };
+        // Without a majority, the same messages come again as long as they are unread.
+        if read.get("cursorMoved").is_none() {
+            day.enter(own, &read, &format!("r-{round}"));
+        }
+        tokio::time::sleep(pause).await;
+    }
+}
+
+/// Something happens to some machines, and passes.
+async fn happen(day: &Day, nodes: &mut [Node], cables: &Cables, choices: &mut Choices) -> String {
+    let count = u64::try_from(nodes.len()).unwrap();
+    let at = usize::try_from(choices.below(count)).unwrap();
+    let other = (at + 1) % nodes.len();
+    let pause = Duration::from_millis(500 + choices.below(3_500));
+    // So long without a majority that nobody waits for it any more.
+    let long = pause + Duration::from_secs(4);
+    let name = nodes[at].name().to_owned();
+    let what = match choices.below(6) {
+        0 => {
+            nodes[at].freeze();
+            tokio::time::sleep(pause).await;
+            nodes[at].thaw();
+            "slept without a word"
+        }
+        1 => {
+            nodes[at].freeze();
+            nodes[other].freeze();
+            tokio::time::sleep(long).await;
+            nodes[at].thaw();
+            tokio::time::sleep(pause).await;
+            nodes[other].thaw();
+            "and the next one slept without a word"
+        }
+        2 => {
+            nodes[at].terminate().await;
+            tokio::time::sleep(pause).await;
+            nodes[at].start(&[]).await;
+            "was shut down"
+        }
+        3 => {
+            nodes[at].kill();
+            tokio::time::sleep(pause).await;
+            nodes[at].start(&[]).await;
+            "lost its power"
+        }
+        4 => {
+            nodes[at].kill();
+            nodes[other].kill();
+            tokio::time::sleep(long).await;
+            nodes[other].start(&[]).await;
+            tokio::time::sleep(pause).await;
+            nodes[at].start(&[]).await;
+            "and the next one lost their power"
+        }
+        _ => {
+            cables.cut(at);
+            tokio::time::sleep(pause).await;
+            cables.mend();
+            "lost its network"
+        }
+    };
+    for (place, node) in nodes.iter().enumerate() {
+        day.nodes.lock().unwrap()[place] = node.http().clone();
+    }
+    format!("{name} {what}, {pause:?}")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_working_day_loses_nothing_and_doubles_nothing() {
+    let rounds = number("NEXUS_TEST_ROUNDS").unwrap_or(ROUNDS);
+    let all = usize::try_from(number("NEXUS_TEST_NODES").unwrap_or(NODES)).unwrap();
+    let (mut choices, seed) = Choices::seeded();
+    eprintln!(
+        "to repeat: NEXUS_TEST_SEED={seed} NEXUS_TEST_ROUNDS={rounds} NEXUS_TEST_NODES={all} cargo \
+         test -p nexus-tests --test cluster working_day"
+    );
+    let cables = Cables::new(all);
+    let mut nodes: Vec<Node> = Vec::new();
+    for at in 0..all {
+        let mut node = Node::with(&format!("desk-{at}"), cables.setup(at));
+        match nodes.first() {
+            Some(first) => node.join_at(first, &["--voter"]).await,
+            None => drop(node.start(&[]).await),
+        }
+        nodes.push(node);
+    }
+    for (at, node) in nodes.iter().enumerate() {
+        let name = json!({"name": format!("c{at}")});
+        node.http().call_as(&speaker(at), "set_profile", name, None).await.unwrap();
+    }
+    let day = Arc::new(Day {
+        nodes: Mutex::new(nodes.iter().map(|node| node.http().clone()).collect()),
+        sent: Mutex::default(),
+        read: Mutex::default(),
+        seen: Mutex::default(),
+        queued: AtomicUsize::new(0),
+        is_evening: AtomicBool::new(false),
+        wrong: Mutex::default(),
+    });
+    let pause = PAUSE.max(PAUSE_PER_ROUND * u32::try_from(rounds).unwrap());
+    let jobs = Jobs::new();
+    for own in 0..all {
+        jobs.spawn("conversation", converse(Arc::clone(&day), own, all, pause));
+    }
+    for _ in 0..rounds {
+        let what = happen(&day, &mut nodes, &cables, &mut choices).await;
+        eprintln!("{what}");
+        assert_eq!(*day.wrong.lock().unwrap(), None);
+        tokio::time::sleep(Duration::from_millis(choices.below(1_500))).await;
+    }
+    day.is_evening.store(true, Ordering::Release);
+    wait::until("every message", LIMIT, async || {
+        let missing = day.missing();
+        if missing.is_empty() { Ok(()) } else { Err(missing.join("; ")) }
+    })
+    .await;
+    assert!(jobs.shutdown(ANSWERED).await.is_empty(), "a conversation hangs");
+    assert_eq!(*day.wrong.lock().unwrap(), None);
+    for (way, read) in day.read.lock().unwrap().iter() {
+        let expected: Vec<usize> = (0..day.sent.lock().unwrap()[way]).collect();
+        assert_eq!(*read, expected, "{way:?}: each once, and in order");
+    }
+    let nodes: Vec<&Node> = nodes.iter().collect();
+    agree(&nodes, LIMIT).await;
+    let sent: usize = day.sent.lock().unwrap().values().sum();
+    eprintln!("{sent} messages, {} of them queued", day.queued.load(Ordering::Relaxed));
+}
