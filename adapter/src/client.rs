@@ -200,8 +200,7 @@ impl LocalNode {
             return Ok(line.clone());
         }
         // Calls to this machine must never go through a web proxy.
-        let http = reqwest::Client::builder()
-            .no_proxy()
+        let http = nexus_rt::http::plain_client()
             .redirect(reqwest::redirect::Policy::none())
             .connector_layer(Proved::new(endpoint.clone(), self.source.clone()))
             .tcp_nodelay(true)

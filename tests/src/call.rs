@@ -149,7 +149,7 @@ impl Http {
     /// # Panics
     /// When no HTTP client can be made.
     pub fn at(url: &str, data: &Path, is_near: bool) -> Self {
-        let client = reqwest::Client::builder().no_proxy().timeout(ANSWER_LIMIT).build();
+        let client = nexus_rt::http::plain_client().timeout(ANSWER_LIMIT).build();
         let client = client.expect("an HTTP client can be made");
         Self { url: url.to_owned(), data: data.to_owned(), client, is_near }
     }

@@ -19,7 +19,7 @@ impl Session {
     /// # Panics
     /// When the link is refused.
     pub async fn sign_in(link: &str) -> Self {
-        let client = Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none());
+        let client = nexus_rt::http::plain_client().redirect(reqwest::redirect::Policy::none());
         let client = client.build().expect("a client can be built");
         let entered = client.get(link).send().await.expect("the node answers");
         let header = |name: &str| entered.headers()[name].to_str().expect("a header is text");

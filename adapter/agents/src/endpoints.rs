@@ -1,13 +1,15 @@
-//! Other models, which work in Codex (decisions 136 and 137).
+//! Added models: OpenAI-compatible endpoints that run inside Codex (decisions 136 and 137).
 //!
-//! Codex never speaks with an endpoint itself, and is not given its key.
+//! Codex never connects to an endpoint itself, and does not get its API key.
 //!
-//! 1. `call`: one request to an endpoint, with its deadlines, and why it failed.
-//! 2. `chat`: from the Responses API, which alone Codex speaks, to chat completions and back.
-//! 3. `relay`: what Codex takes for the model during a run.
+//! 1. `client`: the HTTP client, with proxies and trusted certificates.
+//! 2. `call`: one request to an endpoint, with its timeouts and errors.
+//! 3. `chat`: translation between the Responses API, which Codex uses, and chat completions.
+//! 4. `relay`: the local server that Codex uses as its model provider during a run.
 
 mod call;
 mod chat;
+mod client;
 pub(crate) mod relay;
 mod thinking;
 
@@ -21,15 +23,15 @@ use nexus_contract::endpoints::{Api, EndpointRequest, EndpointView, Key};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use call::{Call, Trouble};
+use call::{Call, CallError};
 
-/// How long an endpoint may be silent: a model without a graphics card reads for minutes.
-const PATIENCE_SECONDS: u32 = 300;
-/// The most: a run ends after an hour of silence, without knowing why.
-const PATIENCE_SECONDS_MAX: u32 = 3_000;
-/// How many times as long a whole answer may take.
-const WHOLE: u32 = 6;
-/// How long the first word may take when an endpoint is added; the model may have to be loaded.
+/// The default idle timeout. A model without a GPU can take minutes to read a prompt.
+const IDLE_TIMEOUT_SECONDS: u32 = 300;
+/// The largest idle timeout. After an hour of silence a run would end without naming the cause.
+const IDLE_TIMEOUT_SECONDS_MAX: u32 = 3_000;
+/// The time limit of a whole response, as a multiple of the idle timeout.
+const RESPONSE_TIMEOUT_FACTOR: u32 = 6;
+/// The timeout for the first event when an endpoint is added; the model may have to be loaded.
 pub const PROBE_LIMIT: Duration = Duration::from_secs(120);
 /// The smallest context in which a run has room to work: Codex's first request, with the core tools
 /// of nexus, has about 11,000 tokens.
@@ -42,10 +44,10 @@ const WORD_BYTES_MAX: usize = 200;
 /// Servers take no longer header.
 const KEY_BYTES_MAX: usize = 8_000;
 
-/// A model that has answered.
+/// An added model whose endpoint has passed the probe.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Endpoint {
-    /// What may be shown of it.
+    /// The fields that are not secret.
     #[serde(flatten)]
     pub view: EndpointView,
     key: Option<Key>,
@@ -53,7 +55,7 @@ pub struct Endpoint {
     patience_seconds: u32,
 }
 
-/// Why an endpoint is not added. It has nothing of the key.
+/// The reason why an endpoint was not added. It never contains the API key.
 #[derive(Debug, thiserror::Error)]
 pub enum EndpointError {
     /// Something is wrong in what was given.
@@ -65,29 +67,36 @@ pub enum EndpointError {
 }
 
 impl Endpoint {
-    /// Checks what was given, and has the model say a word to find out how it is spoken to.
+    /// Validates the request, and sends a short prompt to detect the API of the endpoint.
     ///
     /// # Errors
-    /// What is wrong, or what the endpoint did instead.
+    /// If the request is invalid, or the model does not answer.
     pub async fn probe(request: EndpointRequest) -> Result<Self, EndpointError> {
         // Many servers know both, but only plain functions as tools: `chat` makes such of all.
         let apis = request.api.map_or(vec![Api::Chat, Api::Responses], |api| vec![api]);
         let mut endpoint = Self::checked(request).map_err(EndpointError::Check)?;
+        let client =
+            client::build(&endpoint.view.url, &client::process_variable).map_err(|error| {
+                EndpointError::Probe(format!("{} {}", endpoint.view.url, endpoint.cause(&error)))
+            })?;
         let input = json!([{"role": "user", "content": "Say ok."}]);
         let hello =
             json!({"model": endpoint.view.model, "input": input, "stream": true, "store": false});
         let mut causes = Vec::new();
         for api in apis {
             endpoint.view.api = api;
-            let first = async { Call::begin(&endpoint, &hello).await?.next().await };
+            let first = async { Call::begin(&client, &endpoint, &hello).await?.next().await };
             let first = tokio::time::timeout(PROBE_LIMIT, first).await;
-            let trouble = match first.unwrap_or(Err(Trouble::Silent(PROBE_LIMIT))) {
+            let error = match first.unwrap_or(Err(CallError::Silent(PROBE_LIMIT))) {
                 Ok(Some(_)) => return Ok(endpoint),
-                Ok(None) => Trouble::BrokenOff,
-                Err(trouble) => trouble,
+                Ok(None) => CallError::Truncated,
+                Err(error) => error,
             };
-            causes.push(format!("{} {}", endpoint.address(), endpoint.cause(&trouble)));
-            if matches!(trouble, Trouble::Silent(_) | Trouble::Unreachable(_) | Trouble::Start(_)) {
+            causes.push(format!("{} {}", endpoint.address(), endpoint.cause(&error)));
+            if matches!(
+                error,
+                CallError::Silent(_) | CallError::Unreachable(_) | CallError::Setup(_)
+            ) {
                 break;
             }
         }
@@ -96,10 +105,10 @@ impl Endpoint {
 
     /// Returns how long a whole answer may take.
     pub(crate) fn answer_limit(&self) -> Duration {
-        self.patience() * WHOLE
+        self.idle_timeout() * RESPONSE_TIMEOUT_FACTOR
     }
 
-    fn patience(&self) -> Duration {
+    fn idle_timeout(&self) -> Duration {
         Duration::from_secs(self.patience_seconds.into())
     }
 
@@ -107,10 +116,15 @@ impl Endpoint {
         format!("{}{}", self.view.url, self.view.api.path())
     }
 
-    /// Says in a line what went wrong. Endpoints repeat a key that they refuse.
-    fn cause(&self, trouble: &Trouble) -> String {
+    /// Describes an error during a run.
+    fn failure(&self, error: &CallError) -> String {
+        format!("the endpoint of {} {}", self.view.name, self.cause(error))
+    }
+
+    /// Describes an error in one line, without the API key: endpoints echo a key that they refuse.
+    fn cause(&self, error: &CallError) -> String {
         const CHARACTERS: usize = 250;
-        let mut text = trouble.to_string();
+        let mut text = error.to_string();
         if let Some(Key(key)) = &self.key {
             text = text.replace(key, "[key]");
         }
@@ -145,8 +159,8 @@ impl Endpoint {
         if key.as_ref().is_some_and(|key| !is_word(&key.0, KEY_BYTES_MAX)) {
             return Err("the key is empty, or more than one word: give the key alone");
         }
-        let patience_seconds = request.patience_seconds.unwrap_or(PATIENCE_SECONDS);
-        if !(1..=PATIENCE_SECONDS_MAX).contains(&patience_seconds) {
+        let patience_seconds = request.patience_seconds.unwrap_or(IDLE_TIMEOUT_SECONDS);
+        if !(1..=IDLE_TIMEOUT_SECONDS_MAX).contains(&patience_seconds) {
             return Err("the patience is out of range: give 1 to 3000 seconds");
         }
         if context_tokens == Some(0) {

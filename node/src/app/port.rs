@@ -122,7 +122,7 @@ pub(crate) fn address(listener: &TcpListener, asked: SocketAddr) -> Result<Socke
 
 /// Asks what is there: a nexus node says so, n2n-nexus is recognised by its tools.
 async fn who_answers(address: SocketAddr) -> Holder {
-    let client = reqwest::Client::builder().no_proxy().timeout(ASK_LIMIT).build();
+    let client = nexus_rt::http::plain_client().timeout(ASK_LIMIT).build();
     let Ok(client) = client else { return Holder::Other };
     let ask = async |path: &str| {
         let answer = client.get(format!("http://{address}{path}")).send().await.ok()?;

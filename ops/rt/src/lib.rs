@@ -14,6 +14,7 @@
 //! - [`lock`]: locks a mutex, poisoned or not.
 //! - [`error_chain`]: an error and its causes on one line.
 //! - [`console`]: standard error and output, which take lines whether anybody reads them or not.
+//! - `http` (a feature): builders for HTTP clients.
 //! - [`state_file`]: small files that are replaced atomically, and set aside when damaged.
 //! - [`terminal`]: other people's text without anything that a terminal takes as a command.
 
@@ -22,6 +23,8 @@ mod beat;
 mod clock;
 pub mod console;
 mod error;
+#[cfg(feature = "http")]
+pub mod http;
 mod jobs;
 mod mutex;
 mod random;

@@ -62,7 +62,7 @@ async fn client(
     from: Instant,
     end: Instant,
 ) -> anyhow::Result<Called> {
-    let http = reqwest::Client::builder().no_proxy().build()?;
+    let http = nexus_rt::http::plain_client().build()?;
     let url = format!("{}/api/tools/call", tools.url.trim_end_matches('/'));
     let body = serde_json::json!({
         "tool": "send_message",

@@ -134,7 +134,7 @@ impl Whole {
         let token = std::fs::read_to_string(&path).with_context(|| path.display().to_string())?;
         Ok(Caller {
             // No connection is kept longer than the node keeps it.
-            http: reqwest::Client::builder().no_proxy().timeout(CALL_LIMIT).build()?,
+            http: nexus_rt::http::plain_client().timeout(CALL_LIMIT).build()?,
             url: self.url.clone(),
             token: token.trim().to_owned(),
         })
@@ -172,7 +172,7 @@ impl Caller {
         let link: Value = link.error_for_status()?.json().await?;
         let link = link.get("url").and_then(Value::as_str).context("a link")?;
         let policy = reqwest::redirect::Policy::none();
-        let browser = reqwest::Client::builder().no_proxy().redirect(policy).build()?;
+        let browser = nexus_rt::http::plain_client().redirect(policy).build()?;
         let entered = browser.get(link).send().await?;
         let cookie = entered.headers().get("set-cookie").context("a cookie")?.to_str()?;
         let home = entered.headers().get("location").context("a redirect")?.to_str()?;

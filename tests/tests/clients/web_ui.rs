@@ -298,11 +298,8 @@ async fn what_somebody_types_outlives_the_changes_of_others() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_page_is_for_those_who_were_let_in() {
     let node = Node::found("desk").await;
-    let client = reqwest::Client::builder()
-        .no_proxy()
-        .redirect(reqwest::redirect::Policy::none())
-        .build()
-        .unwrap();
+    let client =
+        nexus_rt::http::plain_client().redirect(reqwest::redirect::Policy::none()).build().unwrap();
     let link = link(&node, "anna").await;
     let entered = client.get(&link).send().await.unwrap();
     let prefix = entered.headers()["location"].to_str().unwrap().trim_end_matches('/');

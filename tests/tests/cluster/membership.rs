@@ -72,7 +72,8 @@ async fn a_node_stops_in_order_and_says_so() {
     assert_eq!(down.stdout.trim(), "the node has stopped");
     assert!(node.stopped().await.success(), "{}", node.log());
     assert!(!node.data().join("endpoint.json").exists());
-    assert!(reqwest::get(format!("{address}/health")).await.is_err());
+    let client = nexus_rt::http::plain_client().build().unwrap();
+    assert!(client.get(format!("{address}/health")).send().await.is_err());
     // Every verb says that no node runs, with its own exit code and what to type.
     for verb in [
         &["status"][..],

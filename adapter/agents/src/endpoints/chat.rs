@@ -7,7 +7,7 @@ use std::mem;
 
 use serde_json::{Value, json};
 
-use super::call::Trouble;
+use super::call::CallError;
 use super::thinking::Splitter;
 
 /// How many tools a model may call at once: more is nonsense.
@@ -94,7 +94,7 @@ impl<'a> Reply<'a> {
     }
 
     /// Takes in a chunk, and returns the events that it stands for.
-    pub(super) fn hear(&mut self, chunk: &Value) -> Result<Vec<Value>, Trouble> {
+    pub(super) fn push_chunk(&mut self, chunk: &Value) -> Result<Vec<Value>, CallError> {
         self.usage = usage(chunk).or(self.usage.take());
         if self.finish.is_empty() {
             text(chunk, "/choices/0/finish_reason").clone_into(&mut self.finish);
@@ -103,7 +103,7 @@ impl<'a> Reply<'a> {
         let names = ["/choices/0/delta/reasoning_content", "/choices/0/delta/reasoning"];
         self.thought.extend(names.iter().map(|name| text(chunk, name)).find(|it| !it.is_empty()));
         for part in list(chunk, "/choices/0/delta/tool_calls") {
-            self.hear_call(part)?;
+            self.push_tool_call(part)?;
         }
         let content = words(chunk, "/choices/0/delta/content");
         let mut answer = self.splitter.push(&content, &mut self.thought);
@@ -126,17 +126,17 @@ impl<'a> Reply<'a> {
 
     /// Returns the event that keeps the text of an answer which the server cut off.
     pub(super) fn partial_text(&self) -> Option<Value> {
-        let is_cut = Trouble::of_finish(&self.finish).is_some();
+        let is_cut = CallError::from_finish_reason(&self.finish).is_some();
         (is_cut && !self.text.is_empty()).then(|| done(self.message()))
     }
 
     /// Returns the last events. No tool is called by an answer that is not whole.
-    pub(super) fn end(mut self) -> Result<Vec<Value>, Trouble> {
+    pub(super) fn end(mut self) -> Result<Vec<Value>, CallError> {
         if self.finish.is_empty() {
-            return Err(Trouble::BrokenOff);
+            return Err(CallError::Truncated);
         }
-        if let Some(trouble) = Trouble::of_finish(&self.finish) {
-            return Err(trouble);
+        if let Some(error) = CallError::from_finish_reason(&self.finish) {
+            return Err(error);
         }
         let mut items = Vec::from_iter((!self.text.is_empty()).then(|| self.message()));
         items.extend(self.take_thought());
@@ -148,14 +148,15 @@ impl<'a> Reply<'a> {
         Ok(items.into_iter().map(done).chain([last]).collect())
     }
 
-    fn hear_call(&mut self, part: &Value) -> Result<(), Trouble> {
+    fn push_tool_call(&mut self, part: &Value) -> Result<(), CallError> {
         // Some number their calls, and others only name them.
         let (index, id) = (part.get("index").and_then(Value::as_u64), text(part, "/id"));
         let is_it = |call: &Called| call.index == index && (id.is_empty() || call.id == id);
         if !self.calls.iter().any(is_it) && self.calls.len() < CALLS_MAX {
             self.calls.push(Called { index, id: id.to_owned(), ..Called::default() });
         }
-        let too_many = || Trouble::Nonsense(format!("more than {CALLS_MAX} calls of tools"));
+        let too_many =
+            || CallError::InvalidResponse(format!("more than {CALLS_MAX} calls of tools"));
         let call = self.calls.iter_mut().rfind(|call| is_it(call)).ok_or_else(too_many)?;
         if call.name.is_empty() {
             text(part, "/function/name").clone_into(&mut call.name);
@@ -170,10 +171,10 @@ impl<'a> Reply<'a> {
         Ok(())
     }
 
-    fn call(&self, place: usize, call: &Called) -> Result<Value, Trouble> {
+    fn call(&self, place: usize, call: &Called) -> Result<Value, CallError> {
         let arguments = if call.arguments.is_empty() { "{}" } else { &call.arguments };
         let read: Value = serde_json::from_str(arguments).map_err(|_where| {
-            Trouble::Nonsense(format!("the arguments for {} are no JSON", call.name))
+            CallError::InvalidResponse(format!("the arguments for {} are no JSON", call.name))
         })?;
         // Of one that it does not know, Codex tells the model.
         let tool = self.tools.get(&call.name);

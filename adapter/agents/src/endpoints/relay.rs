@@ -1,67 +1,89 @@
-//! What Codex takes for the model during one run: a port on loopback that passes its requests on.
+//! The model relay: a loopback HTTP server that Codex uses as its model provider during one run.
 //!
-//! It serves only who has the run's token, one request for each connection. Every answer ends: with
-//! the model's last word, or with the cause.
+//! It accepts only requests with the run's token, one per connection, and forwards them to the
+//! endpoint. Every response ends with the model's last event or with a `response.failed` event.
 
 use std::convert::Infallible;
 use std::ffi::OsString;
 use std::io;
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt as _;
-use futures::stream::FuturesUnordered;
+use bytes::Bytes;
+use futures::channel::mpsc;
+use futures::stream::{self, BoxStream, FuturesUnordered};
+use futures::{FutureExt as _, SinkExt as _, StreamExt as _};
+use http_body_util::{BodyExt as _, Limited, StreamBody};
+use hyper::body::{Frame, Incoming};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response, StatusCode};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use nexus_contract::catalog::{self, ToolSet};
 use nexus_contract::endpoints::Api;
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
-use super::call::{Call, Trouble, without_proxy};
+use super::call::{Call, CallError};
 use super::chat::{Reply, text};
+use super::client::{self, process_variable};
 use super::{ALL_TOOLS_TOKENS_MIN, Endpoint};
 
-/// Where Codex finds the token.
+/// The variable in which Codex finds the token.
 pub(crate) const ENV_TOKEN: &str = "NEXUS_RELAY_TOKEN";
-/// How many requests are served at once, for agents that Codex starts; others wait.
+/// The limit of concurrent requests, which come from subagents of Codex. Further ones wait.
 const REQUESTS_MAX: usize = 16;
-/// How long a request is at most, with pictures, and how long it may take; else it is refused.
-const HEAD_BYTES_MAX: u64 = 64 * 1024;
-const BODY_BYTES_MAX: u64 = 64 * 1024 * 1024;
-const REQUEST_LIMIT: Duration = Duration::from_secs(10);
-/// The pause after a connection could not be taken, as when too many files are open.
-const AGAIN: Duration = Duration::from_millis(100);
+/// The size limits of a request, which may contain images.
+const HEAD_BYTES_MAX: usize = 64 * 1024;
+const BODY_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// The timeout for reading a request's head, and then its body.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// The delay after `accept` has failed, for example because too many files are open.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-const REFUSED: &[u8] = b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n";
-const STREAM: &[u8] =
-    b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nConnection: close\r\n\r\n";
+type Body = StreamBody<BoxStream<'static, Result<Frame<Bytes>, Infallible>>>;
 
-/// The port of one run.
-pub(crate) struct Relay<'a> {
-    endpoint: &'a Endpoint,
+/// The relay of one run.
+pub(crate) struct Relay {
+    handler: Arc<Handler>,
     listener: TcpListener,
     pub(crate) port: u16,
-    pub(super) token: String,
 }
 
-impl<'a> Relay<'a> {
-    pub(crate) async fn open(endpoint: &'a Endpoint) -> io::Result<Self> {
+/// The state that all connections of a relay share.
+struct Handler {
+    endpoint: Endpoint,
+    client: reqwest::Client,
+    token: String,
+}
+
+impl Relay {
+    pub(crate) async fn open(endpoint: &Endpoint) -> io::Result<Self> {
+        let client = client::build(&endpoint.view.url, &process_variable)
+            .map_err(|error| io::Error::other(endpoint.failure(&error)))?;
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let secret = ring::rand::generate(&ring::rand::SystemRandom::new());
-        let secret = secret.map_err(|_unspecified| io::Error::other("there is no randomness"))?;
+        let secret = secret.map_err(|_unspecified| io::Error::other("cannot get random bytes"))?;
         let token = format!("{:032x}", u128::from_ne_bytes(secret.expose()));
-        Ok(Self { endpoint, port: listener.local_addr()?.port(), listener, token })
+        let handler = Arc::new(Handler { endpoint: endpoint.clone(), client, token });
+        Ok(Self { handler, port: listener.local_addr()?.port(), listener })
     }
 
-    /// Returns the variables with which a program reaches it.
-    pub(crate) fn environment(&self) -> impl Iterator<Item = (OsString, OsString)> {
-        let all = without_proxy().into_iter().chain([(ENV_TOKEN, self.token.clone())]);
-        all.map(|(name, value)| (name.into(), value.into()))
+    pub(super) fn token(&self) -> &str {
+        &self.handler.token
     }
 
-    /// Serves as long as some work takes.
+    /// Returns the environment variables that a program needs to reach the relay.
+    pub(crate) fn environment(&self) -> [(OsString, OsString); 3] {
+        let hosts = client::direct_hosts(&process_variable);
+        [("no_proxy", hosts.as_str()), ("NO_PROXY", hosts.as_str()), (ENV_TOKEN, self.token())]
+            .map(|(name, value)| (name.into(), value.into()))
+    }
+
+    /// Serves requests until `work` is done.
     pub(crate) async fn during<T>(&self, work: impl Future<Output = T>) -> T {
         tokio::select! {
             done = work => done,
@@ -70,55 +92,68 @@ impl<'a> Relay<'a> {
     }
 
     async fn serve(&self) -> Infallible {
-        let mut open = FuturesUnordered::new();
+        let mut connections = FuturesUnordered::new();
         loop {
             tokio::select! {
-                // It fails only if Codex has gone, which the run notices.
-                Some(_served) = open.next() => {}
-                taken = self.listener.accept(), if open.len() < REQUESTS_MAX => match taken {
-                    Ok((stream, _)) => open.push(self.answer(stream)),
-                    Err(_) => sleep(AGAIN).await,
+                // A connection fails only if Codex has gone, which the run notices.
+                Some(_result) = connections.next() => {}
+                next = self.listener.accept(), if connections.len() < REQUESTS_MAX => match next {
+                    Ok((stream, _)) => connections.push(self.serve_connection(stream)),
+                    Err(_) => sleep(ACCEPT_RETRY_DELAY).await,
                 },
             }
         }
     }
 
-    async fn answer(&self, mut stream: TcpStream) -> io::Result<()> {
+    async fn serve_connection(&self, stream: TcpStream) -> io::Result<()> {
         stream.set_nodelay(true)?;
-        let (mut from, mut to) = stream.split();
-        let Ok(Some(request)) = timeout(REQUEST_LIMIT, self.read(&mut from)).await else {
-            return to.write_all(REFUSED).await;
+        let handler = Arc::clone(&self.handler);
+        let service = service_fn(move |request| Arc::clone(&handler).respond(request).boxed());
+        let connection = http1::Builder::new()
+            .keep_alive(false)
+            .max_buf_size(HEAD_BYTES_MAX)
+            .timer(TokioTimer::new())
+            .header_read_timeout(READ_TIMEOUT)
+            .serve_connection(TokioIo::new(stream), service)
+            .boxed();
+        connection.await.map_err(io::Error::other)
+    }
+}
+
+impl Handler {
+    async fn respond(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+    ) -> hyper::http::Result<Response<Body>> {
+        let Ok(Some(request)) = timeout(READ_TIMEOUT, self.read(request)).await else {
+            let empty = StreamBody::new(stream::empty().boxed());
+            return Response::builder().status(StatusCode::BAD_REQUEST).body(empty);
         };
-        to.write_all(STREAM).await?;
-        let passed = tokio::select! {
-            // The turn was interrupted: the model need not go on.
-            _closed = from.read_u8() => Ok(()),
-            passed = self.pass(&request, &mut to) => passed,
+        // The body owns the call. When Codex interrupts a turn, hyper drops both, and the model
+        // stops generating.
+        let (mut events, received) = mpsc::channel(0);
+        let call = async move {
+            if let Err(error) = self.forward(&request, &mut events).await {
+                send(&mut events, vec![self.failed_event(&error)]).await;
+            }
+            None
         };
-        let Err(trouble) = passed else { return Ok(()) };
-        let (name, cause) = (&self.endpoint.view.name, self.endpoint.cause(&trouble));
-        // By these codes Codex knows whether to ask again.
-        let code = if trouble.may_pass() { "server_error" } else { "invalid_prompt" };
-        let error = json!({"code": code, "message": format!("the endpoint of {name} {cause}")});
-        send(&mut to, &[json!({"type": "response.failed", "response": {"error": error}})]).await
+        let call = stream::once(call).filter_map(std::future::ready);
+        let frames = stream::select(received, call).map(|bytes| Ok(Frame::data(bytes)));
+        let body = StreamBody::new(frames.boxed());
+        Response::builder().header(CONTENT_TYPE, "text/event-stream").body(body)
     }
 
-    async fn read(&self, from: &mut ReadHalf<'_>) -> Option<Value> {
-        let (mut from, mut head) = (BufReader::new(from).take(HEAD_BYTES_MAX), String::new());
-        while from.read_line(&mut head).await.ok()? > "\r\n".len() {}
-        let header = |wanted: &str| {
-            let mut all = head.lines().filter_map(|line| line.split_once(':'));
-            all.find(|(name, _)| name.eq_ignore_ascii_case(wanted)).map(|(_, value)| value.trim())
-        };
-        let token = header("authorization")?.strip_prefix("Bearer ")?;
-        if token != self.token || !head.starts_with("POST /responses ") {
+    /// Returns the body of a valid request, adapted to the endpoint.
+    async fn read(&self, request: Request<Incoming>) -> Option<Value> {
+        let token = request.headers().get(AUTHORIZATION)?.to_str().ok()?.strip_prefix("Bearer ")?;
+        if token != self.token || request.method() != Method::POST || request.uri() != "/responses"
+        {
             return None;
         }
-        from.set_limit(BODY_BYTES_MAX.min(header("content-length")?.parse().ok()?));
-        let mut body = Vec::new();
-        from.read_to_end(&mut body).await.ok()?;
-        let mut request: serde_json::Map<_, _> = serde_json::from_slice(&body).ok()?;
-        // A session remembers the name that the model had where and when it began.
+        let body = Limited::new(request.into_body(), BODY_BYTES_MAX).collect().await.ok()?;
+        let mut request: serde_json::Map<_, _> = serde_json::from_slice(&body.to_bytes()).ok()?;
+        // A session keeps the model name with which it began, which may have changed since.
         request.insert("model".to_owned(), json!(self.endpoint.view.model));
         let mut request = Value::Object(request);
         if self.endpoint.context_tokens.is_some_and(|tokens| tokens < ALL_TOOLS_TOKENS_MIN) {
@@ -127,30 +162,42 @@ impl<'a> Relay<'a> {
         Some(request)
     }
 
-    async fn pass(&self, request: &Value, to: &mut WriteHalf<'_>) -> Result<(), Trouble> {
-        let mut call = Call::begin(self.endpoint, request).await?;
+    async fn forward(
+        &self,
+        request: &Value,
+        events: &mut mpsc::Sender<Bytes>,
+    ) -> Result<(), CallError> {
+        let mut call = Call::begin(&self.client, &self.endpoint, request).await?;
         if self.endpoint.view.api == Api::Chat {
             let mut reply = Reply::to(request);
             while let Some(chunk) = call.next().await? {
-                send(to, &reply.hear(&chunk)?).await?;
+                send(events, reply.push_chunk(&chunk)?).await;
             }
-            send(to, reply.partial_text().as_slice()).await?;
-            return Ok(send(to, &reply.end()?).await?);
+            send(events, Vec::from_iter(reply.partial_text())).await;
+            send(events, reply.end()?).await;
+            return Ok(());
         }
         while let Some(event) = call.next().await? {
             // Codex would retry an incomplete response, with the same result.
             let reason = text(&event, "/response/incomplete_details/reason");
-            if let Some(trouble) = Trouble::of_finish(reason) {
-                return Err(trouble);
+            if let Some(error) = CallError::from_finish_reason(reason) {
+                return Err(error);
             }
             let is_last =
                 matches!(text(&event, "/type"), "response.completed" | "response.incomplete");
-            send(to, &[event]).await?;
+            send(events, vec![event]).await;
             if is_last {
                 return Ok(());
             }
         }
-        Err(Trouble::BrokenOff)
+        Err(CallError::Truncated)
+    }
+
+    fn failed_event(&self, error: &CallError) -> Value {
+        // The code tells Codex whether to retry.
+        let code = if error.is_transient() { "server_error" } else { "invalid_prompt" };
+        let error = json!({"code": code, "message": self.endpoint.failure(error)});
+        json!({"type": "response.failed", "response": {"error": error}})
     }
 }
 
@@ -167,7 +214,10 @@ fn keep_core_tools(request: &mut Value) {
     }
 }
 
-async fn send(to: &mut WriteHalf<'_>, events: &[Value]) -> io::Result<()> {
-    let frames: String = events.iter().map(|event| format!("data: {event}\n\n")).collect();
-    to.write_all(frames.as_bytes()).await
+async fn send(to: &mut mpsc::Sender<Bytes>, events: Vec<Value>) {
+    let text: String = events.iter().map(|event| format!("data: {event}\n\n")).collect();
+    if !text.is_empty() {
+        // The receiver is only dropped together with this future.
+        to.send(text.into()).await.ok();
+    }
 }

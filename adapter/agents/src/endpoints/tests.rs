@@ -38,7 +38,7 @@ async fn relayed(first: &str, again: Option<&str>, token: Option<&str>) -> Strin
     };
     let codex = async {
         let mut stream = TcpStream::connect(("127.0.0.1", relay.port)).await.unwrap();
-        let (token, mut answer) = (token.unwrap_or(&relay.token), String::new());
+        let (token, mut answer) = (token.unwrap_or(relay.token()), String::new());
         let head = format!("POST /responses HTTP/1.1\r\nauthorization: Bearer {token}\r\n");
         stream.write_all(format!("{head}content-length: 2\r\n\r\n{{}}").as_bytes()).await.unwrap();
         stream.read_to_string(&mut answer).await.unwrap();
@@ -48,7 +48,7 @@ async fn relayed(first: &str, again: Option<&str>, token: Option<&str>) -> Strin
 }
 
 #[tokio::test]
-async fn whatever_an_endpoint_does_its_answer_ends_with_the_cause() {
+async fn relay_ends_every_failed_response_with_the_cause() {
     let ok = |body: &str| format!("HTTP/1.1 200 OK\r\n\r\n{body}");
     let word = "data: {\"choices\": [{\"delta\": {\"content\": \"a\"}}]}\n\n";
     let refused = "HTTP/1.1 401 No\r\n\r\n{\"error\": {\"message\": \"not sesame\"}}";
@@ -69,8 +69,31 @@ async fn whatever_an_endpoint_does_its_answer_ends_with_the_cause() {
     assert!(relayed("", None, Some("another")).await.starts_with("HTTP/1.1 400"));
 }
 
+#[tokio::test]
+async fn relay_closes_the_model_connection_when_codex_disconnects() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/v1", listener.local_addr().unwrap());
+    let request = EndpointRequest { patience_seconds: None, ..given(&url) };
+    let relay = Relay::open(&Endpoint::checked(request).unwrap()).await.unwrap();
+    let interrupt = async {
+        let mut codex = TcpStream::connect(("127.0.0.1", relay.port)).await.unwrap();
+        let head = format!("POST /responses HTTP/1.1\r\nauthorization: Bearer {}", relay.token());
+        codex
+            .write_all(format!("{head}\r\ncontent-length: 2\r\n\r\n{{}}").as_bytes())
+            .await
+            .unwrap();
+        let (mut model, _) = listener.accept().await.unwrap();
+        let mut received = vec![model.read_u8().await.unwrap()];
+        drop(codex);
+        model.read_to_end(&mut received).await.unwrap();
+        String::from_utf8(received).unwrap()
+    };
+    let received = tokio::time::timeout(Duration::from_secs(60), relay.during(interrupt)).await;
+    assert!(received.unwrap().contains("authorization: Bearer sesame\r\n"));
+}
+
 #[test]
-fn what_cannot_be_an_endpoint_is_refused() {
+fn invalid_endpoints_are_refused() {
     let good = || given("https://example.org/v1/chat/completions/");
     let endpoint = Endpoint::checked(good()).unwrap();
     assert_eq!(endpoint.view.url, "https://example.org/v1");
@@ -103,10 +126,10 @@ fn calls_in_pieces_reach_their_tools_and_come_back_as_they_were_made() {
     ];
     let events = |chunks: &[Value]| {
         let mut reply = chat::Reply::to(&asked);
-        chunks.iter().for_each(|chunk| drop(reply.hear(chunk).unwrap()));
+        chunks.iter().for_each(|chunk| drop(reply.push_chunk(chunk).unwrap()));
         reply.end()
     };
-    assert!(matches!(events(&chunks[..3]), Err(Trouble::Nonsense(_))));
+    assert!(matches!(events(&chunks[..3]), Err(CallError::InvalidResponse(_))));
     let events = events(&chunks).unwrap();
     assert_eq!(events[1]["item"]["input"], "+a");
     assert_eq!(events[2]["item"]["namespace"], "mcp");
@@ -139,7 +162,8 @@ fn items(deltas: &[Value]) -> Vec<Value> {
     let mut reply = chat::Reply::to(&asked);
     let chunks = deltas.iter().map(|delta| json!({"choices": [{"delta": delta}]}));
     let chunks = chunks.chain([json!({"choices": [{"finish_reason": "stop"}]})]);
-    let mut events: Vec<Value> = chunks.flat_map(|chunk| reply.hear(&chunk).unwrap()).collect();
+    let mut events: Vec<Value> =
+        chunks.flat_map(|chunk| reply.push_chunk(&chunk).unwrap()).collect();
     events.extend(reply.end().unwrap());
     let done = events.iter().filter(|event| event["type"] == "response.output_item.done");
     done.map(|event| event["item"].clone()).collect()
