@@ -7,8 +7,8 @@
 //! Otherwise it takes out what nexus put in, and puts back what nexus had taken out, which is in
 //! the copy; all else stays as it is by then.
 
-use std::fs::{File, OpenOptions, Permissions};
-use std::io::{ErrorKind, Write as _};
+use std::fs::Permissions;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
@@ -18,8 +18,6 @@ use super::{InstallError, Step, tables};
 
 /// What the name of the copy ends with.
 const COPY_END: &str = ".before-nexus";
-/// What a new file is called until it takes the old one's place.
-const NEW_END: &str = ".nexus-new";
 /// Some editors begin a file with this; parsers do not expect it.
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
@@ -348,28 +346,11 @@ fn replace(path: &Path, bytes: &[u8], permissions: Option<Permissions>) -> std::
     if let Some(folder) = path.parent() {
         std::fs::create_dir_all(folder)?;
     }
-    let new = beside(path, NEW_END);
-    let write = || {
-        let mut options = OpenOptions::new();
-        options.write(true).create(true).truncate(true);
-        // It may hold secrets of other programs, so nobody else reads it before its mode is set.
-        #[cfg(unix)]
-        if permissions.is_some() {
-            std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-        }
-        let mut file = options.open(&new)?;
-        file.write_all(bytes)?;
-        if let Some(permissions) = permissions {
-            file.set_permissions(permissions)?;
-        }
-        file.sync_all()?;
-        std::fs::rename(&new, path)?;
-        path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
-    };
-    write().inspect_err(|_| {
-        // It was never there, or is of no use to anybody.
-        std::fs::remove_file(&new).ok();
-    })
+    let Some(permissions) = permissions else { return nexus_rt::write_atomic(path, bytes, 0o666) };
+    // The file may hold secrets of other programs, so it is private until its mode is set.
+    let staged = nexus_rt::StagedFile::create(path, bytes, 0o600)?;
+    staged.set_permissions(permissions)?;
+    staged.commit()
 }
 
 fn read(path: &Path) -> Result<Option<Vec<u8>>, InstallError> {

@@ -294,5 +294,5 @@ fn read_holder(file: &mut File) -> Holder {
 
 /// Replaces a file as a whole: readers see either the old or the new one, even after a crash.
 pub(crate) fn write_whole(path: &Path, bytes: &[u8], mode: u32) -> Result<(), FolderError> {
-    nexus_rt::state_file::write_atomic(path, bytes, mode).map_err(failed(path, "written"))
+    nexus_rt::write_atomic(path, bytes, mode).map_err(failed(path, "written"))
 }

@@ -109,7 +109,7 @@ async fn it_has_a_bound_and_a_damaged_file_stays() {
     assert!(matches!(refused, Err(OutboxError::Full)), "{refused:?}");
     let path = data.path().join("local/outbox").join(format!("{}.json", first.number));
     std::fs::write(&path, "{").unwrap();
-    std::fs::write(path.with_extension("json.new"), "{").unwrap();
+    std::fs::write(path.with_extension("json.nexus-new"), "{").unwrap();
     assert_eq!(open(data.path()).waiting().len(), 1);
     assert_eq!(std::fs::read(path.with_extension("json.damaged-1")).unwrap(), b"{");
 }

@@ -15,9 +15,12 @@
 //! - [`error_chain`]: an error and its causes on one line.
 //! - [`console`]: standard error and output, which take lines whether anybody reads them or not.
 //! - `http` (a feature): builders for HTTP clients.
+//! - [`write_atomic`]: replaces a file as a whole.
 //! - [`state_file`]: small files that are replaced atomically, and set aside when damaged.
+//! - [`JsonFile`]: a state file with a typed JSON value.
 //! - [`terminal`]: other people's text without anything that a terminal takes as a command.
 
+mod atomic_file;
 mod backoff;
 mod beat;
 mod clock;
@@ -26,16 +29,19 @@ mod error;
 #[cfg(feature = "http")]
 pub mod http;
 mod jobs;
+mod json_file;
 mod mutex;
 mod random;
 pub mod state_file;
 pub mod terminal;
 
+pub use atomic_file::{StagedFile, write_atomic};
 pub use backoff::Backoff;
 pub use beat::{begin_beats, next_beat};
 pub use clock::{Clock, ManualClock, SystemClock};
 pub use error::error_chain;
 pub use jobs::{JobError, Jobs};
+pub use json_file::JsonFile;
 pub use mutex::lock;
 pub use random::unique_bytes;
 pub use tokio_util::sync::CancellationToken;

@@ -5,11 +5,13 @@
 //! the rename fails too, the file stays in place and [`StateFile`] refuses to write it.
 
 use std::fmt::Display;
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, ErrorKind, Write as _};
+use std::fs;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+
+use crate::atomic_file::{StagedFile, with_suffix, write_atomic};
 
 /// The text between the name of a damaged file and its number.
 const DAMAGED: &str = ".damaged-";
@@ -93,8 +95,7 @@ impl StateFile {
     /// If the disk refuses, or a damaged file is still in place.
     pub fn save_unsynced(&self, bytes: &[u8]) -> io::Result<()> {
         self.prepare()?;
-        let (new, _file) = write_beside(&self.path, bytes, PRIVATE)?;
-        fs::rename(new, &self.path)
+        StagedFile::create(&self.path, bytes, PRIVATE)?.commit_unsynced()
     }
 
     /// Deletes the file, if it exists.
@@ -133,39 +134,8 @@ pub fn damaged_in(folder: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// Replaces a file so that readers see the old or the new content, even after a power cut.
-///
-/// # Errors
-/// If the disk refuses.
-pub fn write_atomic(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
-    let (new, file) = write_beside(path, bytes, mode)?;
-    file.sync_all()?;
-    fs::rename(new, path)?;
-    path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
-}
-
-/// Writes `NAME.new`, and returns its path and the open file.
-fn write_beside(path: &Path, bytes: &[u8], mode: u32) -> io::Result<(PathBuf, File)> {
-    let new = with_suffix(path, ".new");
-    // A leftover could have a wider mode. If it cannot be removed, creating the new one fails.
-    fs::remove_file(&new).ok();
-    let mut options = OpenOptions::new();
-    options.write(true).create_new(true);
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, mode);
-    let mut file = options.open(&new)?;
-    file.write_all(bytes)?;
-    Ok((new, file))
-}
-
 fn is_missing(error: &io::Error) -> bool {
     [ErrorKind::NotFound, ErrorKind::NotADirectory].contains(&error.kind())
-}
-
-fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(suffix);
-    name.into()
 }
 
 #[cfg(test)]
@@ -203,8 +173,11 @@ mod tests {
     #[test]
     fn a_damaged_file_that_cannot_be_renamed_is_never_overwritten() {
         let folder = tempfile::tempdir().unwrap();
-        // The name has room for `.new`, but not for the suffix of a damaged file.
-        let file = StateFile::new(folder.path().join("n".repeat(250)));
+        // The name has room for the temporary suffix, but not for `.damaged-10`.
+        let file = StateFile::new(folder.path().join("n".repeat(245)));
+        for number in 1..10 {
+            fs::write(with_suffix(file.path(), &format!("{DAMAGED}{number}")), "").unwrap();
+        }
         file.save(b"{").unwrap();
         assert_eq!(file.load(number), None);
         assert!(file.save(b"7").is_err() && file.save_unsynced(b"7").is_err());

@@ -1,7 +1,7 @@
 //! Files and folders that survive a power failure: written whole or not at all.
 
 use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io;
 use std::path::Path;
 
 use super::StoreError;
@@ -15,17 +15,11 @@ pub(crate) const FORMAT: u32 = 1;
 /// # Errors
 /// When the disk refuses; the old file is then kept.
 pub(crate) fn write_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let mut temporary = path.as_os_str().to_owned();
-    temporary.push(".new");
-    let temporary = Path::new(&temporary);
-    let mut file = File::create(temporary)?;
-    file.write_all(bytes)?;
+    let staged = nexus_rt::StagedFile::create(path, bytes, 0o666)?;
     failpoint("file.written");
-    file.sync_all()?;
-    drop(file);
-    fs::rename(temporary, path)?;
+    staged.commit()?;
     failpoint("file.renamed");
-    sync_folder(path.parent().unwrap_or_else(|| Path::new(".")))
+    Ok(())
 }
 
 /// Makes the names in a folder durable.

@@ -1,8 +1,7 @@
 //! Files for keys and certificates: written whole or not at all, readable by their owner only.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use data_encoding::BASE64;
 use rustls::pki_types::CertificateDer;
@@ -63,46 +62,8 @@ pub(super) fn make_folder(path: &Path) -> Result<(), FileError> {
 ///
 /// After a crash, the file has either the old content or the new one, never a part.
 pub(super) fn write(path: &Path, content: &str) -> Result<(), FileError> {
-    write_steps(path, content).map_err(|source| FileError::Write { path: path.to_owned(), source })
-}
-
-fn write_steps(path: &Path, content: &str) -> io::Result<()> {
-    let folder = path.parent().unwrap_or_else(|| Path::new("."));
-    let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?.to_string_lossy();
-    let temporary = folder.join(format!(".{name}.new"));
-    // A file left over from a crash may have other permissions; a new one has ours from the start.
-    match fs::remove_file(&temporary) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        Ok(()) | Err(_) => {}
-    }
-    let mut file = private(&temporary)?;
-    file.write_all(content.as_bytes())?;
-    file.sync_all()?;
-    drop(file);
-    fs::rename(&temporary, path)?;
-    sync_folder(folder)
-}
-
-#[cfg(unix)]
-fn private(path: &Path) -> io::Result<File> {
-    use std::os::unix::fs::OpenOptionsExt as _;
-    OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)
-}
-
-#[cfg(not(unix))]
-fn private(path: &Path) -> io::Result<File> {
-    OpenOptions::new().write(true).create_new(true).open(path)
-}
-
-#[cfg(unix)]
-fn sync_folder(folder: &Path) -> io::Result<()> {
-    let folder = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
-    File::open(folder)?.sync_all()
-}
-
-#[cfg(not(unix))]
-fn sync_folder(_folder: &Path) -> io::Result<()> {
-    Ok(())
+    nexus_rt::write_atomic(path, content.as_bytes(), 0o600)
+        .map_err(|source| FileError::Write { path: path.to_owned(), source })
 }
 
 /// Writes certificates as one PEM text, in the given order.
