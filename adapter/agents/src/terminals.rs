@@ -15,15 +15,14 @@ use crate::sessions::Sessions;
 const SHELL: &str = "/shell-snapshots/";
 /// How that of nexus is known which wakes the conversation.
 const MONITOR: &str = " claude --monitor";
-/// Clock ticks per second.
-const TICKS: u64 = 100;
 
 /// Ends the commands of the turn that goes on in a session; returns how many there were. What an
 /// earlier turn has left running stays: that may be a server.
 pub async fn end_commands(sessions: &Sessions, agent: AgentKind, session: &str) -> usize {
     let programs = programs(sessions, agent, session).await;
     let of_session = processes::own().await.into_iter().filter(|process| {
-        let is_of_turn = |began: &u64| started(process.id).is_none_or(|at| at >= *began);
+        // The start time is rounded down twice.
+        let is_of_turn = |began: &u64| process.started + 1 >= *began;
         let is_command =
             process.says(SHELL) && !process.says(MONITOR) && process.group == process.id;
         is_command && programs.get(&process.parent).is_some_and(is_of_turn)
@@ -37,15 +36,6 @@ pub async fn end_commands(sessions: &Sessions, agent: AgentKind, session: &str) 
 pub async fn close(sessions: &Sessions, agent: AgentKind, session: &str) -> bool {
     let programs = programs(sessions, agent, session).await.into_keys().filter_map(Pid::from_raw);
     programs.filter(|program| kill_process(*program, Signal::TERM).is_ok()).count() > 0
-}
-
-/// Returns by when a process had started, in seconds since 1970, if the system says.
-fn started(process: i32) -> Option<u64> {
-    let system = std::fs::read_to_string("/proc/stat").ok()?;
-    let boot: u64 = system.lines().find_map(|line| line.strip_prefix("btime "))?.parse().ok()?;
-    let ticks = processes::start_ticks(process)?;
-    // Both are rounded down.
-    Some(boot + ticks / TICKS + 1)
 }
 
 /// Returns the processes that have a session open and are verified to be the agent.

@@ -76,7 +76,6 @@ fn command(given: Option<&str>, client: Option<&Process>) -> Command {
             _ => Command::new(given),
         };
     }
-    let program =
-        client.and_then(|client| std::fs::read_link(format!("/proc/{}/exe", client.id)).ok());
+    let program = client.and_then(|client| nexus_rt::platform::process_executable(client.id));
     Command::new(program.filter(|path| path.is_file()).unwrap_or_else(|| PathBuf::from(COMMAND)))
 }

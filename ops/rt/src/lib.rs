@@ -18,6 +18,8 @@
 //! - [`write_atomic`]: replaces a file as a whole.
 //! - [`state_file`]: small files that are replaced atomically, and set aside when damaged.
 //! - [`JsonFile`]: a state file with a typed JSON value.
+//! - [`process_table`]: the processes of this user.
+//! - [`platform`]: everything else that differs between Linux and macOS.
 //! - [`terminal`]: other people's text without anything that a terminal takes as a command.
 
 mod atomic_file;
@@ -31,6 +33,8 @@ pub mod http;
 mod jobs;
 mod json_file;
 mod mutex;
+pub mod platform;
+pub mod process_table;
 mod random;
 pub mod state_file;
 pub mod terminal;

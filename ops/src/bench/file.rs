@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use bytes::Bytes;
+use nexus_rt::process_table::load_average;
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -19,7 +20,7 @@ use super::latency::Latency;
 use super::members::{self, Member};
 use super::process::Program;
 use super::scale::RESIDENT_BYTES_MAX;
-use super::usage::{load_average, micros, resident_bytes};
+use super::usage::{micros, resident_bytes};
 use super::whole::{Caller, Who, body};
 
 /// How many times as long a message may take beside a file.

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use nexus_rt::process_table::load_average;
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -15,7 +16,7 @@ use tokio::time::Instant;
 use super::latency::Latency;
 use super::members::{self, Member};
 use super::process::Program;
-use super::usage::{cpu_millis, load_average, micros};
+use super::usage::{cpu_millis, micros};
 use super::wake::Spread;
 use super::whole::{Caller, Whole};
 

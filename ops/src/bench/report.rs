@@ -2,10 +2,10 @@
 
 use std::fmt;
 
+use nexus_rt::process_table::load_average;
 use serde::{Deserialize, Serialize};
 
 use super::trio::{Place, Round, Shape};
-use super::usage::load_average;
 
 /// What was measured.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

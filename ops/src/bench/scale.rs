@@ -14,12 +14,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use nexus_rt::process_table::load_average;
 use serde::{Deserialize, Serialize};
 
 pub use report::{CallReport, MemoryReport, ScaleReport, SideReport, Target};
 
 use super::process::Program;
-use super::usage::{load_average, resident_bytes};
+use super::usage::resident_bytes;
 use super::whole::{Caller, Whole};
 use fill::Filled;
 

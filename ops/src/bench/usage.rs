@@ -2,15 +2,11 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, anyhow};
+use anyhow::Context as _;
 use metrics_exporter_prometheus::PrometheusHandle;
+use nexus_rt::process_table;
 
 use super::order::Usage;
-
-/// Milliseconds of one tick of the kernel's accounting: 100 a second on Linux, everywhere.
-const TICK_MILLIS: u64 = 10;
-/// Where user and system time stand behind the program's name.
-const USER_FIELD: usize = 11;
 
 /// Returns what this process has used since its start.
 ///
@@ -38,13 +34,7 @@ fn value(text: &str, name: &str) -> f64 {
 /// # Errors
 /// When the system does not tell.
 pub(crate) fn cpu_millis(process: u32) -> anyhow::Result<u64> {
-    let path = format!("/proc/{process}/stat");
-    let text = std::fs::read_to_string(&path).with_context(|| path.clone())?;
-    // The name stands in parentheses and may hold blanks.
-    let (_, rest) = text.rsplit_once(')').ok_or_else(|| anyhow!("{path}: has no name"))?;
-    let ticks = rest.split_whitespace().skip(USER_FIELD).take(2);
-    let ticks = ticks.map(str::parse::<u64>).sum::<Result<u64, _>>();
-    Ok(ticks.with_context(|| path)?.saturating_mul(TICK_MILLIS))
+    Ok(process_usage(process)?.cpu_millis)
 }
 
 /// Returns the resident memory of a process in bytes.
@@ -52,18 +42,11 @@ pub(crate) fn cpu_millis(process: u32) -> anyhow::Result<u64> {
 /// # Errors
 /// When the system does not tell.
 pub(crate) fn resident_bytes(process: u32) -> anyhow::Result<u64> {
-    let path = format!("/proc/{process}/status");
-    let text = std::fs::read_to_string(&path).with_context(|| path.clone())?;
-    let line = text.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let kilobytes =
-        line.and_then(|line| line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok());
-    Ok(kilobytes.ok_or_else(|| anyhow!("{path}: does not tell VmRSS"))?.saturating_mul(1024))
+    Ok(process_usage(process)?.resident_bytes)
 }
 
-/// Returns the load average of the last minute, if the system tells it.
-pub(crate) fn load_average() -> Option<f64> {
-    let text = std::fs::read_to_string("/proc/loadavg").ok()?;
-    text.split_whitespace().next()?.parse().ok()
+fn process_usage(process: u32) -> anyhow::Result<process_table::Usage> {
+    process_table::usage(process).with_context(|| format!("cannot inspect process {process}"))
 }
 
 /// Returns a duration in whole microseconds.

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use futures::future::select_all;
+use nexus_rt::process_table::load_average;
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -21,7 +22,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 use super::latency::Latency;
 use super::members::{self, Member};
 use super::process::Program;
-use super::usage::{load_average, micros};
+use super::usage::micros;
 use super::whole::{Caller, Who, body};
 
 /// How much longer a hook may take than an empty program, in the median.

@@ -19,7 +19,7 @@ use super::call::CallError;
 
 /// The hosts that are always reached without a proxy.
 const LOOPBACK: &str = "127.0.0.1,localhost,::1";
-/// The default of `SSL_CERT_DIR`. As in OpenSSL, a bundle does not replace this folder.
+/// The default of `SSL_CERT_DIR`. As with curl, a bundle does not replace this folder.
 const CERTIFICATE_FOLDER: &str = "/etc/ssl/certs";
 const USER_AGENT: &str = concat!("nexus/", env!("CARGO_PKG_VERSION"));
 

@@ -2,17 +2,16 @@
 //!
 //! Agents give a tool a group of its own, and tools leave children behind. So there are three
 //! signs, and each is enough: the group of the program, the mark in the environment, and a parent
-//! that belongs to the run. Only Linux shows the environment of another process.
+//! that belongs to the run.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::time::Duration;
 
+use nexus_rt::process_table::own_processes;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::{Instant, sleep};
 
 use super::environment::ENV_RUN;
-use crate::programs::processes;
 
 /// How often it is looked whether they are gone; the system does not tell it.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
@@ -60,11 +59,10 @@ impl Family<'_> {
 
     /// Finds them. Those of the last look still count when their parent has gone.
     async fn members(&self, before: &BTreeSet<i32>) -> BTreeSet<i32> {
-        let mut others = processes::own().await;
+        let mut others = own_processes(Some(format!("{ENV_RUN}={}", self.run))).await;
         // An agent may have started this very node anew.
         others.retain(|process| u32::try_from(process.id) != Ok(std::process::id()));
         let group = self.group.map(|group| group.as_raw_nonzero().get());
-        let mark = format!("{ENV_RUN}={}", self.run);
         let mut members = BTreeSet::new();
         loop {
             let known = members.len();
@@ -72,7 +70,7 @@ impl Family<'_> {
                 let belongs = Some(process.group) == group
                     || before.contains(&process.id)
                     || members.contains(&process.parent)
-                    || (known == 0 && has_mark(process.id, &mark));
+                    || process.is_marked;
                 if belongs {
                     members.insert(process.id);
                 }
@@ -83,12 +81,6 @@ impl Family<'_> {
             }
         }
     }
-}
-
-fn has_mark(process: i32, mark: &str) -> bool {
-    let path = Path::new("/proc").join(process.to_string()).join("environ");
-    let environment = std::fs::read(path).unwrap_or_default();
-    environment.split(|byte| *byte == 0).any(|entry| entry == mark.as_bytes())
 }
 
 #[cfg(test)]

@@ -42,12 +42,10 @@ impl Process {
     /// unrelated process.
     fn names_another_process(&self) -> bool {
         let recorded = self.proc_start.as_ref().and_then(|start| start.parse::<u64>().ok());
-        let own = std::fs::read_link("/proc/self/ns/pid").ok();
+        let own = nexus_rt::platform::pid_namespace();
         let domain = self.pid_domain.as_ref().filter(|domain| domain.contains("pid:["));
         recorded.zip(start_ticks(self.pid)).is_some_and(|(recorded, actual)| recorded != actual)
-            || domain
-                .zip(own)
-                .is_some_and(|(domain, own)| !domain.contains(&*own.to_string_lossy()))
+            || domain.zip(own).is_some_and(|(domain, own)| !domain.contains(&own))
     }
 }
 

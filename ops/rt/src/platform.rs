@@ -1,0 +1,80 @@
+//! Facts about this machine and its processes that Linux and macOS report in different ways.
+//!
+//! The Linux side reads `/proc` and `/sys` directly, because hooks call it and must start quickly.
+//! The macOS side uses only portable APIs, so its tests also compile and run on Linux.
+
+#[cfg(target_os = "linux")]
+mod linux;
+#[cfg(any(not(target_os = "linux"), test))]
+mod macos;
+
+use std::path::PathBuf;
+
+#[cfg(target_os = "linux")]
+use linux as system;
+#[cfg(not(target_os = "linux"))]
+use macos as system;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+/// The number of open files that a node's connection limits and databases assume.
+const OPEN_FILES_MIN: u64 = 1_024;
+
+/// Returns a stable id of this machine, if the system has one.
+#[must_use]
+pub fn machine_id() -> Option<String> {
+    system::machine_id()
+}
+
+/// Returns the name of this process's network namespace, on systems that have namespaces.
+#[must_use]
+pub fn network_namespace() -> Option<String> {
+    system::network_namespace()
+}
+
+/// Returns the name of the namespace in which the PIDs that this process sees are valid.
+#[must_use]
+pub fn pid_namespace() -> Option<String> {
+    system::pid_namespace()
+}
+
+/// Returns whether this machine has an internal battery, as laptops do.
+#[must_use]
+pub fn has_battery() -> bool {
+    system::has_battery()
+}
+
+/// Returns whether this process ignores `SIGHUP`, as under `nohup`; `None` if that is unknown.
+#[must_use]
+pub fn ignores_hangup() -> Option<bool> {
+    system::ignores_hangup()
+}
+
+/// Returns the start time of a live process, which distinguishes it from a later one with the same
+/// PID. The unit is clock ticks since boot on Linux, and seconds since 1970 on macOS.
+#[must_use]
+pub fn process_start(id: u32) -> Option<u64> {
+    system::process_start(id)
+}
+
+/// Returns the path of a process's executable.
+#[must_use]
+pub fn process_executable(id: u32) -> Option<PathBuf> {
+    system::process_executable(id)
+}
+
+pub(crate) fn process_group(id: u32) -> Option<i32> {
+    system::process_group(id)
+}
+
+/// Raises a low soft limit of open files as far as a node needs. macOS starts with 256.
+///
+/// # Errors
+/// If the system refuses.
+pub fn raise_open_file_limit() -> std::io::Result<()> {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let wanted = maximum.map_or(OPEN_FILES_MIN, |maximum| maximum.min(OPEN_FILES_MIN));
+    if current.is_some_and(|current| current < wanted) {
+        setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum })?;
+    }
+    Ok(())
+}

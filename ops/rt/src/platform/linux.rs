@@ -1,0 +1,84 @@
+//! The Linux side of [`super`].
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// Positions among the fields of `/proc/PID/stat` that follow the command name.
+const GROUP_FIELD: usize = 2;
+const START_FIELD: usize = 19;
+
+pub(super) fn machine_id() -> Option<String> {
+    let files = ["/etc/machine-id", "/var/lib/dbus/machine-id"].into_iter();
+    let texts = files.filter_map(|path| fs::read_to_string(path).ok());
+    texts.map(|text| text.trim().to_owned()).find(|text| !text.is_empty())
+}
+
+pub(super) fn network_namespace() -> Option<String> {
+    Some(fs::read_link("/proc/self/ns/net").ok()?.display().to_string())
+}
+
+pub(super) fn pid_namespace() -> Option<String> {
+    Some(fs::read_link("/proc/self/ns/pid").ok()?.display().to_string())
+}
+
+pub(super) fn has_battery() -> bool {
+    let supplies = fs::read_dir("/sys/class/power_supply").into_iter().flatten();
+    supplies.flatten().any(|supply| is_internal_battery(&supply.path()))
+}
+
+/// The batteries of mice and headsets are listed too, with the scope `Device`.
+fn is_internal_battery(supply: &Path) -> bool {
+    let has =
+        |file, value| fs::read_to_string(supply.join(file)).is_ok_and(|it| it.trim() == value);
+    has("type", "Battery") && !has("scope", "Device")
+}
+
+pub(super) fn ignores_hangup() -> Option<bool> {
+    let status = fs::read_to_string("/proc/self/status").ok()?;
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;
+    // The lowest bit stands for signal 1, SIGHUP.
+    Some(u64::from_str_radix(mask.trim(), 16).ok()? & 1 == 1)
+}
+
+pub(super) fn process_start(id: u32) -> Option<u64> {
+    stat_field(&read_stat(id)?, START_FIELD)?.parse().ok()
+}
+
+/// Avoids `getpgid`, whose wrapper cannot return the 0 of a group in another PID namespace.
+pub(super) fn process_group(id: u32) -> Option<i32> {
+    stat_field(&read_stat(id)?, GROUP_FIELD)?.parse().ok()
+}
+
+pub(super) fn process_executable(id: u32) -> Option<PathBuf> {
+    fs::read_link(format!("/proc/{id}/exe")).ok()
+}
+
+fn read_stat(id: u32) -> Option<String> {
+    Some(String::from_utf8_lossy(&fs::read(format!("/proc/{id}/stat")).ok()?).into_owned())
+}
+
+/// Returns a field of a process that has not exited.
+fn stat_field(stat: &str, position: usize) -> Option<&str> {
+    // The command name is in parentheses, and may itself contain parentheses and spaces.
+    let (_, fields) = stat.rsplit_once(") ")?;
+    fields.split(' ').nth(position).filter(|_| !fields.starts_with(['Z', 'X']))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stat_fields_are_counted_from_the_end_of_the_name() {
+        assert_eq!(stat_field("7 (a) Z 3 (b) S 1 5 6", GROUP_FIELD), Some("5"));
+        assert_eq!(stat_field("7 (a) Z 1 5 6", GROUP_FIELD), None);
+    }
+
+    #[test]
+    fn both_platforms_agree_about_this_process() {
+        use crate::platform::macos;
+        let id = std::process::id();
+        assert_eq!(macos::process_executable(id).unwrap(), process_executable(id).unwrap());
+        assert_eq!(macos::ignores_hangup().unwrap(), ignores_hangup().unwrap());
+    }
+}

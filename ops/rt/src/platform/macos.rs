@@ -1,0 +1,89 @@
+//! The macOS side of [`super`].
+
+#![cfg_attr(target_os = "linux", expect(dead_code, reason = "Linux compiles this only for tests"))]
+
+use std::os::unix::process::ExitStatusExt as _;
+use std::path::PathBuf;
+use std::process::Command;
+
+use rustix::process::{Pid, Signal, getpgid};
+use sysinfo::{ProcessRefreshKind, UpdateKind};
+
+use crate::process_table::inspect;
+
+/// Returns `IOPlatformUUID`. The host name would not do: macOS changes it with the network.
+pub(super) fn machine_id() -> Option<String> {
+    sysinfo::Product::uuid().ok()
+}
+
+pub(super) fn network_namespace() -> Option<String> {
+    None
+}
+
+/// macOS has one space of PIDs. The name only has to differ from those in Linux containers.
+pub(super) fn pid_namespace() -> Option<String> {
+    Some("macos".to_owned())
+}
+
+pub(super) fn has_battery() -> bool {
+    let output = Command::new("/usr/bin/pmset").args(["-g", "batt"]).output();
+    output.is_ok_and(|output| lists_internal_battery(&String::from_utf8_lossy(&output.stdout)))
+}
+
+fn lists_internal_battery(pmset_output: &str) -> bool {
+    pmset_output.lines().any(|line| line.trim_start().starts_with("-InternalBattery"))
+}
+
+/// A child inherits ignored signals, so a shell survives its own `SIGHUP` only if we ignore it.
+/// `sigaction` would answer directly, but needs unsafe code.
+pub(super) fn ignores_hangup() -> Option<bool> {
+    let status = Command::new("/bin/sh").args(["-c", "kill -HUP $$"]).output().ok()?.status;
+    (status.success() || status.signal() == Some(Signal::HUP.as_raw())).then_some(status.success())
+}
+
+pub(super) fn process_start(id: u32) -> Option<u64> {
+    // sysinfo reports 0 for a process that it may not inspect.
+    inspect(id, ProcessRefreshKind::nothing(), sysinfo::Process::start_time).filter(|at| *at > 0)
+}
+
+pub(super) fn process_group(id: u32) -> Option<i32> {
+    let id = Pid::from_raw(i32::try_from(id).ok()?)?;
+    Some(getpgid(Some(id)).ok()?.as_raw_nonzero().get())
+}
+
+pub(super) fn process_executable(id: u32) -> Option<PathBuf> {
+    let details = ProcessRefreshKind::nothing().with_exe(UpdateKind::Always);
+    inspect(id, details, |process| process.exe().map(PathBuf::from)).flatten()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::process::CommandExt as _;
+    use std::process::Stdio;
+
+    use super::*;
+
+    /// The outputs are those that users posted in the named pull requests on GitHub.
+    #[test]
+    fn pmset_output_shows_whether_there_is_a_battery() {
+        // spaceship-prompt/spaceship-prompt#640
+        let with_id = "Now drawing from 'Battery Power'\n -InternalBattery-0 (id=5374051)\t95%; \
+                       discharging; 3:06 remaining present: true\n";
+        // Powerlevel9k/powerlevel9k#376
+        let without_id = "Now drawing from 'AC Power'\n -InternalBattery-0 \t43%; charging; 2:13 \
+                          remaining present: true\n";
+        // liquidprompt/liquidprompt#317
+        let desktop = "Now drawing from 'AC Power'\n";
+        assert_eq!([with_id, without_id, desktop].map(lists_internal_battery), [true, true, false]);
+    }
+
+    #[test]
+    fn start_time_and_group_are_known_while_a_process_lives() {
+        let mut child = Command::new("cat").stdin(Stdio::piped()).process_group(0).spawn().unwrap();
+        let id = child.id();
+        assert!(process_start(id).unwrap() >= process_start(std::process::id()).unwrap());
+        assert_eq!(process_group(id), Some(id.cast_signed()));
+        child.wait().unwrap();
+        assert_eq!((process_start(id), process_group(id)), (None, None));
+    }
+}
