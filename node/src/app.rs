@@ -36,20 +36,17 @@ use tokio_util::sync::CancellationToken;
 
 use crate::api::bus::BusPort;
 use crate::api::node::{self, Node};
+use crate::api::page::{WebUi, server};
 use crate::api::socket::{ClientConnection, HttpListener};
-use crate::api::{self, Bodies, Browsers, Guard, Handout, Limiter, Phones, Shared, Spool};
+use crate::api::{Bodies, Guard, Handout, Limiter, Shared, Spool};
 use crate::backups::Daily;
 use crate::config::folder::Lock;
 use crate::config::{Config, FolderError, SettingsError};
 use crate::lan::{self, Lan};
 use crate::out::Out;
-use crate::outbox::Outbox;
-use crate::presence::Presence;
-use crate::service::agents::Agents;
-use crate::service::delivery::Delivery;
 use crate::service::questions::Questions;
 use crate::service::upgrade::Programs;
-use crate::service::{Beside, Service};
+use crate::service::{Context, posting};
 use crate::{sleep, telemetry};
 use entry::EntryError;
 use port::PortError;
@@ -119,6 +116,7 @@ pub(crate) struct App {
     bus: Option<BusPort>,
     url: String,
     shared: Arc<Shared>,
+    web: Arc<WebUi>,
     config: Config,
     lock: Lock,
     jobs: Jobs,
@@ -162,63 +160,30 @@ impl App {
         let name = node::first_name(&cluster, data).await.map_err(StartError::Read)?;
         let lan = Arc::new(Lan::new(&config, cluster.clone(), discovery));
         let name = lan.rename(name).await;
-        let presence = Arc::new(Presence::open(cluster.clone(), Arc::clone(&clock), data));
-        let outbox = Outbox::open(data, jobs.clone(), config.outbox);
-        let agents = Agents::new(
-            cluster.clone(),
-            Arc::clone(&clock),
-            jobs.clone(),
-            Arc::clone(&presence),
-            data,
-            &config.agents,
-        );
-        let delivery = Arc::new(Delivery::new(
-            cluster.clone(),
-            Arc::clone(&presence),
-            outbox.clone(),
-            Arc::clone(&clock),
-            config.max_auto_turns,
-        ));
-        let node = Node {
-            delivery,
-            service: Service::new(
-                cluster.clone(),
-                Beside { presence: Arc::clone(&presence), outbox, agents: Arc::clone(&agents) },
-                Arc::clone(&clock),
-                jobs.clone(),
-                config.stance_reminder_minutes,
-            ),
-            presence,
-            cluster,
-            lan,
-            metrics,
-            name: std::sync::Mutex::new(name),
-            ready: std::sync::atomic::AtomicBool::new(false),
-            looked: std::sync::Mutex::default(),
-            stop,
-            again: std::sync::atomic::AtomicBool::new(false),
-            stopping: CancellationToken::new(),
-        };
-        let questions = Questions::new(Programs::new(jobs.clone()), &agents);
+        let context = Context::new(cluster, Arc::clone(&clock), jobs.clone(), &config);
+        let node = Node::new(context, &config, (name, lan), metrics, stop);
+        let questions = Questions::new(Programs::new(jobs.clone()), &node.agents);
         node.cluster.answer_with(Arc::new(questions));
-        let shared = share(node, &config, (token, &url), &clock, &jobs);
-        Ok(Self { listener, bus, url, shared, config, lock, jobs, clock, started_at })
+        let shared = share(node, &config, (token.clone(), &url), &jobs);
+        let web = WebUi::open(Arc::clone(&shared), &token, config.http.port());
+        Ok(Self { listener, bus, url, shared, web, config, lock, jobs, clock, started_at })
     }
 
     /// Serves, and says where in the data folder.
     pub(crate) fn spawn(self) -> Result<Running, StartError> {
-        let Self { listener, bus, url, shared, config, mut lock, jobs, clock, started_at } = self;
+        let Self { listener, bus, url, shared, web, config, mut lock, jobs, clock, started_at } =
+            self;
         let node = Arc::clone(&shared.node);
-        let mut served = vec![serve(&jobs, listener, Arc::clone(&shared))];
+        let mut served = vec![serve(&node, listener, server::router(Arc::clone(&web)))];
         served.extend(bus.map(|bus| bus.serve(Arc::clone(&shared), &jobs)));
         jobs.spawn("lan", Arc::clone(&node.lan).follow(jobs.token()));
         jobs.spawn("presence", Arc::clone(&node.presence).run(jobs.clone(), jobs.token()));
         jobs.spawn("delivery", Arc::clone(&node.delivery).run(jobs.token()));
-        jobs.spawn("outbox", node.service.clone().send_queued(jobs.token()));
-        jobs.spawn("rights", node.service.clone().keep_rights(jobs.token()));
+        jobs.spawn("outbox", posting::send_queued(node.context.clone(), jobs.token()));
+        jobs.spawn("rights", node.grants.clone().keep_rights(jobs.token()));
         // It ends before the runs do, so that it does not take them for stopped by a person.
         let data = config.folder.path().to_owned();
-        jobs.spawn("board", node.service.clone().follow_board(data, node.stopping.clone()));
+        jobs.spawn("board", node.worker.clone().follow_board(data, node.stopping.clone()));
         jobs.spawn("seeds", lan::check_seeds(config.seeds.clone(), jobs.token()));
         jobs.spawn("name", Arc::clone(&node).follow_name(jobs.token()));
         jobs.spawn("first read", Arc::clone(&node).first_read(jobs.token()));
@@ -233,10 +198,7 @@ impl App {
         jobs.spawn("wakes", follow_wakes(Arc::clone(&node), clock, jobs.token()));
         jobs.spawn("daily backups", daily.run(jobs.token()));
         jobs.spawn("metrics upkeep", upkeep(Arc::clone(&node), jobs.token()));
-        shared.withdraw_revoked_invites_later();
-        if shared.browsers.has_phones() {
-            jobs.spawn("phones", serve_phones(Arc::clone(&shared)));
-        }
+        web.resume();
         config.folder.write_endpoint(&EndpointFile {
             address: url.clone(),
             pid: std::process::id(),
@@ -254,18 +216,10 @@ async fn bind_bus(config: &Config) -> Result<Option<BusPort>, StartError> {
 }
 
 /// Puts together what all handlers share; the token and the URL are those for programs.
-fn share(
-    node: Node,
-    config: &Config,
-    (token, url): (String, &str),
-    clock: &Arc<dyn Clock>,
-    jobs: &Jobs,
-) -> Arc<Shared> {
+fn share(node: Node, config: &Config, (token, url): (String, &str), jobs: &Jobs) -> Arc<Shared> {
     let data = config.folder.path();
     Arc::new(Shared {
         handout: Handout::new(data, node.cluster.clone(), jobs.clone()),
-        browsers: Browsers::open(data, &token, Arc::clone(clock), jobs.clone()),
-        phones: Phones::new(data, config.http.port(), jobs.clone()),
         node: Arc::new(node),
         jobs: jobs.clone(),
         guard: Guard::new(token, url, &config.allowed_hosts, config.local_trust),
@@ -278,12 +232,12 @@ fn share(
 }
 
 /// Starts to answer requests; the receiver turns true when the last one is answered.
-fn serve(jobs: &Jobs, listener: TcpListener, shared: Arc<Shared>) -> watch::Receiver<bool> {
+fn serve(node: &Node, listener: TcpListener, router: axum::Router) -> watch::Receiver<bool> {
     let (ended, served) = watch::channel(false);
-    let stopping = shared.node.stopping.clone();
+    let stopping = node.stopping.clone();
     let listener = HttpListener::new(listener);
-    let service = api::router(shared).into_make_service_with_connect_info::<ClientConnection>();
-    jobs.spawn_core("http", async move {
+    let service = router.into_make_service_with_connect_info::<ClientConnection>();
+    node.context.jobs.spawn_core("http", async move {
         let stop = async move { stopping.cancelled().await };
         if let Err(error) = axum::serve(listener, service).with_graceful_shutdown(stop).await {
             tracing::error!(%error, "http broke off");
@@ -291,13 +245,6 @@ fn serve(jobs: &Jobs, listener: TcpListener, shared: Arc<Shared>) -> watch::Rece
         ended.send_replace(true);
     });
     served
-}
-
-/// Serves the phones that were let in before.
-async fn serve_phones(shared: Arc<Shared>) {
-    if let Err(error) = shared.phones.serve(&shared).await {
-        tracing::warn!(%error, "phones are not served: nexus open --phone tries it again");
-    }
 }
 
 /// Brings this node back into touch after each sleep of its machine.
@@ -391,7 +338,7 @@ impl Running {
         if tokio::time::timeout(CALLS_LIMIT, calls).await.is_err() {
             tracing::warn!("some calls did not end in time and are cut off");
         }
-        node.service.agents().shutdown().await;
+        node.agents.shutdown().await;
         node.lan.goodbye(GOODBYE_LIMIT).await;
         if tokio::time::timeout(CLUSTER_LIMIT, node.cluster.shutdown()).await.is_err() {
             tracing::warn!("the log was not closed in time; the next start repairs it");

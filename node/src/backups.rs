@@ -13,8 +13,8 @@ use nexus_raft::{Backup, Cluster, Fresh};
 use nexus_rt::{Clock, Jobs};
 use tokio_util::sync::CancellationToken;
 
-/// The folder for them, in the data folder.
-pub(crate) const FOLDER: &str = "backups";
+use crate::config::folder::{BACKUPS, backup_name};
+
 /// How old the newest one is when the next one is due.
 const EVERY: Duration = Duration::from_secs(24 * 60 * 60);
 /// How often to look. A machine that is opened for an hour a day gets its backups, too.
@@ -23,15 +23,6 @@ const LOOK: Duration = Duration::from_secs(10 * 60);
 const OLDER_BYTES_MAX: u64 = 1 << 30;
 /// How many bytes of the disk must stay free: a node that cannot write stops.
 const RESERVE_BYTES: u64 = 1 << 30;
-
-/// Returns the name of a backup: when it was made (UTC), and for a daily one, up to which entry it
-/// reaches.
-pub(crate) fn file_name(wall_millis: u64, applied: Option<u64>) -> String {
-    let millis = i64::try_from(wall_millis).unwrap_or(i64::MAX);
-    let at = jiff::Timestamp::from_millisecond(millis).unwrap_or(jiff::Timestamp::MAX);
-    let applied = applied.map(|applied| format!("-{applied}")).unwrap_or_default();
-    format!("nexus-{}{applied}.tar", at.strftime("%Y%m%dT%H%M%SZ"))
-}
 
 /// Parses the name of a daily backup into when it was made and up to which entry it reaches.
 fn parse(name: &str) -> Option<(u64, u64)> {
@@ -66,7 +57,7 @@ impl Daily {
             loop {
                 tokio::time::sleep(LOOK).await;
                 if let Err(error) = self.make_if_due().await {
-                    let folder = self.data.join(FOLDER);
+                    let folder = self.data.join(BACKUPS);
                     tracing::warn!("{}: no backup today: {error:#}", folder.display());
                 }
             }
@@ -75,7 +66,7 @@ impl Daily {
     }
 
     async fn make_if_due(&self) -> anyhow::Result<()> {
-        let folder = self.data.join(FOLDER);
+        let folder = self.data.join(BACKUPS);
         let now = self.clock.wall_millis();
         let newest = list(&folder)?.pop();
         if newest.as_ref().is_some_and(|kept| !kept.is_old(now)) {
@@ -85,7 +76,7 @@ impl Daily {
         if newest.is_some_and(|kept| kept.applied == applied) {
             return Ok(());
         }
-        let (path, keep) = (folder.join(file_name(now, Some(applied))), self.keep);
+        let (path, keep) = (folder.join(backup_name(now, Some(applied))), self.keep);
         let write = move || {
             save(&backup, &path)?;
             prune(&folder, keep)
@@ -166,10 +157,10 @@ mod tests {
 
     #[test]
     fn a_name_tells_when_and_up_to_where() {
-        let name = file_name(1_764_561_600_000, Some(42));
+        let name = backup_name(1_764_561_600_000, Some(42));
         assert_eq!(name, "nexus-20251201T040000Z-42.tar");
         assert_eq!(parse(&name), Some((1_764_561_600_000, 42)));
-        let given = file_name(1_764_561_600_000, None);
+        let given = backup_name(1_764_561_600_000, None);
         assert_eq!(given, "nexus-20251201T040000Z.tar");
         for other in [
             given.as_str(),
@@ -187,7 +178,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let day = 24 * 60 * 60 * 1000;
         for number in 1..=5 {
-            File::create(folder.path().join(file_name(number * day, Some(number)))).unwrap();
+            File::create(folder.path().join(backup_name(number * day, Some(number)))).unwrap();
         }
         fs::write(folder.path().join("mine.tar"), "").unwrap();
         prune(folder.path(), 3).unwrap();

@@ -15,6 +15,7 @@ mod app;
 mod backups;
 mod cli;
 mod config;
+mod format;
 mod lan;
 mod out;
 mod outbox;

@@ -16,27 +16,7 @@ use nexus_rt::console;
 use nexus_rt::terminal::{escaped, plain};
 use serde::Serialize;
 
-/// How good news are.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Mood {
-    /// Nothing has to be done.
-    Good,
-    /// It works, and could be better.
-    Fair,
-    /// It does not work.
-    Bad,
-}
-
-impl Mood {
-    /// Returns the colour in which a terminal shows it.
-    fn colour(self) -> AnsiColor {
-        match self {
-            Self::Good => AnsiColor::Green,
-            Self::Fair => AnsiColor::Yellow,
-            Self::Bad => AnsiColor::Red,
-        }
-    }
-}
+use crate::service::verdict::Mood;
 
 /// Where a verb puts what it has to say.
 #[derive(Debug)]
@@ -92,7 +72,7 @@ impl Out {
 
     /// Writes one line of data that says how things are, in colour on a terminal that has any.
     pub(crate) fn verdict(&mut self, mood: Mood, text: &str) {
-        let style = mood.colour().on_default();
+        let style = colour(mood).on_default();
         // If the reader has gone, there is nobody to tell.
         writeln!(anstream::stdout(), "{style}{}{style:#}", escaped(text)).ok();
     }
@@ -198,45 +178,11 @@ pub(super) fn is_bare(error: &ApiError) -> bool {
     needs_more && !says_more && !says_how
 }
 
-/// Writes a time in the user's time zone.
-pub(crate) fn local_time(millis: u64) -> String {
-    let stamp = i64::try_from(millis).ok().and_then(|m| jiff::Timestamp::from_millisecond(m).ok());
-    match stamp {
-        Some(stamp) => local(stamp),
-        None => "an unknown time".to_owned(),
+/// Returns the terminal colour of a mood.
+fn colour(mood: Mood) -> AnsiColor {
+    match mood {
+        Mood::Good => AnsiColor::Green,
+        Mood::Fair => AnsiColor::Yellow,
+        Mood::Bad => AnsiColor::Red,
     }
-}
-
-/// Says how old a stale answer is: `as_of` is a time, or says why none is known.
-pub(crate) fn knew(as_of: Option<&str>) -> String {
-    let Some(as_of) = as_of else {
-        return "this is the last that this node knew, and its age is not known".to_owned();
-    };
-    let shown = as_of.split(' ').map(local_text).collect::<Vec<_>>().join(" ");
-    match as_of.parse::<jiff::Timestamp>() {
-        Ok(_) => format!("this is what this node knew at {shown}"),
-        Err(_words) => format!("this is the last that this node knew, and its age is {shown}"),
-    }
-}
-
-/// Writes a time that the node gave in UTC in the user's time zone; anything else as it is.
-pub(crate) fn local_text(utc: &str) -> String {
-    utc.parse::<jiff::Timestamp>().map_or_else(|_words| utc.to_owned(), local)
-}
-
-/// Writes the times in a sentence of the node in the user's time zone.
-pub(crate) fn local_times(text: &str) -> String {
-    let words = text.split(' ').map(|word| {
-        let bare = word.trim_end_matches([',', ';', '.', ':', ')']);
-        let rest = word.get(bare.len()..).unwrap_or_default();
-        local_text(bare) + rest
-    });
-    words.collect::<Vec<_>>().join(" ")
-}
-
-fn local(stamp: jiff::Timestamp) -> String {
-    stamp
-        .to_zoned_datetime(jiff::tz::TimeZone::system())
-        .strftime("%Y-%m-%d %H:%M:%S %Z")
-        .to_string()
 }

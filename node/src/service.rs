@@ -7,57 +7,61 @@
 
 pub(crate) mod agents;
 pub(crate) mod assets;
-mod backup;
+pub(crate) mod backup;
 pub(crate) mod board;
 pub(crate) mod bus;
 pub(crate) mod caller;
-mod chat;
+pub(crate) mod chat;
 pub(crate) mod cluster;
-mod conversations;
-mod damaged_files;
-mod decisions;
+pub(crate) mod conversations;
+pub(crate) mod damaged_files;
+pub(crate) mod deadlines;
+pub(crate) mod decisions;
 pub(crate) mod delivery;
-mod dispatch;
-mod documents;
-mod errors;
-mod events;
+pub(crate) mod dispatch;
+pub(crate) mod documents;
+pub(crate) mod errors;
+pub(crate) mod events;
 pub(crate) mod export;
 pub(crate) mod gates;
 pub(crate) mod hook;
 pub(crate) mod inbox;
 pub(crate) mod invites;
-mod mail;
-mod maintenance;
-mod meetings;
-mod names;
-mod parts;
+pub(crate) mod machines;
+pub(crate) mod mail;
+pub(crate) mod maintenance;
+pub(crate) mod meetings;
+pub(crate) mod names;
+pub(crate) mod parts;
+pub(crate) mod peer;
 pub(crate) mod people;
-mod posting;
-mod principles;
+pub(crate) mod posting;
+pub(crate) mod principles;
 pub(crate) mod program;
-mod projects;
+pub(crate) mod projects;
 pub(crate) mod questions;
 pub(crate) mod quota;
 pub(crate) mod receipts;
-mod recent_callers;
-mod reminders;
-mod revisions;
-mod rooms;
-mod tasks;
+pub(crate) mod recent_callers;
+pub(crate) mod reminders;
+pub(crate) mod revisions;
+pub(crate) mod rooms;
+pub(crate) mod tasks;
 pub(crate) mod time;
-mod unread;
+pub(crate) mod unread;
 pub(crate) mod upgrade;
 pub(crate) mod uploads;
 pub(crate) mod verdict;
 pub(crate) mod versions;
+pub(crate) mod visitors;
 pub(crate) mod when;
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_contract::conversations::PeersInput;
-use nexus_contract::http::ToolCall;
-use nexus_contract::{ApiError, ErrorCode, ReadMarks, catalog, ids};
+use nexus_contract::browsers::PERSON;
+use nexus_contract::{ApiError, ErrorCode, ReadMarks};
 use nexus_domain::command::{Client, ConversationCommand};
 use nexus_domain::conversations::caller_row;
 use nexus_domain::{Actor, Command, Fault, Rejection, Reply, requests};
@@ -66,44 +70,33 @@ use nexus_rt::{Backoff, Clock, Jobs};
 use serde_json::{Map, Value};
 use tokio::time::Instant;
 
+use crate::config::Config;
+use crate::outbox::Outbox;
+use crate::presence::Presence;
 use caller::{Caller, CallerState};
 use errors::WriteError;
 use recent_callers::RecentCallers;
 
-use crate::outbox::Outbox;
-use crate::presence::Presence;
-
-/// Serves the tools. Clones share the same state.
+/// The node's handles that every handler needs, with reads and writes on behalf of a caller.
+/// Clones share the same state.
 #[derive(Debug, Clone)]
-pub(crate) struct Service {
-    cluster: Cluster,
-    recent: Arc<RecentCallers>,
-    presence: Arc<Presence>,
-    /// The people who have pages open.
-    people: Arc<people::People>,
-    /// Which conversations have used a tool lately.
-    progress: Arc<board::progress::Progress>,
-    clock: Arc<dyn Clock>,
-    /// The messages that wait for a majority.
-    outbox: Outbox,
-    /// The coding agents of this machine, and the way to the others.
-    agents: Arc<agents::Agents>,
-    /// Runs what a call leaves to be done after it has ended.
-    jobs: Jobs,
-    /// How many minutes a meeting must be quiet before the approvers of a draft published here are
-    /// reminded. With 0, they never are.
-    reminder_minutes: u32,
-}
-
-/// What it uses beside the log.
-#[derive(Debug)]
-pub(crate) struct Beside {
-    /// What this node knows about its conversations.
+pub(crate) struct Context {
+    /// The replicated log and its state.
+    pub(crate) cluster: Cluster,
+    /// The node's clock.
+    pub(crate) clock: Arc<dyn Clock>,
+    /// Runs work that outlives a call.
+    pub(crate) jobs: Jobs,
+    /// The data folder.
+    pub(crate) data: Arc<Path>,
+    /// The status of this machine's agents.
     pub(crate) presence: Arc<Presence>,
-    /// The messages that wait for a majority.
+    /// The messages that wait for a quorum.
     pub(crate) outbox: Outbox,
-    /// The coding agents.
-    pub(crate) agents: Arc<agents::Agents>,
+    /// Recent writes and processes of each caller.
+    pub(crate) recent: Arc<RecentCallers>,
+    /// Minutes of silence in a meeting before a draft's approvers are reminded; 0 for never.
+    pub(crate) reminder_minutes: u32,
 }
 
 /// One call of a tool: who makes it, and under which request id.
@@ -189,91 +182,25 @@ const NEWCOMER_PAUSE: Duration = Duration::from_millis(10);
 type ToolOutput = Map<String, Value>;
 type ToolResult = Result<ToolOutput, ApiError>;
 
-impl Service {
-    /// Creates the service on a cluster.
+impl Context {
+    /// Creates the context of a node.
     pub(crate) fn new(
         cluster: Cluster,
-        beside: Beside,
         clock: Arc<dyn Clock>,
         jobs: Jobs,
-        reminder_minutes: u32,
+        config: &Config,
     ) -> Self {
-        let Beside { presence, outbox, agents } = beside;
+        let data = config.folder.path();
         Self {
-            cluster,
+            presence: Arc::new(Presence::open(cluster.clone(), Arc::clone(&clock), data)),
+            outbox: Outbox::open(data, jobs.clone(), config.outbox),
             recent: Arc::default(),
-            presence,
-            people: Arc::default(),
-            progress: Arc::default(),
+            data: data.into(),
+            reminder_minutes: config.stance_reminder_minutes,
+            cluster,
             clock,
-            outbox,
-            agents,
             jobs,
-            reminder_minutes,
         }
-    }
-
-    /// Serves one call.
-    ///
-    /// # Errors
-    /// Any error of the contract. Nothing was changed then, except perhaps with `unknown_outcome`.
-    pub(crate) async fn call(&self, request: ToolCall) -> ToolResult {
-        let Some(spec) = catalog::find(&request.tool) else {
-            return Err(ApiError::unknown_tool(&request.tool));
-        };
-        if request.undelivered {
-            self.note_undelivered(&request);
-            return Ok(Map::new());
-        }
-        let invalid = |what| ApiError::invalid_arguments(spec.name, what);
-        if let Some(id) = &request.request_id {
-            ids::check_request("requestId", id).map_err(invalid)?;
-        }
-        let (node, presence) = (self.cluster.node(), &*self.presence);
-        let caller = caller::resolve(&request, node, presence).map_err(invalid)?;
-        let caller = if catalog::is_talk(spec.name) { caller } else { caller.for_work() };
-        let request_id = request.request_id.as_deref();
-        let id_is_optional = request.request_id_is_optional;
-        let bytes_max = request.result_bytes_max.and_then(|max| usize::try_from(max).ok());
-        let call = Call { request_id, id_is_optional, bytes_max, ..Call::new(spec.name, caller) };
-        let offset = parts::offset(&request.args);
-        let was_watched =
-            call.known_caller().is_some_and(|caller| self.presence.is_watched(&caller.id));
-        let result = dispatch::run(self, &call, request.args).await;
-        // This comes after the call, which may have registered its caller. A refused call is a sign
-        // of life too.
-        if let Some(caller) = call.known_caller() {
-            self.presence.record_call(&caller.id, caller.incarnation.unwrap_or(0), was_watched);
-        }
-        result.map(|result| parts::part(spec, result, offset, bytes_max))
-    }
-
-    /// Notes that the messages that a call was given did not reach their reader.
-    pub(crate) fn note_undelivered(&self, call: &ToolCall) {
-        if let Ok(CallerState::Known(caller)) =
-            caller::resolve(call, self.cluster.node(), &*self.presence)
-        {
-            self.presence.record_undelivered(&caller.id);
-        }
-    }
-
-    /// Returns the messages that wait on this machine.
-    pub(crate) fn outbox(&self) -> &Outbox {
-        &self.outbox
-    }
-
-    /// Returns the coding agents.
-    pub(crate) fn agents(&self) -> &Arc<agents::Agents> {
-        &self.agents
-    }
-
-    /// Returns the conversations as `nexus peers` shows them.
-    ///
-    /// # Errors
-    /// If the local state cannot be read.
-    pub(crate) async fn peers(&self, include_offline: bool) -> ToolResult {
-        let input = PeersInput { include_offline };
-        conversations::list_for_people(self, &input).await
     }
 
     /// Writes a command of the caller's to the log, after registering the caller here if necessary.
@@ -379,6 +306,23 @@ impl Service {
         Ok(())
     }
 
+    /// Gives a person who has just registered their own name, unless somebody else has it.
+    async fn name_person(&self, caller: &Caller, registered: &Reply) {
+        let Some(own) = caller.id.strip_prefix(PERSON) else { return };
+        let Reply::Registered { name, .. } = registered else { return };
+        // Any other name was chosen.
+        if !name.starts_with(PERSON.trim_end_matches(':')) {
+            return;
+        }
+        let name = Some(own.to_owned());
+        let profile = ConversationCommand::SetProfile { name, note: None, title: None };
+        let command = Command::Conversation(profile);
+        let actor = Actor::Caller(caller.id.clone());
+        if let Err(error) = self.cluster.propose(Request { actor, id: None, command }).await {
+            tracing::debug!(%error, "a person keeps the name that they were given");
+        }
+    }
+
     /// Returns whether the log already has an answer to this very call. A repeated read of unread
     /// messages then returns them again, though they are no longer unread.
     fn is_repeated(
@@ -481,7 +425,7 @@ fn is_homed_elsewhere(outcome: &Result<Committed, ProposeError>) -> bool {
     matches!(outcome, Err(ProposeError::Rejected(Rejection::NotHere { .. })))
 }
 
-/// The result of [`Service::read_after_write`].
+/// The result of [`Context::read_after_write`].
 struct AfterWrite<T> {
     value: T,
     /// Whether the state that was read includes the write.
@@ -502,12 +446,15 @@ fn as_of(cluster: &Cluster, known: Option<u64>) -> String {
     time::as_of(known, last_entry)
 }
 
-/// Formats a time for use in a file name: UTC, without characters that file systems reject.
-pub(crate) fn file_timestamp(millis: u64) -> String {
-    time::text(millis).chars().filter(|letter| !matches!(letter, ':' | '.' | '-')).collect()
-}
-
-/// Converts a count to `u64`, saturating.
-pub(crate) fn to_u64(number: impl TryInto<u64>) -> u64 {
-    number.try_into().unwrap_or(u64::MAX)
+/// Adds what the caller should know about its arguments to the note of an answer.
+pub(crate) fn with_note(
+    mut result: Map<String, Value>,
+    note: Option<String>,
+) -> Map<String, Value> {
+    if let Some(note) = note {
+        let own = result.get("note").and_then(Value::as_str);
+        let note = own.map_or(note.clone(), |own| format!("{own} {note}"));
+        result.insert("note".to_owned(), note.into());
+    }
+    result
 }

@@ -49,6 +49,8 @@ pub const PATH_DIGEST: &str = "/api/digest";
 /// `POST` an [`InviteRequest`]; returns a [`NewInvite`]. `GET` the [`InviteList`]. `DELETE` an
 /// invite at `/api/invites/{id}`; returns [`Done`].
 pub const PATH_INVITES: &str = "/api/invites";
+/// `DELETE` closes the LAN: the node listens on loopback only again.
+pub const PATH_LAN: &str = "/api/lan";
 /// `GET` the [`QuotaView`]. `PUT` a [`QuotaRequest`]; returns the new [`QuotaView`].
 pub const PATH_QUOTA: &str = "/api/quota";
 /// `GET` a backup: a tar archive of everything that people put in. `nexus restore` reads it.

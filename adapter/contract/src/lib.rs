@@ -58,6 +58,7 @@ pub mod events;
 pub mod hook;
 pub mod http;
 pub mod ids;
+pub mod inbox;
 pub mod json;
 pub mod limits;
 pub mod mail;

@@ -22,7 +22,8 @@ use super::query::{self, Query};
 use super::ranges::{self, Selection};
 use super::respond::ErrorResponse;
 use super::{Shared, conditions};
-use crate::service::assets::{AssetPath, AssetRequest, FoundAsset, hex};
+use crate::format::to_u64;
+use crate::service::assets::{self, AssetPath, AssetRequest, FoundAsset, hex};
 use crate::service::caller;
 
 /// The operations, as error messages name them.
@@ -89,10 +90,10 @@ pub(super) async fn put(
     request.expected = conditions::read(&headers)?;
     let node = &shared.node;
     let work = async {
-        node.service.check_project_exists(&path).await?;
+        assets::check_project_exists(&node.context, &path).await?;
         let spooled =
             shared.spool.receive(body.into_data_stream(), content_length(&headers)).await?;
-        let stored = node.service.put_asset(&request, &path, spooled.file).await;
+        let stored = assets::put_asset(&node.context, &request, &path, spooled.file).await;
         drop(spooled.slot);
         stored
     };
@@ -121,7 +122,7 @@ pub(super) async fn delete(
     let path = asset_path(path, DELETE)?;
     let mut request = asset_request(&shared, DELETE, query, peer)?;
     request.expected = conditions::read(&headers)?;
-    let deleted = shared.node.service.delete_asset(&request, &path).await;
+    let deleted = assets::delete_asset(&shared.node.context, &request, &path).await;
     conditions::respond(deleted, &headers)
 }
 
@@ -132,7 +133,7 @@ pub(super) async fn get(
     request: HeaderMap,
 ) -> Result<Response, ErrorResponse> {
     let path = asset_path(path, GET)?;
-    let FoundAsset { asset, marks } = shared.node.service.asset(&path).await?;
+    let FoundAsset { asset, marks } = assets::asset(&shared.node.context, &path).await?;
     let (size, tag) = (asset.body.size, format!("\"{}\"", hex(&asset.sha256)));
     let (range, is_partial) = match ranges::select(&request, size, &tag) {
         Selection::Whole => (0..size, false),
@@ -180,12 +181,12 @@ fn parts(
         if from >= end {
             return Ok(None);
         }
-        let part = shared.node.service.asset_part(body, from);
+        let part = assets::asset_part(&shared.node.context, body, from);
         let part = part.map_err(std::io::Error::other)?;
         let gone = || std::io::Error::other("the asset was replaced or deleted meanwhile");
         let mut part = part.filter(|part| !part.is_empty()).ok_or_else(gone)?;
         part.truncate(usize::try_from(end - from).unwrap_or(usize::MAX));
-        let next = crate::service::to_u64(part.len()).saturating_add(from);
+        let next = to_u64(part.len()).saturating_add(from);
         Ok(Some((part, (shared, next))))
     })
 }

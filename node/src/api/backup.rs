@@ -12,10 +12,11 @@ use nexus_contract::http::{HEADER_AS_OF, HEADER_STALE};
 
 use super::Shared;
 use super::respond::ErrorResponse;
+use crate::service::backup;
 
 /// `GET /api/backup`.
 pub(super) async fn get(State(shared): State<Arc<Shared>>) -> Result<Response, ErrorResponse> {
-    let outgoing = shared.node.service.backup().await?;
+    let outgoing = backup::backup(&shared.node.context).await?;
     let parts = stream::unfold(outgoing.parts, |mut parts| async move {
         let part = parts.recv().await?;
         Some((part, parts))

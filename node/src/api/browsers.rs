@@ -11,7 +11,7 @@ use nexus_contract::browsers::{BrowserLink, BrowserList, BrowserRequest, PERSON}
 use nexus_contract::http::{Done, InviteRequest, NewInvite};
 use nexus_contract::{ApiError, ErrorCode, ids};
 
-use super::Shared;
+use super::page::WebUi;
 use super::page::browsers::Browser;
 use super::respond::{ErrorResponse, parse_body, path_segment};
 use crate::config::check_name;
@@ -22,15 +22,15 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// `POST /api/browsers`: makes a link that lets in the browser that opens it.
 pub(super) async fn make(
-    State(shared): State<Arc<Shared>>,
+    State(web): State<Arc<WebUi>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<BrowserLink>, ErrorResponse> {
     let BrowserRequest { person, phone } = parse_body(body)?;
     check_person(&person)?;
-    Ok(Json(shared.link(&person, phone, None).await?))
+    Ok(Json(web.link(&person, phone, None).await?))
 }
 
-impl Shared {
+impl WebUi {
     /// Makes a link that lets in the browser that opens it: one on this machine, or a phone, for
     /// which the pages are served on the LAN. `created_by` is the session that asks for the link.
     pub(super) async fn link(
@@ -48,9 +48,9 @@ impl Shared {
             })?;
             (door.url, Some(door.certificate))
         } else {
-            (self.guard.url().to_owned(), None)
+            (self.api.guard.url().to_owned(), None)
         };
-        self.node.service.introduce(person);
+        self.node.visitors.introduce(person);
         let url = format!("{url}/enter/{key}");
         Ok(BrowserLink { url, expires_at: time::text(ends), certificate })
     }
@@ -61,7 +61,7 @@ impl Shared {
         session: &Browser,
         request: &InviteRequest,
     ) -> Result<NewInvite, ApiError> {
-        let made = self.invite(request).await?;
+        let made = self.api.invite(request).await?;
         let is_valid = self.browsers.add_invite(session, &made.id);
         self.browsers.save().await?;
         if !is_valid {
@@ -95,9 +95,9 @@ impl Shared {
 
     /// Retries that in the background until it succeeds or the node stops: it needs a majority.
     pub(crate) fn withdraw_revoked_invites_later(self: &Arc<Self>) {
-        let (shared, token) = (Arc::clone(self), self.jobs.token());
+        let (web, token) = (Arc::clone(self), self.jobs.token());
         let retry = async move {
-            while shared.withdraw_revoked_invites().await.is_err() {
+            while web.withdraw_revoked_invites().await.is_err() {
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
         };
@@ -112,24 +112,24 @@ fn signed_out() -> ApiError {
 }
 
 /// `GET /api/browsers`.
-pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Json<BrowserList> {
-    Json(shared.browsers.list())
+pub(super) async fn list(State(web): State<Arc<WebUi>>) -> Json<BrowserList> {
+    Json(web.browsers.list())
 }
 
 /// `DELETE /api/browsers/{id}`: revokes a session with its phones, login links and invites.
 pub(super) async fn shut_out(
-    State(shared): State<Arc<Shared>>,
+    State(web): State<Arc<WebUi>>,
     id: Result<Path<String>, PathRejection>,
 ) -> Result<Json<Done>, ErrorResponse> {
     let id = path_segment(id, "browser's id")?;
-    let revoked = shared.browsers.revoke(&id);
+    let revoked = web.browsers.revoke(&id);
     if revoked.is_empty() {
         let text = format!("browser {id} is not signed in; `nexus open list` shows those that are");
         return Err(ApiError::new(ErrorCode::NotFound, text).into());
     }
-    let saved = shared.browsers.save().await;
-    let withdrawn = shared.withdraw_revoked_invites().await.map_err(|mut error| {
-        shared.withdraw_revoked_invites_later();
+    let saved = web.browsers.save().await;
+    let withdrawn = web.withdraw_revoked_invites().await.map_err(|mut error| {
+        web.withdraw_revoked_invites_later();
         error.message = format!(
             "browser {id} is revoked, but its invites are not withdrawn yet; the node keeps \
              trying: {}",

@@ -57,7 +57,7 @@ impl BusPort {
         tracing::info!("the bus is served at http://{}", settings.address);
         let (ended, served) = watch::channel(false);
         let stopping = shared.node.stopping.clone();
-        let registry = Registry::new(shared.node.service.clone());
+        let registry = Registry::new(shared.node.context.clone());
         let server = Arc::new(Server { shared, registry, settings, jobs: jobs.clone() });
         let routes = Router::new().fallback(handle).layer(CatchPanicLayer::new());
         let routes = routes.with_state(Arc::clone(&server));

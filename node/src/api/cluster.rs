@@ -18,7 +18,7 @@ const WAIT: Duration = Duration::from_secs(10);
 
 /// `GET /api/cluster`.
 pub(super) async fn view(State(shared): State<Arc<Shared>>) -> Json<ClusterView> {
-    Json(cluster::view(&shared.node.service).await)
+    Json(cluster::view(&shared.node.context).await)
 }
 
 /// The query of `GET /api/digest`.

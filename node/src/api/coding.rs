@@ -198,7 +198,7 @@ async fn overview(
 ) -> Result<Json<AgentsView>, Refusal> {
     let question = Question::Overview { fresh: params.fresh };
     let (by, device) = (asker(params.by), params.device);
-    let agents = shared.node.service.agents();
+    let agents = &shared.node.agents;
     let mut view: AgentsView = agents.ask(&by, device.as_deref(), question).await?;
     if params.elsewhere && device.is_none() {
         view.runs.extend(agents.sent_by(&by, RUNS).await);
@@ -213,7 +213,7 @@ async fn sessions(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
 ) -> Result<Json<SessionList>, Refusal> {
-    let agents = shared.node.service.agents();
+    let agents = &shared.node.agents;
     let (agent, limit, by) = (params.agent()?, params.limit(), asker(params.by));
     let wanted = Wanted { agent, workspace: params.workspace, id: params.id, limit, skip: None };
     if params.device.as_deref() == Some(ALL) {
@@ -241,8 +241,7 @@ async fn session(
         since: params.since,
     };
     let (by, device) = (asker(params.by), params.device);
-    let mut found: Transcript =
-        shared.node.service.agents().ask(&by, device.as_deref(), question).await?;
+    let mut found: Transcript = shared.node.agents.ask(&by, device.as_deref(), question).await?;
     found.session.device = device;
     Ok(Json(found))
 }
@@ -265,7 +264,7 @@ async fn search(
         return Err(CodingError::new(Reason::Usage, text).into());
     }
     let (agent, limit, by) = (params.agent()?, params.limit(), asker(params.by));
-    let agents = shared.node.service.agents();
+    let agents = &shared.node.agents;
     Ok(Json(agents.search(&by, &params.words, agent, limit).await))
 }
 
@@ -275,11 +274,11 @@ async fn usage(
 ) -> Result<Json<UsageReport>, Refusal> {
     let (by, days) = (asker(params.by), params.days.unwrap_or(DAYS));
     let device = params.device.as_deref().filter(|device| *device != ALL);
-    Ok(Json(shared.node.service.agents().usage(&by, device, params.per, days).await?))
+    Ok(Json(shared.node.agents.usage(&by, device, params.per, days).await?))
 }
 
 async fn spent(State(shared): State<Arc<Shared>>, Query(params): Query<Params>) -> Json<Spent> {
-    let agents = shared.node.service.agents();
+    let agents = &shared.node.agents;
     let conversation = match &params.id {
         Some(id) => agents.spent(id, params.since.map_or(0, time::from_seconds)).await,
         None => None,
@@ -294,7 +293,7 @@ async fn send(
     let mut request: SendRequest = parse_order(body)?;
     request.check_lengths()?;
     let (by, device) = (asker(request.by.take()), request.device.take());
-    let agents = shared.node.service.agents();
+    let agents = &shared.node.agents;
     let waits = std::mem::take(&mut request.wait);
     let order = Question::send(None, request);
     let mut run: Run = agents.ask(&by, device.as_deref(), order).await?;
@@ -314,7 +313,7 @@ async fn stop(
     if run.trim().is_empty() {
         return Err(CodingError::new(Reason::Usage, "run is empty: give the id of one").into());
     }
-    let agents = shared.node.service.agents();
+    let agents = &shared.node.agents;
     Ok(Json(agents.ask(&asker(by), device.as_deref(), Question::Stop { run }).await?))
 }
 
@@ -324,7 +323,7 @@ async fn interrupt(
 ) -> Result<Json<Stopped>, Refusal> {
     let InterruptRequest { agent, session_id: id, close, device, by } = parse_body(body)?;
     let question = Question::Interrupt { agent, id, close };
-    Ok(Json(shared.node.service.agents().ask(&asker(by), device.as_deref(), question).await?))
+    Ok(Json(shared.node.agents.ask(&asker(by), device.as_deref(), question).await?))
 }
 
 async fn changes(
@@ -335,7 +334,7 @@ async fn changes(
     let (agent, id) = named(path)?;
     let (by, device) = (asker(params.by), params.device);
     let question = Question::Changes { agent, id };
-    Ok(Json(shared.node.service.agents().ask(&by, device.as_deref(), question).await?))
+    Ok(Json(shared.node.agents.ask(&by, device.as_deref(), question).await?))
 }
 
 async fn move_session(
@@ -344,7 +343,7 @@ async fn move_session(
 ) -> Result<Json<Moved>, Refusal> {
     let mut request: MoveRequest = parse_body(body)?;
     let by = asker(request.by.take());
-    Ok(Json(shared.node.service.move_session(&by, request).await?))
+    Ok(Json(shared.node.mover.move_session(&by, request).await?))
 }
 
 async fn copies(
@@ -353,7 +352,7 @@ async fn copies(
 ) -> Result<Json<CopyList>, Refusal> {
     let (by, device) = (asker(params.by), params.device);
     let question = Question::Move(Step::Copies);
-    Ok(Json(shared.node.service.agents().ask(&by, device.as_deref(), question).await?))
+    Ok(Json(shared.node.agents.ask(&by, device.as_deref(), question).await?))
 }
 
 async fn copy(
@@ -361,7 +360,7 @@ async fn copy(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<CopyList>, Refusal> {
     let CopyRequest { agent, session_id: id, device, on, by } = parse_body(body)?;
-    let (by, agents) = (asker(by), shared.node.service.agents());
+    let (by, agents) = (asker(by), &shared.node.agents);
     let copy = Question::Move(Step::Copy { agent, id, on });
     agents.ask::<Value>(&by, device.as_deref(), copy).await?;
     Ok(Json(agents.ask(&by, device.as_deref(), Question::Move(Step::Copies)).await?))
@@ -375,8 +374,7 @@ async fn run(
     let id = super::respond::path_segment(path, "run")?;
     let question = Question::Run { id, after: params.after };
     let (by, device) = (asker(params.by), params.device);
-    let mut found: Followed =
-        shared.node.service.agents().ask(&by, device.as_deref(), question).await?;
+    let mut found: Followed = shared.node.agents.ask(&by, device.as_deref(), question).await?;
     found.run.device = device;
     Ok(Json(found))
 }
@@ -390,7 +388,7 @@ async fn audit(
         return Err(CodingError::new(Reason::Usage, text).into());
     }
     let limit = params.limit.unwrap_or(SESSIONS).min(AUDIT_MAX);
-    Ok(Json(Audit { entries: shared.node.service.agents().audit(limit).await? }))
+    Ok(Json(Audit { entries: shared.node.agents.audit(limit).await? }))
 }
 
 async fn unknown_action() -> Refusal {
@@ -400,7 +398,7 @@ async fn unknown_action() -> Refusal {
 }
 
 async fn grants(State(shared): State<Arc<Shared>>) -> Result<Json<GrantList>, Refusal> {
-    Ok(Json(shared.node.service.grants()?))
+    Ok(Json(shared.node.grants.grants()?))
 }
 
 async fn grant(
@@ -416,7 +414,7 @@ async fn grant(
     }
     let mut request = RightsRequest::from(parse_body::<GrantRequest>(body)?);
     let by = asker(request.by.take());
-    Ok(Json(shared.node.service.grant(&by, request, None).await?))
+    Ok(Json(shared.node.grants.grant(&by, request, None).await?))
 }
 
 async fn rights(
@@ -425,16 +423,16 @@ async fn rights(
 ) -> Result<Json<GrantList>, Refusal> {
     let mut request: RightsRequest = parse_body(body)?;
     let by = asker(request.by.take());
-    Ok(Json(shared.node.service.grant(&by, request, None).await?))
+    Ok(Json(shared.node.grants.grant(&by, request, None).await?))
 }
 
 async fn approvals(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
 ) -> Result<Json<ApprovalList>, Refusal> {
-    let (service, by) = (&shared.node.service, asker(params.by));
-    let waiting = service.approvals(&by)?;
-    Ok(Json(ApprovalList { approvals: service.with_contents(&by, waiting).await }))
+    let (approver, by) = (&shared.node.approver, asker(params.by));
+    let waiting = approver.approvals(&by)?;
+    Ok(Json(ApprovalList { approvals: approver.with_contents(&by, waiting).await }))
 }
 
 async fn answer(
@@ -443,7 +441,7 @@ async fn answer(
 ) -> Result<Json<Done>, Refusal> {
     let mut request: AnswerRequest = parse_body(body)?;
     let by = asker(request.by.take());
-    let answered = shared.node.service.answer(&by, request, None).await?;
+    let answered = shared.node.approver.answer(&by, request, None).await?;
     let text = format!("{} on {} has your answer", answered.agent, answered.device);
     Ok(Json(Done::new(text)))
 }
@@ -453,7 +451,7 @@ async fn away(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<Done>, Refusal> {
     let AwayRequest { away } = parse_body(body)?;
-    shared.node.service.agents().approvals.set_away(away);
+    shared.node.agents.approvals.set_away(away);
     Ok(Json(Done::new(match away {
         true => "Codex asks on the pages first, until `nexus agents back`; a key shows its dialog",
         false => "Codex asks at its keyboard, unless no key was pressed there for five minutes",
@@ -464,7 +462,7 @@ async fn add_endpoint(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<EndpointView>, Refusal> {
-    Ok(Json(shared.node.service.agents().add_endpoint(parse_body(body)?).await?))
+    Ok(Json(shared.node.agents.add_endpoint(parse_body(body)?).await?))
 }
 
 async fn remove_endpoint(
@@ -472,8 +470,8 @@ async fn remove_endpoint(
     path: Result<Path<String>, PathRejection>,
 ) -> Result<Json<Done>, Refusal> {
     let name = super::respond::path_segment(path, "name")?;
-    shared.node.service.agents().remove_endpoint(&name)?;
-    shared.node.service.end_offers(&name).await?;
+    shared.node.agents.remove_endpoint(&name)?;
+    shared.node.worker.end_offers(&name).await?;
     Ok(Json(Done::new(format!("{name} is removed; its sessions can still be read"))))
 }
 

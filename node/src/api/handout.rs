@@ -34,7 +34,7 @@ use tokio::sync::{OnceCell, Semaphore};
 use tokio_util::sync::CancellationToken;
 
 use super::socket::HttpListener;
-use crate::service::cluster::join_names;
+use crate::format::join_names;
 use crate::service::invites;
 use crate::service::program::{self, Packed};
 

@@ -15,6 +15,7 @@ use super::Shared;
 use super::query::{Query, QueryParams, bad_query};
 use super::respond::ErrorResponse;
 use crate::VERSION;
+use crate::service::posting;
 
 /// How long a nonce may be: twice as long as ours.
 const NONCE_CHARS_MAX: usize = 64;
@@ -81,7 +82,7 @@ pub(super) async fn metrics(State(shared): State<Arc<Shared>>) -> impl IntoRespo
 pub(super) async fn stop(State(shared): State<Arc<Shared>>) -> Json<Done> {
     tracing::info!("asked to stop");
     shared.node.ask_to_stop();
-    Json(Done::new(match shared.node.service.waiting() {
+    Json(Done::new(match posting::waiting(&shared.node.context) {
         0 => "the node stops".to_owned(),
         1 => "the node stops; a message waits here until it is started again".to_owned(),
         count => format!("the node stops; {count} messages wait here until it is started again"),

@@ -29,17 +29,17 @@ pub(super) async fn receive(
     let event = hook::parse(&call)?;
     shared.hook_limiter.take(&event.id, peer.ip())?;
     let name = event.name();
-    let agents = shared.node.service.agents();
+    let agents = &shared.node.agents;
     // Without the token, a hook must not end an approval or name a process that gets signals.
     let has_token = tokenless::has_token(&headers);
     if has_token {
         agents.hear(&event);
     }
-    shared.node.service.note_progress(&event);
+    shared.node.worker.note_progress(&event);
     let remark = has_token.then(|| agents.approvals.take_untold(&event)).flatten();
     let mut answer = match agents.gate(&event) {
         Some(answer) => answer,
-        None => hook::handle(&shared.node.presence, &shared.node.delivery, event),
+        None => shared.node.delivery.handle_hook(event),
     };
     // One that listens prints later, and may print only once.
     if let Some(line) = remark.filter(|_| answer.wait != Some(WaitKind::Listen)) {
@@ -61,7 +61,7 @@ pub(super) async fn ask(
 ) -> Result<Json<AskAnswer>, ErrorResponse> {
     let call: AskCall = parse_body(body)?;
     tokio::select! {
-        answer = shared.node.service.agents().hold(call) => Ok(Json(answer)),
+        answer = shared.node.agents.hold(call) => Ok(Json(answer)),
         () = shared.node.stops() => Ok(Json(AskAnswer::default())),
     }
 }

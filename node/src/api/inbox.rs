@@ -5,11 +5,13 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use nexus_contract::ApiError;
+use nexus_contract::inbox::Pending;
 
 use super::Shared;
+use super::node::Node;
 use super::query::{Query, QueryParams, bad_query};
 use super::respond::ErrorResponse;
-use crate::service::inbox::Pending;
+use crate::service::inbox;
 
 /// The query: whose inbox is meant.
 #[derive(Debug, Default)]
@@ -34,8 +36,8 @@ pub(super) async fn get(
     Query(InboxQuery { by }): Query<InboxQuery>,
 ) -> Result<Json<Pending>, ErrorResponse> {
     let person = by.ok_or_else(|| bad_query("by is missing: give by=person:NAME"))?;
-    let service = &shared.node.service;
-    let pending = service.pending(&person).await?;
-    let approvals = service.with_contents(&person, pending.approvals).await;
+    let Node { context, approver, .. } = &*shared.node;
+    let pending = inbox::pending(context, approver, &person).await?;
+    let approvals = approver.with_contents(&person, pending.approvals).await;
     Ok(Json(Pending { approvals, ..pending }))
 }

@@ -18,7 +18,7 @@ use nexus_contract::ApiError;
 use nexus_contract::http::ToolCall;
 use serde_json::{Map, Value};
 
-use super::respond::ErrorResponse;
+use super::respond::{ErrorResponse, panicked};
 use super::socket::{ClientConnection, UnwrittenResponses};
 use super::{Shared, query};
 
@@ -33,11 +33,11 @@ impl Node for ThisNode {
     async fn call(&self, call: ToolCall, from: IpAddr) -> Result<Map<String, Value>, ApiError> {
         // rmcp serves a call in its own task, and would wait forever for one that panicked.
         let served = AssertUnwindSafe(self.0.call(call, from)).catch_unwind();
-        served.await.unwrap_or_else(|panic| Err(super::panicked(&*panic)))
+        served.await.unwrap_or_else(|panic| Err(panicked(&*panic)))
     }
 
     fn note_undelivered(&self, call: &ToolCall) {
-        self.0.node.service.note_undelivered(call);
+        self.0.node.tools.note_undelivered(call);
     }
 }
 

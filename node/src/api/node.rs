@@ -11,10 +11,19 @@ use nexus_raft::{Cluster, ReadError};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::config::Config;
+use crate::format::to_u64;
 use crate::lan::{Lan, own_name};
 use crate::presence::Presence;
-use crate::service::Service;
+use crate::service::agents::Agents;
+use crate::service::agents::answers::Approver;
+use crate::service::agents::grants::Grants;
+use crate::service::agents::moving::Mover;
+use crate::service::board::assignments::Worker;
 use crate::service::delivery::Delivery;
+use crate::service::dispatch::Tools;
+use crate::service::visitors::Visitors;
+use crate::service::{Context, gates};
 
 /// How long to wait for the first linearizable read before trying again.
 const FIRST_READ: Duration = Duration::from_secs(5);
@@ -29,8 +38,22 @@ const NAME_LIMIT: Duration = Duration::from_secs(3);
 pub(crate) struct Node {
     /// The log and the state.
     pub(crate) cluster: Cluster,
-    /// The tools.
-    pub(crate) service: Service,
+    /// The handles that every handler needs.
+    pub(crate) context: Context,
+    /// Serves tool calls.
+    pub(crate) tools: Tools,
+    /// The coding agents.
+    pub(crate) agents: Arc<Agents>,
+    /// The permissions for them.
+    pub(crate) grants: Grants,
+    /// Their approvals.
+    pub(crate) approver: Approver,
+    /// Moves their sessions.
+    pub(crate) mover: Mover,
+    /// Starts them for tasks.
+    pub(crate) worker: Worker,
+    /// The people who have the web UI open.
+    pub(crate) visitors: Visitors,
     /// What it knows about its conversations.
     pub(crate) presence: Arc<Presence>,
     /// What it tells them.
@@ -40,11 +63,11 @@ pub(crate) struct Node {
     /// The metrics.
     pub(crate) metrics: PrometheusHandle,
     /// This node's name in the cluster.
-    pub(crate) name: Mutex<String>,
+    name: Mutex<String>,
     /// A linearizable read has succeeded since the start.
     pub(crate) ready: AtomicBool,
     /// When it was last checked whether a leader answers again.
-    pub(crate) looked: Mutex<Option<Instant>>,
+    looked: Mutex<Option<Instant>>,
     /// Somebody asked the node to stop.
     pub(crate) stop: CancellationToken,
     /// It is to start again after that.
@@ -60,6 +83,45 @@ impl std::fmt::Debug for Node {
 }
 
 impl Node {
+    /// Assembles the parts of a node. Cancelling `stop` asks it to stop.
+    pub(crate) fn new(
+        context: Context,
+        config: &Config,
+        (name, lan): (String, Arc<Lan>),
+        metrics: PrometheusHandle,
+        stop: CancellationToken,
+    ) -> Self {
+        let agents = Agents::new(&context, &config.agents);
+        let worker = Worker::new(context.clone(), Arc::clone(&agents));
+        Self {
+            tools: Tools::new(context.clone(), Arc::clone(&agents), worker.clone()),
+            grants: Grants::new(context.clone(), Arc::clone(&agents)),
+            approver: Approver::new(context.clone(), Arc::clone(&agents)),
+            mover: Mover::new(context.clone(), Arc::clone(&agents)),
+            visitors: Visitors::new(context.clone()),
+            delivery: Arc::new(Delivery::new(
+                context.cluster.clone(),
+                Arc::clone(&context.presence),
+                context.outbox.clone(),
+                Arc::clone(&context.clock),
+                config.max_auto_turns,
+            )),
+            cluster: context.cluster.clone(),
+            presence: Arc::clone(&context.presence),
+            context,
+            agents,
+            worker,
+            lan,
+            metrics,
+            name: Mutex::new(name),
+            ready: AtomicBool::new(false),
+            looked: Mutex::default(),
+            stop,
+            again: AtomicBool::new(false),
+            stopping: CancellationToken::new(),
+        }
+    }
+
     /// Returns this node's name in the cluster.
     pub(crate) fn name(&self) -> String {
         nexus_rt::lock(&self.name).clone()
@@ -117,14 +179,14 @@ impl Node {
     pub(crate) fn metrics_text(&self) -> String {
         let status = self.cluster.local_status();
         metrics::gauge!("nexus_applied_index").set(number(status.applied));
-        metrics::gauge!("nexus_tolerance").set(number(crate::service::to_u64(status.tolerance)));
+        metrics::gauge!("nexus_tolerance").set(number(to_u64(status.tolerance)));
         let storage = self.cluster.storage();
         metrics::gauge!("nexus_log_last_index").set(number(storage.last));
         metrics::gauge!("nexus_log_purged_index").set(number(storage.purged));
         metrics::gauge!("nexus_log_bytes").set(number(storage.log_bytes));
         metrics::gauge!("nexus_snapshot_index").set(number(storage.snapshot));
         metrics::gauge!("nexus_snapshot_bytes").set(number(storage.snapshot_bytes));
-        for (what, count) in self.service.tally() {
+        for (what, count) in gates::tally(&self.context) {
             metrics::counter!("nexus_team_total", "what" => what).absolute(count);
         }
         self.metrics.render()

@@ -27,6 +27,7 @@ mod phone;
 mod picture;
 mod principles;
 mod projects;
+pub(crate) mod server;
 pub(super) mod session_path;
 mod tasks;
 mod visit;
@@ -43,11 +44,15 @@ use axum::routing::get;
 use axum::{Extension, Router};
 use futures::StreamExt as _;
 use nexus_contract::{ApiError, ErrorCode};
+use nexus_rt::Jobs;
 
+use super::node::Node;
+use super::phone::Phones;
 use super::{Shared, assets};
+use crate::service::Context;
 use act::{Outcome, act};
 use address::{Address, Form};
-pub(crate) use browsers::Browsers;
+use browsers::Browsers;
 use frame::View;
 use visit::Visit;
 
@@ -70,6 +75,43 @@ const ENTER: &str = "enter";
 /// Where the style, the script and the icon are.
 const FILES: &str = "page";
 
+/// The state that all handlers of the web UI share.
+#[derive(Debug)]
+pub(crate) struct WebUi {
+    /// The state of the API, with the guard and the limits.
+    pub(super) api: Arc<Shared>,
+    pub(super) node: Arc<Node>,
+    pub(super) jobs: Jobs,
+    /// The signed-in browsers.
+    pub(super) browsers: Browsers,
+    /// The TLS listener for phones.
+    pub(super) phones: Phones,
+}
+
+impl WebUi {
+    /// Loads the browser sessions. `token` is the node's, and `port` that of its HTTP listener.
+    pub(crate) fn open(api: Arc<Shared>, token: &str, port: u16) -> Arc<Self> {
+        let node = Arc::clone(&api.node);
+        let Context { data, clock, jobs, .. } = node.context.clone();
+        let browsers = Browsers::open(&data, token, clock, jobs.clone());
+        let phones = Phones::new(&data, port, jobs.clone());
+        Arc::new(Self { api, node, jobs, browsers, phones })
+    }
+
+    /// Resumes serving signed-in phones and withdrawing the invites of revoked browsers.
+    pub(crate) fn resume(self: &Arc<Self>) {
+        self.withdraw_revoked_invites_later();
+        if self.browsers.has_phones() {
+            let web = Arc::clone(self);
+            self.jobs.spawn("phones", async move {
+                if let Err(error) = web.phones.serve(&web).await {
+                    tracing::warn!(%error, "cannot serve phones: run nexus open --phone to retry");
+                }
+            });
+        }
+    }
+}
+
 /// Whether a request came from a phone, over TLS.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct IsPhone(pub(super) bool);
@@ -82,7 +124,7 @@ pub(super) fn is_page(path: &str) -> bool {
 }
 
 /// Returns the routes of the pages.
-pub(super) fn routes() -> Router<Arc<Shared>> {
+pub(super) fn routes() -> Router<Arc<WebUi>> {
     let page = || get(show).post(submit);
     let enter_path = format!("/{ENTER}/{{key}}");
     let mut routes = Router::new()
@@ -100,16 +142,16 @@ pub(super) fn routes() -> Router<Arc<Shared>> {
 }
 
 /// `GET` of a page, or of its changes.
-async fn show(State(shared): State<Arc<Shared>>, headers: HeaderMap, uri: Uri) -> Response {
-    let Some(browser) = shared.browsers.find(&headers) else {
-        return no_session(&shared, &headers, &uri);
+async fn show(State(web): State<Arc<WebUi>>, headers: HeaderMap, uri: Uri) -> Response {
+    let Some(browser) = web.browsers.find(&headers) else {
+        return no_session(&web, &headers, &uri);
     };
     let address = Address::of(&uri);
     let accepts = headers.get(ACCEPT).and_then(|accepts| accepts.to_str().ok());
     if accepts.is_some_and(|accepts| accepts.contains("text/event-stream")) {
-        return live::stream(shared, browser, address, &headers);
+        return live::stream(web, browser, address, &headers);
     }
-    let visit = Visit::new(&shared, &browser, &address);
+    let visit = Visit::new(&web, &browser, &address);
     match view(&visit).await {
         Ok(view) => frame::page(&visit, view, None).await.into_response(),
         Err(error) => refused(&visit, &error).await,
@@ -151,18 +193,18 @@ async fn section(visit: &Visit<'_>) -> Result<View, ApiError> {
 
 /// `POST` of a form.
 async fn submit(
-    State(shared): State<Arc<Shared>>,
+    State(web): State<Arc<WebUi>>,
     headers: HeaderMap,
     uri: Uri,
     body: Bytes,
 ) -> Response {
-    let Some(browser) = shared.browsers.find(&headers) else {
-        return no_session(&shared, &headers, &uri);
+    let Some(browser) = web.browsers.find(&headers) else {
+        return no_session(&web, &headers, &uri);
     };
     let (address, form) = (Address::of(&uri), Form::parse(&body));
-    let visit = Visit::new(&shared, &browser, &address);
+    let visit = Visit::new(&web, &browser, &address);
     let shown_to = form.given("as").filter(|person| *person != browser.person);
-    let outcome = match shared.limiter.take(&browser.person, visit.client()) {
+    let outcome = match web.api.limiter.take(&browser.person, visit.client()) {
         Ok(()) if shown_to.is_some() => {
             let text = format!("this browser is {}'s by now: load the page again", visit.name());
             Err(ApiError::new(ErrorCode::Conflict, text))
@@ -184,15 +226,15 @@ async fn submit(
 
 /// `GET /enter/{key}`: lets a browser in, once.
 async fn enter(
-    State(shared): State<Arc<Shared>>,
+    State(web): State<Arc<WebUi>>,
     Extension(IsPhone(is_phone)): Extension<IsPhone>,
     Path(key): Path<String>,
     headers: HeaderMap,
 ) -> Response {
-    let Some((browser, cookies)) = shared.browsers.enter(&key, is_phone, &headers).await else {
+    let Some((browser, cookies)) = web.browsers.enter(&key, is_phone, &headers).await else {
         // Browsers may ask twice, and the second time the link is used up.
-        let is_signed_in = shared.browsers.remembers(&headers);
-        return if is_signed_in { go_to("/") } else { stranger(&shared, true) };
+        let is_signed_in = web.browsers.remembers(&headers);
+        return if is_signed_in { go_to("/") } else { stranger(&web, true) };
     };
     let mut response = go_to(&format!("{}/", browser.prefix()));
     for cookie in cookies.iter().filter_map(|cookie| HeaderValue::from_str(cookie).ok()) {
@@ -203,27 +245,26 @@ async fn enter(
 
 /// `GET /projects/{id}/files/{name}`: the same file as for programs, until the session ends.
 async fn project_file(
-    State(shared): State<Arc<Shared>>,
+    State(web): State<Arc<WebUi>>,
     headers: HeaderMap,
     uri: Uri,
     path: Result<Path<(String, String)>, axum::extract::rejection::PathRejection>,
 ) -> Response {
-    let Some(browser) = shared.browsers.find(&headers) else {
-        return no_session(&shared, &headers, &uri);
+    let Some(browser) = web.browsers.find(&headers) else {
+        return no_session(&web, &headers, &uri);
     };
-    let response = assets::get(State(Arc::clone(&shared)), path, headers).await.into_response();
-    let is_valid = move |_: &Result<Bytes, axum::Error>| {
-        std::future::ready(shared.browsers.is_valid(&browser))
-    };
+    let response = assets::get(State(Arc::clone(&web.api)), path, headers).await.into_response();
+    let is_valid =
+        move |_: &Result<Bytes, axum::Error>| std::future::ready(web.browsers.is_valid(&browser));
     response.map(|body| Body::from_stream(body.into_data_stream().take_while(is_valid)))
 }
 
 /// Answers a request without a session. A signed-in browser that asked for a plain URL goes on to
 /// its own prefix: by a redirect if its `Referer` has the prefix, else by the page's script.
-fn no_session(shared: &Shared, headers: &HeaderMap, uri: &Uri) -> Response {
+fn no_session(web: &WebUi, headers: &HeaderMap, uri: &Uri) -> Response {
     match session_path::from_referer(headers, uri) {
         Some(to) => (StatusCode::TEMPORARY_REDIRECT, go_to(&to)).into_response(),
-        None => stranger(shared, false),
+        None => stranger(web, false),
     }
 }
 
@@ -236,20 +277,20 @@ fn go_to(path: &str) -> Response {
 }
 
 /// Answers a browser that was not let in.
-fn stranger(shared: &Shared, had_link: bool) -> Response {
-    let page = frame::stranger(&shared.node.name(), had_link);
+fn stranger(web: &WebUi, had_link: bool) -> Response {
+    let page = frame::stranger(&web.node.name(), had_link);
     (StatusCode::UNAUTHORIZED, page).into_response()
 }
 
 /// Answers a browser that asks for what is not there; `None` if it is a program that asks.
-pub(super) async fn lost(shared: &Arc<Shared>, headers: &HeaderMap, uri: &Uri) -> Option<Response> {
-    let Some(browser) = shared.browsers.find(headers) else {
+pub(super) async fn lost(web: &Arc<WebUi>, headers: &HeaderMap, uri: &Uri) -> Option<Response> {
+    let Some(browser) = web.browsers.find(headers) else {
         let accepts = headers.get(ACCEPT)?.to_str().ok()?;
         let wants_page = accepts.contains("text/html") && !uri.path().starts_with("/api/");
-        return wants_page.then(|| no_session(shared, headers, uri));
+        return wants_page.then(|| no_session(web, headers, uri));
     };
     let address = Address::of(uri);
-    let visit = Visit::new(shared, &browser, &address);
+    let visit = Visit::new(web, &browser, &address);
     let error = ApiError::new(ErrorCode::NotFound, "there is no such page");
     Some(Box::pin(refused(&visit, &error)).await)
 }

@@ -24,7 +24,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
-use super::Shared;
+use super::page::WebUi;
 use super::socket::{ClientConnection, Connection, HttpListener};
 
 /// How far the port is from that of programs; the one in between is the cluster's.
@@ -65,11 +65,11 @@ impl Phones {
     ///
     /// # Errors
     /// Without a port.
-    pub(crate) async fn serve(&self, shared: &Arc<Shared>) -> io::Result<u16> {
+    pub(crate) async fn serve(&self, web: &Arc<WebUi>) -> io::Result<u16> {
         let mut open = self.open.lock().await;
         match *open {
             Some(port) => Ok(port),
-            None => Ok(*open.insert(self.listen(shared).await?)),
+            None => Ok(*open.insert(self.listen(web).await?)),
         }
     }
 
@@ -77,16 +77,16 @@ impl Phones {
     ///
     /// # Errors
     /// Without a network, a port or a certificate.
-    pub(super) async fn open(&self, shared: &Arc<Shared>) -> io::Result<Door> {
+    pub(super) async fn open(&self, web: &Arc<WebUi>) -> io::Result<Door> {
         let certificate = fingerprint(&self.greeter.identity().await?);
         let address = interfaces::advertised()?;
         let near = address.iter().find(|address| address.is_ipv4()).or(address.first());
         let near = near.ok_or_else(|| io::Error::other("this machine is in no network"))?;
-        let port = self.serve(shared).await?;
+        let port = self.serve(web).await?;
         Ok(Door { url: format!("https://{}", SocketAddr::new(*near, port)), certificate })
     }
 
-    async fn listen(&self, shared: &Arc<Shared>) -> io::Result<u16> {
+    async fn listen(&self, web: &Arc<WebUi>) -> io::Result<u16> {
         let listener = match bind(self.port).await {
             Err(_taken) if self.port > 0 => bind(0).await?,
             bound => bound?,
@@ -117,9 +117,9 @@ impl Phones {
             };
             ends.run_until_cancelled(greet).await;
         });
-        let router = super::router(Arc::clone(shared));
+        let router = super::page::server::router(Arc::clone(web));
         let service = router.into_make_service_with_connect_info::<ClientConnection>();
-        let (stopping, ends) = (shared.node.stopping.clone(), closes.clone());
+        let (stopping, ends) = (web.node.stopping.clone(), closes.clone());
         let served = axum::serve(Greeted { ready, port }, service);
         jobs.spawn("phones", async move {
             let ends = async move {
@@ -129,24 +129,24 @@ impl Phones {
                 tracing::warn!(%error, "phones are not served any more");
             }
         });
-        jobs.spawn("phones' end", close_after_last(shared, Arc::clone(&self.open), closes));
+        jobs.spawn("phones' end", close_after_last(web, Arc::clone(&self.open), closes));
         Ok(port)
     }
 }
 
 /// Closes the port when no phone is let in any more.
 fn close_after_last(
-    shared: &Arc<Shared>,
+    web: &Arc<WebUi>,
     open: Arc<Mutex<Option<u16>>>,
     closes: CancellationToken,
 ) -> impl Future<Output = ()> + Send + 'static {
-    let shared = Arc::clone(shared);
+    let web = Arc::clone(web);
     async move {
         let last = async {
             loop {
                 tokio::time::sleep_until(next_beat(LOOK)).await;
                 let mut open = open.lock().await;
-                if !shared.browsers.has_phones() {
+                if !web.browsers.has_phones() {
                     *open = None;
                     return;
                 }

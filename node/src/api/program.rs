@@ -14,6 +14,7 @@ use nexus_contract::upgrade::ProgramView;
 use super::Shared;
 use super::query::{Query, QueryParams, bad_query};
 use super::respond::ErrorResponse;
+use crate::service::upgrade;
 
 /// Whose program is meant.
 #[derive(Default)]
@@ -37,7 +38,7 @@ pub(super) async fn view(
     State(shared): State<Arc<Shared>>,
     Query(From { from }): Query<From>,
 ) -> Result<Json<ProgramView>, ErrorResponse> {
-    Ok(Json(shared.node.service.program(from.as_deref()).await?))
+    Ok(Json(upgrade::program(&shared.node.context, from.as_deref()).await?))
 }
 
 /// `GET /api/program/archive`.
@@ -46,7 +47,7 @@ pub(super) async fn archive(
     Query(From { from }): Query<From>,
 ) -> Result<Response, ErrorResponse> {
     let from = from.ok_or_else(|| bad_query("from is missing: give from=NAME".to_owned()))?;
-    let (bytes, parts) = shared.node.service.archive(&from).await?;
+    let (bytes, parts) = upgrade::archive(&shared.node.context, &from).await?;
     Ok(([(CONTENT_LENGTH, bytes)], Body::from_stream(parts)).into_response())
 }
 

@@ -36,5 +36,5 @@ pub(super) async fn list(
     State(shared): State<Arc<Shared>>,
     Query(query): Query<ReceiptQuery>,
 ) -> Result<Json<Map<String, Value>>, ErrorResponse> {
-    Ok(Json(receipts::list(&shared.node.service, &query).await?))
+    Ok(Json(receipts::list(&shared.node.context, &query).await?))
 }

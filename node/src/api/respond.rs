@@ -1,5 +1,7 @@
 //! Parses requests, and sends errors in the one form that all paths share.
 
+use std::any::Any;
+
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::Path;
@@ -67,4 +69,17 @@ pub(crate) fn path_segment(
         ApiError::new(ErrorCode::BadRequest, text)
     };
     segment.map(|Path(name)| name).map_err(not_utf8)
+}
+
+/// Logs the message of a panic in a handler, and returns the error for its caller.
+pub(crate) fn panicked(panic: &(dyn Any + Send)) -> ApiError {
+    let message = panic.downcast_ref::<&str>().copied();
+    let message = message.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
+    tracing::error!(
+        "a request handler panicked: {}",
+        message.unwrap_or("a value that is not text")
+    );
+    let text = "a bug in nexus interrupted the request; it may or may not have been done: check \
+                before you repeat it, and report the node's log";
+    ApiError::internal(text)
 }

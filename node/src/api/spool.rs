@@ -20,6 +20,7 @@ use tokio::fs::File;
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::format::to_u64;
 use crate::service::assets;
 use crate::service::uploads::Source;
 
@@ -106,7 +107,7 @@ impl Spool {
         let mut body = pin!(body);
         loop {
             let Some(part) = next_part(&mut body, self.idle_max).await? else { break };
-            size = size.saturating_add(crate::service::to_u64(part.len()));
+            size = size.saturating_add(to_u64(part.len()));
             if size > limits::ASSET_BYTES_MAX {
                 return Err(too_large());
             }

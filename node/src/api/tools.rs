@@ -53,7 +53,7 @@ impl Shared {
         let started = Instant::now();
         // A program without hooks is told what is new with the answers that it gets.
         let told = call.conversation.clone().filter(|_| call.caller.is_none());
-        let outcome = self.node.service.call(call).await;
+        let outcome = self.node.tools.call(call).await;
         record_metrics(tool, started, &outcome);
         let Some(conversation) = told else { return outcome };
         outcome.map(|result| self.node.delivery.add_news(&conversation, result))
@@ -80,7 +80,10 @@ pub(super) async fn peers(
     State(shared): State<Arc<Shared>>,
     Query(query): Query<PeersQuery>,
 ) -> Result<Json<Map<String, Value>>, ErrorResponse> {
-    Ok(Json(shared.node.service.peers(query.include_offline).await?))
+    Ok(Json(
+        crate::service::conversations::list_for_people(&shared.node.context, query.include_offline)
+            .await?,
+    ))
 }
 
 fn record_metrics<T>(tool: &'static str, started: Instant, outcome: &Result<T, ApiError>) {

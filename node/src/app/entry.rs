@@ -10,9 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_discovery::{Discovery, Hint as Wanted};
-use nexus_domain::chat;
-use nexus_domain::cluster;
 use nexus_domain::command::Room;
+use nexus_domain::{chat, cluster};
 use nexus_raft::identity::Fingerprint;
 use nexus_raft::transport::quic::{JoinError, StartError};
 use nexus_raft::{Cluster, Folder as Held, InviteCode, OpenError, Start};
@@ -28,6 +27,7 @@ use crate::VERSION;
 use crate::config::folder::{Lock, REFOUNDING};
 use crate::config::{Config, FolderError, Place, Settings, SettingsError};
 use crate::out::Out;
+use crate::service::time::file_timestamp;
 
 /// How long to look for the inviting node before telling the user what may be wrong.
 const LOOK: Duration = Duration::from_secs(5);
@@ -519,7 +519,7 @@ impl Parts<'_> {
             return Err(EntryError::Taken { path: folder.path().into(), why, command });
         }
         can_look(self.config)?;
-        let stamp = crate::service::file_timestamp(self.clock.wall_millis());
+        let stamp = file_timestamp(self.clock.wall_millis());
         let aside = folder.set_aside("join", &stamp)?;
         drop(lock);
         let settings = folder.settings();

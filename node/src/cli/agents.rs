@@ -16,8 +16,9 @@ use serde_json::{Value, json};
 
 use super::machine::MachineArgs;
 use super::{Exit, Failure, Local};
+use crate::out::Out;
 use crate::out::approval::{UNAVAILABLE, fields, one_line};
-use crate::out::{Out, local_text};
+use crate::service::time::local_text;
 
 const AFTER_HELP: &str = "\
 Steering an agent is running commands on its machine. So the machines of your cluster see nothing

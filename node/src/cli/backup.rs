@@ -12,7 +12,8 @@ use serde::Serialize;
 use tokio::sync::watch;
 
 use super::{Exit, Failure, Local, progress};
-use crate::backups;
+use crate::config::folder::{BACKUPS, backup_name};
+use crate::format::to_u64;
 use crate::out::Out;
 
 const AFTER_HELP: &str = "\
@@ -62,7 +63,7 @@ pub(crate) async fn run(args: BackupArgs, out: &mut Out) -> Result<Exit, Failure
         return Err(Failure::Usage(text.to_owned()));
     }
     let file = if !to_stdout && args.file.is_dir() {
-        args.file.join(backups::file_name(SystemClock.wall_millis(), None))
+        args.file.join(backup_name(SystemClock.wall_millis(), None))
     } else {
         args.file
     };
@@ -94,7 +95,7 @@ fn data_folder_of(file: &Path) -> Option<PathBuf> {
     let file = std::path::absolute(file).ok()?;
     let is_data = |folder: &&Path| ["member", "format"].iter().all(|it| folder.join(it).is_file());
     let data = file.ancestors().skip(1).find(is_data)?;
-    (!file.starts_with(data.join(backups::FOLDER))).then(|| data.to_owned())
+    (!file.starts_with(data.join(BACKUPS))).then(|| data.to_owned())
 }
 
 /// Writes a backup to a file, or to standard output if that is `-`.
@@ -152,7 +153,7 @@ async fn pass_on(
     let mut bytes: u64 = 0;
     while let Some(part) = download.next().await? {
         to.write_all(&part).context("the backup cannot be written")?;
-        bytes = bytes.saturating_add(crate::service::to_u64(part.len()));
+        bytes = bytes.saturating_add(to_u64(part.len()));
         seen.send_replace((bytes, total));
     }
     to.flush().context("the backup cannot be written")?;

@@ -11,9 +11,9 @@ use nexus_contract::{ApiError, catalog, json};
 use serde_json::{Map, Value};
 
 use super::{Exit, Failure, Local};
-use crate::config;
-use crate::config::value;
-use crate::out::{Out, knew};
+use crate::config::{self, value};
+use crate::out::Out;
+use crate::service::time::knew;
 
 /// Random bytes of a request id: no two calls get the same one.
 const REQUEST_ID_BYTES: usize = 10;

@@ -6,7 +6,8 @@ use nexus_contract::chat::{
 
 use super::person::PersonArgs;
 use super::{Exit, Failure, Local, call, send, words};
-use crate::out::{Out, local_text};
+use crate::out::Out;
+use crate::service::time::local_text;
 
 const AFTER_HELP: &str = "\
 Examples:

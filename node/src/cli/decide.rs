@@ -4,7 +4,8 @@ use nexus_contract::decisions::{Action, Decide, DecideInput, Decision, State};
 
 use super::person::Voice;
 use super::{Exit, Failure};
-use crate::out::{Out, local_text, local_times};
+use crate::out::Out;
+use crate::service::time::{local_text, local_times};
 
 const AFTER_HELP: &str = "\
 Examples:

@@ -11,6 +11,7 @@ use nexus_rt::Jobs;
 
 use super::{Exit, Failure};
 use crate::config::Folder;
+use crate::format::to_u64;
 use crate::out::Out;
 
 /// How often to show what troubles the node, while it does not serve yet.
@@ -84,7 +85,7 @@ fn show(log: &mut File, out: &mut Out) {
     log.read_to_end(&mut text).ok();
     // The last line may still be written.
     let whole = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
-    log.seek(SeekFrom::Start(from.saturating_add(crate::service::to_u64(whole)))).ok();
+    log.seek(SeekFrom::Start(from.saturating_add(to_u64(whole)))).ok();
     let text = String::from_utf8_lossy(text.get(..whole).unwrap_or_default()).into_owned();
     let is_news = |line: &&str| !line.contains(" INFO ");
     text.lines().filter(is_news).for_each(|line| out.note(line));

@@ -2,6 +2,7 @@
 
 use nexus_contract::board::Stage;
 use nexus_contract::decisions::State;
+use nexus_contract::inbox::{PATH_INBOX, Pending};
 use nexus_contract::mail::{DirectMessage, Read, ReadInput};
 use nexus_contract::rights::GrantQuestion;
 use nexus_contract::tasks::Task;
@@ -10,8 +11,8 @@ use serde_json::json;
 
 use super::person::PersonArgs;
 use super::{Exit, Failure, Local, agents, call, percent_encoded};
-use crate::out::{Out, local_text};
-use crate::service::inbox::{PATH_INBOX, Pending};
+use crate::out::Out;
+use crate::service::time::local_text;
 
 /// Arguments of `nexus inbox`.
 #[derive(Debug, clap::Args)]

@@ -7,8 +7,9 @@ use nexus_contract::http::{
 
 use super::{Exit, Failure, Local};
 use crate::config::value::seconds;
-use crate::out::{Out, local_text};
-use crate::service::cluster::join_names;
+use crate::format::join_names;
+use crate::out::Out;
+use crate::service::time::local_text;
 
 const AFTER_HELP: &str = "\
 The first invite opens this machine to the LAN: the node then listens on UDP port 5689 and

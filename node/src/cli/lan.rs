@@ -1,9 +1,8 @@
 //! `nexus lan off`: undoes what an invite opened, until another machine has joined.
 
-use nexus_contract::http::Done;
+use nexus_contract::http::{Done, PATH_LAN};
 
 use super::{Exit, Failure, Local};
-use crate::api::PATH_LAN;
 use crate::out::Out;
 
 /// Arguments of `nexus lan`.

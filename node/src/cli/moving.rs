@@ -10,7 +10,8 @@ use tokio::time::{Instant, timeout};
 
 use super::machine::MachineArgs;
 use super::{Exit, Failure};
-use crate::out::{Out, local_text};
+use crate::out::Out;
+use crate::service::time::local_text;
 
 const AFTER_HELP: &str = "\
 The session goes with its history, the branch of its folder and the changes that are not committed.

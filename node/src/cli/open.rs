@@ -8,7 +8,8 @@ use qrcode::render::unicode::Dense1x2;
 use super::person::PersonArgs;
 use super::{Exit, Failure, Local};
 use crate::config;
-use crate::out::{Out, local_text};
+use crate::out::Out;
+use crate::service::time::local_text;
 
 const AFTER_HELP: &str = "\
 The link works once, within ten minutes. The browser that opens it is signed in for 30 days and can

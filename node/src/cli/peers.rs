@@ -10,7 +10,8 @@ use serde_json::{Map, Value};
 
 use super::{Exit, Failure, Local, call};
 use crate::config;
-use crate::out::{Out, local_text};
+use crate::out::Out;
+use crate::service::time::local_text;
 
 /// Arguments of `nexus peers`.
 #[derive(Debug, clap::Args)]

@@ -6,7 +6,8 @@ use nexus_contract::mail::Receipt;
 use serde_json::{Map, Value};
 
 use super::{Exit, Failure, Local, call, percent_encoded};
-use crate::out::{Out, local_text};
+use crate::out::Out;
+use crate::service::time::local_text;
 
 /// Arguments of `nexus receipts`.
 #[derive(Debug, clap::Args)]

@@ -13,9 +13,9 @@ use tokio::sync::watch;
 use super::{Exit, Failure, progress};
 use crate::config::folder::{Lock, REFOUNDING};
 use crate::config::{Config, Flags, Folder, FolderError, Settings, value};
-use crate::out::{Out, local_time};
+use crate::out::Out;
 use crate::outbox;
-use crate::service::time;
+use crate::service::time::{self, file_timestamp, local_time};
 
 /// The list of entries that may never have been answered.
 const TAIL: &str = "recovered-tail.txt";
@@ -297,7 +297,7 @@ pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Fa
     write_tail(&beginning.data.join(TAIL), &recovered)?;
     // What waited for the lost machines is sent in the new cluster.
     outbox::copy(site.folder.path(), &beginning.data).context("queued messages are not kept")?;
-    let stamp = crate::service::file_timestamp(SystemClock.wall_millis());
+    let stamp = file_timestamp(SystemClock.wall_millis());
     let aside = site.folder.set_aside("recover", &stamp)?;
     let made = &recovered.cluster;
     site.adopt(&aside.join(REFOUNDING), &made.cluster)?;

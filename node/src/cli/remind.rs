@@ -4,7 +4,8 @@ use nexus_contract::reminders::{Remind, RemindInput, Reminder};
 
 use super::person::Voice;
 use super::{Exit, Failure};
-use crate::out::{Out, local_text, local_times};
+use crate::out::Out;
+use crate::service::time::{local_text, local_times};
 use crate::service::when;
 
 const AFTER_HELP: &str = "\

@@ -9,7 +9,8 @@ use nexus_contract::coding::{
 
 use super::machine::MachineArgs;
 use super::{Exit, Failure};
-use crate::out::{Out, local_time};
+use crate::out::Out;
+use crate::service::time::local_time;
 
 const AFTER_HELP: &str = "\
 Examples:

@@ -8,7 +8,8 @@ use nexus_contract::coding::PATH_SESSIONS;
 use super::machine::MachineArgs;
 use super::{Exit, Failure};
 use crate::config::value;
-use crate::out::{Out, local_time};
+use crate::out::Out;
+use crate::service::time::local_time;
 
 const AFTER_HELP: &str = "\
 Examples:

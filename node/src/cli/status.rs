@@ -9,10 +9,10 @@ use nexus_contract::{ApiError, ErrorCode};
 use tokio::time::Instant;
 
 use super::{Exit, Failure, Local, end_it};
-use crate::config::Folder;
-use crate::config::value;
-use crate::out::{Mood, Out, knew, local_text, local_time, local_times};
-use crate::service::verdict;
+use crate::config::{Folder, value};
+use crate::out::Out;
+use crate::service::time::{knew, local_text, local_time, local_times};
+use crate::service::verdict::{self, Mood};
 
 /// How long a node may take to answer: it asks the leader first, which may be about to change.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);

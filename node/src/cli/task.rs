@@ -8,7 +8,8 @@ use nexus_contract::tasks::{CreateTask, CreateTaskInput};
 
 use super::person::Voice;
 use super::{Exit, Failure};
-use crate::out::{Out, local_times};
+use crate::out::Out;
+use crate::service::time::local_times;
 
 const AFTER_HELP: &str = "\
 Examples:

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::out;
+use crate::service::time::{knew, local_text};
 
 fn parse(line: &str) -> Result<Cli, clap::Error> {
     Cli::try_parse_from(line.split_whitespace())
@@ -127,16 +128,16 @@ fn advice_follows_only_what_gives_none_itself() {
 #[test]
 fn a_stale_answer_is_told_in_one_sentence_with_or_without_a_time() {
     let time = "2026-12-01T04:00:00.007Z";
-    let local = out::local_text(time);
+    let local = local_text(time);
     assert_ne!(local, time);
-    assert_eq!(out::knew(Some(time)), format!("this is what this node knew at {local}"));
+    assert_eq!(knew(Some(time)), format!("this is what this node knew at {local}"));
     let words = "not known since this node's start; its last entry is of";
     assert_eq!(
-        out::knew(Some(&format!("{words} {time}"))),
+        knew(Some(&format!("{words} {time}"))),
         format!("this is the last that this node knew, and its age is {words} {local}")
     );
     let bare = "this is the last that this node knew, and its age is not known";
-    assert_eq!(out::knew(None), bare);
+    assert_eq!(knew(None), bare);
 }
 
 #[test]

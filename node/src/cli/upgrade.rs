@@ -18,8 +18,8 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::{Exit, Failure, Local, progress, restart};
+use crate::format::{join_names, to_u64};
 use crate::out::Out;
-use crate::service::cluster::join_names;
 use crate::service::time;
 use staging::{Binary, Staging};
 
@@ -196,7 +196,7 @@ async fn fetch(
         let mut bytes: u64 = 0;
         while let Some(part) = download.next().await? {
             file.write_all(&part).with_context(failed)?;
-            bytes = bytes.saturating_add(crate::service::to_u64(part.len()));
+            bytes = bytes.saturating_add(to_u64(part.len()));
             sender.send_replace((bytes, offer.bytes));
         }
         Ok::<_, Failure>(())

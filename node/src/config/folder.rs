@@ -8,6 +8,8 @@ use nexus_adapter::endpoint::{ENDPOINT_FILE, TOKEN_FILE, default_data};
 use nexus_contract::http::EndpointFile;
 use serde::{Deserialize, Serialize};
 
+use crate::service::time::local_time;
+
 /// The file that a running node holds locked.
 const LOCK_FILE: &str = "lock";
 /// The folder in which a new cluster is made from another, until it is whole.
@@ -75,7 +77,7 @@ impl std::fmt::Display for Holder {
         }
         write!(out, "the node with process id {}", self.pid)?;
         if self.since > 0 {
-            write!(out, ", running since {}", crate::out::local_time(self.since))?;
+            write!(out, ", running since {}", local_time(self.since))?;
         }
         match &self.http {
             Some(http) => write!(out, ", at {http}"),
@@ -295,4 +297,16 @@ fn read_holder(file: &mut File) -> Holder {
 /// Replaces a file as a whole: readers see either the old or the new one, even after a crash.
 pub(crate) fn write_whole(path: &Path, bytes: &[u8], mode: u32) -> Result<(), FolderError> {
     nexus_rt::write_atomic(path, bytes, mode).map_err(failed(path, "written"))
+}
+
+/// The folder of the daily backups, in the data folder.
+pub(crate) const BACKUPS: &str = "backups";
+
+/// Returns the name of a backup: when it was made (UTC), and for a daily one, up to which entry it
+/// reaches.
+pub(crate) fn backup_name(wall_millis: u64, applied: Option<u64>) -> String {
+    let millis = i64::try_from(wall_millis).unwrap_or(i64::MAX);
+    let at = jiff::Timestamp::from_millisecond(millis).unwrap_or(jiff::Timestamp::MAX);
+    let applied = applied.map(|applied| format!("-{applied}")).unwrap_or_default();
+    format!("nexus-{}{applied}.tar", at.strftime("%Y%m%dT%H%M%SZ"))
 }

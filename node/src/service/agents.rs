@@ -5,7 +5,7 @@
 //! ended; each machine notes for itself who has asked what ([`audit`]).
 
 mod admissions;
-mod answers;
+pub(crate) mod answers;
 pub(crate) mod approvals;
 mod arrivals;
 mod asked;
@@ -16,14 +16,14 @@ mod copies;
 pub(crate) mod door;
 mod endpoints;
 mod follow;
-mod grants;
+pub(crate) mod grants;
 mod holders;
 mod json_file;
 mod lending;
 mod local;
 mod log;
 mod machines;
-mod moving;
+pub(crate) mod moving;
 mod orders;
 mod paging;
 mod parcels;
@@ -35,13 +35,13 @@ mod steps;
 mod stream;
 mod task_authors;
 mod terminals;
-pub(super) mod tool;
+pub(crate) mod tool;
 mod twins;
 mod usage;
 mod wishes;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use nexus_agents::endpoints::Endpoint;
@@ -59,9 +59,10 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::watch;
 
+use super::Context;
+use super::hook::{Kind, ParsedHook};
 use crate::config::{self, AgentRules};
 use crate::presence::Presence;
-use crate::service::hook::{Kind, ParsedHook};
 use admissions::Admissions;
 use approvals::Approvals;
 use arrivals::Arrivals;
@@ -73,8 +74,8 @@ use door::Door;
 pub(crate) use follow::Follows;
 use json_file::JsonFile;
 pub(crate) use local::RUNS;
-pub(super) use machines::Asked;
-use machines::Known;
+pub(crate) use machines::PeerRequest;
+use machines::{Asked, Known};
 use orders::Begun;
 use parcels::Parcels;
 pub(crate) use question::{Question, Step, Wanted};
@@ -89,7 +90,7 @@ pub(crate) struct Agents {
     clock: Arc<dyn Clock>,
     jobs: Jobs,
     /// The data folder.
-    pub(super) data: PathBuf,
+    pub(crate) data: PathBuf,
     presence: Arc<Presence>,
     sessions: Arc<Sessions>,
     programs: Arc<Programs>,
@@ -117,7 +118,7 @@ pub(crate) struct Agents {
     /// What goes on in terminals.
     terminals: Terminals,
     /// Sessions on their way to other machines.
-    pub(super) parcels: Parcels,
+    pub(crate) parcels: Parcels,
     /// The tickets of the latest session archives, each with the caller it was packed for.
     archives: Mutex<VecDeque<(String, revocation::Sender)>>,
     /// Sessions that come from other machines.
@@ -125,7 +126,7 @@ pub(crate) struct Agents {
     /// Copies of sessions on other machines.
     copies: Copies,
     /// The authors of the tasks for which runs were started.
-    pub(super) task_authors: task_authors::TaskAuthors,
+    pub(crate) task_authors: task_authors::TaskAuthors,
     /// Held while one is sent.
     copying: tokio::sync::Mutex<()>,
 }
@@ -152,14 +153,9 @@ impl Asker<'_> {
 
 impl Agents {
     /// Creates it; nothing of the agents is read before somebody asks.
-    pub(crate) fn new(
-        cluster: Cluster,
-        clock: Arc<dyn Clock>,
-        jobs: Jobs,
-        presence: Arc<Presence>,
-        data: &Path,
-        rules: &AgentRules,
-    ) -> Arc<Self> {
+    pub(crate) fn new(context: &Context, rules: &AgentRules) -> Arc<Self> {
+        let Context { cluster, clock, jobs, presence, data, .. } = context.clone();
+        let data = &*data;
         let (homes, home) = (config::agent_homes(), config::home().unwrap_or_default());
         let sessions = Arc::new(Sessions::new(homes.clone()));
         let programs = Arc::new(Programs::new(homes, Some(config::search_path()), &home));

@@ -19,7 +19,8 @@ use nexus_raft::{Committed, ProposeError, View};
 
 use super::caller::{Caller, CallerState};
 use super::uploads::{self, Payload, Source, Timeouts};
-use super::{Call, Service, ToolResult, errors, names, revisions, to_u64, write_marks};
+use super::{Call, Context, ToolResult, errors, names, revisions, write_marks};
+use crate::format::to_u64;
 
 /// How many bytes of an asset are read at once.
 const PART_BYTES: u64 = 256 * 1024;
@@ -70,8 +71,8 @@ pub(crate) struct FoundAsset {
 }
 
 /// `upload_project_asset`.
-pub(super) async fn upload_project_asset(
-    service: &Service,
+pub(crate) async fn upload_project_asset(
+    context: &Context,
     call: &Call<'_>,
     input: UploadProjectAssetInput,
 ) -> ToolResult {
@@ -91,7 +92,7 @@ pub(super) async fn upload_project_asset(
         if size > limits::CHUNK_BYTES { uploads::generate_request_id(call) } else { None };
     let call = Call { request_id: call.request_id.or(generated.as_deref()), ..call.clone() };
     let way = Way { field: "base64Content", timeouts: Timeouts::FOR_CALL };
-    let stored = store(service, &call, &path, file, expected.as_ref(), way).await?;
+    let stored = store(context, &call, &path, file, expected.as_ref(), way).await?;
     write_marks(&stored.committed).stamp(&UploadProjectAssetOutput {
         ok: true,
         project_id: path.project,
@@ -116,22 +117,22 @@ struct Way {
 
 /// Stores a file. If something is expected, it replaces nothing else.
 async fn store(
-    service: &Service,
+    context: &Context,
     call: &Call<'_>,
     path: &AssetPath,
     mut file: AssetFile,
     expected: Option<&Expected>,
     Way { field, timeouts }: Way,
 ) -> Result<Stored, ApiError> {
-    let AssetPath { project, name } = service.known_form(path)?;
+    let AssetPath { project, name } = known_form(context, path)?;
     if expected.is_none() {
-        check_same_file(service, call, (&project, &name)).await?;
+        check_same_file(context, call, (&project, &name)).await?;
     }
     let outcome = if file.size <= limits::CHUNK_BYTES {
         let bytes = file.source.read(0, file.size).await?;
         let put = ProjectCommand::PutAsset { project, name: name.clone(), bytes };
         let command = revisions::command(expected, Revision::Project(put));
-        service.propose(call, command).await.map_err(ApiError::from)
+        context.propose(call, command).await.map_err(ApiError::from)
     } else {
         let target = UploadTarget::Asset { project, name: name.clone() };
         let payload = Payload::new(field, target, file.size, file.sha256, file.source);
@@ -139,7 +140,7 @@ async fn store(
             let commit = ProjectCommand::CommitAsset { upload };
             revisions::command(expected, Revision::Project(commit))
         };
-        uploads::upload(service, call, payload, timeouts, &commit).await
+        uploads::upload(context, call, payload, timeouts, &commit).await
     };
     let committed = outcome.map_err(|error| {
         if error.code == ErrorCode::NotFound {
@@ -166,14 +167,14 @@ async fn store(
 /// The log checks this too from state version 8. This check covers older clusters, and fails before
 /// a large file is replicated.
 async fn check_same_file(
-    service: &Service,
+    context: &Context,
     call: &Call<'_>,
     (project, name): (&str, &str),
 ) -> Result<(), ApiError> {
     if !projects::clean_name(name).is_some_and(|clean| clean.contains('_')) {
         return Ok(());
     }
-    let collision = service.read(|view| projects::name_collision(view, project, name)).await?.value;
+    let collision = context.read(|view| projects::name_collision(view, project, name)).await?.value;
     collision.map_or(Ok(()), |it| Err(errors::write_failed(call.tool, ProposeError::Rejected(it))))
 }
 
@@ -197,115 +198,116 @@ impl AssetRequest {
     }
 }
 
-impl Service {
-    /// Checks that the project exists, before a long file is sent for nothing.
-    ///
-    /// # Errors
-    /// If it does not exist, or no majority answers.
-    pub(crate) async fn check_project_exists(&self, path: &AssetPath) -> Result<(), ApiError> {
-        let fresh = self.read(|view| project_exists(view, &path.project)).await?;
-        if fresh.stale.is_some() {
-            let text = "no majority of the voters answers, so no file is taken: nexus status shows \
-                        who is missing; nothing was stored";
-            return Err(ApiError::new(ErrorCode::NoQuorum, text).with_retry_after(2));
-        }
-        if fresh.value { Ok(()) } else { Err(path.project_not_found(&ReadMarks::default())) }
+/// Checks that the project exists, before a long file is sent for nothing.
+///
+/// # Errors
+/// If it does not exist, or no majority answers.
+pub(crate) async fn check_project_exists(
+    context: &Context,
+    path: &AssetPath,
+) -> Result<(), ApiError> {
+    let fresh = context.read(|view| project_exists(view, &path.project)).await?;
+    if fresh.stale.is_some() {
+        let text = "no majority of the voters answers, so no file is taken: nexus status shows \
+                    who is missing; nothing was stored";
+        return Err(ApiError::new(ErrorCode::NoQuorum, text).with_retry_after(2));
     }
+    if fresh.value { Ok(()) } else { Err(path.project_not_found(&ReadMarks::default())) }
+}
 
-    /// Stores a file.
-    ///
-    /// # Errors
-    /// Any error of the log. Nothing was stored then, except perhaps with `unknown_outcome`.
-    pub(crate) async fn put_asset(
-        &self,
-        request: &AssetRequest,
-        path: &AssetPath,
-        file: AssetFile,
-    ) -> ToolResult {
-        let (size, sha256) = (file.size, hex(&file.sha256));
-        let way = Way { field: "body", timeouts: Timeouts::FOR_FILE };
-        let expected = request.expected.as_ref();
-        let stored = store(self, &request.call(), path, file, expected, way).await?;
-        write_marks(&stored.committed).stamp(&StoredAsset {
-            ok: true,
-            project_id: path.project.clone(),
-            file_name: stored.name,
-            size,
-            sha256,
-            replaced: stored.replaced,
+/// Stores a file.
+///
+/// # Errors
+/// Any error of the log. Nothing was stored then, except perhaps with `unknown_outcome`.
+pub(crate) async fn put_asset(
+    context: &Context,
+    request: &AssetRequest,
+    path: &AssetPath,
+    file: AssetFile,
+) -> ToolResult {
+    let (size, sha256) = (file.size, hex(&file.sha256));
+    let way = Way { field: "body", timeouts: Timeouts::FOR_FILE };
+    let expected = request.expected.as_ref();
+    let stored = store(context, &request.call(), path, file, expected, way).await?;
+    write_marks(&stored.committed).stamp(&StoredAsset {
+        ok: true,
+        project_id: path.project.clone(),
+        file_name: stored.name,
+        size,
+        sha256,
+        replaced: stored.replaced,
+    })
+}
+
+/// Deletes a file.
+///
+/// # Errors
+/// Any error of the log.
+pub(crate) async fn delete_asset(
+    context: &Context,
+    request: &AssetRequest,
+    path: &AssetPath,
+) -> ToolResult {
+    let AssetPath { project, name } = known_form(context, path)?;
+    let kept = projects::clean_name(&name).unwrap_or_default();
+    let delete = ProjectCommand::DeleteAsset { project, name };
+    let command = revisions::command(request.expected.as_ref(), Revision::Project(delete));
+    let committed = context.propose(&request.call(), command).await.map_err(|error| {
+        if error.missing() == Some(Thing::Project) {
+            return path.project_not_found(&ReadMarks::default());
+        }
+        let what = format!("asset {} of project {}", path.name, path.project);
+        errors::explain_not_found(error, "fileName", &what, REMEDY)
+    })?;
+    let done = format!("{kept} of project {} is deleted", path.project);
+    write_marks(&committed).stamp(&Done::new(done))
+}
+
+/// Finds a file.
+///
+/// # Errors
+/// If there is no such file.
+pub(crate) async fn asset(context: &Context, path: &AssetPath) -> Result<FoundAsset, ApiError> {
+    let AssetPath { project, name } = path;
+    let fresh = context
+        .read(|view| {
+            let found = find(view, project, name)?.map(|(asset, _)| asset);
+            Ok((found, project_exists(view, project)?))
         })
-    }
-
-    /// Deletes a file.
-    ///
-    /// # Errors
-    /// Any error of the log.
-    pub(crate) async fn delete_asset(
-        &self,
-        request: &AssetRequest,
-        path: &AssetPath,
-    ) -> ToolResult {
-        let AssetPath { project, name } = self.known_form(path)?;
-        let kept = projects::clean_name(&name).unwrap_or_default();
-        let delete = ProjectCommand::DeleteAsset { project, name };
-        let command = revisions::command(request.expected.as_ref(), Revision::Project(delete));
-        let committed = self.propose(&request.call(), command).await.map_err(|error| {
-            if error.missing() == Some(Thing::Project) {
-                return path.project_not_found(&ReadMarks::default());
-            }
-            let what = format!("asset {} of project {}", path.name, path.project);
-            errors::explain_not_found(error, "fileName", &what, REMEDY)
-        })?;
-        let done = format!("{kept} of project {} is deleted", path.project);
-        write_marks(&committed).stamp(&Done::new(done))
-    }
-
-    /// Finds a file.
-    ///
-    /// # Errors
-    /// If there is no such file.
-    pub(crate) async fn asset(&self, path: &AssetPath) -> Result<FoundAsset, ApiError> {
-        let AssetPath { project, name } = path;
-        let fresh = self
-            .read(|view| {
-                let found = find(view, project, name)?.map(|(asset, _)| asset);
-                Ok((found, project_exists(view, project)?))
-            })
-            .await?;
-        let call = Call::new("", CallerState::Anonymous);
-        let marks = self.marks(&call, &fresh);
-        match fresh.value {
-            (Some(asset), _) => Ok(FoundAsset { asset, marks }),
-            (None, true) => {
-                let what = format!("asset {name} of project {project}");
-                Err(errors::not_found_as_of(&marks, "fileName", &what, REMEDY))
-            }
-            (None, false) => Err(path.project_not_found(&marks)),
+        .await?;
+    let call = Call::new("", CallerState::Anonymous);
+    let marks = context.marks(&call, &fresh);
+    match fresh.value {
+        (Some(asset), _) => Ok(FoundAsset { asset, marks }),
+        (None, true) => {
+            let what = format!("asset {name} of project {project}");
+            Err(errors::not_found_as_of(&marks, "fileName", &what, REMEDY))
         }
+        (None, false) => Err(path.project_not_found(&marks)),
     }
+}
 
-    /// Returns the path with its name in the form under which the file is stored, if it is.
-    fn known_form(&self, path: &AssetPath) -> Result<AssetPath, ApiError> {
-        let AssetPath { project, name } = path;
-        let found = self.cluster.read_local(|view| find(view, project, name));
-        let found = found.map_err(errors::read_failed)?;
-        let name = found.map_or_else(|| names::composed(name), |(_, form)| form);
-        Ok(AssetPath { project: project.clone(), name })
-    }
+/// Returns the path with its name in the form under which the file is stored, if it is.
+fn known_form(context: &Context, path: &AssetPath) -> Result<AssetPath, ApiError> {
+    let AssetPath { project, name } = path;
+    let found = context.cluster.read_local(|view| find(view, project, name));
+    let found = found.map_err(errors::read_failed)?;
+    let name = found.map_or_else(|| names::composed(name), |(_, form)| form);
+    Ok(AssetPath { project: project.clone(), name })
+}
 
-    /// Reads the next part of a file from this node's state. Returns `None` if the file was
-    /// replaced or deleted since it was found.
-    ///
-    /// # Errors
-    /// If the state cannot be read.
-    pub(crate) fn asset_part(
-        &self,
-        body: bodies::Body,
-        from: u64,
-    ) -> Result<Option<Vec<u8>>, ApiError> {
-        let part = self.cluster.read_local(|view| bodies::read(view, body, from, PART_BYTES));
-        part.map_err(errors::read_failed)
-    }
+/// Reads the next part of a file from this node's state. Returns `None` if the file was
+/// replaced or deleted since it was found.
+///
+/// # Errors
+/// If the state cannot be read.
+pub(crate) fn asset_part(
+    context: &Context,
+    body: bodies::Body,
+    from: u64,
+) -> Result<Option<Vec<u8>>, ApiError> {
+    let part = context.cluster.read_local(|view| bodies::read(view, body, from, PART_BYTES));
+    part.map_err(errors::read_failed)
 }
 
 /// Finds a file by any form of its name, and returns that form as well.

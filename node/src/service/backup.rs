@@ -6,7 +6,7 @@ use nexus_contract::{ApiError, ErrorCode, ReadMarks};
 use nexus_raft::{Backup, BackupError, Fresh};
 use tokio::sync::mpsc;
 
-use super::{Service, errors, time};
+use super::{Context, errors, time};
 
 /// Bytes of a part.
 const PART_BYTES: usize = 256 << 10;
@@ -24,24 +24,22 @@ pub(crate) struct Outgoing {
     pub(crate) marks: ReadMarks,
 }
 
-impl Service {
-    /// Makes a backup and begins to write it. If nobody reads on, that ends.
-    ///
-    /// # Errors
-    /// If no snapshot can be made.
-    pub(crate) async fn backup(&self) -> Result<Outgoing, ApiError> {
-        let Fresh { value: backup, stale, .. } = self.cluster.backup().await.map_err(failed)?;
-        let (sender, parts) = mpsc::channel(PARTS_MAX);
-        let bytes = backup.bytes();
-        let writing = self.jobs.blocking("write backup", move || write(&backup, &sender));
-        drop(writing);
-        let marks = ReadMarks {
-            stale: stale.is_some().then_some(true),
-            as_of: stale.map(|stale| time::as_of(stale.as_of, None)),
-            ..ReadMarks::default()
-        };
-        Ok(Outgoing { bytes, parts, marks })
-    }
+/// Makes a backup and begins to write it. If nobody reads on, that ends.
+///
+/// # Errors
+/// If no snapshot can be made.
+pub(crate) async fn backup(context: &Context) -> Result<Outgoing, ApiError> {
+    let Fresh { value: backup, stale, .. } = context.cluster.backup().await.map_err(failed)?;
+    let (sender, parts) = mpsc::channel(PARTS_MAX);
+    let bytes = backup.bytes();
+    let writing = context.jobs.blocking("write backup", move || write(&backup, &sender));
+    drop(writing);
+    let marks = ReadMarks {
+        stale: stale.is_some().then_some(true),
+        as_of: stale.map(|stale| time::as_of(stale.as_of, None)),
+        ..ReadMarks::default()
+    };
+    Ok(Outgoing { bytes, parts, marks })
 }
 
 fn failed(error: BackupError) -> ApiError {

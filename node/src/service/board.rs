@@ -1,9 +1,9 @@
 //! The board: its tool, and what this machine does for the tasks that are worked on here.
 
-mod assignments;
-pub(super) mod progress;
+pub(crate) mod assignments;
+pub(crate) mod progress;
 mod started;
-pub(super) mod view;
+pub(crate) mod view;
 mod workshops;
 mod worktrees;
 
@@ -16,8 +16,10 @@ use nexus_domain::command::board::{Evidence, Move, Plan};
 use nexus_domain::rejection::Thing;
 use nexus_domain::{Command, Fault, Read, Reply, tasks};
 
+use super::deadlines::{length, parse_at};
 use super::tasks::{checked_metadata, parse_task_id, same_work, to_task, whole};
-use super::{Call, Service, ToolResult, errors, names, rooms, when};
+use super::{Call, Context, ToolResult, errors, names, rooms};
+use assignments::Worker;
 
 /// How many tasks of a stage a list has.
 const STAGE_MAX: usize = 50;
@@ -35,8 +37,8 @@ const LISTED: [Stage; 7] = [
 ];
 
 /// `create_task` with criteria.
-pub(super) async fn create(
-    service: &Service,
+pub(crate) async fn create(
+    context: &Context,
     call: &Call<'_>,
     input: CreateTaskInput,
 ) -> ToolResult {
@@ -51,12 +53,12 @@ pub(super) async fn create(
         is_risky: input.risk == Some(Risk::High),
         project: names::composed(&input.project.unwrap_or_default()),
         room: room.filter(|room| room != nexus_contract::chat::GLOBAL),
-        lease_ticks: input.lease.map(|given| when::length(call, "lease", &given)).transpose()?,
+        lease_ticks: input.lease.map(|given| length(call, "lease", &given)).transpose()?,
         tokens_max: input.max_tokens,
         metadata: checked_metadata(call, input.metadata)?,
     };
     let command = Command::Board(BoardCommand::Create(Box::new(plan)));
-    service
+    context
         .write_and_read(call, Some(command), |view, reply| {
             let Reply::Task { id, same_target, .. } = reply else {
                 return Ok(Err(errors::unexpected_reply(call.tool)));
@@ -73,21 +75,26 @@ pub(super) async fn create(
 }
 
 /// `board`.
-pub(super) async fn board(service: &Service, call: &Call<'_>, input: BoardInput) -> ToolResult {
+pub(crate) async fn board(
+    context: &Context,
+    worker: &Worker,
+    call: &Call<'_>,
+    input: BoardInput,
+) -> ToolResult {
     let action = input.action;
     if action == Action::List {
-        return service.write_and_read(call, None, |view, _| list(view).map(Ok)).await;
+        return context.write_and_read(call, None, |view, _| list(view).map(Ok)).await;
     }
     let id = parse_task_id("taskId", input.task_id.as_deref().unwrap_or_default())?;
     let (epoch, text) = (input.epoch, input.text.clone().unwrap_or_default());
-    let what = to_move(service, call, input)?;
+    let what = to_move(context, call, input)?;
     let command =
         what.map(|what| Command::Board(BoardCommand::Move { task: id, epoch, text, what }));
     let ends_focus = matches!(action, Action::HandIn | Action::Release);
     if ends_focus {
-        service.tell_cost(id).await;
+        worker.tell_cost(id).await;
     }
-    service
+    context
         .write_and_read(call, command, |view, reply| {
             if action == Action::HandIn
                 && matches!(reply, Reply::Moved { stage: Stage::InProgress, .. })
@@ -115,7 +122,7 @@ pub(super) async fn board(service: &Service, call: &Call<'_>, input: BoardInput)
 }
 
 /// Returns the tasks of the board that wait for a person.
-pub(super) fn waiting_for(state: &impl Read, person: &str) -> Result<Vec<tasks::Task>, Fault> {
+pub(crate) fn waiting_for(state: &impl Read, person: &str) -> Result<Vec<tasks::Task>, Fault> {
     let waits = |work: &board::Work| {
         let is_own = work.owner.as_deref() == Some(person);
         let is_asked = work.reviewer.as_ref().is_none_or(|reviewer| reviewer == person);
@@ -154,7 +161,7 @@ fn needs(given: &[String]) -> Result<Vec<u64>, ApiError> {
 
 /// Returns what a call does with its task; `None` if it only looks.
 fn to_move(
-    service: &Service,
+    context: &Context,
     call: &Call<'_>,
     input: BoardInput,
 ) -> Result<Option<Move>, ApiError> {
@@ -177,7 +184,7 @@ fn to_move(
         Action::Reopen => Move::Reopen,
         Action::Promise => Move::Promise {
             by: input.owner,
-            at: input.at.map(|given| service.moment(call, &given)).transpose()?,
+            at: input.at.map(|given| parse_at(context, call, &given)).transpose()?,
         },
         Action::Decline => Move::Decline,
     }))

@@ -23,15 +23,15 @@ use nexus_domain::{Command, Fault, MeetingCommand, Reply, rooms, tally};
 use nexus_raft::{ProposeError, View};
 use serde_json::{Value, json};
 
-use super::caller::{Caller, CallerState};
-use super::{Call, Service};
+use super::caller::{Caller, CallerState, display_name};
+use super::{Call, Context};
 use names::{DEFAULT, GATEWAY};
 use polling::Seat;
 
 /// The registry.
 #[derive(Debug)]
 pub(crate) struct Registry {
-    service: Service,
+    context: Context,
     /// What only this node knows of the agents in the directory.
     seats: Mutex<BTreeMap<String, Arc<Seat>>>,
 }
@@ -92,8 +92,8 @@ impl From<ProposeError> for Failure {
 
 impl Registry {
     /// Creates the registry.
-    pub(crate) fn new(service: Service) -> Self {
-        Self { service, seats: Mutex::default() }
+    pub(crate) fn new(context: Context) -> Self {
+        Self { context, seats: Mutex::default() }
     }
 
     /// `POST /register`.
@@ -232,7 +232,7 @@ impl Registry {
 
     /// Returns what agents call a conversation.
     fn name_of(&self, id: &str) -> String {
-        names::agent(id).unwrap_or_else(|| self.service.name_of(id))
+        names::agent(id).unwrap_or_else(|| display_name(&self.context, id))
     }
 
     async fn members_of(&self, channel: &str) -> Result<Vec<String>, Failure> {
@@ -245,7 +245,7 @@ impl Registry {
         self.hear(id);
         let (agent, row) =
             self.read(|view| Ok((bus::agent(view, id)?, caller_row(view, id)?))).await?;
-        let node = self.service.cluster.node();
+        let node = self.context.cluster.node();
         Ok((agent, row.is_some_and(|row| row.home == node && row.status == Status::Listening)))
     }
 
@@ -281,7 +281,7 @@ impl Registry {
         &self,
         query: impl FnOnce(&View<'_>) -> Result<T, Fault> + Send,
     ) -> Result<T, Failure> {
-        let fresh = self.service.read(query).await?;
+        let fresh = self.context.read(query).await?;
         if fresh.stale.is_some() {
             return Err(Failure::new(503, "No majority of the cluster answers: try again"));
         }
@@ -292,7 +292,7 @@ impl Registry {
         let client = if id == GATEWAY { Client::Instance } else { Client::Other };
         let caller = Caller { id: id.to_owned(), client, incarnation: None, cwd: String::new() };
         let call = Call::new("bus", CallerState::Known(caller));
-        Ok(Box::pin(self.service.try_propose(&call, None, &command)).await??.reply)
+        Ok(Box::pin(self.context.try_propose(&call, None, &command)).await??.reply)
     }
 }
 

@@ -8,14 +8,17 @@
 
 use std::net::IpAddr;
 
+use nexus_contract::board::Somebody;
 use nexus_contract::chat::Identity;
 use nexus_contract::http::{self, ToolCall};
 use nexus_contract::ids;
 use nexus_contract::validate::Violation;
 use nexus_domain::chat::CLUSTER;
 use nexus_domain::command::Client;
-use nexus_domain::{NodeId, limits};
+use nexus_domain::people::name_of;
+use nexus_domain::{Fault, NodeId, Read, limits};
 
+use super::Context;
 use crate::presence::Presence;
 
 /// How many characters a rate limit key may have: as many as the longest valid id.
@@ -292,6 +295,21 @@ fn process_number(process: &str) -> u64 {
     process.bytes().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
     })
+}
+
+/// Returns a person as the caller of a tool.
+pub(crate) fn person_caller(person: &str) -> Caller {
+    Caller { id: person.to_owned(), client: Client::Other, incarnation: None, cwd: String::new() }
+}
+
+/// Returns somebody with their present name.
+pub(crate) fn somebody(state: &impl Read, id: &str) -> Result<Somebody, Fault> {
+    Ok(Somebody { id: id.to_owned(), name: name_of(state, id)? })
+}
+
+/// Returns the name of a conversation or person, or else its id.
+pub(crate) fn display_name(context: &Context, id: &str) -> String {
+    context.cluster.read_local(|view| name_of(view, id)).unwrap_or_else(|_error| id.to_owned())
 }
 
 #[cfg(test)]

@@ -20,17 +20,19 @@ use nexus_raft::{Committed, View};
 
 use super::caller::Caller;
 use super::meetings::{REMEDY, explain_error, reasons};
-use super::posting::{Posted, when_sent};
-use super::{Call, Service, ToolOutput, ToolResult, errors, parts, rooms, time, write_marks};
+use super::posting::{self, Posted, when_sent};
+use super::{
+    Call, Context, ToolOutput, ToolResult, errors, gates, parts, rooms, time, unread, write_marks,
+};
 use crate::outbox::{Address, Post, QueuedMessage};
 
 /// How long a node that is behind waits for messages that were just taken.
-pub(super) const APPLY_WAIT_MAX: Duration = Duration::from_secs(5);
+pub(crate) const APPLY_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// `send_message`: posts to the given meeting, else to the newest one that the caller has joined,
 /// else to the global chat.
-pub(super) async fn send_message(
-    service: &Service,
+pub(crate) async fn send_message(
+    context: &Context,
     call: &Call<'_>,
     input: SendMessageInput,
 ) -> ToolResult {
@@ -47,12 +49,12 @@ pub(super) async fn send_message(
         let draft = MeetingCommand::Draft {
             meeting: meeting_id.clone().unwrap_or_default(),
             text,
-            reminder_minutes: service.reminder_minutes,
+            reminder_minutes: context.reminder_minutes,
         };
-        service.propose(call, Command::Meeting(draft)).await.map(Posted::Sent)
+        context.propose(call, Command::Meeting(draft)).await.map(Posted::Sent)
     } else {
         let to = meeting_id.as_deref().map_or(Address::Default, address_of);
-        service.post(call, Post::to_room(to, text, category)).await
+        posting::post(context, call, Post::to_room(to, text, category)).await
     };
     let posted =
         posted.map_err(|error| explain_error(error, meeting_id.as_deref().unwrap_or_default()))?;
@@ -60,7 +62,7 @@ pub(super) async fn send_message(
         Posted::Sent(committed) => committed,
         Posted::Queued(queued) => return queued_output(&queued, identity),
     };
-    service.check_passed(&call.require_caller()?.id, &committed).await?;
+    gates::check_passed(context, &call.require_caller()?.id, &committed).await?;
     let (meeting, id) = if let Reply::PostedIn { meeting, id } = &committed.reply {
         (meeting.clone(), *id)
     } else if let Reply::Posted { id } = &committed.reply {
@@ -68,10 +70,10 @@ pub(super) async fn send_message(
     } else {
         return Err(errors::unexpected_reply(call.tool));
     };
-    let mut message = service.posted(id, &meeting, meeting_id.is_none(), is_draft)?;
-    message.extend(with_mentions.and_then(|text| rooms::unheard(service, &committed, &text)));
+    let mut message = describe_posted(context, id, &meeting, meeting_id.is_none(), is_draft)?;
+    message.extend(with_mentions.and_then(|text| rooms::unheard(context, &committed, &text)));
     let undecided = if is_draft {
-        let found = service.cluster.read_local(|view| meetings::approvals(view, &meeting, id));
+        let found = context.cluster.read_local(|view| meetings::approvals(view, &meeting, id));
         found.map_err(errors::read_failed)?.and_then(|found| reasons::undecidable(&found))
     } else {
         None
@@ -111,67 +113,61 @@ fn queued_output(queued: &QueuedMessage, identity: Identity) -> ToolResult {
     })
 }
 
-impl Service {
-    /// Says where a message has gone; `meeting` is empty for the global chat.
-    fn posted(
-        &self,
-        id: u64,
-        meeting: &str,
-        is_default: bool,
-        is_draft: bool,
-    ) -> Result<String, ApiError> {
-        Ok(match meeting {
-            "" if is_default => {
-                format!("Message {id} is posted to the global chat.{}", self.meeting_beside()?)
-            }
-            "" => format!("Message {id} is posted to the global chat."),
-            room if nexus_domain::rooms::is_named(room) => {
-                format!("Message {id} is posted to room {room}.")
-            }
-            meeting if is_draft => format!(
-                "Message {id} is the current draft of meeting {meeting}: each required approver, \
-                 including you if you are one, now takes a stance on it (stance)."
-            ),
-            meeting if is_default => {
-                format!(
-                    "Message {id} is posted to meeting {meeting}, your default while it is active; \
-                     meetingId {GLOBAL} is the chat of all."
-                )
-            }
-            meeting => format!("Message {id} is posted to meeting {meeting}."),
-        })
-    }
-
-    /// Returns a hint for those who have posted to the global chat while a meeting is active: it
-    /// was the default of everybody once.
-    fn meeting_beside(&self) -> Result<String, ApiError> {
-        let active = self.cluster.read_local(|view| meetings::default_meeting(view));
-        let active = active.map_err(errors::read_failed)?;
-        let hint = |id| {
+/// Says where a message has gone; `meeting` is empty for the global chat.
+fn describe_posted(
+    context: &Context,
+    id: u64,
+    meeting: &str,
+    is_default: bool,
+    is_draft: bool,
+) -> Result<String, ApiError> {
+    Ok(match meeting {
+        "" if is_default => {
+            format!("Message {id} is posted to the global chat.{}", meeting_beside(context,)?)
+        }
+        "" => format!("Message {id} is posted to the global chat."),
+        room if nexus_domain::rooms::is_named(room) => {
+            format!("Message {id} is posted to room {room}.")
+        }
+        meeting if is_draft => format!(
+            "Message {id} is the current draft of meeting {meeting}: each required approver, \
+             including you if you are one, now takes a stance on it (stance)."
+        ),
+        meeting if is_default => {
             format!(
-                " Meeting {id} is active: to speak there, join it (join_meeting) or give its id."
+                "Message {id} is posted to meeting {meeting}, your default while it is active; \
+                 meetingId {GLOBAL} is the chat of all."
             )
-        };
-        Ok(active.map(hint).unwrap_or_default())
-    }
+        }
+        meeting => format!("Message {id} is posted to meeting {meeting}."),
+    })
+}
 
-    /// Returns what a reader is told, once, whose unread messages were removed.
-    fn gap_note(&self, pruned: u64) -> Result<String, ApiError> {
-        let look = |view: &View<'_>| {
-            let Some(last) = chat::last_pruning(view)? else { return Ok(None) };
-            let name = caller_row(view, &last.by)?.map(|row| row.name);
-            Ok(Some((last, name.filter(|name| !name.is_empty()))))
-        };
-        let last = self.cluster.read_local(look).map_err(errors::read_failed)?;
-        let by = last.map(|(last, name)| {
-            let who = name.map_or_else(|| last.by.clone(), |name| format!("{name} ({})", last.by));
-            format!(" by {who} at {}", time::text(last.at))
-        });
-        let by = by.unwrap_or_default();
-        Ok(format!(
-            "{pruned} messages since you last read here were removed (host_maintenance){by}."
-        ))
-    }
+/// Returns a hint for those who have posted to the global chat while a meeting is active: it
+/// was the default of everybody once.
+fn meeting_beside(context: &Context) -> Result<String, ApiError> {
+    let active = context.cluster.read_local(|view| meetings::default_meeting(view));
+    let active = active.map_err(errors::read_failed)?;
+    let hint = |id| {
+        format!(" Meeting {id} is active: to speak there, join it (join_meeting) or give its id.")
+    };
+    Ok(active.map(hint).unwrap_or_default())
+}
+
+/// Returns what a reader is told, once, whose unread messages were removed.
+fn gap_note(context: &Context, pruned: u64) -> Result<String, ApiError> {
+    let look = |view: &View<'_>| {
+        let Some(last) = chat::last_pruning(view)? else { return Ok(None) };
+        let name = caller_row(view, &last.by)?.map(|row| row.name);
+        Ok(Some((last, name.filter(|name| !name.is_empty()))))
+    };
+    let last = context.cluster.read_local(look).map_err(errors::read_failed)?;
+    let by = last.map(|(last, name)| {
+        let who = name.map_or_else(|| last.by.clone(), |name| format!("{name} ({})", last.by));
+        format!(" by {who} at {}", time::text(last.at))
+    });
+    let by = by.unwrap_or_default();
+    Ok(format!("{pruned} messages since you last read here were removed (host_maintenance){by}."))
 }
 
 /// Returns where a message with this id of a meeting goes.
@@ -180,21 +176,21 @@ fn address_of(id: &str) -> Address {
 }
 
 /// Returns the room that an id names.
-pub(super) fn room_of(id: &str) -> command::Room {
+pub(crate) fn room_of(id: &str) -> command::Room {
     let id = rooms::spelled(id);
     if id == GLOBAL { command::Room::Global } else { command::Room::Meeting(id) }
 }
 
 /// `read_messages`: returns unread messages or history, from where `send_message` would post.
-pub(super) async fn read_messages(
-    service: &Service,
+pub(crate) async fn read_messages(
+    context: &Context,
     call: &Call<'_>,
     input: ReadMessagesInput,
 ) -> ToolResult {
-    let source = ReadSource::find(service, call, &input).await?;
+    let source = ReadSource::find(context, call, &input).await?;
     match input.mode() {
-        ReadMode::History => history::read(service, call, &source, &input).await,
-        ReadMode::Unread => read_unread(service, call, &source, &input).await,
+        ReadMode::History => history::read(context, call, &source, &input).await,
+        ReadMode::Unread => read_unread(context, call, &source, &input).await,
     }
 }
 
@@ -205,7 +201,7 @@ struct ReadSource {
 
 impl ReadSource {
     async fn find(
-        service: &Service,
+        context: &Context,
         call: &Call<'_>,
         input: &ReadMessagesInput,
     ) -> Result<Self, ApiError> {
@@ -215,7 +211,7 @@ impl ReadSource {
         let Some(caller) = call.known_caller() else {
             return Ok(Self { room: command::Room::Global });
         };
-        let own = service.read(|view| {
+        let own = context.read(|view| {
             // Before, everybody reads the chat and speaks in the default meeting.
             let is_new = system::state_version(view)? >= SECOND_VERSION;
             if is_new { meetings::own_meeting(view, &caller.id) } else { Ok(None) }
@@ -261,44 +257,44 @@ impl ReadSource {
 }
 
 async fn read_unread(
-    service: &Service,
+    context: &Context,
     call: &Call<'_>,
     source: &ReadSource,
     input: &ReadMessagesInput,
 ) -> ToolResult {
-    let look = peek(service, call, source, input);
+    let look = peek(context, call, source, input);
     let key = (call.require_caller()?.id.as_str(), source.meeting_id().unwrap_or(GLOBAL));
-    service.read_unread(key, || take(service, call, source, input), look).await
+    unread::read_unread(context, key, || take(context, call, source, input), look).await
 }
 
 /// Returns the unread messages and moves the reader's cursor; `None` if no majority answers.
 async fn take(
-    service: &Service,
+    context: &Context,
     call: &Call<'_>,
     source: &ReadSource,
     input: &ReadMessagesInput,
 ) -> Result<Option<ToolOutput>, ApiError> {
     let caller = call.require_caller()?;
-    match service.ensure_registered(call, caller).await {
+    match context.ensure_registered(call, caller).await {
         Ok(()) => {}
         Err(error) if error.code == ErrorCode::NoQuorum => return Ok(None),
         Err(error) => return Err(error),
     }
     let room = &source.room;
     let take = |limit| Command::Chat(ChatCommand::Take { room: room.clone(), limit });
-    let fresh = service
+    let fresh = context
         .read(|view| {
             if !source.exists_in(view)? {
                 return Ok(None);
             }
             let candidates = call.take_limits(input.count).map(take);
-            if let Some(first) = service.first_command(view, call, caller, candidates)? {
+            if let Some(first) = context.first_command(view, call, caller, candidates)? {
                 return Ok(Some(Some(first)));
             }
             // What was delivered but not confirmed may have to be delivered again.
             let cursor = chat::cursor(view, room, &caller.id)?;
             let has_unconfirmed = cursor.is_some_and(|cursor| cursor.seen < cursor.taken);
-            let must_take = has_unconfirmed || service.is_repeated(view, call, caller)?;
+            let must_take = has_unconfirmed || context.is_repeated(view, call, caller)?;
             if !must_take && !chat::unread(view, room, &caller.id)? {
                 return Ok(Some(None));
             }
@@ -313,7 +309,7 @@ async fn take(
         let output = source.output(ReadMode::Unread, identity, Vec::new(), None);
         return ReadMarks::default().stamp(&output).map(Some);
     };
-    let committed = match service.propose(call, take).await {
+    let committed = match context.propose(call, take).await {
         Ok(committed) => committed,
         Err(error) if error.code() == ErrorCode::NoQuorum => return Ok(None),
         Err(error) => return Err(explain_error(error, source.meeting_id().unwrap_or_default())),
@@ -326,7 +322,7 @@ async fn take(
         } else {
             return Err(errors::unexpected_reply(call.tool));
         };
-    let (messages, more) = load_taken(service, call, source, &committed, again, fresh).await?;
+    let (messages, more) = load_taken(context, call, source, &committed, again, fresh).await?;
     let note = if first {
         Some(
             "You read here for the first time, so you start at the newest message; use latest or \
@@ -339,7 +335,7 @@ async fn take(
             "There are more unread messages than fit in one answer: call again for the rest.",
         )
     };
-    let gap = if pruned > 0 { Some(service.gap_note(pruned)?) } else { None };
+    let gap = if pruned > 0 { Some(gap_note(context, pruned)?) } else { None };
     let notes: Vec<String> = gap.into_iter().chain(note.map(str::to_owned)).collect();
     let note = (!notes.is_empty()).then(|| notes.join(" "));
     let output = source.output(ReadMode::Unread, identity, messages, note);
@@ -363,7 +359,7 @@ fn take_limit(
 /// Loads the messages that were taken, from a state that has them. Also returns whether more are
 /// unread there.
 async fn load_taken(
-    service: &Service,
+    context: &Context,
     call: &Call<'_>,
     source: &ReadSource,
     committed: &Committed,
@@ -372,7 +368,7 @@ async fn load_taken(
 ) -> Result<(Vec<Message>, bool), ApiError> {
     let caller = call.require_caller()?;
     if !committed.applied_here
-        && !service.cluster.wait_applied(committed.index, APPLY_WAIT_MAX).await
+        && !context.cluster.wait_applied(committed.index, APPLY_WAIT_MAX).await
     {
         return Err(errors::messages_not_visible(call.request_id));
     }
@@ -382,7 +378,7 @@ async fn load_taken(
         }
         to_messages(view, chat::load(view, &source.room, range, &caller.id, usize::MAX)?, is_again)
     };
-    let found = service.cluster.read_local(|view| {
+    let found = context.cluster.read_local(|view| {
         let mut messages = load(view, again, true)?;
         messages.append(&mut load(view, fresh, false)?);
         Ok((messages, chat::unread(view, &source.room, &caller.id)?))
@@ -393,14 +389,14 @@ async fn load_taken(
 /// Returns the unread messages that this node knows of, without moving the reader's cursor, and
 /// whether they are stale.
 async fn peek(
-    service: &Service,
+    context: &Context,
     call: &Call<'_>,
     source: &ReadSource,
     input: &ReadMessagesInput,
 ) -> Result<(ToolOutput, bool), ApiError> {
     let caller = call.require_caller()?;
     let room = &source.room;
-    let fresh = service
+    let fresh = context
         .read(|view| {
             if !source.exists_in(view)? {
                 return Ok(None);
@@ -419,7 +415,7 @@ async fn peek(
             to_messages(view, found, false).map(|messages| Some(Some(messages)))
         })
         .await?;
-    let (mut marks, is_stale) = (service.marks(call, &fresh), fresh.stale.is_some());
+    let (mut marks, is_stale) = (context.marks(call, &fresh), fresh.stale.is_some());
     let messages = fresh.value.ok_or_else(|| source.not_found(&marks))?;
     let note = match &messages {
         Some(_) => {
@@ -476,7 +472,7 @@ fn author_address(view: &View<'_>, author: &str, old_name: String) -> Result<Str
     Ok(if is_taken { author.to_owned() } else { name })
 }
 
-pub(super) fn into_command(category: Category) -> command::Category {
+pub(crate) fn into_command(category: Category) -> command::Category {
     match category {
         Category::Proposal => command::Category::Proposal,
         Category::Decision => command::Category::Decision,
@@ -486,7 +482,7 @@ pub(super) fn into_command(category: Category) -> command::Category {
     }
 }
 
-pub(super) fn from_command(category: command::Category) -> Option<Category> {
+pub(crate) fn from_command(category: command::Category) -> Option<Category> {
     match category {
         command::Category::None => None,
         command::Category::Proposal => Some(Category::Proposal),

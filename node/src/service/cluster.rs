@@ -9,15 +9,16 @@ use nexus_raft::{
     CertificateLife, Cluster, Difference, DigestAt, MemberRole, MemberStatus, Status,
 };
 
-use super::{Service, damaged_files, errors, time, versions};
+use super::{Context, damaged_files, errors, time, versions};
+use crate::format::{join_names, to_u64};
 
 /// How many days before a certificate expires a failed renewal is worth a warning. That is a
 /// quarter of its life; it should have been renewed at half of it.
 const CERTIFICATE_WARNING_DAYS: u64 = 90;
 
 /// Returns the cluster as its leader sees it, or as this node sees it if no leader answers.
-pub(crate) async fn view(service: &Service) -> ClusterView {
-    let (handle, outbox) = (&service.cluster, service.outbox());
+pub(crate) async fn view(context: &Context) -> ClusterView {
+    let (handle, outbox) = (&context.cluster, &context.outbox);
     let status = handle.status().await;
     let mut view = cluster_view(&status, handle.node());
     view.as_of = status.stale.then(|| super::as_of(handle, status.as_of));
@@ -39,7 +40,7 @@ pub(crate) async fn view(service: &Service) -> ClusterView {
         view.queued = u32::try_from(count).unwrap_or(u32::MAX);
         view.warnings.push(queued_warning(count, since, status.stale));
     }
-    view.warnings.extend(damaged_files::warnings(&service.agents.data));
+    view.warnings.extend(damaged_files::warnings(&context.data));
     view
 }
 
@@ -164,7 +165,7 @@ fn warnings(status: &Status) -> Vec<String> {
                 .to_owned(),
         );
         return warnings;
-    } else if super::to_u64(up.len()) < status.quorum {
+    } else if to_u64(up.len()) < status.quorum {
         warnings.push(match away.as_slice() {
             [only] if status.quorum == 1 => format!(
                 "writes are blocked until {only} is back, which decides alone: wake it or check \
@@ -230,15 +231,6 @@ fn key_warning(signers: &[String], status: &Status) -> Option<String> {
                 .to_owned()
         }),
         [_, ..] => None,
-    }
-}
-
-/// Joins names as in a sentence: `a`, `a and b`, `a, b and c`.
-pub(crate) fn join_names(names: &[&str], last: &str) -> String {
-    match names {
-        [] => "nobody".to_owned(),
-        [one] => (*one).to_owned(),
-        [first @ .., end] => format!("{} {last} {end}", first.join(", ")),
     }
 }
 

@@ -1,21 +1,19 @@
 //! Conversations: who is there on all machines, and the profile that each one sets for itself.
 
-use std::collections::BTreeMap;
-
 use nexus_contract::conversations::{
     ListenInput, ListenOutput, Peers, PeersInput, PeersOutput, Profile, Program, SetProfileInput,
     SetProfileOutput, Status,
 };
 use nexus_contract::tool::Tool as _;
 use nexus_contract::{ApiError, ErrorCode};
-use nexus_domain::command::presence::NodeState;
 use nexus_domain::command::{self, Client, ConversationCommand};
 use nexus_domain::conversations::{self, CallerRow};
-use nexus_domain::{Command, Fault, NodeId, Read, Reply, clock, cluster, limits, mail};
-use nexus_raft::{MemberState, MemberStatus, View};
+use nexus_domain::{Command, Fault, Reply, clock, limits, mail};
+use nexus_raft::View;
 
 use super::caller::{Caller, CallerState};
-use super::{AfterWrite, Call, Service, ToolResult, dispatch, errors, time, write_marks};
+use super::machines::Machines;
+use super::{AfterWrite, Call, Context, ToolResult, errors, time, with_note, write_marks};
 
 /// How long conversations that went offline are still listed, in milliseconds of the cluster's
 /// clock.
@@ -29,99 +27,41 @@ const PEERS_BYTES_MAX: usize = 1024 * 1024;
 const NO_SESSION_NOTE: &str = "This client has no agent session, so it is not listed and has no \
                                direct messages. Use send_message and read_messages.";
 
-/// The names and states of the machines, which are part of a conversation's profile.
-#[derive(Default)]
-pub(super) struct Machines {
-    names: BTreeMap<NodeId, String>,
-    states: BTreeMap<NodeId, NodeState>,
-}
-
-impl Machines {
-    /// Loads them from the state: what the leader noted, which is the same on every node.
-    pub(super) fn load(view: &impl Read) -> Result<Self, Fault> {
-        let members = cluster::members(view)?.into_iter();
-        let names = members.map(|member| (member.id, member.name)).collect();
-        let noted = conversations::nodes(view)?.into_iter();
-        Ok(Self { names, states: noted.map(|noted| (noted.node, noted.state)).collect() })
-    }
-
-    /// Adds what this node sees for itself: without a majority, nobody can note that a member is
-    /// down.
-    pub(super) fn mark_down(&mut self, members: &[MemberStatus]) {
-        for member in members.iter().filter(|member| member.state == MemberState::Down) {
-            let state = self.states.entry(member.id).or_default();
-            if *state == NodeState::Up {
-                *state = NodeState::Down;
-            }
-        }
-    }
-
-    #[cfg(test)]
-    pub(super) fn with_states<const N: usize>(states: [(NodeId, NodeState); N]) -> Self {
-        Self { names: BTreeMap::new(), states: states.into() }
-    }
-
-    /// Returns a machine's name.
-    pub(super) fn name(&self, node: NodeId) -> String {
-        self.names.get(&node).cloned().unwrap_or_else(|| format!("node {node}"))
-    }
-
-    /// Returns the status of a conversation. If its machine is away, so is the conversation,
-    /// without an entry for each.
-    pub(super) fn status(&self, row: &CallerRow) -> Status {
-        self.status_of(row.status, row.home)
-    }
-
-    /// Does the same with the status that the conversation reported, and its home.
-    pub(super) fn status_of(&self, own: command::Status, home: NodeId) -> Status {
-        let own = match own {
-            command::Status::Working => Status::Working,
-            command::Status::Idle => Status::Idle,
-            command::Status::Listening => Status::Listening,
-            command::Status::Offline => Status::Offline,
-        };
-        match self.states.get(&home) {
-            Some(NodeState::Asleep) if own != Status::Offline => Status::Asleep,
-            Some(NodeState::Down) => Status::Offline,
-            Some(NodeState::Up | NodeState::Asleep) | None => own,
-        }
-    }
-}
-
 /// `peers`: a read, open to every client.
-pub(super) async fn peers(service: &Service, call: &Call<'_>, input: PeersInput) -> ToolResult {
+pub(crate) async fn peers(context: &Context, call: &Call<'_>, input: PeersInput) -> ToolResult {
     let caller = match require_conversation(call) {
         Ok(caller) => caller,
         // An agent whose hook was late must not conclude that it has no session.
         Err(error) if matches!(call.caller, CallerState::LostSession(_)) => return Err(error),
         Err(_no_session) => {
-            let list = list_peers(service, call, None, &input).await?;
-            return Ok(dispatch::with_note(list, Some(NO_SESSION_NOTE.to_owned())));
+            let list = list_peers(context, call, None, &input).await?;
+            return Ok(with_note(list, Some(NO_SESSION_NOTE.to_owned())));
         }
     };
     // A conversation that only looks is there too, and others should see it. Without a quorum it
     // still gets its answer.
-    match service.ensure_registered(call, caller).await {
+    match context.ensure_registered(call, caller).await {
         Ok(()) => {}
         Err(error) if error.code == ErrorCode::NoQuorum => {}
         Err(error) => return Err(error),
     }
-    list_peers(service, call, Some(&caller.id), &input).await
+    list_peers(context, call, Some(&caller.id), &input).await
 }
 
 /// The same list for `nexus peers`, which is not called by a conversation.
-pub(super) async fn list_for_people(service: &Service, input: &PeersInput) -> ToolResult {
+pub(crate) async fn list_for_people(context: &Context, include_offline: bool) -> ToolResult {
+    let input = &PeersInput { include_offline };
     let call = Call::new(Peers::NAME, CallerState::Anonymous);
-    list_peers(service, &call, None, input).await
+    list_peers(context, &call, None, input).await
 }
 
 async fn list_peers(
-    service: &Service,
+    context: &Context,
     call: &Call<'_>,
     own: Option<&str>,
     input: &PeersInput,
 ) -> ToolResult {
-    let fresh = service
+    let fresh = context
         .read(|view| {
             let since = clock::clock(view)?.at.saturating_sub(OFFLINE_LISTED_MILLIS);
             let since = input.include_offline.then_some(since);
@@ -130,11 +70,11 @@ async fn list_peers(
             Ok((all, own.flatten(), Machines::load(view)?, since))
         })
         .await?;
-    let marks = service.marks(call, &fresh);
+    let marks = context.marks(call, &fresh);
     let is_stale = fresh.stale.is_some();
     let (all, own_row, mut machines, since) = fresh.value;
     if is_stale {
-        machines.mark_down(&service.cluster.local_status().members);
+        machines.mark_down(&context.cluster.local_status().members);
     }
     let mut list = PeerList::new(all.len());
     for row in all.iter().filter(|row| Some(row.id.as_str()) != own) {
@@ -207,22 +147,22 @@ impl OwnConversation {
 }
 
 /// `set_profile`.
-pub(super) async fn set_profile(
-    service: &Service,
+pub(crate) async fn set_profile(
+    context: &Context,
     call: &Call<'_>,
     input: SetProfileInput,
 ) -> ToolResult {
     let caller = require_conversation(call)?;
     let SetProfileInput { name, note, title } = input;
     let change = ConversationCommand::SetProfile { name, note, title };
-    let committed = service.propose(call, Command::Conversation(change.clone())).await?;
+    let committed = context.propose(call, Command::Conversation(change.clone())).await?;
     let Reply::Named { name } = &committed.reply else {
         return Err(errors::unexpected_reply(call.tool));
     };
     let look =
         |view: &View<'_>| Ok((OwnConversation::load(view, &caller.id)?, Machines::load(view)?));
     let AfterWrite { value: (own, machines), includes_write, marks } =
-        service.read_after_write(call, &committed, look).await?;
+        context.read_after_write(call, &committed, look).await?;
     let mut own = own.ok_or_else(|| {
         let text = format!(
             "the profile is set, and the name is {name}; this node is too far behind to show the \
@@ -253,15 +193,15 @@ fn apply_change(row: &mut CallerRow, named: &str, change: &ConversationCommand) 
 }
 
 /// `listen`: sets the flag on which hooks act.
-pub(super) async fn listen(service: &Service, call: &Call<'_>, input: ListenInput) -> ToolResult {
+pub(crate) async fn listen(context: &Context, call: &Call<'_>, input: ListenInput) -> ToolResult {
     require_conversation(call)?;
     let command = ConversationCommand::Listen { on: input.on };
-    let committed = service.propose(call, Command::Conversation(command)).await?;
+    let committed = context.propose(call, Command::Conversation(command)).await?;
     write_marks(&committed).stamp(&ListenOutput { listening: input.on })
 }
 
 /// Returns the calling conversation, or an error if an instance calls.
-pub(super) fn require_conversation<'a>(call: &'a Call<'_>) -> Result<&'a Caller, ApiError> {
+pub(crate) fn require_conversation<'a>(call: &'a Call<'_>) -> Result<&'a Caller, ApiError> {
     if matches!(call.caller, CallerState::LostSession(_)) {
         return call.require_caller();
     }
@@ -278,7 +218,7 @@ pub(super) fn require_conversation<'a>(call: &'a Call<'_>) -> Result<&'a Caller,
 }
 
 /// Returns the profile of a conversation; `None` for an instance, which has none.
-pub(super) fn profile(row: &CallerRow, machines: &Machines) -> Option<Profile> {
+pub(crate) fn profile(row: &CallerRow, machines: &Machines) -> Option<Profile> {
     if row.client == Client::Instance {
         return None;
     }
@@ -302,7 +242,10 @@ pub(super) fn profile(row: &CallerRow, machines: &Machines) -> Option<Profile> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
+    use nexus_domain::command::presence::NodeState;
 
     fn known() -> CallerRow {
         CallerRow {
@@ -331,7 +274,7 @@ mod tests {
     #[test]
     fn a_profile_that_is_not_here_yet_is_put_on_what_is_known() {
         let states = BTreeMap::from([(2, NodeState::Up)]);
-        let machines = Machines { names: BTreeMap::from([(2, "desk".into())]), states };
+        let machines = Machines::new(BTreeMap::from([(2, "desk".into())]), states);
         let mut own = OwnConversation { row: known(), unread: 3 };
         apply_change(&mut own.row, "codex@app#2", &change(Some("after"), Some("")));
         let shown = serde_json::to_value(own.profile(&machines).unwrap()).unwrap();
@@ -357,7 +300,7 @@ mod tests {
             (Own::Offline, NodeState::Up, Status::Offline),
         ] {
             let states = BTreeMap::from([(2, state)]);
-            let machines = Machines { names: BTreeMap::new(), states };
+            let machines = Machines::new(BTreeMap::new(), states);
             let row = CallerRow { status: own, ..known() };
             assert_eq!(machines.status(&row), shown, "{own:?} on one that is {state:?}");
             assert_eq!(machines.name(2), "node 2");
@@ -366,7 +309,7 @@ mod tests {
 
     #[test]
     fn a_list_ends_before_it_is_too_long_and_says_so() {
-        let machines = Machines { names: BTreeMap::new(), states: BTreeMap::new() };
+        let machines = Machines::default();
         let row = CallerRow { cwd: "x".repeat(4_000), ..known() };
         let mut list = PeerList::new(5);
         let mut added = 0;

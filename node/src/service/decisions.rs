@@ -10,19 +10,21 @@ use nexus_domain::people::name_of;
 use nexus_domain::rejection::Thing;
 use nexus_domain::{Command, Fault, Read, Reply, rooms};
 
+use super::caller::somebody;
 use super::chat::room_of;
+use super::deadlines::length;
 use super::names::composed;
-use super::people::somebody;
-use super::{Call, Service, ToolResult, errors, time, to_u64, when};
+use super::{Call, Context, ToolResult, errors, time};
+use crate::format::to_u64;
 
 /// How many decided ones a list has, after those that are open.
 const DECIDED_MAX: usize = 20;
 
 /// `decide`.
-pub(super) async fn decide(service: &Service, call: &Call<'_>, input: DecideInput) -> ToolResult {
+pub(crate) async fn decide(context: &Context, call: &Call<'_>, input: DecideInput) -> ToolResult {
     let (given, room) = (input.id, input.room.as_deref().map(room_of));
     let command = command(call, input)?.map(Command::Decision);
-    service
+    context
         .write_and_read(call, command, |view, reply| {
             let Some(id) = (if let Reply::Numbered { id } = reply { Some(*id) } else { given })
             else {
@@ -38,18 +40,14 @@ pub(super) async fn decide(service: &Service, call: &Call<'_>, input: DecideInpu
         .await
 }
 
-impl Service {
-    /// Returns the decisions that wait for a person, as this node knows them.
-    pub(crate) fn decisions_for(&self, person: &str) -> Vec<Decision> {
-        let open = self
-            .cluster
-            .read_local(|view| decisions::open(view).map(|found| shown(view, &found?)).collect());
-        let mut open: Vec<Decision> = open.unwrap_or_default();
-        open.retain(|it| {
-            it.state == State::Escalated || it.missing.iter().any(|who| who.id == person)
-        });
-        open
-    }
+/// Returns the decisions that wait for a person, as this node knows them.
+pub(crate) fn decisions_for(context: &Context, person: &str) -> Vec<Decision> {
+    let open = context
+        .cluster
+        .read_local(|view| decisions::open(view).map(|found| shown(view, &found?)).collect());
+    let mut open: Vec<Decision> = open.unwrap_or_default();
+    open.retain(|it| it.state == State::Escalated || it.missing.iter().any(|who| who.id == person));
+    open
 }
 
 fn command(call: &Call<'_>, input: DecideInput) -> Result<Option<DecisionCommand>, ApiError> {
@@ -62,7 +60,7 @@ fn command(call: &Call<'_>, input: DecideInput) -> Result<Option<DecisionCommand
             question: input.question.unwrap_or_default(),
             options: input.options.iter().map(|option| composed(option)).collect(),
             default: composed(&input.default.unwrap_or_default()),
-            ticks: when::length(call, "within", input.within.as_deref().unwrap_or("5m"))?,
+            ticks: length(call, "within", input.within.as_deref().unwrap_or("5m"))?,
             percent: input.percent.unwrap_or(51),
             criterion: text,
         }),
@@ -106,7 +104,7 @@ fn sentence(decision: &Decision) -> String {
 }
 
 /// Converts a decision for its reader.
-pub(super) fn shown(state: &impl Read, row: &decisions::Decision) -> Result<Decision, Fault> {
+pub(crate) fn shown(state: &impl Read, row: &decisions::Decision) -> Result<Decision, Fault> {
     let Motion { room, question, options, default, ticks, criterion, .. } = row.motion.clone();
     let (standing, decided, decided_by) = match &row.phase {
         Phase::Voting => (State::Voting, None, None),

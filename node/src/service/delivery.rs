@@ -28,8 +28,8 @@ use nexus_rt::Clock;
 use serde_json::{Map, Value};
 use tokio::sync::Notify;
 
-use super::dispatch;
-use super::hook::{Kind, ParsedHook};
+use super::hook::{self, Kind, ParsedHook};
+use super::with_note;
 use crate::outbox::Outbox;
 use crate::presence::Presence;
 use marks::Memory;
@@ -237,7 +237,15 @@ impl Delivery {
     /// Adds what is new for a conversation to the result of a call that it made. Its program has no
     /// hooks that could tell it.
     pub(crate) fn add_news(&self, id: &str, result: Map<String, Value>) -> Map<String, Value> {
-        dispatch::with_note(result, self.tell(id, Frame::default()))
+        with_note(result, self.tell(id, Frame::default()))
+    }
+
+    /// Records a hook event, and returns its answer.
+    pub(crate) fn handle_hook(&self, event: ParsedHook) -> HookAnswer {
+        hook::handle(&self.presence, event, |event| {
+            let reaction = self.react(event);
+            (reaction.answer, reaction.status)
+        })
     }
 
     /// Returns the text about what is new, for an event that is on its way to the model anyway.

@@ -1,7 +1,8 @@
 //! The table of tools and the functions that serve them: the one place where the contract meets the
 //! services.
 
-use nexus_contract::ApiError;
+use std::sync::Arc;
+
 use nexus_contract::board::Board;
 use nexus_contract::chat::{ReadMessages, SendMessage};
 use nexus_contract::conversations::{Listen, Peers, SetProfile};
@@ -10,6 +11,7 @@ use nexus_contract::documents::{
     GetGlobalDoc, GetGlobalStrategy, ListGlobalDocs, SyncGlobalDoc, UpdateGlobalStrategy,
 };
 use nexus_contract::events::ListEvents;
+use nexus_contract::http::ToolCall;
 use nexus_contract::mail::{Read, Reply, Send};
 use nexus_contract::maintenance::HostMaintenance;
 use nexus_contract::meetings::{
@@ -28,23 +30,92 @@ use nexus_contract::steering::CodingAgents;
 use nexus_contract::tasks::{CancelTask, CreateTask, GetTask, ListTasks, UpdateTask};
 use nexus_contract::tool::Tool;
 use nexus_contract::validate::{self, Checked};
+use nexus_contract::{ApiError, catalog, ids};
 use serde_json::{Map, Value};
 
+use super::agents::{self, Agents};
+use super::board::assignments::Worker;
+use super::caller::{self, CallerState};
 use super::{
-    Call, Service, ToolResult, agents, assets, board, chat, conversations, decisions, documents,
-    events, mail, maintenance, meetings, principles, projects, receipts, reminders, rooms, tasks,
+    Call, Context, ToolResult, assets, board, chat, conversations, decisions, documents, events,
+    mail, maintenance, meetings, parts, principles, projects, receipts, reminders, rooms, tasks,
+    with_note,
 };
 
-/// Generates `run` from a table. A handler takes the service, the call, and the checked input of
-/// the tool.
+/// Serves tool calls.
+#[derive(Debug, Clone)]
+pub(crate) struct Tools {
+    context: Context,
+    agents: Arc<Agents>,
+    worker: Worker,
+}
+
+impl Tools {
+    /// Creates the dispatcher.
+    pub(crate) fn new(context: Context, agents: Arc<Agents>, worker: Worker) -> Self {
+        Self { context, agents, worker }
+    }
+
+    /// Serves one call.
+    ///
+    /// # Errors
+    /// Any error of the contract. Nothing was changed then, except perhaps with `unknown_outcome`.
+    pub(crate) async fn call(&self, request: ToolCall) -> ToolResult {
+        let Some(spec) = catalog::find(&request.tool) else {
+            return Err(ApiError::unknown_tool(&request.tool));
+        };
+        if request.undelivered {
+            self.note_undelivered(&request);
+            return Ok(Map::new());
+        }
+        let invalid = |what| ApiError::invalid_arguments(spec.name, what);
+        if let Some(id) = &request.request_id {
+            ids::check_request("requestId", id).map_err(invalid)?;
+        }
+        let (node, presence) = (self.context.cluster.node(), &*self.context.presence);
+        let caller = caller::resolve(&request, node, presence).map_err(invalid)?;
+        let caller = if catalog::is_talk(spec.name) { caller } else { caller.for_work() };
+        let request_id = request.request_id.as_deref();
+        let id_is_optional = request.request_id_is_optional;
+        let bytes_max = request.result_bytes_max.and_then(|max| usize::try_from(max).ok());
+        let call = Call { request_id, id_is_optional, bytes_max, ..Call::new(spec.name, caller) };
+        let offset = parts::offset(&request.args);
+        let was_watched =
+            call.known_caller().is_some_and(|caller| self.context.presence.is_watched(&caller.id));
+        let result = run(self, &call, request.args).await;
+        // This comes after the call, which may have registered its caller. A refused call is a sign
+        // of life too.
+        if let Some(caller) = call.known_caller() {
+            self.context.presence.record_call(
+                &caller.id,
+                caller.incarnation.unwrap_or(0),
+                was_watched,
+            );
+        }
+        result.map(|result| parts::part(spec, result, offset, bytes_max))
+    }
+
+    /// Notes that the messages that a call was given did not reach their reader.
+    pub(crate) fn note_undelivered(&self, call: &ToolCall) {
+        if let Ok(CallerState::Known(caller)) =
+            caller::resolve(call, self.context.cluster.node(), &*self.context.presence)
+        {
+            self.context.presence.record_undelivered(&caller.id);
+        }
+    }
+}
+
+/// Generates `run` from a table. A handler takes the context, the field of [`Tools`] that the table
+/// names in brackets (if any), the call, and the validated input.
 macro_rules! dispatch {
-    ($($tool:ty => $handler:path,)*) => {
-        /// Checks the arguments of a call and serves it.
-        pub(super) async fn run(service: &Service, call: &Call<'_>, args: Value) -> ToolResult {
+    ($($tool:ty => $handler:path $([$field:ident])?,)*) => {
+        /// Validates the arguments of a call and serves it.
+        async fn run(tools: &Tools, call: &Call<'_>, args: Value) -> ToolResult {
             match call.tool {
                 $(<$tool as Tool>::NAME => {
                     let Checked { input, note } = validate::input::<$tool>(args)?;
-                    Ok(with_note($handler(service, call, input).await?, note))
+                    let output = $handler(&tools.context, $(&tools.$field,)? call, input).await?;
+                    Ok(with_note(output, note))
                 })*
                 other => Err(ApiError::internal(format!("tool {other} has no handler"))),
             }
@@ -93,25 +164,12 @@ dispatch! {
     ListEvents => events::list_events,
     HostMaintenance => maintenance::host_maintenance,
     Receipts => receipts::receipts,
-    CodingAgents => agents::tool::coding_agents,
-    Board => board::board,
+    CodingAgents => agents::tool::coding_agents [agents],
+    Board => board::board [worker],
     Rooms => rooms::room,
     Decide => decisions::decide,
     Remind => reminders::remind,
     Principles => principles::principles,
-}
-
-/// Adds what the caller should know about its arguments to the note of an answer.
-pub(super) fn with_note(
-    mut result: Map<String, Value>,
-    note: Option<String>,
-) -> Map<String, Value> {
-    if let Some(note) = note {
-        let own = result.get("note").and_then(Value::as_str);
-        let note = own.map_or(note.clone(), |own| format!("{own} {note}"));
-        result.insert("note".to_owned(), note.into());
-    }
-    result
 }
 
 #[cfg(test)]
@@ -120,7 +178,8 @@ mod tests {
 
     use serde_json::{Value, json};
 
-    use super::{SERVED, with_note};
+    use super::SERVED;
+    use crate::service::with_note;
 
     #[test]
     fn an_answer_keeps_its_own_note() {

@@ -11,14 +11,14 @@ use nexus_domain::documents::{self, Document};
 use nexus_domain::{DocumentCommand, Reply, limits};
 use nexus_raft::Committed;
 
-use super::{Call, Service, ToolResult, errors, revisions, time, uploads, write_marks};
+use super::{Call, Context, ToolResult, errors, revisions, time, uploads, write_marks};
 
 /// What to do if a document does not exist.
 const REMEDY: &str = "list_global_docs shows the existing documents";
 
 /// `sync_global_doc`.
-pub(super) async fn sync_global_doc(
-    service: &Service,
+pub(crate) async fn sync_global_doc(
+    context: &Context,
     call: &Call<'_>,
     input: SyncGlobalDocInput,
 ) -> ToolResult {
@@ -29,15 +29,15 @@ pub(super) async fn sync_global_doc(
         let sync = DocumentCommand::Sync { id, title, content };
         revisions::command(expected.as_ref(), Revision::Document(sync))
     };
-    let committed = uploads::propose_text(service, call, "content", content, &sync).await?;
+    let committed = uploads::propose_text(context, call, "content", content, &sync).await?;
     expect_written(call, &committed)?;
     let replaced = revisions::replaced(expected.as_ref(), &committed);
     write_marks(&committed).stamp(&SyncGlobalDocOutput { ok: true, doc_id, replaced })
 }
 
 /// `update_global_strategy`.
-pub(super) async fn update_global_strategy(
-    service: &Service,
+pub(crate) async fn update_global_strategy(
+    context: &Context,
     call: &Call<'_>,
     input: UpdateGlobalStrategyInput,
 ) -> ToolResult {
@@ -46,19 +46,19 @@ pub(super) async fn update_global_strategy(
         let set = DocumentCommand::SetStrategy { content };
         revisions::command(expected.as_ref(), Revision::Document(set))
     };
-    let committed = uploads::propose_text(service, call, "content", input.content, &set).await?;
+    let committed = uploads::propose_text(context, call, "content", input.content, &set).await?;
     expect_written(call, &committed)?;
     let replaced = revisions::replaced(expected.as_ref(), &committed);
     write_marks(&committed).stamp(&UpdateGlobalStrategyOutput { ok: true, replaced })
 }
 
 /// `get_global_doc`: a read.
-pub(super) async fn get_global_doc(
-    service: &Service,
+pub(crate) async fn get_global_doc(
+    context: &Context,
     call: &Call<'_>,
     input: GetGlobalDocInput,
 ) -> ToolResult {
-    let fresh = service
+    let fresh = context
         .read(|view| {
             // The text is read from the same state as its entry, since it is deleted together with
             // it.
@@ -67,18 +67,18 @@ pub(super) async fn get_global_doc(
             Ok(Some(GetGlobalDocOutput { entry: entry(&found), content }))
         })
         .await?;
-    let marks = service.marks(call, &fresh);
+    let marks = context.marks(call, &fresh);
     let found = fresh.value.ok_or_else(|| document_not_found(&marks, "docId", &input.doc_id))?;
     marks.stamp(&found)
 }
 
 /// `get_global_strategy`: a read.
-pub(super) async fn get_global_strategy(
-    service: &Service,
+pub(crate) async fn get_global_strategy(
+    context: &Context,
     call: &Call<'_>,
     _input: GetGlobalStrategyInput,
 ) -> ToolResult {
-    let fresh = service
+    let fresh = context
         .read(|view| {
             let Some(found) = documents::strategy(view)? else { return Ok(None) };
             let content = documents::content(view, found.body)?;
@@ -91,16 +91,16 @@ pub(super) async fn get_global_strategy(
         .await?;
     let empty =
         GetGlobalStrategyOutput { content: String::new(), last_updated: None, updated_by: None };
-    service.marks(call, &fresh).stamp(fresh.value.as_ref().unwrap_or(&empty))
+    context.marks(call, &fresh).stamp(fresh.value.as_ref().unwrap_or(&empty))
 }
 
 /// `list_global_docs`: a read.
-pub(super) async fn list_global_docs(
-    service: &Service,
+pub(crate) async fn list_global_docs(
+    context: &Context,
     call: &Call<'_>,
     input: ListGlobalDocsInput,
 ) -> ToolResult {
-    let fresh = service
+    let fresh = context
         .read(|view| {
             let before = match &input.before {
                 None => None,
@@ -115,7 +115,7 @@ pub(super) async fn list_global_docs(
             Ok(Some((page, more)))
         })
         .await?;
-    let marks = service.marks(call, &fresh);
+    let marks = context.marks(call, &fresh);
     let not_found =
         || document_not_found(&marks, "before", input.before.as_deref().unwrap_or_default());
     let (page, more) = fresh.value.ok_or_else(not_found)?;
@@ -124,7 +124,7 @@ pub(super) async fn list_global_docs(
     marks.stamp(&ListGlobalDocsOutput { count, docs, more })
 }
 
-pub(super) fn entry(document: &Document) -> DocumentEntry {
+pub(crate) fn entry(document: &Document) -> DocumentEntry {
     DocumentEntry {
         doc_id: document.id.clone(),
         title: document.title.clone(),
@@ -138,7 +138,7 @@ fn document_not_found(marks: &ReadMarks, field: &str, id: &str) -> ApiError {
 }
 
 /// Checks that the log has answered that a text was written.
-pub(super) fn expect_written(call: &Call<'_>, committed: &Committed) -> Result<(), ApiError> {
+pub(crate) fn expect_written(call: &Call<'_>, committed: &Committed) -> Result<(), ApiError> {
     if matches!(committed.reply, Reply::Done | Reply::Replaced { .. }) {
         Ok(())
     } else {

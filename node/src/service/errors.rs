@@ -15,7 +15,7 @@ const BUSY_RETRY_SECONDS: u64 = limits::UPLOAD_SILENT_TICKS.div_ceil(1_000);
 /// A write that failed: the error as its caller sees it, and the refusal of the state machine, from
 /// which a tool tells what exactly is wrong.
 #[derive(Debug)]
-pub(super) struct WriteError {
+pub(crate) struct WriteError {
     pub(super) error: ApiError,
     pub(super) rejection: Option<Rejection>,
 }

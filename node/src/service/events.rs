@@ -3,17 +3,17 @@
 use nexus_contract::events::{Event, ListEventsInput, ListEventsOutput};
 use nexus_domain::events;
 
-use super::{Call, Service, ToolResult, time};
+use super::{Call, Context, ToolResult, time};
 
 /// `list_events`: a read.
-pub(super) async fn list_events(
-    service: &Service,
+pub(crate) async fn list_events(
+    context: &Context,
     call: &Call<'_>,
     input: ListEventsInput,
 ) -> ToolResult {
     let limit = usize::try_from(input.limit).unwrap_or(usize::MAX);
     let action = input.action.as_deref().filter(|action| !action.is_empty());
-    let fresh = service.read(|view| events::list(view, action, limit)).await?;
+    let fresh = context.read(|view| events::list(view, action, limit)).await?;
     let shown = |row: &events::EventRow| Event {
         timestamp: time::text(row.at),
         actor: row.actor.clone(),
@@ -23,5 +23,5 @@ pub(super) async fn list_events(
     };
     let list: Vec<Event> = fresh.value.iter().map(shown).collect();
     let count = u32::try_from(list.len()).unwrap_or(u32::MAX);
-    service.marks(call, &fresh).stamp(&ListEventsOutput { count, events: list })
+    context.marks(call, &fresh).stamp(&ListEventsOutput { count, events: list })
 }

@@ -9,13 +9,17 @@ use std::path::{Path, PathBuf};
 
 use nexus_contract::chat::Category;
 use nexus_domain::command::Room;
-use nexus_domain::{Fault, Read, bodies, chat, conversations, documents, events, mail};
-use nexus_domain::{decisions, limits, meetings, projects, tasks};
+use nexus_domain::{
+    Fault, Read, bodies, chat, conversations, decisions, documents, events, limits, mail, meetings,
+    projects, tasks,
+};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::conversations::{Machines, profile};
+use super::conversations::profile;
+use super::machines::Machines;
 use super::time;
+use crate::format::to_u64;
 
 /// Bytes of a file that are read at a time.
 const PART_BYTES: u64 = 1 << 20;
@@ -107,7 +111,7 @@ pub(crate) fn write(state: &impl Read, folder: &Path) -> Result<Exported, Export
 }
 
 fn count<T>(list: &[T]) -> u64 {
-    super::to_u64(list.len())
+    to_u64(list.len())
 }
 
 /// A message of any kind.
@@ -413,7 +417,7 @@ impl Folder {
                     return Err(Fault::at(&[], format!("file {name} is not whole")).into());
                 }
                 file.write_all(&part).map_err(failed)?;
-                at = at.saturating_add(super::to_u64(part.len()));
+                at = at.saturating_add(to_u64(part.len()));
             }
             Ok(())
         })?;

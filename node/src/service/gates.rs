@@ -9,10 +9,10 @@ use nexus_domain::{Reply, chat, tally};
 use nexus_raft::Committed;
 
 use super::chat::{APPLY_WAIT_MAX, room_of};
-use super::{Service, errors};
+use super::{Context, errors};
 
 /// How many unread messages an answer or a digest quotes, the newest.
-pub(super) const QUOTED_MAX: u64 = 50;
+pub(crate) const QUOTED_MAX: u64 = 50;
 /// How much of each.
 const QUOTED_CHARS_MAX: usize = 500;
 /// How many held messages a page shows.
@@ -28,7 +28,7 @@ pub(crate) struct Gates {
 }
 
 /// Says why a gate holds a message, and what to do.
-pub(super) fn advice(gate: Gate) -> String {
+pub(crate) fn advice(gate: Gate) -> String {
     let why = match gate {
         Gate::Rate => "you have tried more than 30 here within a minute; wait a minute",
         Gate::Repeated => "it says what you, or the room, said last; say something new, or nothing",
@@ -42,47 +42,44 @@ pub(super) fn advice(gate: Gate) -> String {
 }
 
 /// Returns a message on one line.
-pub(super) fn quote(message: &chat::Message, chars_max: usize) -> String {
+pub(crate) fn quote(message: &chat::Message, chars_max: usize) -> String {
     let text = message.text.split_whitespace().collect::<Vec<_>>().join(" ");
     let more = if text.chars().nth(chars_max).is_some() { "…" } else { "" };
     let from = message.sender_name.as_ref().unwrap_or(&message.from);
     format!("#{} {from}: {text:.chars_max$}{more}", message.id)
 }
 
-impl Service {
-    /// Returns the error for a message that a gate has held, with what its sender had not read.
-    pub(super) async fn check_passed(&self, from: &str, sent: &Committed) -> Result<(), ApiError> {
-        let Reply::Held { gate, room, unread } = &sent.reply else { return Ok(()) };
-        let mut lines = vec![advice(*gate)];
-        self.cluster.wait_applied(sent.index, APPLY_WAIT_MAX).await;
-        let after = unread.after.max(unread.upto.saturating_sub(QUOTED_MAX));
-        if after > unread.after {
-            lines.push(format!("({} earlier ones: read_messages)", after - unread.after));
-        }
-        let range = IdRange { after, upto: unread.upto };
-        let found = self.cluster.read_local(|view| chat::load(view, room, range, from, usize::MAX));
-        lines.extend(
-            found.map_err(errors::read_failed)?.iter().map(|it| quote(it, QUOTED_CHARS_MAX)),
-        );
-        Err(ApiError::new(ErrorCode::Conflict, lines.join("\n")))
+/// Returns the error for a message that a gate has held, with what its sender had not read.
+pub(crate) async fn check_passed(
+    context: &Context,
+    from: &str,
+    sent: &Committed,
+) -> Result<(), ApiError> {
+    let Reply::Held { gate, room, unread } = &sent.reply else { return Ok(()) };
+    let mut lines = vec![advice(*gate)];
+    context.cluster.wait_applied(sent.index, APPLY_WAIT_MAX).await;
+    let after = unread.after.max(unread.upto.saturating_sub(QUOTED_MAX));
+    if after > unread.after {
+        lines.push(format!("({} earlier ones: read_messages)", after - unread.after));
     }
+    let range = IdRange { after, upto: unread.upto };
+    let found = context.cluster.read_local(|view| chat::load(view, room, range, from, usize::MAX));
+    lines.extend(found.map_err(errors::read_failed)?.iter().map(|it| quote(it, QUOTED_CHARS_MAX)));
+    Err(ApiError::new(ErrorCode::Conflict, lines.join("\n")))
+}
 
-    /// Returns the gates of a room, as this node knows them.
-    pub(crate) fn gates(&self, room: &str) -> Result<Gates, ApiError> {
-        let room = room_of(room);
-        let found = self.cluster.read_local(|view| {
-            Ok(Gates {
-                are_on: gates::is_on(view, &room)?,
-                held: gates::held(view, &room, HELD_MAX)?,
-            })
-        });
-        found.map_err(errors::read_failed)
-    }
+/// Returns the gates of a room, as this node knows them.
+pub(crate) fn gates(context: &Context, room: &str) -> Result<Gates, ApiError> {
+    let room = room_of(room);
+    let found = context.cluster.read_local(|view| {
+        Ok(Gates { are_on: gates::is_on(view, &room)?, held: gates::held(view, &room, HELD_MAX)? })
+    });
+    found.map_err(errors::read_failed)
+}
 
-    /// Returns the counters of the whole cluster, as this node knows them; those of gates also
-    /// while they are zero.
-    pub(crate) fn tally(&self) -> BTreeMap<String, u64> {
-        let counted = self.cluster.read_local(|view| tally::all(view)).unwrap_or_default();
-        Gate::ALL.iter().map(|gate| (gate.counter().to_owned(), 0)).chain(counted).collect()
-    }
+/// Returns the counters of the whole cluster, as this node knows them; those of gates also
+/// while they are zero.
+pub(crate) fn tally(context: &Context) -> BTreeMap<String, u64> {
+    let counted = context.cluster.read_local(|view| tally::all(view)).unwrap_or_default();
+    Gate::ALL.iter().map(|gate| (gate.counter().to_owned(), 0)).chain(counted).collect()
 }

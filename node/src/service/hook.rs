@@ -1,6 +1,6 @@
 //! Hooks: what each event of a client says about its conversation, and what it is answered.
 //!
-//! Nothing here waits: reports for the log are queued in [`Presence`], and [`Delivery`] works out
+//! Nothing here waits: reports for the log are queued in [`Presence`], and `Delivery` works out
 //! from the local state what is new.
 //!
 //! # The way of a hook
@@ -48,7 +48,6 @@ use nexus_domain::command::{Client, Status};
 use nexus_domain::limits;
 
 use super::caller;
-use super::delivery::Delivery;
 use crate::presence::{Activity, HookEvent, Presence};
 
 /// The prefix of tools that are not built into the client.
@@ -60,7 +59,7 @@ const CONTINUES: [&str; 2] = ["resume", "fork"];
 
 /// The kind of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// The conversation starts, is resumed, or was compacted.
     Start,
     /// A prompt was sent.
@@ -100,61 +99,61 @@ impl ParsedHook {
     }
 
     /// Returns the kind of the event.
-    pub(super) fn kind(&self) -> Kind {
+    pub(crate) fn kind(&self) -> Kind {
         self.kind
     }
 
     /// Returns the conversation's program.
-    pub(super) fn client(&self) -> Client {
+    pub(crate) fn client(&self) -> Client {
         self.client
     }
 
     /// Returns the conversation's working directory.
-    pub(super) fn cwd(&self) -> Option<&str> {
+    pub(crate) fn cwd(&self) -> Option<&str> {
         self.input.cwd.as_deref()
     }
 
     /// Returns the process that runs the conversation.
-    pub(super) fn process(&self) -> Option<&str> {
+    pub(crate) fn process(&self) -> Option<&str> {
         self.input.process.as_deref()
     }
 
     /// Returns the program's own id for the conversation.
-    pub(super) fn session(&self) -> &str {
+    pub(crate) fn session(&self) -> &str {
         &self.input.session_id
     }
 
     /// Returns whether it is about this use of a tool. The answers to a question are part of its
     /// input afterwards; but there is only one at a time.
-    pub(super) fn is_use_of(&self, tool: &str, input_hash: &str) -> bool {
+    pub(crate) fn is_use_of(&self, tool: &str, input_hash: &str) -> bool {
         self.input.tool_name.as_deref() == Some(tool)
             && (tool == QUESTION_TOOL
                 || self.input.tool_input_hash.as_deref().is_none_or(|hash| hash == input_hash))
     }
 
     /// Returns the file in which the program says what it is doing.
-    pub(super) fn status_file(&self) -> Option<&str> {
+    pub(crate) fn status_file(&self) -> Option<&str> {
         self.input.status_file.as_deref()
     }
 
     /// Returns whether a program wrote the prompt, if the hook can tell.
-    pub(super) fn automatic(&self) -> Option<bool> {
+    pub(crate) fn automatic(&self) -> Option<bool> {
         self.input.automatic
     }
 
     /// Returns whether nobody sits in front of the client, which must then be able to end.
-    pub(super) fn is_unattended(&self) -> bool {
+    pub(crate) fn is_unattended(&self) -> bool {
         self.input.unattended == Some(true)
     }
 
     /// Returns whether the event happened in an agent that it started itself: the conversation
     /// itself may do something else.
-    pub(super) fn is_of_inner_agent(&self) -> bool {
+    pub(crate) fn is_of_inner_agent(&self) -> bool {
         self.input.agent_id.is_some()
     }
 
     /// Returns whether the conversation's model has read what was said before.
-    pub(super) fn continues(&self) -> bool {
+    pub(crate) fn continues(&self) -> bool {
         self.input.source.as_deref().is_some_and(|source| CONTINUES.contains(&source))
     }
 
@@ -183,7 +182,7 @@ impl ParsedHook {
     }
 
     /// Returns whether a client starts to run the conversation, for the first time or again.
-    pub(super) fn starts_run(&self) -> bool {
+    pub(crate) fn starts_run(&self) -> bool {
         self.kind == Kind::Start && self.input.source.as_deref() != Some(COMPACT)
     }
 
@@ -233,18 +232,19 @@ fn kind(name: &str) -> (Kind, &'static str) {
 }
 
 /// Returns a client as the log calls it.
-pub(super) fn domain_client(client: ClientKind) -> Client {
+pub(crate) fn domain_client(client: ClientKind) -> Client {
     match client {
         ClientKind::Claude => Client::Claude,
         ClientKind::Codex => Client::Codex,
     }
 }
 
-/// Records an event, and returns the answer for the hook.
+/// Records an event, and returns the answer for the hook. `react` returns that answer, and the
+/// agent's status if the answer changes it.
 pub(crate) fn handle(
     presence: &Presence,
-    delivery: &Delivery,
     mut event: ParsedHook,
+    react: impl FnOnce(&ParsedHook) -> (HookAnswer, Option<Status>),
 ) -> HookAnswer {
     if let Some(earlier) = event.continued_conversation() {
         presence.go_on(&event.id, &earlier);
@@ -262,14 +262,14 @@ pub(crate) fn handle(
     {
         presence.finish_use(tool_use, event.process());
     }
-    let reaction = delivery.react(&event);
-    let activity = reaction.status.map_or(activity, Activity::Status);
+    let (answer, status) = react(&event);
+    let activity = status.map_or(activity, Activity::Status);
     let starts_run = event.starts_run();
     let ParsedHook { id, client, input, .. } = event;
     let cwd = caller::displayable_cwd(input.cwd);
     let title = input.title.as_deref().map(title).unwrap_or_default();
     presence.record_event(HookEvent { id, client, cwd, title, activity, starts_run });
-    reaction.answer
+    answer
 }
 
 /// Returns the first line of a title that is not blank.

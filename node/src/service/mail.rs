@@ -15,17 +15,17 @@ use nexus_contract::mail::{
 use nexus_contract::{ApiError, ErrorCode, ReadMarks};
 use nexus_domain::command::mail::MailCommand;
 use nexus_domain::command::{self, Client};
-use nexus_domain::conversations::{CallerRow, caller_row};
-use nexus_domain::mail;
+use nexus_domain::conversations::{self, CallerRow, caller_row};
 use nexus_domain::rejection::Thing;
-use nexus_domain::{Command, Fault, Reply, conversations};
+use nexus_domain::{Command, Fault, Reply, mail};
 use nexus_raft::{Committed, View};
 
 use super::caller::Caller;
-use super::conversations::{Machines, require_conversation};
-use super::posting::{Posted, when_sent};
+use super::conversations::require_conversation;
+use super::machines::Machines;
+use super::posting::{self, Posted, when_sent};
 use super::receipts::{self, from_state};
-use super::{Call, Service, ToolOutput, ToolResult, errors, parts, time};
+use super::{Call, Context, ToolOutput, ToolResult, errors, parts, time, unread};
 use crate::outbox::{Address, Post, QueuedMessage};
 
 /// The prefix of message ids, so that nobody takes one for the number of a chat message.
@@ -40,34 +40,34 @@ const APPLY_WAIT_MAX: Duration = Duration::from_secs(5);
 const NAMESAKES_MAX: usize = 5;
 
 /// `send`.
-pub(super) async fn send(service: &Service, call: &Call<'_>, input: SendInput) -> ToolResult {
+pub(crate) async fn send(context: &Context, call: &Call<'_>, input: SendInput) -> ToolResult {
     require_conversation(call)?;
     let SendInput { to, text, notify_when_idle, expects_reply, wake } = input;
     if to.contains(':') {
-        service.await_newcomer(&to).await;
+        context.await_newcomer(&to).await;
     }
-    let meant = service.cluster.read_local(|view| meant(view, &to)).ok().flatten();
+    let meant = context.cluster.read_local(|view| meant(view, &to)).ok().flatten();
     let to = meant.unwrap_or(to);
     let address = Address::Conversation(to.clone());
     let post = Post { to: address, text, category: None, expects_reply, wake, notify_when_idle };
-    match service.post(call, post).await {
-        Ok(posted) => posted_output(service, call, posted, wake).await,
+    match posting::post(context, call, post).await {
+        Ok(posted) => posted_output(context, call, posted, wake).await,
         Err(error) if error.code() == ErrorCode::NotFound => {
-            Err(recipient_not_found(service, &to).await?)
+            Err(recipient_not_found(context, &to).await?)
         }
         Err(error) => Err(error.into()),
     }
 }
 
 /// `reply`: answers the sender of a message to the caller.
-pub(super) async fn reply(service: &Service, call: &Call<'_>, input: ReplyInput) -> ToolResult {
+pub(crate) async fn reply(context: &Context, call: &Call<'_>, input: ReplyInput) -> ToolResult {
     require_conversation(call)?;
     let ReplyInput { message_id, text, expects_reply, wake } = input;
     let unknown = || errors::not_found("messageId", &message_to_caller(&message_id), REMEDY);
     let message = parse_message_id(&message_id).ok_or_else(unknown)?;
     let to = Address::Answer(message);
     let post = Post { to, text, category: None, expects_reply, wake, notify_when_idle: false };
-    let posted = service.post(call, post).await.map_err(|error| {
+    let posted = posting::post(context, call, post).await.map_err(|error| {
         // The log uses this code for two things: the message, and its sender.
         if error.missing() == Some(Thing::Sender) {
             let text = format!(
@@ -78,7 +78,7 @@ pub(super) async fn reply(service: &Service, call: &Call<'_>, input: ReplyInput)
             errors::explain_not_found(error, "messageId", &message_to_caller(&message_id), REMEDY)
         }
     })?;
-    posted_output(service, call, posted, wake).await
+    posted_output(context, call, posted, wake).await
 }
 
 /// What to do if a message does not exist.
@@ -89,23 +89,24 @@ fn message_to_caller(id: &str) -> String {
 }
 
 /// `read`.
-pub(super) async fn read(service: &Service, call: &Call<'_>, input: ReadInput) -> ToolResult {
+pub(crate) async fn read(context: &Context, call: &Call<'_>, input: ReadInput) -> ToolResult {
     let caller = require_conversation(call)?;
     if let Some(id) = &input.message_id {
-        return read_again(service, call, caller, id).await;
+        return read_again(context, call, caller, id).await;
     }
-    let look = peek(service, call, caller, &input);
-    service.read_unread((&caller.id, ""), || take(service, call, caller, &input), look).await
+    let look = peek(context, call, caller, &input);
+    unread::read_unread(context, (&caller.id, ""), || take(context, call, caller, &input), look)
+        .await
 }
 
 /// Returns the unread messages and moves the reader's cursor; `None` if no majority answers.
 async fn take(
-    service: &Service,
+    context: &Context,
     call: &Call<'_>,
     caller: &Caller,
     input: &ReadInput,
 ) -> Result<Option<ToolOutput>, ApiError> {
-    match service.ensure_registered(call, caller).await {
+    match context.ensure_registered(call, caller).await {
         Ok(()) => {}
         Err(error) if error.code == ErrorCode::NoQuorum => return Ok(None),
         Err(error) => return Err(error),
@@ -113,18 +114,18 @@ async fn take(
     let take = |limit| Command::Mail(MailCommand::Take { limit });
     let look = |view: &View<'_>| {
         let candidates = call.take_limits(input.count).map(take);
-        if let Some(first) = service.first_command(view, call, caller, candidates)? {
+        if let Some(first) = context.first_command(view, call, caller, candidates)? {
             return Ok(Some(first));
         }
         // What was delivered but not confirmed may have to be delivered again.
         let must_take =
-            mail::is_open(view, &caller.id)? || service.is_repeated(view, call, caller)?;
+            mail::is_open(view, &caller.id)? || context.is_repeated(view, call, caller)?;
         if !must_take && mail::unread(view, &caller.id)? == 0 {
             return Ok(None);
         }
         Ok(Some(take(take_limit(view, call, caller, input.count)?)))
     };
-    let fresh = service.read(look).await?;
+    let fresh = context.read(look).await?;
     if fresh.stale.is_some() {
         return Ok(None);
     }
@@ -132,7 +133,7 @@ async fn take(
         let empty = ReadOutput { messages: Vec::new(), remaining: 0 };
         return ReadMarks::default().stamp(&empty).map(Some);
     };
-    let committed = match service.propose(call, take).await {
+    let committed = match context.propose(call, take).await {
         Ok(committed) => committed,
         Err(error) if error.code() == ErrorCode::NoQuorum => return Ok(None),
         Err(error) => return Err(error.into()),
@@ -141,12 +142,12 @@ async fn take(
         return Err(errors::unexpected_reply(call.tool));
     };
     let is_here = committed.applied_here
-        || service.cluster.wait_applied(committed.index, APPLY_WAIT_MAX).await;
+        || context.cluster.wait_applied(committed.index, APPLY_WAIT_MAX).await;
     if !is_here {
         return Err(messages_not_visible(call.request_id));
     }
     let offer = mail::Offer { again, fresh };
-    let output = service.cluster.read_local(|view| load_messages(view, &caller.id, offer));
+    let output = context.cluster.read_local(|view| load_messages(view, &caller.id, offer));
     let output = output.map_err(errors::read_failed)?;
     let is_cut = call.bytes_max.is_some() && output.remaining > 0;
     let next = || format!("{} more messages are unread: call read again.", output.remaining);
@@ -163,13 +164,13 @@ fn take_limit(view: &View<'_>, call: &Call<'_>, caller: &Caller, count: u32) -> 
 
 /// Returns a message to the caller that it was given before, such as a long one to be continued.
 async fn read_again(
-    service: &Service,
+    context: &Context,
     call: &Call<'_>,
     caller: &Caller,
     message_id: &str,
 ) -> ToolResult {
     let number = parse_message_id(message_id);
-    let fresh = service
+    let fresh = context
         .read(|view| {
             let now = caller_row(view, &caller.id)?.map_or(0, |row| row.incarnation);
             let Some(number) = number else { return Ok(None) };
@@ -178,7 +179,7 @@ async fn read_again(
             Ok(found.map(|found| (to_direct_message(found, now, true), remaining)))
         })
         .await?;
-    let marks = service.marks(call, &fresh);
+    let marks = context.marks(call, &fresh);
     let (message, remaining) = fresh.value.ok_or_else(|| {
         let remedy = "a text is kept for a day after it was read";
         errors::not_found_as_of(&marks, "messageId", &message_to_caller(message_id), remedy)
@@ -205,12 +206,12 @@ fn messages_not_visible(request_id: Option<&str>) -> ApiError {
 /// Returns the unread messages that this node knows of, without moving the reader's cursor, and
 /// whether they are stale.
 async fn peek(
-    service: &Service,
+    context: &Context,
     call: &Call<'_>,
     caller: &Caller,
     input: &ReadInput,
 ) -> Result<(ToolOutput, bool), ApiError> {
-    let fresh = service
+    let fresh = context
         .read(|view| {
             let limit = take_limit(view, call, caller, input.count)?;
             let offer = mail::next(view, &caller.id, limit)?;
@@ -220,7 +221,7 @@ async fn peek(
             Ok(output)
         })
         .await?;
-    let mut marks = service.marks(call, &fresh);
+    let mut marks = context.marks(call, &fresh);
     marks.cursor_moved = Some(false);
     Ok((marks.stamp(&fresh.value)?, fresh.stale.is_some()))
 }
@@ -257,19 +258,19 @@ fn to_direct_message(message: mail::Message, now: u64, again: bool) -> DirectMes
 
 /// Returns the output of a `send` or `reply`, whether it was committed or has to wait.
 async fn posted_output(
-    service: &Service,
+    context: &Context,
     call: &Call<'_>,
     posted: Posted,
     wakes: bool,
 ) -> ToolResult {
     match posted {
-        Posted::Sent(committed) => sent_output(service, call, &committed, wakes).await,
-        Posted::Queued(queued) => queued_output(service, &queued),
+        Posted::Sent(committed) => sent_output(context, call, &committed, wakes).await,
+        Posted::Queued(queued) => queued_output(context, &queued),
     }
 }
 
 /// Returns the output for a message that waits on this machine.
-fn queued_output(service: &Service, queued: &QueuedMessage) -> ToolResult {
+fn queued_output(context: &Context, queued: &QueuedMessage) -> ToolResult {
     let find = |view: &View<'_>| {
         let row = match &queued.to {
             Address::Conversation(to) => named_or_id(view, to)?,
@@ -282,7 +283,7 @@ fn queued_output(service: &Service, queued: &QueuedMessage) -> ToolResult {
         let Some(row) = row else { return Ok(None) };
         Ok(Some(recipient(&row, &Machines::load(view)?)))
     };
-    let found = service.cluster.read_local(find).map_err(errors::read_failed)?;
+    let found = context.cluster.read_local(find).map_err(errors::read_failed)?;
     let to = found.unwrap_or_else(|| Recipient {
         id: receipts::recipient_of(queued),
         name: String::new(),
@@ -297,14 +298,14 @@ fn queued_output(service: &Service, queued: &QueuedMessage) -> ToolResult {
 }
 
 /// Returns the conversation with this name, else the one with this id.
-pub(super) fn named_or_id(view: &View<'_>, to: &str) -> Result<Option<CallerRow>, Fault> {
+pub(crate) fn named_or_id(view: &View<'_>, to: &str) -> Result<Option<CallerRow>, Fault> {
     let named = conversations::by_name(view, to)?;
     if named.is_some() { Ok(named) } else { caller_row(view, to) }
 }
 
 /// Returns the output of a `send` or `reply` that was committed.
 async fn sent_output(
-    service: &Service,
+    context: &Context,
     call: &Call<'_>,
     committed: &Committed,
     wakes: bool,
@@ -317,7 +318,7 @@ async fn sent_output(
         let reader = caller_row(view, to)?;
         Ok((reader, mail::receipt(view, &sender.id, *message)?, Machines::load(view)?))
     };
-    let looked = service.read_after_write(call, committed, look).await?;
+    let looked = context.read_after_write(call, committed, look).await?;
     let (reader, receipt, machines) = looked.value;
     let reader = reader.ok_or_else(|| {
         let text = format!(
@@ -398,14 +399,14 @@ fn recipient(row: &CallerRow, machines: &Machines) -> Recipient {
 
 /// Returns the error for an address that reaches nobody, with the conversations that may have been
 /// meant.
-async fn recipient_not_found(service: &Service, to: &str) -> Result<ApiError, ApiError> {
+async fn recipient_not_found(context: &Context, to: &str) -> Result<ApiError, ApiError> {
     // Names never have a colon, and ids of conversations always do.
     if to.contains(':') {
         let remedy = "peers shows the existing conversations; with includeOffline, also those \
                       that left recently";
         return Ok(errors::not_found("to", &format!("conversation {to}"), remedy));
     }
-    let fresh = service.read(|view| namesakes(view, to)).await?;
+    let fresh = context.read(|view| namesakes(view, to)).await?;
     let remedy = if fresh.value.is_empty() {
         "peers shows who is there".to_owned()
     } else {
@@ -425,12 +426,12 @@ fn namesakes(view: &View<'_>, name: &str) -> Result<Vec<String>, Fault> {
 }
 
 /// Formats the id of a message.
-pub(super) fn message_id(number: u64) -> String {
+pub(crate) fn message_id(number: u64) -> String {
     format!("{ID_PREFIX}{number:0ID_DIGITS$}")
 }
 
 /// Parses the id of a message. Only the exact form that was shown is valid.
-pub(super) fn parse_message_id(given: &str) -> Option<u64> {
+pub(crate) fn parse_message_id(given: &str) -> Option<u64> {
     let number = given.strip_prefix(ID_PREFIX)?.parse().ok()?;
     (message_id(number) == given).then_some(number)
 }

@@ -5,11 +5,11 @@ use nexus_contract::maintenance::{HostMaintenanceInput, HostMaintenanceOutput, M
 use nexus_domain::command::ChatCommand;
 use nexus_domain::{Command, Reply};
 
-use super::{Call, Service, ToolResult, errors, write_marks};
+use super::{Call, Context, ToolResult, errors, write_marks};
 
 /// `host_maintenance`.
-pub(super) async fn host_maintenance(
-    service: &Service,
+pub(crate) async fn host_maintenance(
+    context: &Context,
     call: &Call<'_>,
     input: HostMaintenanceInput,
 ) -> ToolResult {
@@ -18,7 +18,7 @@ pub(super) async fn host_maintenance(
         MaintenanceAction::Prune => ChatCommand::Prune { count: input.count.unwrap_or_default() },
         MaintenanceAction::Clear => ChatCommand::Clear,
     };
-    let committed = service.propose(call, Command::Chat(command)).await?;
+    let committed = context.propose(call, Command::Chat(command)).await?;
     let Reply::Pruned { removed, remaining } = committed.reply else {
         return Err(errors::unexpected_reply(call.tool));
     };

@@ -1,9 +1,9 @@
 //! Meetings: starting, ending, archiving and reopening them, and who takes part. Their messages are
 //! handled by the chat tools.
 
-pub(super) mod reasons;
-pub(super) mod stances;
-pub(super) mod view;
+pub(crate) mod reasons;
+pub(crate) mod stances;
+pub(crate) mod view;
 
 use nexus_contract::meetings::{
     Approver, Delivery, EndMeetingInput, JoinMeetingInput, JoinMeetingOutput, LeaveMeetingOutput,
@@ -12,31 +12,30 @@ use nexus_contract::meetings::{
 };
 use nexus_contract::tool::Tool as _;
 use nexus_contract::{ApiError, ErrorCode, ReadMarks};
-use nexus_domain::command::Client;
-use nexus_domain::command::meetings as command;
+use nexus_domain::command::{Client, meetings as command};
 use nexus_domain::meetings::{self, Phase};
 use nexus_domain::{Command, Fault, MeetingCommand, Reply};
 use nexus_raft::{Committed, View};
 
 use super::caller::CallerState;
-use super::conversations::Machines;
-use super::{Call, Service, ToolResult, errors, write_marks};
+use super::machines::Machines;
+use super::{Call, Context, ToolResult, errors, write_marks};
 
 /// What to do if a meeting does not exist.
-pub(super) const REMEDY: &str = "list_meetings shows the existing meetings";
+pub(crate) const REMEDY: &str = "list_meetings shows the existing meetings";
 
 /// How many bytes one list of meetings may have, so that a model can still read it. A single
 /// meeting may have hundreds of members and objections; the first one is always returned.
 const LIST_BYTES_MAX: usize = 1024 * 1024;
 
 /// `list_meetings`: a read.
-pub(super) async fn list_meetings(
-    service: &Service,
+pub(crate) async fn list_meetings(
+    context: &Context,
     call: &Call<'_>,
     input: ListMeetingsInput,
 ) -> ToolResult {
-    let fresh = service.read(|view| Ok((page(view, &input)?, Machines::load(view)?))).await?;
-    let marks = service.marks(call, &fresh);
+    let fresh = context.read(|view| Ok((page(view, &input)?, Machines::load(view)?))).await?;
+    let marks = context.marks(call, &fresh);
     let is_stale = fresh.stale.is_some();
     let (page, mut machines) = fresh.value;
     let page = page.as_ref().ok_or_else(|| {
@@ -44,7 +43,7 @@ pub(super) async fn list_meetings(
         errors::not_found_as_of(&marks, "before", &what, REMEDY)
     })?;
     if is_stale {
-        machines.mark_down(&service.cluster.local_status().members);
+        machines.mark_down(&context.cluster.local_status().members);
     }
     let list: Vec<_> = page.meetings.iter().map(|found| view::meeting(found, &machines)).collect();
     marks.stamp(&ListMeetingsOutput {
@@ -55,22 +54,19 @@ pub(super) async fn list_meetings(
     })
 }
 
-impl Service {
-    /// Returns one meeting, for people.
-    ///
-    /// # Errors
-    /// If there is none with this id, or the local state cannot be read.
-    pub(crate) async fn meeting(&self, id: &str) -> Result<(Meeting, ReadMarks), ApiError> {
-        let call = Call::new(ListMeetings::NAME, CallerState::Anonymous);
-        let fresh =
-            self.read(|view| Ok((meetings::view(view, id)?, Machines::load(view)?))).await?;
-        let marks = self.marks(&call, &fresh);
-        let (found, machines) = fresh.value;
-        let found = found.ok_or_else(|| {
-            errors::not_found_as_of(&marks, "meetingId", &format!("meeting {id}"), REMEDY)
-        })?;
-        Ok((view::meeting(&found, &machines), marks))
-    }
+/// Returns one meeting, for people.
+///
+/// # Errors
+/// If there is none with this id, or the local state cannot be read.
+pub(crate) async fn meeting(context: &Context, id: &str) -> Result<(Meeting, ReadMarks), ApiError> {
+    let call = Call::new(ListMeetings::NAME, CallerState::Anonymous);
+    let fresh = context.read(|view| Ok((meetings::view(view, id)?, Machines::load(view)?))).await?;
+    let marks = context.marks(&call, &fresh);
+    let (found, machines) = fresh.value;
+    let found = found.ok_or_else(|| {
+        errors::not_found_as_of(&marks, "meetingId", &format!("meeting {id}"), REMEDY)
+    })?;
+    Ok((view::meeting(&found, &machines), marks))
 }
 
 /// The meetings that one answer holds.
@@ -110,21 +106,21 @@ fn page(view: &View<'_>, input: &ListMeetingsInput) -> Result<Option<Page>, Faul
 }
 
 /// `start_meeting`.
-pub(super) async fn start_meeting(
-    service: &Service,
+pub(crate) async fn start_meeting(
+    context: &Context,
     call: &Call<'_>,
     input: StartMeetingInput,
 ) -> ToolResult {
     let topic = input.topic;
     let start = MeetingCommand::Start { topic: topic.clone() };
-    let (meeting_id, committed) = propose(service, call, "", start).await?;
+    let (meeting_id, committed) = propose(context, call, "", start).await?;
     let status = MeetingStatus::Active;
     write_marks(&committed).stamp(&StartMeetingOutput { ok: true, meeting_id, topic, status })
 }
 
 /// `end_meeting`: ends the given meeting, else the default one.
-pub(super) async fn end_meeting(
-    service: &Service,
+pub(crate) async fn end_meeting(
+    context: &Context,
     call: &Call<'_>,
     input: EndMeetingInput,
 ) -> ToolResult {
@@ -134,20 +130,20 @@ pub(super) async fn end_meeting(
         meeting: meeting.clone(),
         summary: summary.clone().unwrap_or_default(),
     };
-    let (meeting_id, committed) = propose(service, call, &meeting, end).await?;
+    let (meeting_id, committed) = propose(context, call, &meeting, end).await?;
     let status = MeetingStatus::Closed;
     write_marks(&committed).stamp(&MeetingChangedOutput { ok: true, meeting_id, status, summary })
 }
 
 /// `archive_meeting`.
-pub(super) async fn archive_meeting(
-    service: &Service,
+pub(crate) async fn archive_meeting(
+    context: &Context,
     call: &Call<'_>,
     input: MeetingInput,
 ) -> ToolResult {
     let meeting = input.meeting_id;
     let archive = MeetingCommand::Archive { meeting: meeting.clone() };
-    let (meeting_id, committed) = propose(service, call, &meeting, archive).await?;
+    let (meeting_id, committed) = propose(context, call, &meeting, archive).await?;
     let status = MeetingStatus::Archived;
     write_marks(&committed).stamp(&MeetingChangedOutput {
         ok: true,
@@ -158,14 +154,14 @@ pub(super) async fn archive_meeting(
 }
 
 /// `reopen_meeting`.
-pub(super) async fn reopen_meeting(
-    service: &Service,
+pub(crate) async fn reopen_meeting(
+    context: &Context,
     call: &Call<'_>,
     input: MeetingInput,
 ) -> ToolResult {
     let meeting = input.meeting_id;
     let reopen = MeetingCommand::Reopen { meeting: meeting.clone() };
-    let (meeting_id, committed) = propose(service, call, &meeting, reopen).await?;
+    let (meeting_id, committed) = propose(context, call, &meeting, reopen).await?;
     let status = MeetingStatus::Active;
     write_marks(&committed).stamp(&MeetingChangedOutput {
         ok: true,
@@ -176,14 +172,14 @@ pub(super) async fn reopen_meeting(
 }
 
 /// `leave_meeting`.
-pub(super) async fn leave_meeting(
-    service: &Service,
+pub(crate) async fn leave_meeting(
+    context: &Context,
     call: &Call<'_>,
     input: MeetingInput,
 ) -> ToolResult {
     let meeting = input.meeting_id;
     let leave = MeetingCommand::Leave { meeting: meeting.clone() };
-    let (meeting_id, committed) = propose(service, call, &meeting, leave).await?;
+    let (meeting_id, committed) = propose(context, call, &meeting, leave).await?;
     write_marks(&committed).stamp(&LeaveMeetingOutput { ok: true, meeting_id })
 }
 
@@ -196,12 +192,12 @@ const ALREADY_DONE: [(&str, &str); 2] = [
 
 /// Proposes a command about a meeting. Returns the id of the meeting too.
 async fn propose(
-    service: &Service,
+    context: &Context,
     call: &Call<'_>,
     meeting: &str,
     command: MeetingCommand,
 ) -> Result<(String, Committed), ApiError> {
-    let committed = service.propose(call, Command::Meeting(command)).await;
+    let committed = context.propose(call, Command::Meeting(command)).await;
     let committed = committed.map_err(|error| explain_error(error, meeting))?;
     let Reply::Meeting { id } = &committed.reply else {
         return Err(errors::unexpected_reply(call.tool));
@@ -210,8 +206,8 @@ async fn propose(
 }
 
 /// `join_meeting`.
-pub(super) async fn join_meeting(
-    service: &Service,
+pub(crate) async fn join_meeting(
+    context: &Context,
     call: &Call<'_>,
     input: JoinMeetingInput,
 ) -> ToolResult {
@@ -235,7 +231,7 @@ pub(super) async fn join_meeting(
             Some(Since::After(number)) => command::Since::After(number),
         },
     };
-    let committed = service.propose(call, Command::Meeting(join)).await;
+    let committed = context.propose(call, Command::Meeting(join)).await;
     let committed = committed.map_err(|error| explain_error(error, &meeting_id))?;
     let Reply::Joined { mode, approver, decision, .. } = committed.reply else {
         return Err(errors::unexpected_reply(call.tool));
@@ -243,7 +239,7 @@ pub(super) async fn join_meeting(
     let mode = view::mode(mode);
     let uncounted = match reasons::unasked(who.client, approver) {
         None if decision == 0 => {
-            let late = service.cluster.read_local(|view| draft_without(view, &meeting_id, &who.id));
+            let late = context.cluster.read_local(|view| draft_without(view, &meeting_id, &who.id));
             late.map_err(errors::read_failed)?.map(reasons::late)
         }
         reason => reason,
@@ -278,7 +274,7 @@ fn delivery(client: Client, mode: Mode) -> Delivery {
 
 /// Adds the field and the remedy to an error about a meeting. With an empty id, the meeting is the
 /// default one, and the error itself names it.
-pub(super) fn explain_error(error: impl Into<ApiError>, meeting: &str) -> ApiError {
+pub(crate) fn explain_error(error: impl Into<ApiError>, meeting: &str) -> ApiError {
     let error = error.into();
     if error.code == ErrorCode::NotFound {
         return errors::not_found("meetingId", &format!("meeting {meeting}"), REMEDY);

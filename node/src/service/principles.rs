@@ -6,11 +6,11 @@ use nexus_domain::rejection::Thing;
 use nexus_domain::{Command, Fault, Read, Reply, principles};
 
 use super::tasks::parse_task_id;
-use super::{Call, Service, ToolResult, errors, names};
+use super::{Call, Context, ToolResult, errors, names};
 
 /// `principles`.
-pub(super) async fn principles(
-    service: &Service,
+pub(crate) async fn principles(
+    context: &Context,
     call: &Call<'_>,
     input: PrinciplesInput,
 ) -> ToolResult {
@@ -24,14 +24,14 @@ pub(super) async fn principles(
             let text = if let Some(text) = input.text {
                 names::composed(&text)
             } else {
-                let all = service.read(|view| list(view)).await?.value;
+                let all = context.read(|view| list(view)).await?.value;
                 let known = all.into_iter().find(|lesson| lesson.id == id);
                 known.ok_or_else(|| errors::missing(Thing::Lesson, id))?.text
             };
             Some(PrincipleCommand::Learn { task, text })
         }
     };
-    service
+    context
         .write_and_read(call, command.map(Command::Principle), |view, reply| {
             let mut lessons = list(view)?;
             let mut message = "A lesson of two accepted tasks becomes a principle.".to_owned();
@@ -55,7 +55,7 @@ fn sentence(lesson: &Lesson) -> String {
 }
 
 /// Returns all lessons, newest first.
-pub(super) fn list(state: &impl Read) -> Result<Vec<Lesson>, Fault> {
+pub(crate) fn list(state: &impl Read) -> Result<Vec<Lesson>, Fault> {
     let shown = |row: principles::Lesson| Lesson {
         id: row.id,
         text: row.text,

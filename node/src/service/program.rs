@@ -11,6 +11,8 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use sha2::{Digest as _, Sha256};
 
+use crate::format::to_u64;
+
 /// What the program is called.
 const PROGRAM: &str = "nexus";
 /// What hooks run, beside the program.
@@ -115,7 +117,7 @@ fn is_program(name: &str) -> bool {
 fn add(archive: &mut tar::Builder<Vec<u8>>, name: &str, program: &[u8]) -> io::Result<()> {
     let mut header = tar::Header::new_gnu();
     header.set_mode(0o755);
-    header.set_size(super::to_u64(program.len()));
+    header.set_size(to_u64(program.len()));
     archive.append_data(&mut header, name, program)
 }
 

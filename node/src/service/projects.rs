@@ -3,7 +3,7 @@
 //! The answer to a change is made from its input, not read back, so it is the same on a node that
 //! does not have the change yet.
 
-pub(super) mod manifest;
+pub(crate) mod manifest;
 mod topology;
 
 use nexus_contract::ApiError;
@@ -18,19 +18,18 @@ use nexus_domain::command::{Command, ProjectCommand};
 use nexus_domain::projects;
 use nexus_raft::Committed;
 
-pub(super) use topology::get_global_topology;
-
 use super::documents::expect_written;
 use super::{
-    Call, Service, ToolResult, assets, errors, names, revisions, time, uploads, write_marks,
+    Call, Context, ToolResult, assets, errors, names, revisions, time, uploads, write_marks,
 };
+pub(super) use topology::get_global_topology;
 
 /// What to do if a project does not exist.
-pub(super) const REMEDY: &str = "search_projects finds the existing projects";
+pub(crate) const REMEDY: &str = "search_projects finds the existing projects";
 
 /// `sync_project_assets`.
-pub(super) async fn sync_project_assets(
-    service: &Service,
+pub(crate) async fn sync_project_assets(
+    context: &Context,
     call: &Call<'_>,
     input: SyncProjectAssetsInput,
 ) -> ToolResult {
@@ -43,14 +42,14 @@ pub(super) async fn sync_project_assets(
         revisions::command(expected.as_ref(), Revision::Project(sync))
     };
     let committed =
-        uploads::propose_text(service, call, "internalDocs", input.internal_docs, &sync).await?;
+        uploads::propose_text(context, call, "internalDocs", input.internal_docs, &sync).await?;
     let replaced = revisions::replaced(expected.as_ref(), &committed);
     answer_change(call, &committed, ProjectChangedOutput { ok: true, project_id, note, replaced })
 }
 
 /// `update_project`.
-pub(super) async fn update_project(
-    service: &Service,
+pub(crate) async fn update_project(
+    context: &Context,
     call: &Call<'_>,
     input: UpdateProjectInput,
 ) -> ToolResult {
@@ -59,48 +58,48 @@ pub(super) async fn update_project(
     let patch = Box::new(manifest::into_patch(patch));
     let update = ProjectCommand::Update { id: project_id.clone(), patch };
     let command = revisions::command(expected.as_ref(), Revision::Project(update));
-    let committed = propose(service, call, command, "projectId", &project_id).await?;
+    let committed = propose(context, call, command, "projectId", &project_id).await?;
     let changed = ProjectChangedOutput { ok: true, project_id, note: None, replaced: None };
     answer_change(call, &committed, changed)
 }
 
 /// `rename_project`.
-pub(super) async fn rename_project(
-    service: &Service,
+pub(crate) async fn rename_project(
+    context: &Context,
     call: &Call<'_>,
     input: RenameProjectInput,
 ) -> ToolResult {
     let RenameProjectInput { old_id, new_id } = input;
     let rename = ProjectCommand::Rename { from: old_id.clone(), to: new_id.clone() };
-    let committed = propose(service, call, Command::Project(rename), "oldId", &old_id).await?;
+    let committed = propose(context, call, Command::Project(rename), "oldId", &old_id).await?;
     let note = prefix_note(&new_id);
     answer_change(call, &committed, RenameProjectOutput { ok: true, old_id, new_id, note })
 }
 
 /// `host_delete_project`.
-pub(super) async fn host_delete_project(
-    service: &Service,
+pub(crate) async fn host_delete_project(
+    context: &Context,
     call: &Call<'_>,
     input: HostDeleteProjectInput,
 ) -> ToolResult {
     let HostDeleteProjectInput { project_id } = input;
     let delete = Command::Project(ProjectCommand::Delete { id: project_id.clone() });
-    let committed = propose(service, call, delete, "projectId", &project_id).await?;
+    let committed = propose(context, call, delete, "projectId", &project_id).await?;
     let changed = ProjectChangedOutput { ok: true, project_id, note: None, replaced: None };
     answer_change(call, &committed, changed)
 }
 
 /// `search_projects`: a read.
-pub(super) async fn search_projects(
-    service: &Service,
+pub(crate) async fn search_projects(
+    context: &Context,
     call: &Call<'_>,
     input: SearchProjectsInput,
 ) -> ToolResult {
     let SearchProjectsInput { query, limit } = input;
     let query = names::composed(&query);
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
-    let fresh = service.read(|view| projects::search(view, &query, limit)).await?;
-    let marks = service.marks(call, &fresh);
+    let fresh = context.read(|view| projects::search(view, &query, limit)).await?;
+    let marks = context.marks(call, &fresh);
     let shown = |found: projects::Found| ProjectFound {
         id: found.id,
         name: found.name,
@@ -113,20 +112,20 @@ pub(super) async fn search_projects(
 
 /// `get_project`: a read. The state itself bounds the manifest to 56 KiB, the notes to 1 MiB and
 /// the assets to 1,000.
-pub(super) async fn get_project(
-    service: &Service,
+pub(crate) async fn get_project(
+    context: &Context,
     call: &Call<'_>,
     input: GetProjectInput,
 ) -> ToolResult {
     let id = &input.project_id;
-    let fresh = service
+    let fresh = context
         .read(|view| {
             let Some(project) = projects::project(view, id)? else { return Ok(None) };
             let docs = if input.include_docs { projects::internal_docs(view, id)? } else { None };
             Ok(Some((project, docs, projects::assets(view, id)?)))
         })
         .await?;
-    let marks = service.marks(call, &fresh);
+    let marks = context.marks(call, &fresh);
     let Some((project, internal_docs, assets)) = fresh.value else {
         return Err(errors::not_found_as_of(&marks, "projectId", &format!("project {id}"), REMEDY));
     };
@@ -139,7 +138,7 @@ pub(super) async fn get_project(
     })
 }
 
-pub(super) fn asset_entry(asset: projects::Asset) -> AssetEntry {
+pub(crate) fn asset_entry(asset: projects::Asset) -> AssetEntry {
     AssetEntry {
         file_name: asset.name,
         size: asset.body.size,
@@ -151,13 +150,13 @@ pub(super) fn asset_entry(asset: projects::Asset) -> AssetEntry {
 
 /// Proposes a command for an existing project; `field` is the field that names it.
 async fn propose(
-    service: &Service,
+    context: &Context,
     call: &Call<'_>,
     command: Command,
     field: &str,
     id: &str,
 ) -> Result<Committed, ApiError> {
-    let outcome = service.propose(call, command).await;
+    let outcome = context.propose(call, command).await;
     outcome
         .map_err(|error| errors::explain_not_found(error, field, &format!("project {id}"), REMEDY))
 }

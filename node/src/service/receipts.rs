@@ -12,7 +12,7 @@ use super::caller::CallerState;
 use super::conversations::require_conversation;
 use super::mail::{message_id, parse_message_id};
 use super::posting::when_sent;
-use super::{Call, Service, ToolResult, errors, time};
+use super::{Call, Context, ToolResult, errors, time};
 use crate::outbox::{Address, End, QueuedMessage};
 
 /// How many are listed unless the caller says otherwise.
@@ -36,8 +36,8 @@ pub(crate) struct ReceiptQuery {
 }
 
 /// `receipts`: a read.
-pub(super) async fn receipts(
-    service: &Service,
+pub(crate) async fn receipts(
+    context: &Context,
     call: &Call<'_>,
     input: ReceiptsInput,
 ) -> ToolResult {
@@ -48,22 +48,22 @@ pub(super) async fn receipts(
         before: None,
         limit: Some(usize::try_from(input.limit).unwrap_or(usize::MAX)),
     };
-    find(service, call, &query).await
+    find(context, call, &query).await
 }
 
 /// `GET /api/receipts`: the same of any conversation, for people.
-pub(crate) async fn list(service: &Service, query: &ReceiptQuery) -> ToolResult {
-    find(service, &Call::new("receipts", CallerState::Anonymous), query).await
+pub(crate) async fn list(context: &Context, query: &ReceiptQuery) -> ToolResult {
+    find(context, &Call::new("receipts", CallerState::Anonymous), query).await
 }
 
-async fn find(service: &Service, call: &Call<'_>, query: &ReceiptQuery) -> ToolResult {
+async fn find(context: &Context, call: &Call<'_>, query: &ReceiptQuery) -> ToolResult {
     let bad_request = |text: String| ApiError::new(ErrorCode::BadRequest, text);
     ids::check_session("of", &query.of).map_err(|violation| bad_request(violation.to_string()))?;
     let limit = query.limit.unwrap_or(LIMIT_DEFAULT);
     if !(1..=limits::RECEIPTS_LIST_MAX).contains(&limit) {
         return Err(bad_request(LIMIT_ERROR.to_owned()));
     }
-    let queued = service.outbox.of(&query.of);
+    let queued = context.outbox.of(&query.of);
     let named = query.message.as_deref();
     let queued_one = named.and_then(|id| queued.iter().find(|message| message.id() == id));
     let sent_as = match queued_one.map(|message| (message, &message.end)) {
@@ -82,8 +82,8 @@ async fn find(service: &Service, call: &Call<'_>, query: &ReceiptQuery) -> ToolR
             None => mail::sent(view, &query.of, before, limit),
         }
     };
-    let fresh = service.read(find).await?;
-    let marks = service.marks(call, &fresh);
+    let fresh = context.read(find).await?;
+    let marks = context.marks(call, &fresh);
     if fresh.value.is_empty()
         && let Some(message) = &query.message
     {
@@ -127,7 +127,7 @@ fn receipt_view(receipt: &mail::Receipt) -> ReceiptView {
 }
 
 /// Returns the receipt of a message that was queued on this machine, and not sent from there.
-pub(super) fn queued_view(message: &QueuedMessage) -> ReceiptView {
+pub(crate) fn queued_view(message: &QueuedMessage) -> ReceiptView {
     let (state, note) = match &message.end {
         None | Some(End::Sent { .. }) => {
             (Receipt::Queued, format!("it is sent {}", when_sent(message)))
@@ -166,7 +166,7 @@ pub(super) fn queued_view(message: &QueuedMessage) -> ReceiptView {
 }
 
 /// Returns for whom a queued message is, as a receipt says it.
-pub(super) fn recipient_of(message: &QueuedMessage) -> String {
+pub(crate) fn recipient_of(message: &QueuedMessage) -> String {
     match &message.to {
         Address::Conversation(id) => id.clone(),
         Address::Answer(message) => format!("the sender of {}", message_id(*message)),
@@ -176,7 +176,7 @@ pub(super) fn recipient_of(message: &QueuedMessage) -> String {
 }
 
 /// Converts the state of a receipt for its reader.
-pub(super) fn from_state(state: ReceiptState) -> Receipt {
+pub(crate) fn from_state(state: ReceiptState) -> Receipt {
     match state {
         ReceiptState::Accepted => Receipt::Accepted,
         ReceiptState::Announced => Receipt::Announced,

@@ -4,18 +4,21 @@ use nexus_contract::reminders::{RemindInput, RemindOutput, Reminder};
 use nexus_domain::command::ReminderCommand;
 use nexus_domain::{Command, Fault, Read, Reply, reminders};
 
-use super::people::somebody;
-use super::{Call, Service, ToolResult, time};
+use super::caller::somebody;
+use super::deadlines::parse_at;
+use super::{Call, Context, ToolResult, time};
 
 /// `remind`.
-pub(super) async fn remind(service: &Service, call: &Call<'_>, input: RemindInput) -> ToolResult {
+pub(crate) async fn remind(context: &Context, call: &Call<'_>, input: RemindInput) -> ToolResult {
     let caller = &call.require_caller()?.id;
     let RemindInput { at, text, to, cancel } = input;
     let command = match at.zip(text) {
-        Some((at, text)) => Some(ReminderCommand::Set { to, text, at: service.moment(call, &at)? }),
+        Some((at, text)) => {
+            Some(ReminderCommand::Set { to, text, at: parse_at(context, call, &at)? })
+        }
         None => cancel.map(ReminderCommand::Cancel),
     };
-    service
+    context
         .write_and_read(call, command.map(Command::Reminder), |view, reply| {
             let reminders = list(view, Some(caller))?;
             let Reply::Numbered { id } = reply else {
@@ -35,7 +38,7 @@ pub(super) async fn remind(service: &Service, call: &Call<'_>, input: RemindInpu
 }
 
 /// Returns the reminders from or for somebody, or all.
-pub(super) fn list(state: &impl Read, of: Option<&String>) -> Result<Vec<Reminder>, Fault> {
+pub(crate) fn list(state: &impl Read, of: Option<&String>) -> Result<Vec<Reminder>, Fault> {
     let all = reminders::list(state)?.into_iter();
     let own = all.filter(|row| of.is_none_or(|id| row.by == *id || row.to == *id));
     own.map(|row| {

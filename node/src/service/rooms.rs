@@ -7,12 +7,12 @@ use nexus_domain::rooms::{self, gates, mentions};
 use nexus_domain::{Command, Fault, MeetingCommand, Read, chat};
 use nexus_raft::Committed;
 
+use super::caller::somebody;
 use super::chat::room_of;
-use super::people::somebody;
-use super::{Call, Service, ToolResult};
+use super::{Call, Context, ToolResult};
 
 /// `room`.
-pub(super) async fn room(service: &Service, call: &Call<'_>, input: RoomsInput) -> ToolResult {
+pub(crate) async fn room(context: &Context, call: &Call<'_>, input: RoomsInput) -> ToolResult {
     let name = spelled(&input.name.unwrap_or_default());
     let (command, message) = match input.action {
         Action::List => (None, "Give a name as meetingId to speak or read there.".to_owned()),
@@ -37,7 +37,7 @@ pub(super) async fn room(service: &Service, call: &Call<'_>, input: RoomsInput) 
         }
     };
     let lists = command.is_none();
-    service
+    context
         .write_and_read(call, command, |view, _| {
             let rooms = if lists { list(view)? } else { Vec::new() };
             Ok(Ok(RoomsOutput { message, rooms }))
@@ -47,15 +47,15 @@ pub(super) async fn room(service: &Service, call: &Call<'_>, input: RoomsInput) 
 
 /// Returns the id of a room as it is kept, however its name was typed. Those of meetings begin with
 /// a digit, and stay as they are.
-pub(super) fn spelled(given: &str) -> String {
+pub(crate) fn spelled(given: &str) -> String {
     let name = given.trim_start_matches('#').to_ascii_lowercase();
     if rooms::is_named(&name) { name } else { given.to_owned() }
 }
 
 /// Says that a mention in a posted text has reached nobody, if so. A node that is behind cannot
 /// know.
-pub(super) fn unheard(service: &Service, posted: &Committed, text: &str) -> Option<String> {
-    let unknown = service.cluster.read_local(|view| mentions::first_unknown(view, text)).ok()?;
+pub(crate) fn unheard(context: &Context, posted: &Committed, text: &str) -> Option<String> {
+    let unknown = context.cluster.read_local(|view| mentions::first_unknown(view, text)).ok()?;
     let name = unknown.filter(|_| posted.applied_here)?;
     Some(format!(" Nobody is called @{name:.60}, so that wakes nobody; peers shows the names."))
 }

@@ -10,14 +10,15 @@ use nexus_contract::tasks::{
 };
 use nexus_contract::validate::Violation;
 use nexus_contract::{ApiError, ReadMarks};
-use nexus_domain::command::tasks::{self as command, Expected, Metadata, TaskChange, TaskCommand};
+use nexus_domain::command::tasks as command;
+use nexus_domain::command::tasks::{Expected, Metadata, TaskChange, TaskCommand};
 use nexus_domain::conversations::caller_row;
 use nexus_domain::{Command, Fault, Read, Rejection, Reply, tasks};
 use nexus_raft::Committed;
 use serde_json::{Map, Value};
 
 use super::errors::{self, WriteError};
-use super::{Call, Service, ToolResult, board, names, time};
+use super::{Call, Context, ToolResult, board, names, time};
 
 /// How many characters of the path to a metadata field an error shows. Field names there may be as
 /// long as the metadata itself.
@@ -26,13 +27,13 @@ const FIELD_CHARS_MAX: usize = 100;
 const REMEDY: &str = "list_tasks shows the existing tasks";
 
 /// `create_task`.
-pub(super) async fn create_task(
-    service: &Service,
+pub(crate) async fn create_task(
+    context: &Context,
     call: &Call<'_>,
     input: CreateTaskInput,
 ) -> ToolResult {
     if input.criteria.is_some() {
-        return board::create(service, call, input).await;
+        return board::create(context, call, input).await;
     }
     let lacks_criteria = input.is_for_the_board();
     let meeting = input.source_meeting_id;
@@ -44,7 +45,7 @@ pub(super) async fn create_task(
         title: input.title.clone(),
         text: input.text,
     };
-    let changed = propose(service, call, command).await.map_err(|error| {
+    let changed = propose(context, call, command).await.map_err(|error| {
         let what = format!("meeting {}", meeting.as_deref().unwrap_or_default());
         let remedy = "list_meetings shows the existing meetings; or leave it out";
         errors::explain_not_found(error, "source_meeting_id", &what, remedy)
@@ -72,7 +73,7 @@ pub(super) async fn create_task(
         })
     };
     // Its text is left out: the caller has just written it.
-    let (task, marks) = read_changed(service, call, &changed, create).await?;
+    let (task, marks) = read_changed(context, call, &changed, create).await?;
     let mut message = format!("Task {} is created and pending.", changed.id);
     message.extend(changed.same_target.map(same_work));
     if lacks_criteria {
@@ -90,27 +91,27 @@ pub(super) async fn create_task(
 }
 
 /// Returns the sentence about another task with the same target.
-pub(super) fn same_work(other: u64) -> String {
+pub(crate) fn same_work(other: u64) -> String {
     format!(
         " Task {other} has the same target and is not finished: check whether it is the same work."
     )
 }
 
 /// Returns a task with its text.
-pub(super) fn whole(state: &impl Read, id: u64) -> Result<Option<Task>, Fault> {
+pub(crate) fn whole(state: &impl Read, id: u64) -> Result<Option<Task>, Fault> {
     let Some(row) = tasks::task(state, id)? else { return Ok(None) };
     Ok(Some(Task { text: tasks::text(state, id)?, ..to_task(state, &row)? }))
 }
 
 /// `get_task`: a read.
-pub(super) async fn get_task(
-    service: &Service,
+pub(crate) async fn get_task(
+    context: &Context,
     call: &Call<'_>,
     input: GetTaskInput,
 ) -> ToolResult {
     let id = parse_task_id("taskId", &input.task_id)?;
-    let fresh = service.read(|view| whole(view, id)).await?;
-    let marks = service.marks(call, &fresh);
+    let fresh = context.read(|view| whole(view, id)).await?;
+    let marks = context.marks(call, &fresh);
     let task = fresh.value.ok_or_else(|| {
         errors::not_found_as_of(&marks, "taskId", &format!("task {}", input.task_id), REMEDY)
     })?;
@@ -118,8 +119,8 @@ pub(super) async fn get_task(
 }
 
 /// `list_tasks`: a read.
-pub(super) async fn list_tasks(
-    service: &Service,
+pub(crate) async fn list_tasks(
+    context: &Context,
     call: &Call<'_>,
     input: ListTasksInput,
 ) -> ToolResult {
@@ -127,7 +128,7 @@ pub(super) async fn list_tasks(
     let before = input.before.as_deref().map(|id| parse_task_id("before", id)).transpose()?;
     let status = input.status.map(into_status);
     let limit = usize::try_from(input.limit).unwrap_or(usize::MAX);
-    let fresh = service
+    let fresh = context
         .read(|view| {
             let tasks::Page { tasks, more } = tasks::list(view, status, before, limit)?;
             let count = u32::try_from(tasks.len()).unwrap_or(u32::MAX);
@@ -135,12 +136,12 @@ pub(super) async fn list_tasks(
             Ok(ListTasksOutput { count, tasks, more })
         })
         .await?;
-    service.marks(call, &fresh).stamp(&fresh.value)
+    context.marks(call, &fresh).stamp(&fresh.value)
 }
 
 /// `update_task`: of several calls that expect the same state, only the first succeeds.
-pub(super) async fn update_task(
-    service: &Service,
+pub(crate) async fn update_task(
+    context: &Context,
     call: &Call<'_>,
     input: UpdateTaskInput,
 ) -> ToolResult {
@@ -157,14 +158,14 @@ pub(super) async fn update_task(
         text: input.text,
     };
     let command = TaskCommand::Update { task, expected, change: change.clone() };
-    let confirmed = propose(service, call, command).await;
+    let confirmed = propose(context, call, command).await;
     let confirmed = confirmed.map_err(|error| explain_error(error, &input.task_id, given))?;
-    changed_output(service, call, &confirmed, &change).await
+    changed_output(context, call, &confirmed, &change).await
 }
 
 /// `cancel_task`: cancels a task that is not finished.
-pub(super) async fn cancel_task(
-    service: &Service,
+pub(crate) async fn cancel_task(
+    context: &Context,
     call: &Call<'_>,
     input: CancelTaskInput,
 ) -> ToolResult {
@@ -172,14 +173,14 @@ pub(super) async fn cancel_task(
     let given = (input.expected_status, input.expected_updated_at.as_deref());
     let expected = expected(call, given)?;
     let command = TaskCommand::Cancel { task, expected };
-    let confirmed = propose(service, call, command).await;
+    let confirmed = propose(context, call, command).await;
     let confirmed = confirmed.map_err(|error| explain_error(error, &input.task_id, given))?;
-    changed_output(service, call, &confirmed, &TaskChange::default()).await
+    changed_output(context, call, &confirmed, &TaskChange::default()).await
 }
 
 /// Returns a task after a change. Its new status is the one that the log returned.
 async fn changed_output(
-    service: &Service,
+    context: &Context,
     call: &Call<'_>,
     confirmed: &ConfirmedChange,
     change: &TaskChange,
@@ -187,12 +188,12 @@ async fn changed_output(
     let apply = |known: Option<tasks::Task>, by: &Signature| {
         Some(apply_change(known?, confirmed, change, by))
     };
-    let (task, marks) = read_changed(service, call, confirmed, apply).await?;
+    let (task, marks) = read_changed(context, call, confirmed, apply).await?;
     // Whoever claims a task reads here what is to be done.
     let text = match &change.text {
         Some(text) => Some(text.clone()).filter(|text| !text.is_empty()),
         None => {
-            let text = service.cluster.read_local(|view| tasks::text(view, confirmed.id));
+            let text = context.cluster.read_local(|view| tasks::text(view, confirmed.id));
             text.map_err(errors::read_failed)?
         }
     };
@@ -216,11 +217,11 @@ struct Signature {
 }
 
 async fn propose(
-    service: &Service,
+    context: &Context,
     call: &Call<'_>,
     command: TaskCommand,
 ) -> Result<ConfirmedChange, WriteError> {
-    let committed = service.propose(call, Command::Task(command)).await?;
+    let committed = context.propose(call, Command::Task(command)).await?;
     let Reply::Task { id, status, updated_at, same_target } = committed.reply else {
         return Err(errors::unexpected_reply(call.tool).into());
     };
@@ -230,7 +231,7 @@ async fn propose(
 /// Returns the task with the change. If this node does not get the change in time, `apply` makes
 /// the task from what the node knows and what the call says.
 async fn read_changed(
-    service: &Service,
+    context: &Context,
     call: &Call<'_>,
     changed: &ConfirmedChange,
     apply: impl FnOnce(Option<tasks::Task>, &Signature) -> Option<tasks::Task>,
@@ -246,15 +247,15 @@ async fn read_changed(
         errors::done_but_not_visible(&text, call.request_id)
     };
     let look = |view: &nexus_raft::View<'_>| tasks::task(view, changed.id);
-    let looked = service.read_after_write(call, &changed.committed, look).await?;
+    let looked = context.read_after_write(call, &changed.committed, look).await?;
     let to_task = |row: &tasks::Task| {
-        service.cluster.read_local(|view| to_task(view, row)).map_err(errors::read_failed)
+        context.cluster.read_local(|view| to_task(view, row)).map_err(errors::read_failed)
     };
     if looked.includes_write {
         return Ok((to_task(&looked.value.ok_or_else(not_visible)?)?, looked.marks));
     }
     let caller = call.require_caller()?;
-    let name = service.cluster.read_local(|view| caller_row(view, &caller.id));
+    let name = context.cluster.read_local(|view| caller_row(view, &caller.id));
     let name = name.map_err(errors::read_failed)?.map(|known| known.name);
     let by = Signature { id: caller.id.clone(), name: name.unwrap_or_default() };
     let row = apply(looked.value, &by).ok_or_else(not_visible)?;
@@ -282,7 +283,7 @@ fn apply_change(
 }
 
 /// Converts a task for its reader.
-pub(super) fn to_task(state: &impl Read, row: &tasks::Task) -> Result<Task, Fault> {
+pub(crate) fn to_task(state: &impl Read, row: &tasks::Task) -> Result<Task, Fault> {
     let metadata = row.metadata.as_deref().map(from_metadata).transpose().map_err(|error| {
         Fault::at(&[], format!("metadata of task {} is not a JSON object: {error}", row.id))
     })?;
@@ -308,7 +309,7 @@ pub(super) fn to_task(state: &impl Read, row: &tasks::Task) -> Result<Task, Faul
 }
 
 /// Parses the id of a task. Only a number in the form that was shown is valid.
-pub(super) fn parse_task_id(field: &str, id: &str) -> Result<u64, ApiError> {
+pub(crate) fn parse_task_id(field: &str, id: &str) -> Result<u64, ApiError> {
     let digits = id.strip_prefix('#').unwrap_or(id);
     let number = digits.parse().ok().filter(|number: &u64| number.to_string() == digits);
     number.ok_or_else(|| task_not_found(field, id))
@@ -354,7 +355,7 @@ fn explain_error(
 
 /// Converts metadata for the log. Its names and texts are shown like any other text, so they must
 /// not have control characters either. Other than that, it is free-form.
-pub(super) fn checked_metadata(
+pub(crate) fn checked_metadata(
     call: &Call<'_>,
     given: Option<Map<String, Value>>,
 ) -> Result<Option<Metadata>, ApiError> {

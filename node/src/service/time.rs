@@ -33,6 +33,54 @@ pub(crate) fn as_of(known: Option<u64>, last_entry: Option<u64>) -> String {
     format!("not known since this node's start; its last entry is of {last}")
 }
 
+/// Formats a time for use in a file name: UTC, without characters that file systems reject.
+pub(crate) fn file_timestamp(millis: u64) -> String {
+    text(millis).chars().filter(|letter| !matches!(letter, ':' | '.' | '-')).collect()
+}
+
+/// Writes a time in the user's time zone.
+pub(crate) fn local_time(millis: u64) -> String {
+    let stamp = i64::try_from(millis).ok().and_then(|m| jiff::Timestamp::from_millisecond(m).ok());
+    match stamp {
+        Some(stamp) => local(stamp),
+        None => "an unknown time".to_owned(),
+    }
+}
+
+/// Says how old a stale answer is: `as_of` is a time, or says why none is known.
+pub(crate) fn knew(as_of: Option<&str>) -> String {
+    let Some(as_of) = as_of else {
+        return "this is the last that this node knew, and its age is not known".to_owned();
+    };
+    let shown = as_of.split(' ').map(local_text).collect::<Vec<_>>().join(" ");
+    match as_of.parse::<jiff::Timestamp>() {
+        Ok(_) => format!("this is what this node knew at {shown}"),
+        Err(_words) => format!("this is the last that this node knew, and its age is {shown}"),
+    }
+}
+
+/// Writes the times in a sentence of the node in the user's time zone.
+pub(crate) fn local_times(text: &str) -> String {
+    let words = text.split(' ').map(|word| {
+        let bare = word.trim_end_matches([',', ';', '.', ':', ')']);
+        let rest = word.get(bare.len()..).unwrap_or_default();
+        local_text(bare) + rest
+    });
+    words.collect::<Vec<_>>().join(" ")
+}
+
+/// Writes a time that the node gave in UTC in the user's time zone; anything else as it is.
+pub(crate) fn local_text(utc: &str) -> String {
+    utc.parse::<jiff::Timestamp>().map_or_else(|_words| utc.to_owned(), local)
+}
+
+pub(crate) fn local(stamp: jiff::Timestamp) -> String {
+    stamp
+        .to_zoned_datetime(jiff::tz::TimeZone::system())
+        .strftime("%Y-%m-%d %H:%M:%S %Z")
+        .to_string()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -18,9 +18,10 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use super::questions::{Question, put};
-use super::{Service, program, versions};
+use super::peer::put;
+use super::{Context, program, versions};
 use crate::VERSION;
+use crate::format::{join_names, to_u64};
 
 /// How much of a program is sent at a time.
 const PART_BYTES: usize = 1 << 20;
@@ -55,6 +56,21 @@ pub(crate) struct Programs {
     kept: Arc<Mutex<Option<Kept>>>,
 }
 
+/// A request of another node for this node's binaries.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum UpgradeRequest {
+    /// Describe the binaries.
+    Program,
+    /// Send the next part of them.
+    Part {
+        /// The hash of their archive.
+        hash: String,
+        /// The number of bytes that were already received.
+        from: usize,
+    },
+}
+
 impl Programs {
     /// Creates it; the program is packed when the first member asks.
     pub(crate) fn new(jobs: Jobs) -> Self {
@@ -62,14 +78,14 @@ impl Programs {
     }
 
     /// Says which program this is.
-    pub(super) async fn describe(&self) -> Result<Bytes, String> {
+    pub(crate) async fn describe(&self) -> Result<Bytes, String> {
         let kept = self.keep().await?;
         let text = serde_json::to_vec(&kept.description);
         text.map(Bytes::from).map_err(|error| error.to_string())
     }
 
     /// Returns a part of it; nothing after its end.
-    pub(super) async fn part(&self, hash: &str, from: usize) -> Result<Bytes, String> {
+    pub(crate) async fn part(&self, hash: &str, from: usize) -> Result<Bytes, String> {
         let kept = self.keep().await?;
         if hash != kept.description.hash {
             return Err("its program has just been replaced: try again".to_owned());
@@ -125,82 +141,83 @@ fn system() -> String {
     format!("{} {}", std::env::consts::OS, std::env::consts::ARCH)
 }
 
-impl Service {
-    /// Returns the program of this node, and the one that another machine offers: the newest, or
-    /// that of the machine `from`.
-    ///
-    /// # Errors
-    /// If there is no such machine, or if its program cannot be had.
-    pub(crate) async fn program(&self, from: Option<&str>) -> Result<ProgramView, ApiError> {
-        let path = program::own().map_err(|error| ApiError::internal(error.to_string()))?;
-        Ok(ProgramView {
-            version: VERSION.to_owned(),
-            path: path.display().to_string(),
-            offer: self.offered(from).await?.map(|(_, offer)| offer),
-        })
-    }
+/// Returns the program of this node, and the one that another machine offers: the newest, or
+/// that of the machine `from`.
+///
+/// # Errors
+/// If there is no such machine, or if its program cannot be had.
+pub(crate) async fn program(
+    context: &Context,
+    from: Option<&str>,
+) -> Result<ProgramView, ApiError> {
+    let path = program::own().map_err(|error| ApiError::internal(error.to_string()))?;
+    Ok(ProgramView {
+        version: VERSION.to_owned(),
+        path: path.display().to_string(),
+        offer: offered(context, from).await?.map(|(_, offer)| offer),
+    })
+}
 
-    /// Returns what the archive of a machine's program consists of, and how many bytes it has.
-    ///
-    /// # Errors
-    /// If there is no such machine, or if its program cannot be had.
-    pub(crate) async fn archive(
-        &self,
-        from: &str,
-    ) -> Result<(u64, impl Stream<Item = io::Result<Bytes>> + Send + 'static), ApiError> {
-        let Some((node, offer)) = self.offered(Some(from)).await? else {
-            return Err(ApiError::new(ErrorCode::NotFound, format!("{from} offers no program")));
-        };
-        let bytes = offer.bytes;
-        let begin = (self.cluster.clone(), offer.hash, 0_usize);
-        let parts = stream::try_unfold(begin, move |(cluster, hash, from)| async move {
-            let part = Question::Part { hash: hash.clone(), from };
-            let part = put(&cluster, node, &part, ANSWER_LIMIT).await;
-            let part = part.map_err(io::Error::other)?;
-            let next = from.saturating_add(part.len());
-            Ok((!part.is_empty()).then_some((part, (cluster, hash, next))))
-        });
-        Ok((bytes, parts))
-    }
+/// Returns what the archive of a machine's program consists of, and how many bytes it has.
+///
+/// # Errors
+/// If there is no such machine, or if its program cannot be had.
+pub(crate) async fn archive(
+    context: &Context,
+    from: &str,
+) -> Result<(u64, impl Stream<Item = io::Result<Bytes>> + Send + 'static), ApiError> {
+    let Some((node, offer)) = offered(context, Some(from)).await? else {
+        return Err(ApiError::new(ErrorCode::NotFound, format!("{from} offers no program")));
+    };
+    let bytes = offer.bytes;
+    let begin = (context.cluster.clone(), offer.hash, 0_usize);
+    let parts = stream::try_unfold(begin, move |(cluster, hash, from)| async move {
+        let part = UpgradeRequest::Part { hash: hash.clone(), from };
+        let part = put(&cluster, node, &part, ANSWER_LIMIT).await;
+        let part = part.map_err(io::Error::other)?;
+        let next = from.saturating_add(part.len());
+        Ok((!part.is_empty()).then_some((part, (cluster, hash, next))))
+    });
+    Ok((bytes, parts))
+}
 
-    async fn offered(
-        &self,
-        from: Option<&str>,
-    ) -> Result<Option<(NodeId, ProgramOffer)>, ApiError> {
-        let members = self.cluster.status().await.members;
-        let candidates = candidates(&members, self.cluster.node(), from)?;
-        let mut trouble = None;
-        for member in candidates {
-            let name = &member.name;
-            match described(&self.cluster, member.id).await {
-                Ok(theirs) if theirs.system == system() => {
-                    let offer = ProgramOffer {
-                        from: name.clone(),
-                        version: theirs.version,
-                        hash: theirs.hash,
-                        bytes: super::to_u64(theirs.bytes),
-                    };
-                    return Ok(Some((member.id, offer)));
-                }
-                Ok(theirs) => {
-                    trouble = Some(format!(
-                        "{name} has nexus {} for {}, and this machine is {}",
-                        theirs.version,
-                        theirs.system,
-                        system()
-                    ));
-                }
-                Err(text) => {
-                    trouble = Some(format!("{name} does not hand out its program: {text}"));
-                }
+async fn offered(
+    context: &Context,
+    from: Option<&str>,
+) -> Result<Option<(NodeId, ProgramOffer)>, ApiError> {
+    let members = context.cluster.status().await.members;
+    let candidates = candidates(&members, context.cluster.node(), from)?;
+    let mut trouble = None;
+    for member in candidates {
+        let name = &member.name;
+        match described(&context.cluster, member.id).await {
+            Ok(theirs) if theirs.system == system() => {
+                let offer = ProgramOffer {
+                    from: name.clone(),
+                    version: theirs.version,
+                    hash: theirs.hash,
+                    bytes: to_u64(theirs.bytes),
+                };
+                return Ok(Some((member.id, offer)));
+            }
+            Ok(theirs) => {
+                trouble = Some(format!(
+                    "{name} has nexus {} for {}, and this machine is {}",
+                    theirs.version,
+                    theirs.system,
+                    system()
+                ));
+            }
+            Err(text) => {
+                trouble = Some(format!("{name} does not hand out its program: {text}"));
             }
         }
-        let Some(trouble) = trouble else { return Ok(None) };
-        let text = format!(
-            "{trouble}; install the new version here as the README says, then type: nexus restart"
-        );
-        Err(ApiError::new(ErrorCode::Conflict, text))
     }
+    let Some(trouble) = trouble else { return Ok(None) };
+    let text = format!(
+        "{trouble}; install the new version here as the README says, then type: nexus restart"
+    );
+    Err(ApiError::new(ErrorCode::Conflict, text))
 }
 
 /// Returns the members that may have the program which is wanted, the best first.
@@ -221,7 +238,7 @@ fn candidates<'a>(
         let names: Vec<&str> = others().map(|member| member.name.as_str()).collect();
         let text = format!(
             "there is no other machine {name:?}; the others are {}",
-            super::cluster::join_names(&names, "and")
+            join_names(&names, "and")
         );
         return Err(ApiError::new(ErrorCode::NotFound, text));
     }
@@ -237,7 +254,7 @@ fn candidates<'a>(
 }
 
 async fn described(cluster: &Cluster, node: NodeId) -> Result<Description, String> {
-    let text = put(cluster, node, &Question::Program, ANSWER_LIMIT).await?;
+    let text = put(cluster, node, &UpgradeRequest::Program, ANSWER_LIMIT).await?;
     serde_json::from_slice(&text).map_err(|error| format!("its answer cannot be read: {error}"))
 }
 

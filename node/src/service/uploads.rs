@@ -49,7 +49,8 @@ use nexus_raft::{Committed, ProposeError};
 use tokio::time::Instant;
 
 use super::assets::hex;
-use super::{Call, Service, errors};
+use super::{Call, Context, errors};
+use crate::format::to_u64;
 use ids::AttemptIds;
 use open::OpenUpload;
 pub(crate) use source::Source;
@@ -79,7 +80,7 @@ const BUSY_RETRY_SECONDS: u64 = 5;
 
 /// How long an upload waits for others.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Timeouts {
+pub(crate) struct Timeouts {
     /// In total.
     total: Duration,
     /// For a slot, and for a slow member.
@@ -90,14 +91,14 @@ pub(super) struct Timeouts {
 
 impl Timeouts {
     /// For a tool call, which clients give up after fifteen seconds.
-    pub(super) const FOR_CALL: Self = Self {
+    pub(crate) const FOR_CALL: Self = Self {
         total: Duration::from_secs(10),
         step: Duration::from_secs(10),
         leader: Duration::ZERO,
     };
     /// For a file that is sent: as long as the log allows for an upload. One that makes no progress
     /// for a minute loses its slot there.
-    pub(super) const FOR_FILE: Self = Self {
+    pub(crate) const FOR_FILE: Self = Self {
         total: Duration::from_secs(60 * 60),
         step: Duration::from_secs(60),
         leader: Duration::from_secs(60),
@@ -109,25 +110,25 @@ impl Timeouts {
 ///
 /// # Errors
 /// Same as [`upload`].
-pub(super) async fn propose_text(
-    service: &Service,
+pub(crate) async fn propose_text(
+    context: &Context,
     call: &Call<'_>,
     field: &'static str,
     text: String,
     command: &(impl Fn(Content) -> Command + Sync),
 ) -> Result<Committed, ApiError> {
-    if super::to_u64(text.len()) <= limits::CHUNK_BYTES {
-        return Ok(service.propose(call, command(Content::Inline(text))).await?);
+    if to_u64(text.len()) <= limits::CHUNK_BYTES {
+        return Ok(context.propose(call, command(Content::Inline(text))).await?);
     }
     let generated = generate_request_id(call);
     let call = Call { request_id: call.request_id.or(generated.as_deref()), ..call.clone() };
     let commit = |upload| command(Content::Uploaded(upload));
-    upload(service, &call, Payload::text(field, text), Timeouts::FOR_CALL, &commit).await
+    upload(context, &call, Payload::text(field, text), Timeouts::FOR_CALL, &commit).await
 }
 
 /// Generates a request id for a call that came without one, so that it too can be repeated if its
 /// outcome is unknown.
-pub(super) fn generate_request_id(call: &Call<'_>) -> Option<String> {
+pub(crate) fn generate_request_id(call: &Call<'_>) -> Option<String> {
     let generated = || format!("upload-{}", hex(&nexus_rt::unique_bytes::<16>()));
     call.request_id.is_none().then(generated)
 }
@@ -137,8 +138,8 @@ pub(super) fn generate_request_id(call: &Call<'_>) -> Option<String> {
 /// # Errors
 /// Any error of the log; `busy` if others are in the way for too long. Nothing is stored then,
 /// except perhaps with `unknown_outcome`.
-pub(super) async fn upload(
-    service: &Service,
+pub(crate) async fn upload(
+    context: &Context,
     call: &Call<'_>,
     payload: Payload,
     timeouts: Timeouts,
@@ -146,7 +147,7 @@ pub(super) async fn upload(
 ) -> Result<Committed, ApiError> {
     let step_call = Call { request_id: None, ..call.clone() };
     let deadline = Instant::now() + timeouts.total;
-    let mut uploader = Uploader { service, call, step_call, payload, timeouts, deadline };
+    let mut uploader = Uploader { context, call, step_call, payload, timeouts, deadline };
     let total = timeouts.total + FINAL_COMMAND_GRACE;
     match tokio::time::timeout(total, uploader.run(commit)).await {
         Ok(outcome) => outcome,
@@ -159,7 +160,7 @@ const HOW_TO_RECOVER: &str = "call again, which stores the same once more";
 
 /// The upload of one call.
 struct Uploader<'a> {
-    service: &'a Service,
+    context: &'a Context,
     call: &'a Call<'a>,
     /// The call without its request id, which stands for the whole upload: used for its single
     /// steps.
@@ -208,7 +209,7 @@ impl Uploader<'_> {
             self.wait_for_slot().await?;
             match self.propose(ids.begin.clone(), &command, Duration::ZERO).await? {
                 Ok(Committed { reply: Reply::Uploading { upload, .. }, .. }) => {
-                    return Ok(OpenUpload::new(self.service, self.call, upload));
+                    return Ok(OpenUpload::new(self.context, self.call, upload));
                 }
                 Ok(_) => return Err(errors::unexpected_reply(self.call.tool)),
                 Err(ProposeError::Rejected(Rejection::Busy { .. })) if self.has_time() => {
@@ -258,7 +259,7 @@ impl Uploader<'_> {
     async fn next_chunk(&self, open: &mut OpenUpload) -> Result<Option<u64>, ApiError> {
         let number = open.number();
         loop {
-            let fresh = self.service.read(|view| bodies::upload(view, number)).await?;
+            let fresh = self.context.read(|view| bodies::upload(view, number)).await?;
             match (fresh.value, fresh.stale) {
                 (Some(upload), _) => return Ok(Some(upload.next())),
                 (None, None) => {
@@ -290,7 +291,7 @@ impl Uploader<'_> {
     /// Waits until the slowest member that is up has nearly all of the log.
     async fn keep_pace(&self) -> Result<(), ApiError> {
         let since = Instant::now();
-        while let Some(slowest) = self.service.cluster.slowest().await {
+        while let Some(slowest) = self.context.cluster.slowest().await {
             if slowest.bytes < LAG_BYTES_MAX {
                 break;
             }
@@ -329,7 +330,7 @@ impl Uploader<'_> {
     }
 
     fn are_slots_taken(&self) -> Result<bool, ApiError> {
-        let moving = self.service.cluster.read_local(|view| {
+        let moving = self.context.cluster.read_local(|view| {
             let now = clock::clock(view)?;
             let open = bodies::uploads(view)?;
             Ok(open.iter().filter(|(_, upload)| upload.is_moving(now)).count())
@@ -348,7 +349,7 @@ impl Uploader<'_> {
     ) -> Result<Result<Committed, ProposeError>, ApiError> {
         let since = Instant::now();
         loop {
-            let outcome = self.service.try_propose(&self.step_call, id.clone(), command).await;
+            let outcome = self.context.try_propose(&self.step_call, id.clone(), command).await;
             let error = match outcome.map_err(|error| self.with_retry_id(error))? {
                 Ok(committed) => return Ok(Ok(committed)),
                 Err(error) => error,

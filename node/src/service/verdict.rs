@@ -2,8 +2,7 @@
 
 use nexus_contract::http::{ClusterView, MemberState, MemberView, Role};
 
-use super::cluster::join_names;
-use crate::out::Mood;
+use crate::format::join_names;
 
 /// Returns how the cluster is, and whether anything can be written.
 pub(crate) fn verdict(view: &ClusterView) -> (Mood, String) {
@@ -92,6 +91,17 @@ pub(crate) fn who_may_go(view: &ClusterView) -> Option<String> {
     } else {
         format!("may go at any time: {free}; must stay: {named}")
     })
+}
+
+/// How good news are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mood {
+    /// Nothing has to be done.
+    Good,
+    /// It works, and could be better.
+    Fair,
+    /// It does not work.
+    Bad,
 }
 
 #[cfg(test)]

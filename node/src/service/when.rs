@@ -3,51 +3,25 @@
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::TimeZone;
 use jiff::{Span, SpanRelativeTo, Timestamp};
-use nexus_contract::ApiError;
 use nexus_domain::command::board::When;
-
-use super::{Call, Service};
 
 /// Words before a time that say nothing.
 pub(crate) const FILLERS: [&str; 3] = ["in", "at", "on"];
-
-/// How far a moment may be past: clocks differ, and a call may be sent again.
-const LATE_MILLIS: u64 = 10 * 60_000;
 
 /// Returns whether a text is a moment.
 pub(crate) fn is_moment(text: &str) -> bool {
     moment(text, 0, TimeZone::UTC).is_some()
 }
 
-impl Service {
-    /// Reads the field `at`. A time without a zone is this machine's.
-    pub(super) fn moment(&self, call: &Call<'_>, given: &str) -> Result<When, ApiError> {
-        let now = self.clock.wall_millis();
-        let fault = match moment(given, now, TimeZone::system()) {
-            None => "is no time",
-            Some(at) if !at.is_from_now && at.millis < now.saturating_sub(LATE_MILLIS) => "is past",
-            Some(at) => return Ok(at),
-        };
-        let right = "give 20m, 15:30, tomorrow 9:00, or 2027-01-31 09:00";
-        Err(ApiError::invalid_arguments(call.tool, format!("at: {given:?} {fault}; {right}")))
-    }
-}
-
-/// Reads a field with a length of time, in milliseconds.
-pub(super) fn length(call: &Call<'_>, field: &str, given: &str) -> Result<u64, ApiError> {
-    millis(&given.trim().to_lowercase()).ok_or_else(|| {
-        let what = format!("{field}: {given:?} is no length of time; give 90s, 20m, 2h or 1d");
-        ApiError::invalid_arguments(call.tool, what)
-    })
-}
-
-fn millis(text: &str) -> Option<u64> {
+/// Parses a duration such as `20m` into milliseconds.
+pub(crate) fn millis(text: &str) -> Option<u64> {
     // With colons, it would be read as hours and minutes from now.
     let span: Span = text.parse().ok().filter(|_| !text.contains(':'))?;
     span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?.as_millis().try_into().ok()
 }
 
-fn moment(given: &str, now: u64, zone: TimeZone) -> Option<When> {
+/// Parses a time, or a duration from `now`.
+pub(crate) fn moment(given: &str, now: u64, zone: TimeZone) -> Option<When> {
     let lower = given.to_lowercase();
     let words = lower.split_whitespace().filter(|word| !FILLERS.contains(word));
     let text = words.collect::<Vec<_>>().join(" ");

@@ -20,9 +20,9 @@ use tokio_tungstenite::tungstenite::handshake::server::create_response_with_body
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 
-use super::super::Shared;
-use super::super::node::Node;
-use super::super::respond::ErrorResponse;
+use crate::api::Shared;
+use crate::api::node::Node;
+use crate::api::respond::ErrorResponse;
 
 /// How often a silent stream is used, so that nobody takes it for a dead one.
 const ALIVE: Duration = Duration::from_secs(20);
@@ -65,7 +65,7 @@ pub(super) async fn socket(
 
 /// Returns the messages from now on, until the node stops.
 fn messages(node: Arc<Node>) -> impl Stream<Item = Value> + Send + 'static {
-    let messages = node.service.agents().events();
+    let messages = node.agents.events();
     stream::unfold((node, messages), |(node, mut messages)| async move {
         let message = tokio::select! {
             message = messages.recv() => message?,

@@ -16,7 +16,7 @@ use super::address::{Form, link};
 use super::frame::View;
 use super::visit::Visit;
 use super::{agents, board, chat, conversations, decisions, machines, phone, principles, writing};
-use crate::service::{cluster, invites};
+use crate::service::{cluster, invites, meetings};
 
 /// What comes after an action.
 pub(super) enum Outcome {
@@ -141,7 +141,7 @@ async fn in_meeting(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiE
             visit.call::<JoinMeeting>(request, &input).await.map(drop)
         }
         "ask" => {
-            let (meeting, _marks) = visit.node().service.meeting(id).await?;
+            let (meeting, _marks) = meetings::meeting(&visit.node().context, id).await?;
             let text = format!(
                 "Please join the meeting about \"{}\": call join_meeting with meetingId {id:?}, or \
                  open it on the page.",
@@ -214,12 +214,12 @@ async fn manage(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
             visit.check_may_grant()?;
             let role = form.is_on("voter").then_some(Role::Voter);
             let request = InviteRequest { role, ttl_seconds: None };
-            let made = visit.shared.invite_from(visit.browser, &request).await?;
+            let made = visit.web.invite_from(visit.browser, &request).await?;
             return Ok(Outcome::Say(machines::invitation(&made)));
         }
         "phone" => {
             visit.check_may_grant()?;
-            let link = visit.shared.link(visit.person, true, Some(&visit.browser.id)).await?;
+            let link = visit.web.link(visit.person, true, Some(&visit.browser.id)).await?;
             return Ok(Outcome::Say(phone::invitation(&link)?));
         }
         "withdraw" => drop(invites::withdraw(&node.cluster, form.get("id")).await?),

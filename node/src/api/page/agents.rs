@@ -41,7 +41,7 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     visit.follow(Follows::Runs);
     let chosen = visit.address.get("agent").and_then(|agent| agent.parse::<AgentKind>().ok());
     let words = visit.address.get("words").map(str::to_owned);
-    let agents = visit.node().service.agents();
+    let agents = &visit.node().agents;
     let limit =
         visit.address.get("limit").and_then(|it| it.parse().ok()).unwrap_or(SESSIONS).max(1);
     let wanted = Wanted { agent: chosen, limit, ..Wanted::default() };
@@ -52,7 +52,7 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     };
     let omitted = omitted(visit, limit, &found, hits.as_ref());
     let hits = hits.map(|result| result.hits);
-    let grants = visit.node().service.grants()?;
+    let grants = visit.node().grants.grants()?;
     let section = ["agents"];
     let mut choices = vec![("", link(&section), "All")];
     let of = |agent: AgentKind| filtered(&section, &[("agent", agent.id())]);

@@ -44,7 +44,7 @@ pub(super) async fn columns(visit: &Visit<'_>) -> Result<Markup, ApiError> {
         of(TaskStatus::Pending),
         of(TaskStatus::Running),
         of(TaskStatus::Completed),
-        visit.node().service.workshops(),
+        visit.node().worker.workshops(),
     )?;
     let more = [pending.more, running.more, false, done.count > 10];
     let plain = [pending, running, done].into_iter().flat_map(|found| found.tasks);

@@ -13,7 +13,7 @@ use super::address::{Form, filtered, link};
 use super::frame::View;
 use super::parts;
 use super::visit::Visit;
-use crate::service::time;
+use crate::service::{gates, people, time};
 
 /// How many messages a page has.
 const PAGE: u32 = 100;
@@ -68,8 +68,9 @@ pub(super) async fn view(visit: &Visit<'_>, name: &str) -> Result<View, ApiError
 
 /// Shows the gates of a room, and what they hold.
 pub(super) fn gates(visit: &Visit<'_>, room: &str) -> Result<Markup, ApiError> {
-    let service = &visit.node().service;
-    let (gates, tally, to) = (service.gates(room)?, service.tally(), visit.address.path());
+    let context = &visit.node().context;
+    let (gates, tally, to) =
+        (gates::gates(context, room)?, gates::tally(context), visit.address.path());
     Ok(html! {
         details #gates {
             summary {
@@ -131,7 +132,7 @@ pub(super) fn messages(
     found: &ReadMessagesOutput,
     meeting: Option<&str>,
 ) -> Markup {
-    let waiting = visit.node().service.unsent_in(visit.person, meeting);
+    let waiting = people::unsent_in(&visit.node().context, visit.person, meeting);
     let parts = visit.address.parts();
     let first = found.messages.first().map_or(0, |message| message.id);
     html! {

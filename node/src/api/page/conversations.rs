@@ -10,7 +10,7 @@ use super::address::{filtered, link};
 use super::frame::View;
 use super::visit::Visit;
 use super::{board, parts};
-use crate::service::people::{Letter, Way};
+use crate::service::people::{self, Letter, Way};
 
 /// Returns who is there, the person left out; also who went offline in the last day, if asked for.
 pub(super) async fn present(
@@ -23,7 +23,8 @@ pub(super) async fn present(
 
 /// Returns the same list with the person included.
 async fn everybody(visit: &Visit<'_>, offline_too: bool) -> Result<Vec<Profile>, ApiError> {
-    let found = visit.node().service.peers(offline_too).await?;
+    let found =
+        crate::service::conversations::list_for_people(&visit.node().context, offline_too).await?;
     let found: PeersOutput = serde_json::from_value(Value::Object(found))
         .map_err(|error| ApiError::internal(error.to_string()))?;
     Ok(found.peers)
@@ -31,7 +32,7 @@ async fn everybody(visit: &Visit<'_>, offline_too: bool) -> Result<Vec<Profile>,
 
 /// Returns the person's letters.
 pub(super) async fn letters(visit: &Visit<'_>) -> Result<Vec<Letter>, ApiError> {
-    let (letters, marks) = visit.node().service.letters(visit.person).await?;
+    let (letters, marks) = people::letters(&visit.node().context, visit.person).await?;
     visit.note_stale(marks.as_of.filter(|_| marks.stale == Some(true)));
     Ok(letters)
 }

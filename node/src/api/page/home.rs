@@ -3,12 +3,14 @@
 use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::conversations::{Profile, Program, Status};
+use nexus_contract::inbox::Pending;
 
 use super::address::link;
 use super::frame::View;
 use super::visit::Visit;
 use super::{agents, board, conversations, decisions, machines, meetings, parts};
-use crate::service::inbox::Pending;
+use crate::api::node::Node;
+use crate::service::inbox;
 use crate::service::people::Letter;
 
 /// How many letters have an open field for the answer: more would hide the others.
@@ -27,9 +29,11 @@ pub(super) struct Needs {
 impl Needs {
     /// Finds it. What cannot be read is left out: the page itself says why.
     pub(super) async fn load(visit: &Visit<'_>) -> Self {
-        let service = &visit.node().service;
-        let (letters, pending) =
-            tokio::join!(conversations::letters(visit), service.pending(visit.person));
+        let Node { context, approver, .. } = visit.node();
+        let (letters, pending) = tokio::join!(
+            conversations::letters(visit),
+            inbox::pending(context, approver, visit.person)
+        );
         let letters = letters
             .unwrap_or_default()
             .into_iter()
@@ -51,8 +55,8 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     for meeting in &needs.pending.drafts {
         drafts.push(meetings::draft(visit, meeting, true).await?);
     }
-    let service = &visit.node().service;
-    let approvals = service.with_contents(visit.person, needs.pending.approvals.clone()).await;
+    let approver = &visit.node().approver;
+    let approvals = approver.with_contents(visit.person, needs.pending.approvals.clone()).await;
     let settled = agents::settled(visit)?;
     let there = conversations::present(visit, false).await?;
     let cluster = machines::sentence(visit).await;

@@ -19,11 +19,11 @@ use tokio::time::Instant;
 use super::address::Address;
 use super::browsers::Browser;
 use super::visit::Visit;
-use super::{files, frame};
-use crate::api::Shared;
+use super::{WebUi, files, frame};
 use crate::api::node::Node;
 use crate::service::agents::Follows;
-use crate::service::people::OpenPage;
+use crate::service::posting;
+use crate::service::visitors::OpenPage;
 
 /// How often to look for what no entry of the log tells: who answers.
 const LOOK: Duration = Duration::from_secs(1);
@@ -39,7 +39,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(700);
 
 /// A page that is open in a browser.
 struct Live {
-    shared: Arc<Shared>,
+    web: Arc<WebUi>,
     browser: Browser,
     address: Address,
     /// The version that the browser has.
@@ -68,7 +68,7 @@ struct Surroundings {
 
 /// Answers with the versions of a page, from the one on that the browser does not have.
 pub(super) fn stream(
-    shared: Arc<Shared>,
+    web: Arc<WebUi>,
     browser: Browser,
     address: Address,
     headers: &HeaderMap,
@@ -80,10 +80,10 @@ pub(super) fn stream(
         seen: None,
         is_signed_out: false,
         follows: None,
-        hints: shared.node.cluster.hints(),
+        hints: web.node.cluster.hints(),
         rests_until: Instant::now(),
-        _open: shared.node.service.open_page(&browser.person),
-        shared,
+        _open: web.node.visitors.open_page(&browser.person),
+        web,
         browser,
         address,
     };
@@ -106,13 +106,13 @@ impl Live {
             if self.seen.is_some() && !self.is_signed_out {
                 self.change().await?;
             }
-            if !self.shared.browsers.is_valid(&self.browser) {
+            if !self.web.browsers.is_valid(&self.browser) {
                 let is_told = std::mem::replace(&mut self.is_signed_out, true);
                 return (!is_told).then(|| Event::default().event("signed-out").data("now"));
             }
             let since = Instant::now();
-            self.seen = Some(Surroundings::of(&self.shared.node));
-            let visit = Visit::new(&self.shared, &self.browser, &self.address);
+            self.seen = Some(Surroundings::of(&self.web.node));
+            let visit = Visit::new(&self.web, &self.browser, &self.address);
             // A page that is gone stays as it was.
             let Ok(view) = super::view(&visit).await else { continue };
             let content = frame::content(&visit, &view).await;
@@ -132,11 +132,11 @@ impl Live {
 
     /// Waits until something may have changed; `None` if the node stops.
     async fn change(&mut self) -> Option<()> {
-        let node = Arc::clone(&self.shared.node);
+        let node = Arc::clone(&self.web.node);
         let rests_until = self.rests_until;
         let seen = &self.seen;
-        let (agents, person) = (node.service.agents(), &self.browser.person);
-        let (follows, browser, browsers) = (&self.follows, &self.browser, &self.shared.browsers);
+        let (agents, person) = (&node.agents, &self.browser.person);
+        let (follows, browser, browsers) = (&self.follows, &self.browser, &self.web.browsers);
         let hints = &mut self.hints;
         let news = async {
             match follows {
@@ -182,8 +182,8 @@ impl Surroundings {
             is_ready: node.unready().is_none(),
             leader: status.leader,
             members: status.members.iter().map(|member| (member.id, member.state)).collect(),
-            waiting: node.service.waiting(),
-            asking: node.service.agents().door.questions().len(),
+            waiting: posting::waiting(&node.context),
+            asking: node.agents.door.questions().len(),
         }
     }
 }

@@ -9,13 +9,12 @@ use nexus_contract::http::{
 use super::frame::View;
 use super::parts;
 use super::visit::Visit;
-use crate::out::Mood;
-use crate::service::verdict::{verdict, who_may_go};
+use crate::service::verdict::{Mood, verdict, who_may_go};
 use crate::service::{cluster, invites, versions};
 
 async fn look(visit: &Visit<'_>) -> ClusterView {
     let node = visit.node();
-    cluster::view(&node.service).await
+    cluster::view(&node.context).await
 }
 
 /// Says in a sentence how the cluster is.

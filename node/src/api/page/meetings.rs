@@ -11,7 +11,8 @@ use super::address::{filtered, link};
 use super::frame::View;
 use super::visit::Visit;
 use super::{chat, conversations, parts};
-use crate::service::to_u64;
+use crate::format::to_u64;
+use crate::service::meetings;
 
 /// How many meetings a list has.
 const PAGE: u32 = 50;
@@ -83,7 +84,7 @@ pub(super) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
     if nexus_domain::rooms::is_named(id) {
         return chat::view(visit, id).await;
     }
-    let (meeting, marks) = visit.node().service.meeting(id).await?;
+    let (meeting, marks) = meetings::meeting(&visit.node().context, id).await?;
     visit.note_stale(marks.as_of.filter(|_| marks.stale == Some(true)));
     let messages = chat::room(visit, id).await?;
     let draft = draft(visit, &meeting, false).await?;

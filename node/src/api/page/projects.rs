@@ -12,7 +12,7 @@ use super::address::link;
 use super::frame::View;
 use super::visit::Visit;
 use super::{markdown, parts, picture};
-use crate::service::to_u64;
+use crate::format::to_u64;
 
 /// `/projects`
 pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {

@@ -13,15 +13,15 @@ use tokio::sync::OnceCell;
 use super::address::Address;
 use super::browsers::Browser;
 use super::home::Needs;
-use super::parts;
-use crate::api::Shared;
+use super::{WebUi, parts};
 use crate::api::node::Node;
 use crate::service::agents::Follows;
+use crate::service::caller::display_name;
 
 /// One look of a person at a page.
 pub(super) struct Visit<'a> {
     /// What all handlers share.
-    pub(super) shared: &'a Arc<Shared>,
+    pub(super) web: &'a Arc<WebUi>,
     /// Who looks: `person:NAME`.
     pub(super) person: &'a str,
     /// The session of the browser.
@@ -37,9 +37,9 @@ pub(super) struct Visit<'a> {
 
 impl<'a> Visit<'a> {
     /// Begins a visit.
-    pub(super) fn new(shared: &'a Arc<Shared>, browser: &'a Browser, address: &'a Address) -> Self {
+    pub(super) fn new(web: &'a Arc<WebUi>, browser: &'a Browser, address: &'a Address) -> Self {
         Self {
-            shared,
+            web,
             person: &browser.person,
             browser,
             address,
@@ -61,7 +61,7 @@ impl<'a> Visit<'a> {
 
     /// Returns the node.
     pub(super) fn node(&self) -> &'a Node {
-        &self.shared.node
+        &self.web.node
     }
 
     /// Returns the person's name.
@@ -81,7 +81,7 @@ impl<'a> Visit<'a> {
 
     /// Shows who somebody is whose id alone is known.
     pub(super) fn who(&self, id: &str) -> Markup {
-        parts::who(id, &self.node().service.name_of(id))
+        parts::who(id, &display_name(&self.node().context, id))
     }
 
     /// Notes that something on the page is stale.
@@ -109,7 +109,7 @@ impl<'a> Visit<'a> {
     /// Calls a tool that reads. Nobody's place in the messages moves.
     pub(super) async fn ask<T: Tool>(&self, input: &T::Input) -> Result<T::Output, ApiError> {
         let call = ToolCall { tool: T::NAME.to_owned(), args: json(input)?, ..ToolCall::default() };
-        let result = Box::pin(self.node().service.call(call)).await?;
+        let result = Box::pin(self.node().tools.call(call)).await?;
         let is_stale = result.get("stale").is_some_and(|stale| stale == &Value::Bool(true));
         let as_of = result.get("asOf").and_then(Value::as_str).unwrap_or_default();
         self.note_stale(is_stale.then(|| as_of.to_owned()));
@@ -130,7 +130,7 @@ impl<'a> Visit<'a> {
             request_id_is_optional: true,
             ..ToolCall::default()
         };
-        output::<T>(Box::pin(self.node().service.call(call)).await?)
+        output::<T>(Box::pin(self.node().tools.call(call)).await?)
     }
 }
 

@@ -2,9 +2,10 @@
 
 use nexus_contract::audit::{Audit, AuditEntry, PATH_AUDIT};
 
-use super::super::{Exit, Failure, Local};
+use crate::cli::{Exit, Failure, Local};
 use crate::config::value;
-use crate::out::{Out, local_text};
+use crate::out::Out;
+use crate::service::time::local_text;
 
 /// How much of a message a row has.
 const TEXT_CHARS: usize = 40;

@@ -11,10 +11,11 @@ use nexus_contract::rights::{
     Access, Grant, GrantList, GrantRequest, PATH_GRANTS, PATH_RIGHTS, RightsRequest,
 };
 
-use super::super::machine::MachineArgs;
-use super::super::{Exit, Failure};
+use crate::cli::machine::MachineArgs;
+use crate::cli::{Exit, Failure};
 use crate::config::{self, value};
-use crate::out::{Out, local_text};
+use crate::out::Out;
+use crate::service::time::local_text;
 
 const AFTER_HELP: &str = "\
 Rights:

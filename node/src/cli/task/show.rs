@@ -3,7 +3,8 @@
 use nexus_contract::board::{BoardOutput, Stage};
 use nexus_contract::tasks::Task;
 
-use crate::out::{Out, local_text, local_times};
+use crate::out::Out;
+use crate::service::time::{local_text, local_times};
 
 pub(super) fn board(found: BoardOutput, out: &mut Out) {
     if found.tasks.is_empty() {

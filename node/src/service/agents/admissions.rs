@@ -10,8 +10,8 @@ use nexus_contract::rights::{Access, GrantList, GrantQuestion, RightsRequest};
 use nexus_contract::{ApiError, ErrorCode};
 use tokio::sync::{mpsc, oneshot};
 
+use super::grants::Grants;
 use super::{Agents, Asker};
-use crate::service::Service;
 
 /// How many answers wait to be written; further ones wait for room.
 const WAITING_MAX: usize = 8;
@@ -89,7 +89,7 @@ impl Agents {
     }
 }
 
-impl Service {
+impl Grants {
     /// Writes such answers until the node stops.
     pub(super) async fn write_admissions(&self) {
         let receiver = nexus_rt::lock(&self.agents.admissions.receiver).take();

@@ -1,10 +1,12 @@
 //! What agents wait for, on all machines whose agents somebody may steer, and the answers.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use nexus_contract::approvals::{AnswerRequest, ApprovalView};
 use nexus_contract::browsers::PERSON;
+use nexus_contract::rights::GrantQuestion;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::Command;
 use nexus_domain::agents::{self, Approval};
@@ -13,12 +15,11 @@ use nexus_domain::events::{self, EventRow};
 use nexus_raft::MemberState;
 use serde_json::Value;
 
-use super::Question;
 use super::approvals::verdict;
-use crate::service::caller::CallerState;
-use crate::service::conversations::Machines;
-use crate::service::people::person_caller;
-use crate::service::{Call, Service, errors, time};
+use super::{Agents, Question};
+use crate::service::caller::{CallerState, person_caller};
+use crate::service::machines::Machines;
+use crate::service::{Call, Context, errors, time};
 
 /// How long the machine of an agent may take to say what exactly that wants.
 const CONTENTS_LIMIT: Duration = Duration::from_secs(2);
@@ -28,7 +29,24 @@ const SETTLED_MAX: usize = 5;
 /// The events that end a question.
 const ENDS: [&str; 3] = ["approval.answer", "approval.close", "approval.expire"];
 
-impl Service {
+/// Lists and answers the approvals of all machines.
+#[derive(Debug, Clone)]
+pub(crate) struct Approver {
+    context: Context,
+    agents: Arc<Agents>,
+}
+
+impl Approver {
+    /// Creates it for this node.
+    pub(crate) fn new(context: Context, agents: Arc<Agents>) -> Self {
+        Self { context, agents }
+    }
+
+    /// Returns the open requests for access to this machine's agents.
+    pub(crate) fn access_requests(&self) -> Vec<GrantQuestion> {
+        self.agents.door.questions()
+    }
+
     /// Returns what became of the last questions, the newest first.
     ///
     /// # Errors
@@ -36,11 +54,13 @@ impl Service {
     pub(crate) fn settled_approvals(&self) -> Result<Vec<EventRow>, ApiError> {
         let mut ends = Vec::new();
         for action in ENDS {
-            let read =
-                self.cluster.read_local(|view| events::list(view, Some(action), SETTLED_MAX));
+            let read = self
+                .context
+                .cluster
+                .read_local(|view| events::list(view, Some(action), SETTLED_MAX));
             ends.extend(read.map_err(errors::read_failed)?);
         }
-        let since = self.clock.wall_millis().saturating_sub(SETTLED_MILLIS);
+        let since = self.context.clock.wall_millis().saturating_sub(SETTLED_MILLIS);
         ends.retain(|event| event.at >= since);
         ends.sort_by_key(|event| std::cmp::Reverse(event.tick));
         ends.truncate(SETTLED_MAX);
@@ -52,9 +72,9 @@ impl Service {
     /// # Errors
     /// If the local state cannot be read.
     pub(crate) fn approvals(&self, by: &str) -> Result<Vec<ApprovalView>, ApiError> {
-        let own = self.cluster.node();
+        let own = self.context.cluster.node();
         let person = Some(by).filter(|by| by.starts_with(PERSON));
-        let read = self.cluster.read_local(|view| {
+        let read = self.context.cluster.read_local(|view| {
             let machines = Machines::load(view)?;
             let mut found = Vec::new();
             for approval in agents::waiting(view)? {
@@ -66,7 +86,7 @@ impl Service {
         });
         let mut found = read.map_err(errors::read_failed)?;
         if !found.is_empty() {
-            let mut away = self.cluster.local_status().members;
+            let mut away = self.context.cluster.local_status().members;
             away.retain(|member| matches!(member.state, MemberState::Asleep | MemberState::Down));
             found.retain(|approval| away.iter().all(|member| member.name != approval.device));
         }
@@ -130,14 +150,14 @@ impl Service {
         // Only its machine knows whether the agent still waits.
         let question = Question::Choose { id: approval.id.clone(), answers: request.answers };
         self.agents.ask::<Value>(by, Some(&approval.device), question).await?;
-        let members = self.cluster.local_status().members;
+        let members = self.context.cluster.local_status().members;
         let machine = members.iter().find(|member| member.name == approval.device);
-        let node = machine.map_or(self.cluster.node(), |member| member.id);
+        let node = machine.map_or(self.context.cluster.node(), |member| member.id);
         let id = approval.id.clone();
         let command = Command::Agents(AgentCommand::Answer { node, id, verdict });
         let caller = CallerState::Known(person_caller(by));
         let call = Call { request_id, id_is_optional: true, ..Call::new("answer", caller) };
-        self.propose(&call, command).await?;
+        self.context.propose(&call, command).await?;
         Ok(approval.clone())
     }
 }

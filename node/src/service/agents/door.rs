@@ -21,7 +21,7 @@ use super::grants::{ALL, of_log};
 use super::lending::Lent;
 use super::rights::Rights;
 use super::wishes::{Wish, Wishes};
-use crate::service::conversations::Machines;
+use crate::service::machines::Machines;
 
 /// Who may see and steer the agents of this machine.
 #[derive(Debug)]

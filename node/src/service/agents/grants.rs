@@ -1,17 +1,18 @@
 //! What the owner of a machine lets others do with its coding agents.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::{Access, Grant, GrantList, RightsRequest, Terms};
 use nexus_contract::{ApiError, ErrorCode};
-use nexus_domain::command::agents::{self as logged, AgentCommand, Level, Right, Who};
+use nexus_domain::command::agents as logged;
+use nexus_domain::command::agents::{AgentCommand, Level, Right, Who};
 use nexus_domain::{Command, conversations};
 
-use super::Question;
-use crate::service::caller::CallerState;
-use crate::service::people::person_caller;
-use crate::service::{Call, Service, errors, time};
+use super::{Agents, Question};
+use crate::service::caller::{CallerState, person_caller};
+use crate::service::{Call, Context, errors, time};
 
 /// Means everybody.
 pub(super) const ALL: &str = "all";
@@ -26,7 +27,19 @@ const RIGHTS: [(Access, Right); 6] = [
     (Access::Steer, Right::Steer),
 ];
 
-impl Service {
+/// Grants, revokes and expires permissions for this machine's agents.
+#[derive(Debug, Clone)]
+pub(crate) struct Grants {
+    pub(super) context: Context,
+    pub(super) agents: Arc<Agents>,
+}
+
+impl Grants {
+    /// Creates it for this node.
+    pub(crate) fn new(context: Context, agents: Arc<Agents>) -> Self {
+        Self { context, agents }
+    }
+
     /// Returns who may do what with the agents of this machine, and who asks now.
     ///
     /// # Errors
@@ -109,7 +122,7 @@ impl Service {
         let caller = CallerState::Known(person_caller(by));
         let call =
             Call { request_id, id_is_optional: true, ..Call::new("nexus agents allow", caller) };
-        self.propose(&call, Command::Agents(command)).await?;
+        self.context.propose(&call, Command::Agents(command)).await?;
         self.agents.door.wishes.forget(who);
         Ok(())
     }
@@ -122,7 +135,8 @@ impl Service {
         }
         if lower.starts_with(PERSON) {
             // Beside older members, a known person such as `person:root@desk` stays unbound.
-            let known = self.cluster.read_local(|view| conversations::caller_row(view, &lower));
+            let known =
+                self.context.cluster.read_local(|view| conversations::caller_row(view, &lower));
             let is_name = !self.has_logged_expiry()? && known.is_ok_and(|row| row.is_some());
             let bound = self.agents.door.bound_person(&lower).filter(|_| !is_name);
             return Ok(bound.unwrap_or(Who::Person(lower)));

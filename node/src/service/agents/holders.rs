@@ -9,7 +9,7 @@ use nexus_domain::{NodeId, agents};
 
 use super::Agents;
 use crate::config::folder::write_whole;
-use crate::service::conversations::Machines;
+use crate::service::machines::Machines;
 
 impl Agents {
     /// Returns why nobody may write into a session on this machine, and what to do, if that is so.

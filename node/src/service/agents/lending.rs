@@ -19,10 +19,10 @@ use nexus_rt::state_file::StateFile;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
-use super::grants::{ALL, command, of_log, to_log};
+use super::grants::{ALL, Grants, command, of_log, to_log};
 use super::json_file::JsonFile;
 use crate::config;
-use crate::service::{Service, errors};
+use crate::service::errors;
 
 /// The expiries that are not in the log, by grantee: a node id, a person, or all.
 #[derive(Debug)]
@@ -119,7 +119,7 @@ impl Lent {
     }
 }
 
-impl Service {
+impl Grants {
     /// Replaces a grantee's permissions, temporarily or permanently.
     pub(super) async fn change_rights(
         &self,
@@ -129,7 +129,7 @@ impl Service {
         seconds: Option<u32>,
         request_id: Option<&str>,
     ) -> Result<(), ApiError> {
-        let (lent, own) = (&self.agents.door.lent, self.cluster.node());
+        let (lent, own) = (&self.agents.door.lent, self.context.cluster.node());
         let _one_at_a_time = lent.changing.lock().await;
         let is_logged = self.has_logged_expiry()?;
         // A full disk must not prevent a revocation.
@@ -137,7 +137,7 @@ impl Service {
             |result: Result<(), ApiError>| if terms.rights.is_empty() { Ok(()) } else { result };
         required(Box::pin(self.settle(is_logged)).await)?;
         let millis = seconds.map(|seconds| u64::from(seconds) * 1_000);
-        let until = millis.map(|millis| self.clock.wall_millis() + millis);
+        let until = millis.map(|millis| self.context.clock.wall_millis() + millis);
         if let Some((millis, deadline)) = millis.zip(until).filter(|_| is_logged) {
             let terms = to_log(terms);
             let grant = AgentCommand::AllowFor {
@@ -149,7 +149,7 @@ impl Service {
             };
             return self.write_grant(by, who, grant, request_id).await;
         }
-        let allowed = self.cluster.read_local(|view| agents::permits(view, own));
+        let allowed = self.context.cluster.read_local(|view| agents::permits(view, own));
         let lasting = allowed.map_err(errors::read_failed)?.get(who).map(of_log);
         let earlier = lent.get(who);
         let (meanwhile, afterwards) = loans(earlier.as_ref(), lasting, (terms, until), by);
@@ -165,7 +165,7 @@ impl Service {
 
     /// Returns whether the cluster's state version has expiries and bound grants in the log.
     pub(super) fn has_logged_expiry(&self) -> Result<bool, ApiError> {
-        let version = self.cluster.read_local(|view| system::state_version(view));
+        let version = self.context.cluster.read_local(|view| system::state_version(view));
         Ok(version.map_err(errors::read_failed)? >= SEVENTH_VERSION)
     }
 
@@ -179,13 +179,13 @@ impl Service {
 
     /// Replaces expired grants, and moves the other expiries into the log if it can hold them.
     async fn settle(&self, is_logged: bool) -> Result<(), ApiError> {
-        let (lent, own) = (&self.agents.door.lent, self.cluster.node());
+        let (lent, own) = (&self.agents.door.lent, self.context.cluster.node());
         let mut due = lent.all.read().clone();
-        due.retain(|_, loan| is_logged || loan.until <= self.clock.wall_millis());
+        due.retain(|_, loan| is_logged || loan.until <= self.context.clock.wall_millis());
         let is_lost = lent.is_lost.load(Ordering::SeqCst);
         if is_lost || !due.is_empty() {
             self.agents.catch_up().await?;
-            let read = self.cluster.read_local(|view| {
+            let read = self.context.cluster.read_local(|view| {
                 Ok((agents::permits(view, own)?, agents::temporary_grants(view, own)?))
             });
             let (permanent, temporary) = read.map_err(errors::read_failed)?;
@@ -216,7 +216,7 @@ impl Service {
 
     /// Returns the command that makes a local expiry unnecessary.
     fn replacement(&self, who: &Who, terms: &Terms, loan: &Loan) -> AgentCommand {
-        let millis = loan.until.saturating_sub(self.clock.wall_millis());
+        let millis = loan.until.saturating_sub(self.context.clock.wall_millis());
         if millis == 0 || terms.rights.is_empty() {
             return command(who.clone(), &loan.before());
         }

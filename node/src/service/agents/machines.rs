@@ -20,7 +20,8 @@ use serde_json::Value;
 
 use super::local::own_part;
 use super::{Agents, Asker, Question, Wanted, audit, twins};
-use crate::service::{questions, time};
+use crate::format::join_names;
+use crate::service::{peer, time};
 
 /// How long a machine may take for an answer: some wait for news.
 const ANSWER_LIMIT: Duration = Duration::from_secs(25);
@@ -82,7 +83,7 @@ impl Agents {
             return Ok((member.id != self.cluster.node()).then(|| member.clone()));
         }
         let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
-        let names = crate::service::cluster::join_names(&names, "and");
+        let names = join_names(&names, "and");
         let text = format!("there is no machine {name:?}: there are {names}");
         Err(CodingError::new(Reason::NoDevice, text))
     }
@@ -103,8 +104,8 @@ impl Agents {
         // A machine that goes away meanwhile ends its connection long before.
         let is_long = matches!(asked.question, Question::Move(_));
         let limit = if is_long { MOVE_LIMIT } else { ANSWER_LIMIT };
-        let asked = questions::Question::Agents(asked);
-        let put = || questions::put(&self.cluster, member.id, &asked, limit);
+        let asked = PeerRequest::Agents(asked);
+        let put = || peer::put(&self.cluster, member.id, &asked, limit);
         let mut answer = put().await;
         if is_order && answer.is_err() {
             // It may have arrived; under the same id it is done once.
@@ -347,6 +348,21 @@ fn leave_out_moved<T>(found: &mut Vec<T>, session: impl Fn(&T) -> &Session) {
     let goes_on: BTreeSet<_> =
         found.iter().filter(|found| session(found).moved_to.is_none()).map(key).collect();
     found.retain(|found| session(found).moved_to.is_none() || !goes_on.contains(&key(found)));
+}
+
+/// A request of another node to this node's coding agents.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum PeerRequest {
+    /// A query or a command.
+    Agents(Asked),
+    /// Send the next part of a session archive.
+    Parcel {
+        /// The archive's ticket.
+        ticket: String,
+        /// The number of bytes that were already received.
+        from: u64,
+    },
 }
 
 #[cfg(test)]

@@ -5,6 +5,8 @@
 //! until the session has come. If it does not, the log has the old machine again; and a move that
 //! broke off before that is finished or undone by the next one.
 
+use std::sync::Arc;
+
 use nexus_agents::handover::Placed;
 use nexus_contract::agents::{AgentKind, Run, RunStatus, Transcript};
 use nexus_contract::coding::{AgentsView, CodingError, Reason, SendRequest};
@@ -15,15 +17,14 @@ use nexus_raft::MemberStatus;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
-use super::Question;
 use super::endpoints::missing;
 use super::parcels::Packed;
 use super::question::Step;
 use super::revocation::Sender;
 use super::steps::{Left, Work};
-use crate::service::caller::CallerState;
-use crate::service::people::person_caller;
-use crate::service::{Call, Service};
+use super::{Agents, Question};
+use crate::service::caller::{CallerState, person_caller};
+use crate::service::{Call, Context};
 
 /// What an agent is told that was at work.
 const GO_ON: &str = "You were interrupted because this conversation has moved to another machine, \
@@ -37,7 +38,7 @@ const DROPPED_PROMPT_CHARS: usize = 40;
 
 /// One move.
 struct Move<'a> {
-    service: &'a Service,
+    mover: &'a Mover,
     by: &'a str,
     request: &'a MoveRequest,
     /// The machine that has the session's files.
@@ -45,7 +46,19 @@ struct Move<'a> {
     to: MemberStatus,
 }
 
-impl Service {
+/// Moves sessions between machines.
+#[derive(Debug, Clone)]
+pub(crate) struct Mover {
+    context: Context,
+    agents: Arc<Agents>,
+}
+
+impl Mover {
+    /// Creates it for this node.
+    pub(crate) fn new(context: Context, agents: Arc<Agents>) -> Self {
+        Self { context, agents }
+    }
+
     /// Has a session go on on another machine. That goes on if whoever wants it does not wait.
     ///
     /// # Errors
@@ -55,10 +68,10 @@ impl Service {
         by: &str,
         request: MoveRequest,
     ) -> Result<Moved, CodingError> {
-        let (service, by, token) = (self.clone(), by.to_owned(), self.jobs.token());
+        let (mover, by, token) = (self.clone(), by.to_owned(), self.context.jobs.token());
         let (answer, answered) = oneshot::channel();
-        self.jobs.spawn("move of a session", async move {
-            let work = Box::pin(service.move_now(&by, &request));
+        self.context.jobs.spawn("move of a session", async move {
+            let work = Box::pin(mover.move_now(&by, &request));
             if let Some(moved) = token.run_until_cancelled(work).await {
                 // Nobody may wait any more.
                 answer.send(moved).ok();
@@ -74,7 +87,7 @@ impl Service {
         let listed = self.machine(request.device.as_deref())?;
         let to = self.machine(Some(&request.to))?;
         self.agents.catch_up().await?;
-        let members = self.cluster.local_status().members;
+        let members = self.context.cluster.local_status().members;
         let member = |id: Option<NodeId>| members.iter().find(|it| Some(it.id) == id).cloned();
         let holder = member(self.agents.holder(agent, id));
         let awaited = match &holder {
@@ -87,15 +100,15 @@ impl Service {
         };
         let holder = holder.unwrap_or(listed);
         let from = awaited.unwrap_or_else(|| holder.clone());
-        Move { service: self, by, request, from, to }.run(holder.id).await
+        Move { mover: self, by, request, from, to }.run(holder.id).await
     }
 
     fn machine(&self, name: Option<&str>) -> Result<MemberStatus, CodingError> {
         if let Some(member) = self.agents.member(name)? {
             return Ok(member);
         }
-        let members = self.cluster.local_status().members;
-        let own = members.into_iter().find(|member| member.id == self.cluster.node());
+        let members = self.context.cluster.local_status().members;
+        let own = members.into_iter().find(|member| member.id == self.context.cluster.node());
         let text = "this machine is no member of a cluster yet: try again in a moment";
         own.ok_or_else(|| CodingError::new(Reason::NoDevice, text))
     }
@@ -113,19 +126,19 @@ impl Move<'_> {
         let look =
             Question::Session { agent, id: id.clone(), before: None, limit: Some(0), since: None };
         let mut running = None;
-        let copy =
-            match self.service.agents.ask::<Transcript>(self.by, Some(&from.name), look).await {
-                Ok(found) if from.id == to.id => {
-                    self.give_back(holder).await?;
-                    return Ok(self.moved(found.session.workspace));
-                }
-                Ok(found) => {
-                    running = found.runs.into_iter().find(|run| run.status == RunStatus::Running);
-                    self.check_endpoint(found.session.endpoint).await.map(|()| None)?
-                }
-                Err(error) if error.code == Reason::DeviceOffline => Some(self.copy(&error).await?),
-                Err(error) => return Err(error),
-            };
+        let copy = match self.mover.agents.ask::<Transcript>(self.by, Some(&from.name), look).await
+        {
+            Ok(found) if from.id == to.id => {
+                self.give_back(holder).await?;
+                return Ok(self.moved(found.session.workspace));
+            }
+            Ok(found) => {
+                running = found.runs.into_iter().find(|run| run.status == RunStatus::Running);
+                self.check_endpoint(found.session.endpoint).await.map(|()| None)?
+            }
+            Err(error) if error.code == Reason::DeviceOffline => Some(self.copy(&error).await?),
+            Err(error) => return Err(error),
+        };
         let has_task = self.check_task()?;
         self.ask::<()>(to, Step::Await { agent, id, from: from.id }).await?;
         if holder != to.id {
@@ -155,7 +168,7 @@ impl Move<'_> {
     async fn check_endpoint(&self, endpoint: Option<String>) -> Result<(), CodingError> {
         let Some(name) = endpoint else { return Ok(()) };
         let (to, question) = (&self.to.name, Question::Overview { fresh: false });
-        let view: AgentsView = self.service.agents.ask(self.by, Some(to), question).await?;
+        let view: AgentsView = self.mover.agents.ask(self.by, Some(to), question).await?;
         if view.endpoints.iter().any(|it| it.name == name) {
             Ok(())
         } else {
@@ -167,7 +180,7 @@ impl Move<'_> {
     /// along.
     fn check_task(&self) -> Result<bool, CodingError> {
         let (agent, id) = self.session();
-        let read = self.service.cluster.read_local(|view| {
+        let read = self.mover.context.cluster.read_local(|view| {
             Ok((board::started_for(view, agent.id(), &id)?, board::workshops(view)?))
         });
         let (task, workshops) = read.map_err(|error| CodingError::new(Reason::Failed, error))?;
@@ -251,14 +264,14 @@ impl Move<'_> {
         why: &str,
         work: Work,
     ) -> (Option<Run>, Option<String>) {
-        let ((agent, id), agents) = (self.session(), &self.service.agents);
+        let ((agent, id), agents) = (self.session(), &self.mover.agents);
         let sender =
             |run: &Run| Sender { node: run.from_node.unwrap_or(self.from.id), by: run.by.clone() };
         let guest = work.turn_run.as_ref().filter(|run| run.from_node.is_some()).map(sender);
         let turn = work.turn.map(|freedom| (guest, why.to_owned(), freedom));
         let waiting =
             work.waiting.into_iter().map(|run| (Some(sender(&run)), run.text, run.freedom));
-        let trusted = [self.from.id, on.id, self.service.cluster.node()];
+        let trusted = [self.from.id, on.id, self.mover.context.cluster.node()];
         let (mut first, mut dropped) = (None, Vec::new());
         for (sender, text, freedom) in turn.into_iter().chain(waiting) {
             let start: String = text.chars().take(DROPPED_PROMPT_CHARS).collect();
@@ -298,7 +311,7 @@ impl Move<'_> {
         let command = Command::Agents(AgentCommand::HandOver { agent, session, from, to });
         let caller = CallerState::Known(person_caller(self.by));
         let call = Call { id_is_optional: true, ..Call::new("nexus move", caller) };
-        let done = self.service.propose(&call, command).await;
+        let done = self.mover.context.propose(&call, command).await;
         done.map(drop).map_err(|error| CodingError::new(Reason::Busy, error.error.message))
     }
 
@@ -307,7 +320,7 @@ impl Move<'_> {
         machine: &MemberStatus,
         step: Step,
     ) -> Result<T, CodingError> {
-        let answer = self.service.agents.ask(self.by, Some(&machine.name), Question::Move(step));
+        let answer = self.mover.agents.ask(self.by, Some(&machine.name), Question::Move(step));
         answer.await.map_err(|error| match error.code == Reason::Failed {
             true => CodingError::new(error.code, format!("on {}: {error}", machine.name)),
             false => error,

@@ -21,7 +21,9 @@ use nexus_rt::Jobs;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::service::questions::{self, Question};
+use super::machines::PeerRequest;
+use crate::format::to_u64;
+use crate::service::peer;
 
 /// How much is sent at a time.
 const PART_BYTES: u64 = 1 << 20;
@@ -148,8 +150,8 @@ pub(super) async fn fetch(
         tempfile::NamedTempFile::new_in(to.parent().unwrap_or(Path::new("."))).map_err(failed)?;
     let mut from = 0;
     while from < packed.bytes {
-        let part = Question::Parcel { ticket: packed.ticket.clone(), from };
-        let part = questions::put(cluster, node, &part, PART_LIMIT).await;
+        let part = PeerRequest::Parcel { ticket: packed.ticket.clone(), from };
+        let part = peer::put(cluster, node, &part, PART_LIMIT).await;
         let part = part.map_err(|text| CodingError::new(Reason::DeviceOffline, text))?;
         if part.is_empty() {
             return Err(CodingError::new(
@@ -158,7 +160,7 @@ pub(super) async fn fetch(
             ));
         }
         file.write_all(&part).map_err(failed)?;
-        from = from.saturating_add(crate::service::to_u64(part.len()));
+        from = from.saturating_add(to_u64(part.len()));
     }
     file.as_file().sync_all().map_err(failed)?;
     file.persist(to).map_err(failed)?;

@@ -11,8 +11,8 @@ use nexus_rt::{CancellationToken, next_beat};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
+use super::grants::Grants;
 use super::{Agents, Asker};
-use crate::service::Service;
 
 /// The interval of checks without a trigger: a write or a request may have failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
@@ -56,13 +56,13 @@ impl Agents {
     }
 }
 
-impl Service {
+impl Grants {
     /// Enforces every change of this machine's grants, and writes remote approvals to the log.
     /// Sessions that were taken over are checked at the same time, so an idle machine wakes once.
     pub(crate) async fn keep_rights(self, token: CancellationToken) {
         let (agents, cleanup) = (Arc::clone(&self.agents), Notify::new());
         let enforce = async {
-            let mut hints = self.cluster.hints();
+            let mut hints = self.context.cluster.hints();
             loop {
                 let deadline = agents.door.next_deadline();
                 agents.enforce_grants().await;

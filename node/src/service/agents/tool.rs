@@ -10,7 +10,7 @@ use nexus_contract::steering::{
 use nexus_contract::{ApiError, ReadMarks};
 
 use super::{Agents, Question, Wanted};
-use crate::service::{Call, Service, ToolResult, time};
+use crate::service::{Call, Context, ToolResult, time};
 
 /// How many sessions a model is shown, if it does not say.
 const SESSIONS: u32 = 15;
@@ -28,13 +28,13 @@ const MORE: &str = "Older sessions are left out: raise limit, narrow the request
 const GOES_ON: &str = "It goes on; look with the action runs.";
 
 /// Serves `coding_agents`.
-pub(in crate::service) async fn coding_agents(
-    service: &Service,
+pub(crate) async fn coding_agents(
+    _context: &Context,
+    agents: &Arc<Agents>,
     call: &Call<'_>,
     input: CodingAgentsInput,
 ) -> ToolResult {
     let by = call.require_caller()?.id.clone();
-    let agents = service.agents();
     agents.check_not_for_guest(&by)?;
     let output = Box::pin(agents.act_with_consent(&by, call.request_id, input)).await?;
     ReadMarks::default().stamp(&output)

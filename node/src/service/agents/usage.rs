@@ -13,6 +13,7 @@ use nexus_agents::sessions::{Abroad, Answer};
 use nexus_contract::agents::AgentKind;
 use nexus_contract::coding::{AgentMachine, CodingError, Reason};
 use nexus_contract::usage::{Cost, DAYS_MAX, Per, UsageReport, UsageRow};
+use nexus_domain::{Fault, Read, board, tasks};
 
 use super::copies::key;
 use super::{Agents, Question};
@@ -100,7 +101,7 @@ impl Agents {
             return Err(CodingError::new(Reason::Usage, text));
         }
         let from = first_midnight(self.clock.wall_millis(), days, &TimeZone::system()).unwrap_or(0);
-        let found = self.cluster.read_local(|view| crate::service::board::view::costs(view, from));
+        let found = self.cluster.read_local(|view| costs(view, from));
         let mut rows =
             merged(found.map_err(|error| CodingError::new(Reason::Failed, error))?, Per::Task);
         shorten(&mut rows);
@@ -199,6 +200,32 @@ fn day(millis: u64, zone: &TimeZone) -> Option<Date> {
 fn first_midnight(now: u64, days: u32, zone: &TimeZone) -> Option<u64> {
     let first = (1..days.min(DAYS_MAX)).try_fold(day(now, zone)?, |day, _| day.yesterday().ok())?;
     zone.to_timestamp(first.into()).ok()?.as_millisecond().try_into().ok()
+}
+
+/// All stages of the board.
+const STAGES: [board::Stage; 8] = [
+    board::Stage::Escalated,
+    board::Stage::Unconfirmed,
+    board::Stage::Review,
+    board::Stage::InProgress,
+    board::Stage::Ready,
+    board::Stage::Waiting,
+    board::Stage::Done,
+    board::Stage::Cancelled,
+];
+
+/// Returns what the tasks have cost that were worked on since a time.
+pub(crate) fn costs(state: &impl Read, from: u64) -> Result<Vec<UsageRow>, Fault> {
+    let mut rows = Vec::new();
+    for task in STAGES.into_iter().flat_map(|stage| board::in_stage(state, stage)) {
+        let tasks::Task { id, title, work, updated_at, .. } = task?;
+        let Some(work) = work.filter(|work| work.epoch > 0 && updated_at >= from) else { continue };
+        let (sum, duration_ms) =
+            (work.tokens(), Some(work.worked_ticks).filter(|ticks| *ticks > 0));
+        let cost = Cost { usage: None, sum, duration_ms, incomplete: sum.is_none() };
+        rows.push(UsageRow { name: id.to_string(), title: title.unwrap_or_default(), cost });
+    }
+    Ok(rows)
 }
 
 #[cfg(test)]

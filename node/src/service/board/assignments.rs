@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -18,7 +19,9 @@ use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;
 
-use crate::service::Service;
+use super::progress::Progress;
+use crate::service::Context;
+use crate::service::agents::Agents;
 
 /// How often a run is looked at, and the board at most.
 pub(super) const LOOK: Duration = Duration::from_millis(250);
@@ -48,7 +51,20 @@ impl Assignment {
     }
 }
 
-impl Service {
+/// Works on the tasks that are assigned to this machine.
+#[derive(Debug, Clone)]
+pub(crate) struct Worker {
+    pub(super) context: Context,
+    pub(super) agents: Arc<Agents>,
+    pub(super) progress: Arc<Progress>,
+}
+
+impl Worker {
+    /// Creates it for this node.
+    pub(crate) fn new(context: Context, agents: Arc<Agents>) -> Self {
+        Self { context, agents, progress: Arc::default() }
+    }
+
     /// Does this machine's part for the board until the node stops.
     pub(crate) async fn follow_board(self, data: PathBuf, stops: CancellationToken) {
         let trees = data.join(board::WORKTREES);
@@ -65,9 +81,9 @@ impl Service {
 
     async fn follow_assignments(&self, trees: &Path) {
         let (mut known, mut followed) = (BTreeSet::new(), FuturesUnordered::new());
-        let mut hints = self.cluster.hints();
+        let mut hints = self.context.cluster.hints();
         loop {
-            let here = self.cluster.read_local(|view| {
+            let here = self.context.cluster.read_local(|view| {
                 let all = board::in_stage(view, Stage::InProgress).take(limits::team::WALK_MAX);
                 all.map(|task| self.assignment(view, task?)).collect::<Result<Vec<_>, _>>()
             });
@@ -110,12 +126,12 @@ impl Service {
             }
             (None, _) => None,
         };
-        Ok((node == Some(self.cluster.node())).then_some(Assignment { task, work }))
+        Ok((node == Some(self.context.cluster.node())).then_some(Assignment { task, work }))
     }
 
     /// Returns whether an assignment still stands, as far as this node knows.
     pub(super) fn stands(&self, assignment: &Assignment) -> bool {
-        self.cluster.read_local(|view| assignment.stands(view)).unwrap_or(false)
+        self.context.cluster.read_local(|view| assignment.stands(view)).unwrap_or(false)
     }
 
     /// Writes what was seen of an assignment. Writing it twice does no harm, since its epoch ends
@@ -132,7 +148,7 @@ impl Service {
 
     pub(super) async fn as_node(&self, command: BoardCommand) -> Result<(), ProposeError> {
         let request = Request { actor: Actor::Node, id: None, command: Command::Board(command) };
-        self.cluster.propose(request).await.map(drop)
+        self.context.cluster.propose(request).await.map(drop)
     }
 }
 

@@ -7,20 +7,19 @@ use std::sync::Mutex;
 use nexus_domain::command::board::Sighting;
 use nexus_domain::tasks;
 
-use super::assignments::Assignment;
-use crate::service::Service;
+use super::assignments::{Assignment, Worker};
 use crate::service::hook::{Kind, ParsedHook};
 
 /// The assignments that are followed, by owner, task and epoch: whether a tool was used since the
 /// last look.
 #[derive(Debug, Default)]
-pub(in crate::service) struct Progress(Mutex<BTreeMap<(String, u64, u64), bool>>);
+pub(crate) struct Progress(Mutex<BTreeMap<(String, u64, u64), bool>>);
 
-impl Service {
+impl Worker {
     /// Learns from a hook that a conversation is at work.
     pub(crate) fn note_progress(&self, event: &ParsedHook) {
         if matches!(event.kind(), Kind::BeforeTool | Kind::AfterTool | Kind::AfterTools) {
-            let id = self.presence.speaks_for(&event.id);
+            let id = self.context.presence.speaks_for(&event.id);
             let own = (id.clone(), 0, 0)..=(id, u64::MAX, u64::MAX);
             nexus_rt::lock(&self.progress.0).range_mut(own).for_each(|(_, used)| *used = true);
         }
@@ -44,8 +43,8 @@ impl Service {
     }
 
     /// Writes what a task has cost, before its owner lets go of it.
-    pub(super) async fn tell_cost(&self, task: u64) {
-        let found = self.cluster.read_local(|view| {
+    pub(crate) async fn tell_cost(&self, task: u64) {
+        let found = self.context.cluster.read_local(|view| {
             tasks::task(view, task)?.map_or(Ok(None), |task| self.assignment(view, task))
         });
         let Ok(Some(of)) = found else { return };
@@ -60,7 +59,7 @@ impl Service {
     /// Returns the tokens that a conversation's program has written down since an assignment began.
     pub(super) async fn cost(&self, of: &Assignment, conversation: &str) -> Option<u64> {
         // By ticks, since the cluster's clock and this machine's may differ.
-        let age = self.cluster.tick().saturating_sub(of.work.began_tick);
-        self.agents.spent(conversation, self.clock.wall_millis().saturating_sub(age)).await
+        let age = self.context.cluster.tick().saturating_sub(of.work.began_tick);
+        self.agents.spent(conversation, self.context.clock.wall_millis().saturating_sub(age)).await
     }
 }

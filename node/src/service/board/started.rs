@@ -15,8 +15,7 @@ use nexus_domain::limits::team;
 use nexus_raft::ProposeError;
 use tokio::time::{Instant, sleep};
 
-use super::assignments::{Assignment, LOOK};
-use crate::service::Service;
+use super::assignments::{Assignment, LOOK, Worker};
 use crate::service::agents::Question;
 
 /// The pause before something is tried again that lacked a majority, or room for a run.
@@ -25,11 +24,11 @@ pub(super) const PAUSE: Duration = Duration::from_secs(1);
 const AGAIN: &str = "\n\nIf your last turn was cut off, that was for a restart or a move to \
                      another machine: go on where you were, and do nothing twice.";
 
-impl Service {
+impl Worker {
     /// Has an agent do an assignment, and writes how that has ended.
     pub(super) async fn run_agent(&self, of: &Assignment, started: &Started, trees: &Path) {
         // After a sleep, this node may not know yet that somebody else has the task.
-        let fresh = self.read(|view| of.stands(view)).await;
+        let fresh = self.context.read(|view| of.stands(view)).await;
         if !fresh.is_ok_and(|fresh| fresh.value && fresh.stale.is_none()) {
             return sleep(PAUSE).await;
         }
@@ -101,7 +100,7 @@ impl Service {
         tree: &Worktree,
         missing: &[String],
     ) -> Result<SendRequest, String> {
-        let brief = self.cluster.read_local(|view| board::brief(view, &of.task, &of.work));
+        let brief = self.context.cluster.read_local(|view| board::brief(view, &of.task, &of.work));
         let brief = brief.map_err(|error| error.to_string())?;
         let mut text = format!(
             "{}\n\n{brief}\n\nThis folder is a git worktree for this task alone; look at what is \

@@ -2,21 +2,21 @@
 
 use nexus_contract::board::{Evidence, Promise, Risk, Stage, Step, Work};
 use nexus_contract::tasks::Task;
-use nexus_contract::usage::{Cost, UsageRow};
 use nexus_domain::board::{self, Did, Standing};
 use nexus_domain::command::Room;
 use nexus_domain::reply::IdRange;
 use nexus_domain::{Fault, Read, chat, clock, cluster, meetings, rooms, tasks};
 
+use crate::format::to_u64;
+use crate::service::caller::somebody;
 use crate::service::gates::{QUOTED_MAX, quote};
-use crate::service::people::somebody;
 use crate::service::time;
 
 /// How much of each message a digest has.
 const DIGEST_CHARS_MAX: usize = 200;
 
 /// Converts what the board knows of a task.
-pub(in crate::service) fn work(state: &impl Read, row: &board::Work) -> Result<Work, Fault> {
+pub(crate) fn work(state: &impl Read, row: &board::Work) -> Result<Work, Fault> {
     let named = |id: &Option<String>| id.as_ref().map(|id| somebody(state, id)).transpose();
     let machine = row.started.as_ref().map(|started| cluster::member(state, started.node));
     let moment = |tick: u64| {
@@ -49,7 +49,7 @@ pub(in crate::service) fn work(state: &impl Read, row: &board::Work) -> Result<W
 }
 
 /// Says where a task stands, and what it waits for.
-pub(in crate::service) fn sentence(task: &Task) -> String {
+pub(crate) fn sentence(task: &Task) -> String {
     let id = &task.id;
     let Some(work) = &task.board else {
         return format!("Task {id} has no criteria, so it is not on the board.");
@@ -89,7 +89,7 @@ pub(super) fn resting<'a>(
 }
 
 /// Returns what was done with a task, oldest first, and what was handed in last.
-pub(in crate::service) fn history(
+pub(crate) fn history(
     state: &impl Read,
     task: u64,
 ) -> Result<(Vec<Step>, Option<Evidence>), Fault> {
@@ -128,27 +128,12 @@ pub(super) fn digest(state: &impl Read, reader: &str, task: u64) -> Result<Vec<S
         }
     }
     said.sort_by_key(|(at, _)| *at);
-    while crate::service::to_u64(said.len()) > QUOTED_MAX {
+    while to_u64(said.len()) > QUOTED_MAX {
         said.remove(0);
         has_more = true;
     }
     let more = has_more.then(|| "(earlier ones: read_messages)".to_owned());
     Ok(more.into_iter().chain(said.into_iter().map(|(_, line)| line)).collect())
-}
-
-/// Returns what the tasks have cost that were worked on since a time.
-pub(in crate::service) fn costs(state: &impl Read, from: u64) -> Result<Vec<UsageRow>, Fault> {
-    let mut rows = Vec::new();
-    let stages = super::LISTED.into_iter().chain([board::Stage::Cancelled]);
-    for task in stages.flat_map(|stage| board::in_stage(state, stage)) {
-        let tasks::Task { id, title, work, updated_at, .. } = task?;
-        let Some(work) = work.filter(|work| work.epoch > 0 && updated_at >= from) else { continue };
-        let (sum, duration_ms) =
-            (work.tokens(), Some(work.worked_ticks).filter(|ticks| *ticks > 0));
-        let cost = Cost { usage: None, sum, duration_ms, incomplete: sum.is_none() };
-        rows.push(UsageRow { name: id.to_string(), title: title.unwrap_or_default(), cost });
-    }
-    Ok(rows)
 }
 
 fn promise(state: &impl Read, row: &board::Promise) -> Result<Promise, Fault> {

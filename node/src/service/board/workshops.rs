@@ -8,20 +8,22 @@ use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::{BoardCommand, board as command};
 use nexus_domain::{Command, Event, board, people};
 
-use super::assignments::change;
-use crate::service::caller::CallerState;
-use crate::service::conversations::Machines;
-use crate::service::people::person_caller;
-use crate::service::{Call, Service, names};
+use super::assignments::{Worker, change};
+use crate::service::caller::{CallerState, person_caller};
+use crate::service::machines::Machines;
+use crate::service::{Call, names};
 
 /// How often a machine with a limit counts its tokens; it also does whenever a task ends there.
 const COUNT: Duration = Duration::from_secs(60);
 
-impl Service {
+impl Worker {
     /// Returns what the machines do for the board.
     pub(crate) async fn workshops(&self) -> Result<WorkshopList, ApiError> {
-        let (all, machines) =
-            self.read(|view| Ok((board::workshops(view)?, Machines::load(view)?))).await?.value;
+        let (all, machines) = self
+            .context
+            .read(|view| Ok((board::workshops(view)?, Machines::load(view)?)))
+            .await?
+            .value;
         let offer = |it: command::Offer| Offer {
             folder: it.folder,
             agent: it.agent,
@@ -48,11 +50,11 @@ impl Service {
         let call = Call::new("nexus task", CallerState::Known(person_caller(&request.by)));
         if let Some(offer) = request.offer {
             let offer = self.checked(offer).await?;
-            self.propose(&call, Command::Board(BoardCommand::Offer(offer))).await?;
+            self.context.propose(&call, Command::Board(BoardCommand::Offer(offer))).await?;
         }
         if let Some(tokens) = request.tokens_a_day {
             let limit = BoardCommand::Limit(Some(tokens).filter(|tokens| *tokens > 0));
-            self.propose(&call, Command::Board(limit)).await?;
+            self.context.propose(&call, Command::Board(limit)).await?;
             self.count_day().await;
         }
         self.workshops().await
@@ -64,7 +66,7 @@ impl Service {
         let call = Call::new("nexus agents", CallerState::Known(person_caller(&by)));
         for offer in offers.into_iter().filter(|offer| offer.agent.eq_ignore_ascii_case(agent)) {
             let end = BoardCommand::Offer(command::Offer { most: 0, ..offer });
-            self.propose(&call, Command::Board(end)).await?;
+            self.context.propose(&call, Command::Board(end)).await?;
         }
         Ok(())
     }
@@ -98,13 +100,14 @@ impl Service {
 
     /// Returns what this machine does for the board.
     pub(super) fn workshop(&self) -> board::Workshop {
-        let mut all = self.cluster.read_local(|view| board::workshops(view)).unwrap_or_default();
-        all.remove(&self.cluster.node()).unwrap_or_default()
+        let mut all =
+            self.context.cluster.read_local(|view| board::workshops(view)).unwrap_or_default();
+        all.remove(&self.context.cluster.node()).unwrap_or_default()
     }
 
     /// Counts the day's tokens now and then, while there is a limit.
     pub(super) async fn follow_day(&self) {
-        let mut hints = self.cluster.hints();
+        let mut hints = self.context.cluster.hints();
         loop {
             if self.workshop().tokens_a_day.is_some() {
                 self.count_day().await;

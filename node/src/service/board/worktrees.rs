@@ -10,9 +10,8 @@ use nexus_domain::command::board::{Offer, Sighting};
 use nexus_domain::tasks::{self, Task};
 use nexus_domain::{Event, Fault, NodeId, Read};
 
-use super::assignments::{Assignment, change};
+use super::assignments::{Assignment, Worker, change};
 use super::started::PAUSE;
-use crate::service::Service;
 
 /// On how many earlier tasks a worktree builds; older ones have been merged by then.
 const EARLIER_MAX: usize = 64;
@@ -44,7 +43,7 @@ fn groundwork(state: &impl Read, work: &Work, here: NodeId) -> Result<Vec<Ground
     Ok(found.into_iter().map(|(_, result)| result).collect())
 }
 
-impl Service {
+impl Worker {
     /// Returns the folder of an assignment's agent, and the names of earlier results that it lacks;
     /// `None` if that has to be tried again.
     pub(super) async fn workplace(
@@ -57,8 +56,8 @@ impl Service {
         if self.has_moved(of) {
             return Ok(self.brought_along(of, tree).await?.map(|tree| (tree, Vec::new())));
         }
-        let node = self.cluster.node();
-        let earlier = self.cluster.read_local(|view| groundwork(view, &of.work, node));
+        let node = self.context.cluster.node();
+        let earlier = self.context.cluster.read_local(|view| groundwork(view, &of.work, node));
         let earlier = earlier.map_err(|error| error.to_string())?;
         let (made, repository) = (tree.clone(), offer.folder.clone());
         let make = move || Ok((made.prepare(Path::new(&repository), &earlier)?, made.beginning()?));
@@ -74,7 +73,10 @@ impl Service {
 
     /// Returns whether an assignment's agent has come from another machine.
     pub(super) fn has_moved(&self, of: &Assignment) -> bool {
-        matches!(self.cluster.read_local(|view| board::moved_to(view, &of.work)), Ok(Some(_)))
+        matches!(
+            self.context.cluster.read_local(|view| board::moved_to(view, &of.work)),
+            Ok(Some(_))
+        )
     }
 
     /// Returns the folder that such an agent has brought; `None` while it is on its way.
@@ -93,7 +95,7 @@ impl Service {
 
     /// Removes the worktrees of tasks when they are finished; their branches stay.
     pub(super) async fn clear_worktrees(&self, trees: &Path) {
-        let (mut hints, mut failed) = (self.cluster.hints(), BTreeSet::new());
+        let (mut hints, mut failed) = (self.context.cluster.hints(), BTreeSet::new());
         loop {
             for tree in self.finished(trees) {
                 let (folder, tree) = (tree.folder.clone(), self.dated(tree));
@@ -123,7 +125,7 @@ impl Service {
         };
         let of_folder = |folder: String| {
             let id = folder.split('-').nth(1)?.parse().ok()?;
-            let task = self.cluster.read_local(|view| tasks::task(view, id)).ok()??;
+            let task = self.context.cluster.read_local(|view| tasks::task(view, id)).ok()??;
             let project = inside(&trees.join(&folder)).pop()?;
             (task.status.is_finished() && name(&task) == folder)
                 .then(|| worktree(trees, &task, &project))
@@ -133,7 +135,7 @@ impl Service {
 
     /// Returns a worktree whose commits are of now.
     pub(super) fn dated(&self, tree: Worktree) -> Worktree {
-        Worktree { now: self.clock.wall_millis() / 1_000, ..tree }
+        Worktree { now: self.context.clock.wall_millis() / 1_000, ..tree }
     }
 
     /// Runs git where it holds up nothing else.
@@ -141,7 +143,12 @@ impl Service {
         &self,
         work: impl FnOnce() -> Result<T, GitError> + Send + 'static,
     ) -> Result<T, String> {
-        let done = self.jobs.blocking("worktree", work).await.map_err(|error| error.to_string())?;
+        let done = self
+            .context
+            .jobs
+            .blocking("worktree", work)
+            .await
+            .map_err(|error| error.to_string())?;
         done.map_err(|error| nexus_rt::error_chain(&error))
     }
 }

@@ -13,7 +13,8 @@ use serde_json::{Value, json};
 
 use super::names::{self, DEFAULT, GATEWAY, LETTER};
 use super::{cut, with};
-use crate::service::{time, to_u64};
+use crate::format::to_u64;
+use crate::service::time;
 
 /// How many messages of one room a poll or a hold shows.
 const LINES_MAX: u32 = 50;

@@ -88,11 +88,11 @@ impl Registry {
 
     /// Notes a sign of life, with or without a majority.
     pub(super) fn hear(&self, id: &str) {
-        if let Ok(Some(_)) = self.service.cluster.read_local(|view| bus::agent(view, id)) {
-            let now = (Instant::now(), self.service.clock.wall_millis());
+        if let Ok(Some(_)) = self.context.cluster.read_local(|view| bus::agent(view, id)) {
+            let now = (Instant::now(), self.context.clock.wall_millis());
             *nexus_rt::lock(&self.seat(id).heard) = now;
             // Or it would go offline after half an hour, as silent conversations do.
-            self.service.presence.record_wait(id, false);
+            self.context.presence.record_wait(id, false);
         }
     }
 
@@ -126,7 +126,7 @@ impl Registry {
     }
 
     async fn evict(&self) -> Result<(), Failure> {
-        let cluster = &self.service.cluster;
+        let cluster = &self.context.cluster;
         let look = self.read(|view| {
             let mut rows = Vec::new();
             for (id, _) in bus::agents(view)? {

@@ -150,7 +150,7 @@ impl Registry {
     }
 
     async fn remind(&self, sent: &Sent<'_>) -> Result<(), Failure> {
-        let now = self.service.clock.wall_millis();
+        let now = self.context.clock.wall_millis();
         let payload = match self.set_reminder(sent, now).await {
             Ok(reminder) => json!({"ok": true, "reminder": reminder}),
             Err(failure) if failure.is_final() => with(failure.body, "ok", false.into()),

@@ -6,17 +6,18 @@ use nexus_domain::{Fault, chat};
 use nexus_raft::View;
 
 use super::{ReadSource, to_messages};
-use crate::service::{Call, Service, ToolResult, to_u64};
+use crate::format::to_u64;
+use crate::service::{Call, Context, ToolResult};
 
 /// Returns the newest messages, or those after a given one.
 pub(super) async fn read(
-    service: &Service,
+    context: &Context,
     call: &Call<'_>,
     source: &ReadSource,
     input: &ReadMessagesInput,
 ) -> ToolResult {
-    let fresh = service.read(|view| find(view, source, input)).await?;
-    let marks = service.marks(call, &fresh);
+    let fresh = context.read(|view| find(view, source, input)).await?;
+    let marks = context.marks(call, &fresh);
     let (messages, note) = fresh.value.ok_or_else(|| source.not_found(&marks))?;
     marks.stamp(&source.output(ReadMode::History, None, messages, note))
 }

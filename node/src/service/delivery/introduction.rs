@@ -10,7 +10,7 @@ use nexus_raft::View;
 
 use super::news::LISTED_MAX;
 use super::quoted::{plain, quoted};
-use crate::service::conversations::Machines;
+use crate::service::machines::Machines;
 
 /// The conversation that starts, as its hook shows it. The log may not know it yet.
 #[derive(Debug)]

@@ -13,10 +13,10 @@ use nexus_domain::{Command, MeetingCommand, Reply};
 
 use super::{explain_error, reasons, view};
 use crate::service::errors::{self, WriteError};
-use crate::service::{AfterWrite, Call, Service, ToolResult};
+use crate::service::{AfterWrite, Call, Context, ToolResult};
 
 /// `stance`.
-pub(crate) async fn stance(service: &Service, call: &Call<'_>, input: StanceInput) -> ToolResult {
+pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInput) -> ToolResult {
     let caller = call.require_caller()?;
     let StanceInput { meeting_id, message_id, stance, note } = input;
     let opinion = match stance {
@@ -31,7 +31,7 @@ pub(crate) async fn stance(service: &Service, call: &Call<'_>, input: StanceInpu
         opinion,
         note: note.clone(),
     };
-    let committed = service.propose(call, Command::Meeting(stanced)).await;
+    let committed = context.propose(call, Command::Meeting(stanced)).await;
     let committed =
         committed.map_err(|error| explain_stance_error(error, &meeting_id, message_id))?;
     let Reply::Stanced { draft, counted, decision } = committed.reply else {
@@ -39,7 +39,7 @@ pub(crate) async fn stance(service: &Service, call: &Call<'_>, input: StanceInpu
     };
     let look = |view: &nexus_raft::View<'_>| meetings::approvals(view, &meeting_id, message_id);
     let AfterWrite { value: found, includes_write, marks } =
-        service.read_after_write(call, &committed, look).await?;
+        context.read_after_write(call, &committed, look).await?;
     let not_visible = || {
         let decided = match decision {
             0 => String::new(),

@@ -7,7 +7,7 @@ use nexus_domain::command::meetings as command;
 use nexus_domain::meetings::{self, Ending, MemberView, Phase, StanceNote, View};
 
 use super::reasons;
-use crate::service::conversations::Machines;
+use crate::service::machines::Machines;
 use crate::service::time;
 
 /// How many bytes of notes one view of a proposal may have: hundreds of members may object at
@@ -19,7 +19,7 @@ const NOTE_LEFT_OUT: &str = "(not shown: the notes together are too long for one
                              objection is also in the meeting's messages)";
 
 /// Converts a meeting with all that belongs to it; `machines` are those of its members.
-pub(in crate::service) fn meeting(found: &View, machines: &Machines) -> Meeting {
+pub(crate) fn meeting(found: &View, machines: &Machines) -> Meeting {
     let View { meeting, participants, members, messages, proposal } = found;
     Meeting {
         id: meeting.id.clone(),
@@ -208,7 +208,7 @@ mod tests {
 
     #[test]
     fn a_meeting_shows_all_that_belongs_to_it() {
-        let machines = Machines::with_states([(8, NodeState::Asleep)]);
+        let machines = Machines::new([].into(), [(8, NodeState::Asleep)].into());
         let expected = json!({
             "id": "m", "topic": "t", "status": "archived", "initiator": "codex:a",
             "startTime": "1970-01-01T00:00:01.000Z", "endTime": "1970-01-01T00:00:02.000Z",

@@ -12,7 +12,8 @@ use nexus_contract::projects::{
 use nexus_domain::projects::{self, Edge, Summary, Surroundings, Topology};
 
 use super::{REMEDY, manifest};
-use crate::service::{Call, Service, ToolResult, errors, time};
+use crate::format::to_u64;
+use crate::service::{Call, Context, ToolResult, errors, time};
 
 /// How many bytes the texts of all projects in an answer may have, and how many those of all
 /// relations. A client takes that much in one answer; for a model it is a long read.
@@ -21,18 +22,18 @@ const BYTES_MAX: usize = 1024 * 1024;
 const OVERHEAD_BYTES: usize = 96;
 
 /// `get_global_topology`: a read.
-pub(in crate::service) async fn get_global_topology(
-    service: &Service,
+pub(crate) async fn get_global_topology(
+    context: &Context,
     call: &Call<'_>,
     input: GetGlobalTopologyInput,
 ) -> ToolResult {
     let Some(id) = &input.project_id else {
-        let fresh = service.read(|view| projects::topology(view)).await?;
-        let marks = service.marks(call, &fresh);
+        let fresh = context.read(|view| projects::topology(view)).await?;
+        let marks = context.marks(call, &fresh);
         return marks.stamp(&full_topology(fresh.value));
     };
-    let fresh = service.read(|view| projects::surroundings(view, id)).await?;
-    let marks = service.marks(call, &fresh);
+    let fresh = context.read(|view| projects::surroundings(view, id)).await?;
+    let marks = context.marks(call, &fresh);
     let Some(found) = fresh.value else {
         return Err(errors::not_found_as_of(&marks, "projectId", &format!("project {id}"), REMEDY));
     };
@@ -46,7 +47,7 @@ fn full_topology(topology: Topology) -> GetGlobalTopologyOutput {
     GetGlobalTopologyOutput {
         mode: TopologyMode::List,
         summary: Some(TopologySummary {
-            total_projects: crate::service::to_u64(total),
+            total_projects: to_u64(total),
             total_edges: topology.relations,
             dangling_edges: topology.dangling,
         }),

@@ -3,14 +3,14 @@
 use nexus_domain::command::{Command, ProjectCommand};
 
 use crate::service::caller::CallerState;
-use crate::service::{Call, Service};
+use crate::service::{Call, Context};
 
 /// An open upload. If it is dropped before it was used, as happens when the caller hangs up, it is
 /// abandoned, so that it takes neither a slot nor space from others.
 #[derive(Debug)]
 pub(super) struct OpenUpload {
     number: u64,
-    service: Service,
+    context: Context,
     tool: &'static str,
     caller: CallerState,
     /// Whether there is nothing to abandon, because the upload was used or is gone.
@@ -19,9 +19,9 @@ pub(super) struct OpenUpload {
 
 impl OpenUpload {
     /// Takes charge of an upload that this caller has begun.
-    pub(super) fn new(service: &Service, call: &Call<'_>, number: u64) -> Self {
-        let (service, caller) = (service.clone(), call.caller.clone());
-        Self { number, service, tool: call.tool, caller, is_settled: false }
+    pub(super) fn new(context: &Context, call: &Call<'_>, number: u64) -> Self {
+        let (context, caller) = (context.clone(), call.caller.clone());
+        Self { number, context, tool: call.tool, caller, is_settled: false }
     }
 
     /// Returns the upload's number.
@@ -40,12 +40,12 @@ impl Drop for OpenUpload {
         if self.is_settled {
             return;
         }
-        let (upload, service) = (self.number, self.service.clone());
+        let (upload, context) = (self.number, self.context.clone());
         let call = Call::new(self.tool, self.caller.clone());
-        self.service.jobs.spawn("abandon upload", async move {
+        self.context.jobs.spawn("abandon upload", async move {
             let command = Command::Project(ProjectCommand::AbandonUpload { upload });
             // If this fails, the upload expires an hour after it began.
-            if let Err(failed) = service.propose(&call, command).await {
+            if let Err(failed) = context.propose(&call, command).await {
                 let error = &failed.error;
                 tracing::debug!(upload, %error, "an abandoned upload stays open until it expires");
             }

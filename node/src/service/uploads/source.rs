@@ -9,7 +9,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::fs::File;
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
 
-use crate::service::to_u64;
+use crate::format::to_u64;
 
 /// Where the bytes are.
 #[derive(Debug)]
@@ -22,7 +22,7 @@ pub(crate) enum Source {
 
 /// What is to be uploaded. Its hash is known before the first byte is sent.
 #[derive(Debug)]
-pub(in crate::service) struct Payload {
+pub(crate) struct Payload {
     /// What it is for.
     pub(super) target: UploadTarget,
     /// Its size in bytes.
@@ -43,7 +43,7 @@ impl Payload {
     }
 
     /// Creates the payload; `field` is the callers' name for it.
-    pub(in crate::service) fn new(
+    pub(crate) fn new(
         field: &'static str,
         target: UploadTarget,
         size: u64,
@@ -95,7 +95,7 @@ impl Source {
 }
 
 /// Returns the SHA-256 of the bytes.
-pub(in crate::service) fn digest(bytes: &[u8]) -> [u8; 32] {
+pub(crate) fn digest(bytes: &[u8]) -> [u8; 32] {
     Sha256::digest(bytes).into()
 }
 

@@ -9,18 +9,18 @@ use nexus_contract::rights::{Access, GrantQuestion, RightsRequest};
 use nexus_contract::{ApiError, ErrorCode};
 use serde_json::Value;
 
-use super::super::act::{Outcome, unknown};
-use super::super::address::{Form, link};
-use super::super::visit::Visit;
 use super::place::{Place, What};
 use super::{approval, rights};
+use crate::api::page::act::{Outcome, unknown};
+use crate::api::page::address::{Form, link};
+use crate::api::page::visit::Visit;
 use crate::service::agents::{Question, Step};
 
 /// For how long somebody is let in once.
 const ONCE_SECONDS: u32 = 3_600;
 
 /// Begins a session, or says who may see and steer the agents of this machine.
-pub(in super::super) async fn on_list(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
+pub(crate) async fn on_list(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let request = match form.get("do") {
         "start" => return start(visit, form).await,
         "ask" => return ask(visit, form).await,
@@ -29,13 +29,13 @@ pub(in super::super) async fn on_list(visit: &Visit<'_>, form: &Form) -> Result<
     if !request.rights.is_empty() {
         visit.check_may_grant()?;
     }
-    visit.node().service.grant(visit.person, request, form.request("access").as_deref()).await?;
+    visit.node().grants.grant(visit.person, request, form.request("access").as_deref()).await?;
     Ok(Outcome::Go(visit.address.path()))
 }
 
 /// Has another machine ask its people whether this person may see its agents.
 async fn ask(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
-    let (agents, machine) = (visit.node().service.agents(), form.get("machine"));
+    let (agents, machine) = (&visit.node().agents, form.get("machine"));
     let question = Question::Overview { fresh: false };
     match agents.ask::<AgentsView>(visit.person, Some(machine), question).await {
         Ok(_) => Ok(Outcome::Go(visit.address.path())),
@@ -69,13 +69,13 @@ async fn send(
     machine: &str,
     request: SendRequest,
 ) -> Result<Run, ApiError> {
-    let agents = visit.node().service.agents();
+    let agents = &visit.node().agents;
     let order = Question::send(form.request("run"), request);
     Ok(agents.ask(visit.person, Some(machine), order).await?)
 }
 
 /// Sends the next message of a session, or stops a run.
-pub(in super::super) async fn on_place(
+pub(crate) async fn on_place(
     visit: &Visit<'_>,
     form: &Form,
     place: &str,
@@ -85,7 +85,7 @@ pub(in super::super) async fn on_place(
     match (form.get("do"), what) {
         ("stop", _) => {
             let question = Question::Stop { run: form.get("run").to_owned() };
-            let agents = visit.node().service.agents();
+            let agents = &visit.node().agents;
             let _had_ended: Stopped = agents.ask(visit.person, Some(&machine), question).await?;
         }
         ("interrupt", what) => {
@@ -101,14 +101,13 @@ pub(in super::super) async fn on_place(
                 folder: form.given("folder"),
                 by: None,
             };
-            let service = &visit.node().service;
-            let moved = service.move_session(visit.person, request).await?;
+            let moved = visit.node().mover.move_session(visit.person, request).await?;
             return Ok(arrived(&moved));
         }
         ("copy", What::Session(agent, id)) => {
             let on = form.get("machine").to_owned();
             let copy = Step::Copy { agent, id, on: Some(on.clone()) };
-            let agents = visit.node().service.agents();
+            let agents = &visit.node().agents;
             agents.ask::<Value>(visit.person, Some(&machine), Question::Move(copy)).await?;
             let text = format!("{on} has a copy now, and gets a new one after each turn.");
             return Ok(Outcome::Say(html! { p { (text) } }));
@@ -165,7 +164,7 @@ async fn interrupt(
     close: bool,
 ) -> Result<(), ApiError> {
     let question = Question::Interrupt { agent, id, close };
-    let agents = visit.node().service.agents();
+    let agents = &visit.node().agents;
     let _had_ended: Stopped = agents.ask(visit.person, Some(machine), question).await?;
     Ok(())
 }
@@ -180,7 +179,7 @@ async fn session_of(
         What::Session(agent, id) => Ok((agent, id)),
         What::Run(id) => {
             let question = Question::Run { id, after: None };
-            let agents = visit.node().service.agents();
+            let agents = &visit.node().agents;
             let found: nexus_contract::coding::Followed =
                 agents.ask(visit.person, Some(machine), question).await?;
             Ok((found.run.agent, found.run.session_id))
@@ -189,20 +188,20 @@ async fn session_of(
 }
 
 /// Answers an agent, or somebody who wants to see or steer the agents of a machine.
-pub(in super::super) async fn let_in(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
+pub(crate) async fn let_in(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
     if form.given("approval").is_some() {
         return approval::answer(visit, form).await;
     }
     let access =
         if form.get("access") == Access::Steer.word() { Access::Steer } else { Access::Read };
     let (machine, by) = (form.get("machine").to_owned(), form.get("by").to_owned());
-    let (service, device) = (&visit.node().service, form.given("on"));
+    let (node, device) = (visit.node(), form.given("on"));
     let (rights, seconds) = match form.get("do") {
         "always" => (vec![access], None),
         "once" => (vec![access], Some(ONCE_SECONDS)),
         "never" if device.is_some() => (Vec::new(), None),
         "never" => {
-            service.agents().door.refuse(&GrantQuestion { machine, by, access });
+            node.agents.door.refuse(&GrantQuestion { machine, by, access });
             return Ok(());
         }
         what => return Err(unknown(what)),
@@ -211,5 +210,5 @@ pub(in super::super) async fn let_in(visit: &Visit<'_>, form: &Form) -> Result<(
     if !request.rights.is_empty() {
         visit.check_may_grant()?;
     }
-    service.grant(visit.person, request, form.request("access").as_deref()).await.map(drop)
+    node.grants.grant(visit.person, request, form.request("access").as_deref()).await.map(drop)
 }

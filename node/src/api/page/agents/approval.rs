@@ -6,10 +6,10 @@ use nexus_contract::approvals::{AnswerRequest, ApprovalView, QUESTION_TOOL};
 use nexus_contract::browsers::PERSON;
 use serde_json::{Map, Value};
 
-use super::super::address::{Form, link};
-use super::super::parts;
-use super::super::visit::Visit;
 use super::session::coloured;
+use crate::api::page::address::{Form, link};
+use crate::api::page::parts;
+use crate::api::page::visit::Visit;
 use crate::out::approval::{UNAVAILABLE, fields, one_line};
 use crate::service::time;
 
@@ -19,7 +19,7 @@ const QUESTIONS_MAX: usize = 8;
 const OPTIONS_MAX: usize = 16;
 
 /// Shows what an agent waits for.
-pub(in super::super) fn card(approval: &ApprovalView) -> Markup {
+pub(crate) fn card(approval: &ApprovalView) -> Markup {
     let place = format!("{}:{}@{}", approval.agent, approval.session_id, approval.device);
     let is_question = approval.tool == QUESTION_TOOL;
     html! {
@@ -55,8 +55,8 @@ pub(in super::super) fn card(approval: &ApprovalView) -> Markup {
 }
 
 /// Shows what became of the last questions, so that none goes without a word.
-pub(in super::super) fn settled(visit: &Visit<'_>) -> Result<Markup, ApiError> {
-    let ends = visit.node().service.settled_approvals()?;
+pub(crate) fn settled(visit: &Visit<'_>) -> Result<Markup, ApiError> {
+    let ends = visit.node().approver.settled_approvals()?;
     Ok(html! {
         @if !ends.is_empty() {
             section #settled aria-labelledby="asked" {
@@ -143,6 +143,6 @@ pub(super) async fn answer(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
     }
     let id = form.get("approval").to_owned();
     let request = AnswerRequest { id, allow, answers, by: None };
-    let service = &visit.node().service;
-    service.answer(visit.person, request, form.request("answer").as_deref()).await.map(drop)
+    let approver = &visit.node().approver;
+    approver.answer(visit.person, request, form.request("answer").as_deref()).await.map(drop)
 }

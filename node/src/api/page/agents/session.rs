@@ -8,18 +8,18 @@ use nexus_contract::coding::Followed;
 use nexus_contract::moving::CopyView;
 use nexus_contract::{ApiError, ErrorCode};
 
-use super::super::address::filtered;
-use super::super::frame::View;
-use super::super::visit::Visit;
-use super::super::{markdown, parts};
 use super::place::{Place, What};
+use crate::api::page::address::filtered;
+use crate::api::page::frame::View;
+use crate::api::page::visit::Visit;
+use crate::api::page::{markdown, parts};
 use crate::service::agents::{Follows, Question};
 
 /// How many messages a page has: it is made anew with each word of an agent.
 const MESSAGES: usize = 100;
 
 /// `/agents/{place}`
-pub(in super::super) async fn one(visit: &Visit<'_>, place: &str) -> Result<View, ApiError> {
+pub(crate) async fn one(visit: &Visit<'_>, place: &str) -> Result<View, ApiError> {
     let refused = match found(visit, place).await {
         // The machine may come back, and what was taken back may be given again.
         Err(error) if error.code == ErrorCode::Conflict => error,
@@ -37,7 +37,7 @@ pub(in super::super) async fn one(visit: &Visit<'_>, place: &str) -> Result<View
 
 /// Offers to go on from a copy, if this machine keeps one of the session.
 fn take_over(visit: &Visit<'_>, place: &str) -> Markup {
-    let copies = visit.node().service.agents().copies().copies;
+    let copies = visit.node().agents.copies().copies;
     let mut copies = copies.into_iter();
     let copy =
         copies.find(|it| format!("{}:{}@{}", it.agent.id(), it.session_id, it.from) == place);
@@ -77,7 +77,7 @@ async fn ask<T: serde::de::DeserializeOwned>(
     machine: &str,
     question: Question,
 ) -> Result<T, ApiError> {
-    Ok(visit.node().service.agents().ask(visit.person, Some(machine), question).await?)
+    Ok(visit.node().agents.ask(visit.person, Some(machine), question).await?)
 }
 
 async fn session(
@@ -106,10 +106,10 @@ async fn session(
     let is_run = found.runs.iter().any(|run| run.usage.is_some() && is_said(run, &found));
     let last_turn = found.last_turn.filter(|_| before.is_none() && live.is_none() && !is_run);
     let title = found.session.title.clone();
-    let service = &visit.node().service;
-    let mut asked = service.approvals(visit.person)?;
+    let approver = &visit.node().approver;
+    let mut asked = approver.approvals(visit.person)?;
     asked.retain(|approval| approval.session_id == found.session.id && approval.device == machine);
-    let asked = service.with_contents(visit.person, asked).await;
+    let asked = approver.with_contents(visit.person, asked).await;
     let body = html! {
         h1 { bdi { (title) } }
         (super::line(&found.session, machine))
@@ -136,7 +136,7 @@ async fn session(
 fn tools(visit: &Visit<'_>, session: &Session, machine: &str) -> Markup {
     // The page may be that of a run.
     let place = &format!("{}:{}@{machine}", session.agent.id(), session.id);
-    let members = visit.node().service.agents().members();
+    let members = visit.node().agents.members();
     let others: Vec<_> = members.into_iter().filter(|name| name != machine).collect();
     let here = super::link(&["agents", place]);
     let is_working = session.status == SessionStatus::Running && session.run.is_none();
@@ -188,7 +188,7 @@ fn machines(names: &[String]) -> Markup {
 }
 
 /// `/agents/{place}/changes`
-pub(in super::super) async fn changes(visit: &Visit<'_>, place: &str) -> Result<View, ApiError> {
+pub(crate) async fn changes(visit: &Visit<'_>, place: &str) -> Result<View, ApiError> {
     let lost = || ApiError::new(ErrorCode::NotFound, "there is no such session");
     let Place { what, machine } = Place::parse(place).ok_or_else(lost)?;
     let What::Session(agent, id) = what else { return Err(lost()) };

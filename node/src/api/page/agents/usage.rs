@@ -4,21 +4,21 @@ use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::usage::{Cost, DAYS, Per};
 
-use super::super::address::{filtered, link};
-use super::super::frame::View;
-use super::super::parts;
-use super::super::visit::Visit;
+use crate::api::page::address::{filtered, link};
+use crate::api::page::frame::View;
+use crate::api::page::parts;
+use crate::api::page::visit::Visit;
 use crate::service::agents::Follows;
 
 /// The days that are offered.
 const SPANS: [(&str, &str); 3] = [("1", "Today"), ("7", "7 days"), ("30", "30 days")];
 
 /// `/agents/usage`
-pub(in super::super) async fn usage(visit: &Visit<'_>) -> Result<View, ApiError> {
+pub(crate) async fn usage(visit: &Visit<'_>) -> Result<View, ApiError> {
     visit.follow(Follows::Runs);
     let per: Per = visit.address.get("per").and_then(|per| per.parse().ok()).unwrap_or_default();
     let days = visit.address.get("days").and_then(|days| days.parse().ok()).unwrap_or(DAYS);
-    let report = visit.node().service.agents().usage(visit.person, None, per, days).await?;
+    let report = visit.node().agents.usage(visit.person, None, per, days).await?;
     let days = days.to_string();
     let to = |per: Per, days: &str| {
         filtered(&["agents", "usage"], &[("per", per.word()), ("days", days)])

@@ -3,8 +3,9 @@
 use axum::body::Bytes;
 use axum::http::StatusCode;
 
-use super::respond::parse_body;
 use super::*;
+use crate::api::respond::parse_body;
+use nexus_contract::http::ToolCall;
 
 async fn body(response: Response) -> (StatusCode, serde_json::Value) {
     let status = response.status();

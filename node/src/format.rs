@@ -1,0 +1,15 @@
+//! Text for people, shared by the CLI, the web UI and the tools.
+
+/// Joins names as in a sentence: `a`, `a and b`, `a, b and c`.
+pub(crate) fn join_names(names: &[&str], last: &str) -> String {
+    match names {
+        [] => "nobody".to_owned(),
+        [one] => (*one).to_owned(),
+        [first @ .., end] => format!("{} {last} {end}", first.join(", ")),
+    }
+}
+
+/// Converts a count to `u64`, saturating.
+pub(crate) fn to_u64(number: impl TryInto<u64>) -> u64 {
+    number.try_into().unwrap_or(u64::MAX)
+}
