@@ -17,8 +17,8 @@
 //! cancelled and awaited (5 s) → `endpoint.json` removed → lock released. A second signal ends the
 //! process at once, with 130.
 
+mod carried_messages;
 mod entry;
-mod mail_taken_along;
 mod port;
 #[cfg(feature = "conformance")]
 mod shifted_clock;
@@ -29,24 +29,25 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use nexus_contract::http::EndpointFile;
+use nexus_node_admin::daily_backups::Daily;
+use nexus_node_admin::lan::{self, Lan};
+use nexus_node_admin::peer_requests::Questions;
+use nexus_node_admin::upgrade::Programs;
+use nexus_node_cli::out::Out;
+use nexus_node_config::folder::Lock;
+use nexus_node_config::{Config, FolderError, SettingsError};
+use nexus_node_core::Context;
+use nexus_node_http::compat::bus::BusPort;
+use nexus_node_http::node::{self, Node};
+use nexus_node_http::socket::{ClientConnection, HttpListener};
+use nexus_node_http::{Bodies, Guard, Handout, Limiter, Shared, Spool};
+use nexus_node_tools::messaging::posting;
+use nexus_node_web::{WebUi, server};
 use nexus_rt::{Clock, Jobs};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::api::bus::BusPort;
-use crate::api::node::{self, Node};
-use crate::api::page::{WebUi, server};
-use crate::api::socket::{ClientConnection, HttpListener};
-use crate::api::{Bodies, Guard, Handout, Limiter, Shared, Spool};
-use crate::backups::Daily;
-use crate::config::folder::Lock;
-use crate::config::{Config, FolderError, SettingsError};
-use crate::lan::{self, Lan};
-use crate::out::Out;
-use crate::service::questions::Questions;
-use crate::service::upgrade::Programs;
-use crate::service::{Context, posting};
 use crate::{sleep, telemetry};
 use entry::EntryError;
 use port::PortError;

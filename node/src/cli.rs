@@ -1,65 +1,27 @@
-//! The command line: one verb a file, one enum that holds them.
+//! The argument parser, and the dispatch of commands.
 //!
-//! Each verb's `run` gives an exit code or a [`Failure`]; only this file turns failures into text.
-//! All verbs but `up` and `mcp` have a short exchange with the node that runs on this machine.
+//! Client commands are in `nexus_node_cli`. The modules here open a data folder.
 
-mod agents;
-mod attach;
-mod backup;
 mod bench;
-mod call;
-mod chat;
-mod completions;
-mod decide;
-mod detach;
-mod doctor;
-mod down;
 mod export;
-mod hook;
-mod inbox;
-mod install;
-mod invite;
-mod lan;
-mod machine;
-mod mcp;
-mod moving;
-mod node;
-mod open;
-mod peers;
-mod person;
-mod principles;
-mod progress;
-mod quota;
-mod receipts;
-mod refound;
-mod remind;
-mod restart;
-mod room;
-mod runs;
-mod send;
-mod service;
-mod sessions;
-mod status;
-mod task;
+mod recovery;
 mod up;
-mod upgrade;
-mod usage;
-mod version;
-mod words;
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::error::{ContextKind, ContextValue};
-use clap::{Args, Command, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use nexus_adapter::hook::Start;
-use nexus_adapter::{ClientError, EndpointSource, LocalNode};
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_node_cli::out::Out;
+use nexus_node_cli::{
+    Exit, Failure, agents, attach, backup, call, chat, completions, decide, doctor, down, hook,
+    inbox, install, invite, lan, mcp, move_session, node, open, peers, principles, quota, receipts,
+    remind, report, restart, room, runs, send, service, sessions, status, task, upgrade, usage,
+    version,
+};
 use nexus_rt::console;
 
-use crate::config::{self, Folder, FolderError, Holder, value};
-use crate::out::Out;
 use crate::telemetry::{self, LogFormat};
 
 /// How long work that is still running may hold up the end of the process.
@@ -144,7 +106,7 @@ enum Verb {
     /// Follow a session of a coding agent, and write into it
     Attach(attach::AttachArgs),
     /// Have a session of a coding agent go on on another machine
-    Move(moving::MoveArgs),
+    Move(move_session::MoveArgs),
     /// Show what has become of a conversation's direct messages
     Receipts(receipts::ReceiptsArgs),
     /// Check what is between your clients and the cluster, and name the cure of what is wrong
@@ -168,9 +130,9 @@ enum Verb {
     /// Write everything that people put in to one file, while the node serves
     Backup(backup::BackupArgs),
     /// Make a new cluster of a backup
-    Restore(refound::RestoreArgs),
+    Restore(recovery::RestoreArgs),
     /// Go on with what this machine has, when too many others are lost for good
-    Recover(refound::RecoverArgs),
+    Recover(recovery::RecoverArgs),
     /// Write everything as plain files, for reading without nexus
     Export(export::ExportArgs),
     /// Show or set the total size limit for project files
@@ -184,135 +146,6 @@ enum Verb {
     Version(version::VersionArgs),
     /// Print completions for your shell
     Completions(completions::CompletionsArgs),
-}
-
-/// How every verb finds the node of this machine.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct Local {
-    /// The data folder [default: n2n-nexus in the platform's data folder]
-    #[arg(long, value_name = "DIR", env = "NEXUS_ROOT")]
-    pub(crate) data: Option<PathBuf>,
-    /// The node's address, if not the one in the data folder
-    #[arg(long, value_name = "URL", env = "NEXUS_ENDPOINT", value_parser = value::endpoint)]
-    pub(crate) endpoint: Option<String>,
-}
-
-impl Local {
-    /// Returns the data folder.
-    pub(crate) fn folder(&self) -> Result<Folder, FolderError> {
-        Folder::find(self.data.as_deref())
-    }
-
-    /// Returns the node's address, if one was given.
-    pub(crate) fn given_endpoint(&self) -> Option<String> {
-        self.endpoint.clone().filter(|given| !given.is_empty())
-    }
-
-    /// Returns who holds the data folder, if a call has failed because that process does not
-    /// answer.
-    pub(crate) fn silent_holder(&self, error: &ClientError) -> Option<Holder> {
-        let is_silent = matches!(error, ClientError::NotReachable { address_given: false, .. });
-        self.folder().ok()?.holder().filter(|_| is_silent)
-    }
-
-    /// Returns how to find the node.
-    pub(crate) fn source(&self) -> Result<EndpointSource, Failure> {
-        let endpoint = self.given_endpoint();
-        let data = self.folder()?.path().to_owned();
-        let token = config::token_given();
-        // It goes into a header, which carries no other characters.
-        if token.as_ref().is_some_and(|token| !nexus_adapter::endpoint::is_token(token)) {
-            return Err(Failure::Usage(
-                "NEXUS_TOKEN has characters that a token never has: give the one line that is in \
-                 the file token of the data folder"
-                    .to_owned(),
-            ));
-        }
-        Ok(EndpointSource { data, endpoint, token })
-    }
-
-    /// Returns the client of the node.
-    pub(crate) fn node(&self) -> Result<LocalNode, Failure> {
-        Ok(LocalNode::new(self.source()?))
-    }
-}
-
-/// Why a verb did not do what it was asked.
-#[derive(Debug)]
-pub(crate) enum Failure {
-    /// The node, or the way to it, said no; the code decides the exit code.
-    Refused(Box<ApiError>),
-    /// The command line is wrong in a way that its parser cannot see.
-    Usage(String),
-    /// Something on this machine failed.
-    Failed(anyhow::Error),
-}
-
-impl From<ApiError> for Failure {
-    fn from(error: ApiError) -> Self {
-        Self::Refused(Box::new(error))
-    }
-}
-
-impl From<ClientError> for Failure {
-    fn from(error: ClientError) -> Self {
-        error.into_api_error(None).into()
-    }
-}
-
-impl From<FolderError> for Failure {
-    fn from(error: FolderError) -> Self {
-        Self::Failed(error.into())
-    }
-}
-
-impl From<anyhow::Error> for Failure {
-    fn from(error: anyhow::Error) -> Self {
-        Self::Failed(error)
-    }
-}
-
-/// Says how to end a process that does not answer.
-pub(crate) fn end_it(holder: &Holder) -> String {
-    if holder.pid == 0 {
-        // It never said who it is, and `kill 0` would end whoever types it.
-        return "find out which process has the folder open, and end it".to_owned();
-    }
-    format!("end it with: kill -9 {} (nothing that was answered is lost)", holder.pid)
-}
-
-/// What the end of a verb means for the shell.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Exit {
-    Done = 0,
-    Failed = 1,
-    Usage = 2,
-    NotReachable = 3,
-    Unavailable = 4,
-}
-
-impl Exit {
-    fn of(code: ErrorCode) -> Self {
-        if matches!(code, ErrorCode::NodeUnreachable | ErrorCode::Starting | ErrorCode::Stopping) {
-            Self::NotReachable
-        } else if matches!(code, ErrorCode::NoQuorum | ErrorCode::UnknownOutcome) {
-            Self::Unavailable
-        } else {
-            Self::Failed
-        }
-    }
-}
-
-impl From<Exit> for ExitCode {
-    fn from(exit: Exit) -> Self {
-        Self::from(match exit {
-            Exit::Done => 0,
-            Exit::Failed => 1,
-            Exit::Usage => 2,
-            Exit::NotReachable => 3,
-            Exit::Unavailable => 4,
-        })
-    }
 }
 
 /// Parses the command line, runs the verb, and returns the process's exit code.
@@ -396,7 +229,7 @@ fn give_memory_back() {
 /// Lets flags ignore environment variables that are blank. An empty flag is still a mistake.
 fn without_blank_variables(command: Command) -> Command {
     let command = command.mut_args(|arg| {
-        let is_blank = arg.get_env().is_some_and(config::is_blank);
+        let is_blank = arg.get_env().is_some_and(nexus_node_config::is_blank);
         if is_blank { arg.env(None::<&str>) } else { arg }
     });
     command.mut_subcommands(without_blank_variables)
@@ -449,7 +282,7 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Usage(args) => usage::run(args, out).await,
         Verb::Runs(args) => runs::run(args, out).await,
         Verb::Attach(args) => attach::run(args, out).await,
-        Verb::Move(args) => moving::run(args, out).await,
+        Verb::Move(args) => move_session::run(args, out).await,
         Verb::Receipts(args) => receipts::run(args, out).await,
         Verb::Doctor(args) => doctor::run(args, out).await,
         Verb::Call(args) => call::run(args, out).await,
@@ -461,8 +294,8 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Uninstall(args) => install::run_uninstall(&args, out),
         Verb::Lan(args) => lan::run(args, out).await,
         Verb::Backup(args) => backup::run(args, out).await,
-        Verb::Restore(args) => Box::pin(refound::restore(args, out)).await,
-        Verb::Recover(args) => Box::pin(refound::recover(args, out)).await,
+        Verb::Restore(args) => Box::pin(recovery::restore(args, out)).await,
+        Verb::Recover(args) => Box::pin(recovery::recover(args, out)).await,
         Verb::Export(args) => export::run(args, out).await,
         Verb::Quota(args) => quota::run(args, out).await,
         Verb::Bench(args) => bench::run(args, out).await,
@@ -520,36 +353,6 @@ impl Verb {
             Self::Version(args) => args.json,
         }
     }
-}
-
-fn report(failure: &Failure, out: &mut Out) -> Exit {
-    match failure {
-        Failure::Refused(error) => {
-            out.refusal(error);
-            Exit::of(error.code)
-        }
-        Failure::Usage(text) => {
-            out.refusal(&ApiError::new(ErrorCode::BadRequest, text));
-            Exit::Usage
-        }
-        Failure::Failed(error) => {
-            out.refusal(&ApiError::internal(nexus_rt::error_chain(error.as_ref())));
-            Exit::Failed
-        }
-    }
-}
-
-/// Returns a text as one segment of a URL's path.
-pub(crate) fn percent_encoded(text: &str) -> String {
-    let mut encoded = String::new();
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            encoded.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    encoded
 }
 
 #[cfg(test)]

@@ -32,7 +32,7 @@ const ALWAYS: &str = "rmcp=off,nexus_log=warn";
 /// Starts the log on standard error. If the given filter is invalid, that is logged, and the
 /// default is used.
 pub(crate) fn start_log(format: LogFormat, default: &str) {
-    let given = crate::config::log_filter();
+    let given = nexus_node_config::log_filter();
     // When Raft has stopped, what still arrives for it is no error.
     let raft = "openraft=error,openraft::raft::raft_inner=off";
     let ours = format!("{default},{raft},quinn_udp=error,mdns_sd=error,{ALWAYS}");

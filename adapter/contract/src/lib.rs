@@ -30,7 +30,7 @@
 //!    a line in `FAMILIES` in `catalog.rs`. Nothing else lists tools: the command line, the MCP
 //!    server and the golden files all use this list.
 //! 4. **The service.** In `node/src/service/<family>.rs` add the function from `FooInput` to
-//!    `FooOutput`, and a line for it in the table of `node/src/service/dispatch.rs`. A test fails
+//!    `FooOutput`, and a line for it in the table of `node/tools/src/dispatch.rs`. A test fails
 //!    while a tool has no handler.
 //! 5. **Tests.** Add a valid call with every field to `testing/calls.rs` (invalid calls are made
 //!    from it), the rules of `check` to `tests/contract/families/rules.rs`, results to

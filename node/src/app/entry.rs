@@ -12,6 +12,11 @@ use std::time::Duration;
 use nexus_discovery::{Discovery, Hint as Wanted};
 use nexus_domain::command::Room;
 use nexus_domain::{chat, cluster};
+use nexus_node_admin::lan::advertised;
+use nexus_node_cli::out::Out;
+use nexus_node_config::folder::{Lock, REFOUNDING};
+use nexus_node_config::{Config, FolderError, Place, Settings, SettingsError, VERSION};
+use nexus_node_format::time::file_timestamp;
 use nexus_raft::identity::Fingerprint;
 use nexus_raft::transport::quic::{JoinError, StartError};
 use nexus_raft::{Cluster, Folder as Held, InviteCode, OpenError, Start};
@@ -20,14 +25,8 @@ use serde_json::Value;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::lan::advertised;
-use super::mail_taken_along::take_along;
+use super::carried_messages::take_along;
 use super::port;
-use crate::VERSION;
-use crate::config::folder::{Lock, REFOUNDING};
-use crate::config::{Config, FolderError, Place, Settings, SettingsError};
-use crate::out::Out;
-use crate::service::time::file_timestamp;
 
 /// How long to look for the inviting node before telling the user what may be wrong.
 const LOOK: Duration = Duration::from_secs(5);

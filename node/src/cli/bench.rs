@@ -4,14 +4,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use nexus_node_cli::out::Out;
+use nexus_node_cli::{Exit, Failure, Local};
+use nexus_node_config::value;
 use nexus_ops::bench::{
     self, Amounts, FileOptions, LidOptions, Options, Place, Program, ScaleOptions, ToolCalls,
     WakeOptions,
 };
-
-use super::{Exit, Failure, Local};
-use crate::config::value;
-use crate::out::Out;
 
 /// The hidden verb that a benchmark starts its nodes with.
 pub(crate) const NODE_VERB: &str = "bench-node";

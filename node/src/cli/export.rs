@@ -3,13 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use nexus_node_admin::export::{self, Exported};
+use nexus_node_cli::out::Out;
+use nexus_node_cli::{Exit, Failure, Local, backup, progress};
 use nexus_rt::Jobs;
 use serde::Serialize;
 use tokio::sync::watch;
-
-use super::{Exit, Failure, Local, backup, progress};
-use crate::out::Out;
-use crate::service::export::{self, Exported};
 
 const AFTER_HELP: &str = "\
 Writes Markdown for people, JSON for programs, and the files of projects as they are. README.md in
@@ -61,7 +60,7 @@ fn make_private(folder: &Path) -> std::io::Result<()> {
 /// Runs the verb.
 pub(crate) async fn run(args: ExportArgs, out: &mut Out) -> Result<Exit, Failure> {
     let folder = &args.folder;
-    super::words::check_output_path("export", folder)?;
+    nexus_node_cli::words::check_output_path("export", folder)?;
     if folder == Path::new("-") {
         let text = "an export is a folder: give its name; nexus backup - writes to standard output";
         return Err(Failure::Usage(text.to_owned()));

@@ -1,8 +1,11 @@
 //! The command line's shape, and what ends mean for the shell.
 
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_node_cli::{end_it, out, percent_encoded};
+use nexus_node_config::Holder;
+use nexus_node_format::time::{knew, local_text};
+
 use super::*;
-use crate::out;
-use crate::service::time::{knew, local_text};
 
 fn parse(line: &str) -> Result<Cli, clap::Error> {
     Cli::try_parse_from(line.split_whitespace())

@@ -5,14 +5,14 @@ use std::pin::pin;
 use std::process::Command;
 
 use nexus_contract::ApiError;
+use nexus_node_admin::binaries;
+use nexus_node_cli::out::Out;
+use nexus_node_cli::{Exit, Failure, detach};
+use nexus_node_config::{Config, Flags, Folder, predecessor};
 use nexus_rt::console;
 use tokio_util::sync::CancellationToken;
 
-use super::{Exit, Failure, detach};
 use crate::app::{App, Ended, Signals, at_once};
-use crate::config::{Config, Flags, Folder, predecessor};
-use crate::out::Out;
-use crate::service::program;
 use crate::telemetry::LogFormat;
 
 const AFTER_HELP: &str = "\
@@ -53,7 +53,7 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
         return detach::run(&folder, out).await;
     }
     // Another program may have taken its place when the node starts again.
-    program::own().map_err(anyhow::Error::new)?;
+    binaries::own().map_err(anyhow::Error::new)?;
     let config = Config::load(folder, args.flags).map_err(|error| {
         if error.is_usage() {
             Failure::Usage(nexus_rt::error_chain(&error))
@@ -110,7 +110,7 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
 /// Goes on as the program that is on the disk now, in the same process: whoever started this one,
 /// such as systemd, still has it. Returns only why that failed.
 fn start_again() -> Result<anyhow::Error, Failure> {
-    let program = program::own().map_err(anyhow::Error::new)?;
+    let program = binaries::own().map_err(anyhow::Error::new)?;
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
     let mut command = Command::new(program);
     command.args(without_entry(arguments));

@@ -1,7 +1,8 @@
 //! What a folder, the settings and the command line make of each other.
 
+use nexus_node_config::{Flags, Folder};
+
 use super::*;
-use crate::config::{Flags, Folder};
 
 fn config(expected: Option<&str>, flags: Flags) -> (tempfile::TempDir, Config) {
     let place = tempfile::tempdir().unwrap();

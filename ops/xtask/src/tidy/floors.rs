@@ -97,7 +97,8 @@ fn is_part(letter: char) -> bool {
 
 /// Returns how deep each module stands, as the crate's documentation says it.
 fn floors(text: &str) -> Option<BTreeMap<&str, usize>> {
-    let (_, floors) = text.split_once("//! Floors: ")?;
+    let (_, floors) =
+        text.split_once("//! Floors: ").or_else(|| text.split_once("//! Layers: "))?;
     let (floors, _) = floors.split_once('.')?;
     let floors = floors.split('→').enumerate();
     Some(

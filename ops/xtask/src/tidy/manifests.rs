@@ -5,10 +5,11 @@ use toml::de::{DeTable, DeValue};
 
 use crate::{Finding, Tree};
 
-/// Which of our crates each of ours may depend on: the boundaries of the design.
+/// The allowed dependencies between our crates. A crate in `node/` may also use everything that
+/// the `node/` crates in its row may use.
 ///
 /// A new arrow is a decision and gets an entry in `ops/docs/decisions`.
-const ARROWS: [(&str, &[&str]); 15] = [
+const ARROWS: &[(&str, &[&str])] = &[
     ("nexus-domain", &["nexus-domain"]),
     ("nexus-rt", &[]),
     ("nexus-transport", &["nexus-rt"]),
@@ -18,20 +19,25 @@ const ARROWS: [(&str, &[&str]); 15] = [
     ("nexus-agents", &["nexus-contract", "nexus-rt"]),
     ("nexus-adapter", &["nexus-contract", "nexus-rt"]),
     ("nexus-ops", &["nexus-raft", "nexus-domain", "nexus-rt"]),
+    ("nexus-node-format", &["nexus-contract", "nexus-domain", "nexus-rt"]),
     (
-        "nexus-node",
+        "nexus-node-config",
         &[
+            "nexus-node-format",
+            "nexus-transport",
+            "nexus-discovery",
             "nexus-adapter",
             "nexus-agents",
-            "nexus-ops",
-            "nexus-raft",
-            "nexus-discovery",
-            "nexus-contract",
-            "nexus-domain",
-            "nexus-rt",
-            "nexus-sleep",
         ],
     ),
+    ("nexus-node-cli", &["nexus-node-config"]),
+    ("nexus-node-core", &["nexus-node-config", "nexus-raft"]),
+    ("nexus-node-coding", &["nexus-node-core"]),
+    ("nexus-node-tools", &["nexus-node-coding"]),
+    ("nexus-node-admin", &["nexus-node-tools"]),
+    ("nexus-node-http", &["nexus-node-admin"]),
+    ("nexus-node-web", &["nexus-node-http"]),
+    ("nexus-node", &["nexus-node-web", "nexus-node-cli", "nexus-ops", "nexus-sleep"]),
     ("nexus-sleep", &[]),
     ("base2histogram", &[]),
     ("nexus-bench", &["nexus-rt"]),
@@ -112,8 +118,8 @@ fn manifest(tree: &Tree, path: &str, text: &str, findings: &mut Vec<Finding>) {
             format!("add a line to {PROFILES} in the root"),
         ));
     }
-    let arrows = ARROWS.iter().find(|(from, _)| *from == name).map(|(_, to)| *to);
-    if arrows.is_none() {
+    let has_row = ARROWS.iter().any(|(from, _)| *from == name);
+    if !has_row {
         findings.push(Finding::new(
             path,
             1,
@@ -135,8 +141,8 @@ fn manifest(tree: &Tree, path: &str, text: &str, findings: &mut Vec<Finding>) {
                 ),
             ));
         }
-        let forbidden = dependency.starts_with("nexus-")
-            && arrows.is_some_and(|arrows| !arrows.contains(&dependency));
+        let forbidden =
+            dependency.starts_with("nexus-") && has_row && !may_depend(name, dependency);
         if forbidden {
             findings.push(Finding::new(
                 path,
@@ -146,6 +152,13 @@ fn manifest(tree: &Tree, path: &str, text: &str, findings: &mut Vec<Finding>) {
             ));
         }
     }
+}
+
+fn may_depend(name: &str, dependency: &str) -> bool {
+    let mut allowed = ARROWS.iter().filter(|(from, _)| *from == name).flat_map(|(_, to)| *to);
+    allowed.any(|to| {
+        *to == dependency || (to.starts_with("nexus-node-") && may_depend(to, dependency))
+    })
 }
 
 fn lock_file(path: &str, text: &str, findings: &mut Vec<Finding>) {

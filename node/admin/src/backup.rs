@@ -1,0 +1,82 @@
+//! A backup on its way out, written by a job and read part by part.
+
+use std::io::{self, BufWriter, Write};
+
+use nexus_contract::{ApiError, ErrorCode, ReadMarks};
+use nexus_node_core::{Context, errors};
+use nexus_node_format::time;
+use nexus_raft::{Backup, BackupError, Fresh};
+use tokio::sync::mpsc;
+
+/// Bytes of a part.
+const PART_BYTES: usize = 256 << 10;
+/// Parts that wait for a slow reader.
+const PARTS_MAX: usize = 4;
+
+/// A backup, and how fresh it is.
+#[derive(Debug)]
+pub struct Outgoing {
+    /// Its size.
+    pub bytes: u64,
+    /// Its contents, or why they break off.
+    pub parts: mpsc::Receiver<io::Result<Vec<u8>>>,
+    /// Whether it may lack what a quorum has answered.
+    pub marks: ReadMarks,
+}
+
+/// Makes a backup and begins to write it. If nobody reads on, that ends.
+///
+/// # Errors
+/// If no snapshot can be made.
+pub async fn backup(context: &Context) -> Result<Outgoing, ApiError> {
+    let Fresh { value: backup, stale, .. } = context.cluster.backup().await.map_err(failed)?;
+    let (sender, parts) = mpsc::channel(PARTS_MAX);
+    let bytes = backup.bytes();
+    let writing = context.jobs.blocking("write backup", move || write(&backup, &sender));
+    drop(writing);
+    let marks = ReadMarks {
+        stale: stale.is_some().then_some(true),
+        as_of: stale.map(|stale| time::as_of(stale.as_of, None)),
+        ..ReadMarks::default()
+    };
+    Ok(Outgoing { bytes, parts, marks })
+}
+
+fn failed(error: BackupError) -> ApiError {
+    match error {
+        BackupError::Read(error) => errors::read_failed(error),
+        error @ (BackupError::Io { .. }
+        | BackupError::NoSnapshot
+        | BackupError::NotOne(_)
+        | BackupError::TooNew { .. }
+        | BackupError::CutShort { .. }
+        | BackupError::Damaged { .. }) => {
+            ApiError::new(ErrorCode::Busy, format!("backup: {error}"))
+        }
+    }
+}
+
+fn write(backup: &Backup, parts: &mpsc::Sender<io::Result<Vec<u8>>>) {
+    let written = backup.write(BufWriter::with_capacity(PART_BYTES, Parts(parts)));
+    if let Err(error) = written {
+        tracing::warn!("backup: broke off: {error}");
+        // If the reader has gone, there is nobody to tell.
+        parts.blocking_send(Err(error)).ok();
+    }
+}
+
+/// Passes on what is written to it.
+struct Parts<'a>(&'a mpsc::Sender<io::Result<Vec<u8>>>);
+
+impl Write for Parts<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let part = bytes.to_vec();
+        let gone = |_closed| io::Error::new(io::ErrorKind::BrokenPipe, "the reader has gone");
+        self.0.blocking_send(Ok(part)).map_err(gone)?;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,214 @@
+//! This program as another machine can have it: without what only debuggers read, in a tar archive.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+use data_encoding::HEXLOWER;
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
+use nexus_node_format::to_u64;
+use sha2::{Digest as _, Sha256};
+
+/// What the program is called.
+const PROGRAM: &str = "nexus";
+/// What hooks run, beside the program.
+const HOOK: &str = "nexus-hook";
+/// How the symbols of glibc's versions begin.
+const GLIBC: &[u8] = b"GLIBC_2.";
+/// Where the header of a 64-bit ELF file says where its table of segments is, how long an entry is,
+/// and how many there are.
+const SEGMENTS_AT: usize = 0x20;
+const SEGMENT_BYTES_AT: usize = 0x36;
+const SEGMENT_COUNT_AT: usize = 0x38;
+/// Where it says where the table of sections is, and how many there are, with the place of their
+/// names.
+const SECTIONS_AT: usize = 0x28;
+const SECTION_COUNT_AT: usize = 0x3c;
+/// Where a segment says where it begins in the file, and how long it is there.
+const OFFSET_AT: usize = 0x08;
+const SIZE_AT: usize = 0x20;
+
+/// The program, packed.
+#[derive(Debug)]
+pub struct Packed {
+    /// The archive.
+    pub tar: Vec<u8>,
+    /// Its SHA-256, in hexadecimal.
+    pub hash: String,
+    /// The oldest glibc that runs it; empty if it needs none.
+    pub glibc: String,
+}
+
+/// Returns where this program is, as it was called when it started: another one may have taken its
+/// place since. First asked for at the start of a node.
+///
+/// # Errors
+/// When the system does not tell.
+pub fn own() -> io::Result<&'static Path> {
+    static OWN: OnceLock<PathBuf> = OnceLock::new();
+    if let Some(own) = OWN.get() {
+        return Ok(own);
+    }
+    let own = std::env::current_exe()?;
+    Ok(OWN.get_or_init(|| own))
+}
+
+/// Packs the program that runs here, even if another one has taken its place on the disk.
+///
+/// # Errors
+/// When a file cannot be read.
+pub fn pack_own() -> io::Result<Packed> {
+    let (own, running) = (std::env::current_exe()?, Path::new("/proc/self/exe"));
+    pack(if own.is_file() || !running.exists() { &own } else { running })
+}
+
+/// Packs a program, with the one for hooks if that is beside it.
+///
+/// # Errors
+/// When a file cannot be read.
+pub(crate) fn pack(program: &Path) -> io::Result<Packed> {
+    let main = without_sections(std::fs::read(program)?);
+    let glibc = glibc(&main);
+    let mut archive = tar::Builder::new(Vec::with_capacity(main.len().saturating_add(4_096)));
+    add(&mut archive, PROGRAM, &main)?;
+    if let Ok(hook) = std::fs::read(program.with_file_name(HOOK)) {
+        add(&mut archive, HOOK, &without_sections(hook))?;
+    }
+    let tar = archive.into_inner()?;
+    Ok(Packed { hash: HEXLOWER.encode(&Sha256::digest(&tar)), glibc, tar })
+}
+
+/// Packs the programs of an archive that `ops/package` has made, which may be for another system.
+///
+/// # Errors
+/// When it cannot be read, or has no program in it.
+pub fn pack_archive(path: &Path) -> io::Result<Packed> {
+    let file = io::BufReader::new(std::fs::File::open(path)?);
+    let mut from = tar::Archive::new(GzDecoder::new(file));
+    let mut programs = BTreeMap::new();
+    for entry in from.entries()? {
+        let mut entry = entry?;
+        let name = entry.path()?.file_name().map(|name| name.to_string_lossy().into_owned());
+        let name = name.filter(|name| entry.header().entry_type().is_file() && is_program(name));
+        if let Some(name) = name {
+            let mut program = Vec::new();
+            io::Read::read_to_end(&mut entry, &mut program)?;
+            programs.insert(name, program);
+        }
+    }
+    let main = programs.get(PROGRAM).ok_or(io::ErrorKind::InvalidData)?;
+    let glibc = glibc(main);
+    let mut archive = tar::Builder::new(Vec::new());
+    for (name, program) in &programs {
+        add(&mut archive, name, program)?;
+    }
+    let tar = archive.into_inner()?;
+    Ok(Packed { hash: HEXLOWER.encode(&Sha256::digest(&tar)), glibc, tar })
+}
+
+fn is_program(name: &str) -> bool {
+    [PROGRAM, HOOK].contains(&name)
+}
+
+fn add(archive: &mut tar::Builder<Vec<u8>>, name: &str, program: &[u8]) -> io::Result<()> {
+    let mut header = tar::Header::new_gnu();
+    header.set_mode(0o755);
+    header.set_size(to_u64(program.len()));
+    archive.append_data(&mut header, name, program)
+}
+
+/// Compresses an archive: fast, since a LAN is fast too.
+///
+/// # Errors
+/// None, in memory.
+pub fn compress(tar: &[u8]) -> io::Result<Vec<u8>> {
+    let mut packed = GzEncoder::new(Vec::with_capacity(tar.len() / 2), Compression::fast());
+    io::Write::write_all(&mut packed, tar)?;
+    packed.finish()
+}
+
+/// Cuts off what comes after the segments of an ELF file, which is all that is loaded when it runs.
+/// The rest is for linkers and debuggers, and most of a program that was built here. Any other file
+/// stays as it is.
+fn without_sections(mut file: Vec<u8>) -> Vec<u8> {
+    let Some(end) = end_of_segments(&file) else { return file };
+    file.truncate(end);
+    for (at, length) in [(SECTIONS_AT, 8), (SECTION_COUNT_AT, 4)] {
+        if let Some(field) = file.get_mut(at..at + length) {
+            field.fill(0);
+        }
+    }
+    file
+}
+
+/// Returns where the last segment of an ELF file ends.
+fn end_of_segments(file: &[u8]) -> Option<usize> {
+    // 64 bits, the least significant byte first.
+    file.strip_prefix(b"\x7fELF\x02\x01")?;
+    let number = |at: usize, bytes: usize| {
+        let bytes = file.get(at..at.checked_add(bytes)?)?;
+        let number = bytes.iter().rev().fold(0_u64, |sum, byte| (sum << 8) | u64::from(*byte));
+        usize::try_from(number).ok()
+    };
+    let (table, length) = (number(SEGMENTS_AT, 8)?, number(SEGMENT_BYTES_AT, 2)?);
+    let mut end = 0;
+    for place in 0..number(SEGMENT_COUNT_AT, 2)? {
+        let segment = table.checked_add(place.checked_mul(length)?)?;
+        let last = number(segment.checked_add(OFFSET_AT)?, 8)?
+            .checked_add(number(segment.checked_add(SIZE_AT)?, 8)?)?;
+        end = end.max(last);
+    }
+    (end > table && end <= file.len()).then_some(end)
+}
+
+/// Returns the newest version of glibc whose symbols a program asks for.
+fn glibc(program: &[u8]) -> String {
+    let minor = |at: usize| {
+        let rest = program.get(at + GLIBC.len()..)?;
+        let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).take(3);
+        digits.fold(None, |sum: Option<u32>, byte| {
+            Some(sum.unwrap_or(0) * 10 + u32::from(byte - b'0'))
+        })
+    };
+    let found = program.windows(GLIBC.len()).enumerate().filter(|(_, bytes)| *bytes == GLIBC);
+    let newest = found.filter_map(|(at, _)| minor(at)).max();
+    newest.map_or_else(String::new, |minor| format!("2.{minor}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    #[test]
+    fn a_program_runs_without_what_is_cut_off() {
+        let own = std::env::current_exe().unwrap();
+        let whole = std::fs::read(&own).unwrap();
+        let cut = without_sections(whole.clone());
+        assert!(cut.len() < whole.len(), "{} of {}", cut.len(), whole.len());
+        let folder = tempfile::tempdir().unwrap();
+        let packed = pack(&own).unwrap();
+        let unpacked = tar::Archive::new(&*packed.tar).unpack(folder.path());
+        unpacked.unwrap();
+        let listed = Command::new(folder.path().join("nexus")).arg("--list").output().unwrap();
+        assert!(listed.status.success(), "{listed:?}");
+        assert!(packed.glibc.starts_with("2.") && packed.hash.len() == 64, "{}", packed.glibc);
+        assert!(compress(&packed.tar).unwrap().len() < packed.tar.len());
+    }
+
+    #[test]
+    fn other_files_stay_as_they_are() {
+        for file in [&b""[..], b"#!/bin/sh\n", b"\x7fELF\x02\x01", &[0xff; 100]] {
+            assert_eq!(without_sections(file.to_vec()), file);
+        }
+        let mut odd = b"\x7fELF\x02\x01".to_vec();
+        odd.resize(200, 0xff);
+        assert_eq!(without_sections(odd.clone()), odd);
+        assert_eq!(glibc(b"GLIBC_2.4 GLIBC_2.28\0GLIBC_2. GLIBC_2.9"), "2.28");
+        assert_eq!(glibc(b"nothing"), "");
+    }
+}

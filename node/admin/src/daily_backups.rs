@@ -1,0 +1,195 @@
+//! A backup of every day on which something has changed, in the data folder.
+//!
+//! Every machine holds everything anyway. These are for what is the same on all of them: something
+//! that was deleted or overwritten by mistake.
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_node_config::folder::{BACKUPS, backup_name};
+use nexus_raft::{Backup, Cluster, Fresh};
+use nexus_rt::{Clock, Jobs};
+use tokio_util::sync::CancellationToken;
+
+/// How old the newest one is when the next one is due.
+const EVERY: Duration = Duration::from_secs(24 * 60 * 60);
+/// How often to look. A machine that is opened for an hour a day gets its backups, too.
+const LOOK: Duration = Duration::from_secs(10 * 60);
+/// How many bytes all but the newest one may take together.
+const OLDER_BYTES_MAX: u64 = 1 << 30;
+/// How many bytes of the disk must stay free: a node that cannot write stops.
+const RESERVE_BYTES: u64 = 1 << 30;
+
+/// Parses the name of a daily backup into when it was made and up to which entry it reaches.
+fn parse(name: &str) -> Option<(u64, u64)> {
+    let (at, applied) = name.strip_prefix("nexus-")?.strip_suffix(".tar")?.split_once('-')?;
+    let at = jiff::civil::DateTime::strptime("%Y%m%dT%H%M%SZ", at).ok()?;
+    let at = jiff::tz::TimeZone::UTC.to_timestamp(at).ok()?.as_millisecond();
+    Some((u64::try_from(at).ok()?, applied.parse().ok()?))
+}
+
+/// Makes the daily backups.
+#[derive(Debug)]
+pub struct Daily {
+    /// The log and the state.
+    pub cluster: Cluster,
+    /// The clock.
+    pub clock: Arc<dyn Clock>,
+    /// Where the writing is done.
+    pub jobs: Jobs,
+    /// The data folder.
+    pub data: PathBuf,
+    /// How many are kept; 0 for no backups.
+    pub keep: u32,
+}
+
+impl Daily {
+    /// Makes one whenever it is due, until the node stops.
+    pub async fn run(self, token: CancellationToken) {
+        let work = async {
+            if self.keep == 0 {
+                return;
+            }
+            loop {
+                tokio::time::sleep(LOOK).await;
+                if let Err(error) = self.make_if_due().await {
+                    let folder = self.data.join(BACKUPS);
+                    tracing::warn!("{}: no backup today: {error:#}", folder.display());
+                }
+            }
+        };
+        token.run_until_cancelled(work).await;
+    }
+
+    async fn make_if_due(&self) -> anyhow::Result<()> {
+        let folder = self.data.join(BACKUPS);
+        let now = self.clock.wall_millis();
+        let newest = list(&folder)?.pop();
+        if newest.as_ref().is_some_and(|kept| !kept.is_old(now)) {
+            return Ok(());
+        }
+        let Fresh { value: backup, applied, .. } = self.cluster.backup().await?;
+        if newest.is_some_and(|kept| kept.applied == applied) {
+            return Ok(());
+        }
+        let (path, keep) = (folder.join(backup_name(now, Some(applied))), self.keep);
+        let write = move || {
+            save(&backup, &path)?;
+            prune(&folder, keep)
+        };
+        self.jobs.blocking("daily backup", write).await??;
+        tracing::info!(applied, "daily backup written");
+        Ok(())
+    }
+}
+
+/// A backup in the folder.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Kept {
+    at: u64,
+    applied: u64,
+    bytes: u64,
+    path: PathBuf,
+}
+
+impl Kept {
+    /// Returns whether the next one is due. One from the future says nothing.
+    fn is_old(&self, now: u64) -> bool {
+        now.abs_diff(self.at) >= u64::try_from(EVERY.as_millis()).unwrap_or(u64::MAX)
+    }
+}
+
+/// Returns the backups of a folder, oldest first.
+fn list(folder: &Path) -> io::Result<Vec<Kept>> {
+    let entries = match fs::read_dir(folder) {
+        Ok(entries) => entries,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        Err(error) => return Err(error),
+    };
+    let mut kept = Vec::new();
+    for entry in entries {
+        let entry = entry?;
+        let Some((at, applied)) = entry.file_name().to_str().and_then(parse) else { continue };
+        kept.push(Kept { at, applied, bytes: entry.metadata()?.len(), path: entry.path() });
+    }
+    kept.sort();
+    Ok(kept)
+}
+
+/// Writes a backup under its name once it is whole.
+fn save(backup: &Backup, path: &Path) -> anyhow::Result<()> {
+    let folder = path.parent().unwrap_or_else(|| Path::new("."));
+    fs::create_dir_all(folder)?;
+    let disk = rustix::fs::statvfs(folder)?;
+    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+    let needed = backup.bytes().saturating_add(RESERVE_BYTES);
+    anyhow::ensure!(free >= needed, "the disk has {free} bytes free, and {needed} are needed");
+    let file = tempfile::NamedTempFile::new_in(folder)?;
+    backup.write(BufWriter::new(file.as_file()))?;
+    file.as_file().sync_all()?;
+    file.persist(path)?;
+    File::open(folder)?.sync_all()?;
+    Ok(())
+}
+
+/// Deletes the oldest backups: what is beyond the number, and beyond the bytes.
+fn prune(folder: &Path, keep: u32) -> anyhow::Result<()> {
+    let (mut count, mut older_bytes) = (0, 0_u64);
+    for Kept { bytes, path, .. } in list(folder)?.into_iter().rev() {
+        if count > 0 {
+            older_bytes = older_bytes.saturating_add(bytes);
+        }
+        if count >= keep || older_bytes > OLDER_BYTES_MAX {
+            fs::remove_file(path)?;
+        }
+        count = count.saturating_add(1);
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_tells_when_and_up_to_where() {
+        let name = backup_name(1_764_561_600_000, Some(42));
+        assert_eq!(name, "nexus-20251201T040000Z-42.tar");
+        assert_eq!(parse(&name), Some((1_764_561_600_000, 42)));
+        let given = backup_name(1_764_561_600_000, None);
+        assert_eq!(given, "nexus-20251201T040000Z.tar");
+        for other in [
+            given.as_str(),
+            "nexus.tar",
+            "nexus-20251201T040000Z-42.tar.part",
+            "nexus-x-42.tar",
+            "",
+        ] {
+            assert_eq!(parse(other), None, "{other}");
+        }
+    }
+
+    #[test]
+    fn the_newest_are_kept() {
+        let folder = tempfile::tempdir().unwrap();
+        let day = 24 * 60 * 60 * 1000;
+        for number in 1..=5 {
+            File::create(folder.path().join(backup_name(number * day, Some(number)))).unwrap();
+        }
+        fs::write(folder.path().join("mine.tar"), "").unwrap();
+        prune(folder.path(), 3).unwrap();
+        let kept = list(folder.path()).unwrap();
+        assert_eq!(kept.iter().map(|kept| kept.applied).collect::<Vec<_>>(), [3, 4, 5]);
+        assert!(folder.path().join("mine.tar").exists(), "what a user put there stays");
+        assert!(!kept[2].is_old(5 * day + day / 2));
+        assert!(kept[2].is_old(6 * day));
+        let big = File::create(&kept[1].path).unwrap();
+        big.set_len(OLDER_BYTES_MAX + 1).unwrap();
+        prune(folder.path(), 3).unwrap();
+        assert_eq!(list(folder.path()).unwrap().len(), 1, "all but the newest are too long");
+        assert_eq!(list(&folder.path().join("none")).unwrap(), []);
+    }
+}

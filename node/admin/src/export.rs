@@ -1,0 +1,469 @@
+//! Everything that people put in, as files that need no nexus: JSON for programs, Markdown for
+//! people, and the files of projects as they are.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write as _};
+use std::path::{Path, PathBuf};
+
+use nexus_contract::chat::Category;
+use nexus_domain::command::Room;
+use nexus_domain::{
+    Fault, Read, bodies, chat, conversations, decisions, documents, events, limits, mail, meetings,
+    projects, tasks,
+};
+use nexus_node_core::machines::Machines;
+use nexus_node_format::{time, to_u64};
+use nexus_node_tools::messaging::conversations::profile;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+/// Bytes of a file that are read at a time.
+const PART_BYTES: u64 = 1 << 20;
+/// The longest parts of a numbered file name, which must fit into 200 bytes with its number.
+const STEM_BYTES_MAX: usize = 150;
+const EXTENSION_BYTES_MAX: usize = 25;
+
+/// Why an export broke off.
+#[derive(Debug, thiserror::Error)]
+pub enum ExportError {
+    /// A file cannot be written.
+    #[error("{} cannot be written", path.display())]
+    Write {
+        /// The path of the file or folder.
+        path: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
+    /// The state cannot be read.
+    #[error(transparent)]
+    State(#[from] Fault),
+    /// A value cannot be encoded.
+    #[error("{what} cannot be written as JSON")]
+    Json {
+        /// The value.
+        what: String,
+        /// The cause.
+        source: serde_json::Error,
+    },
+}
+
+/// How much was written.
+#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Exported {
+    /// The number of chat messages.
+    pub messages: u64,
+    /// The number of direct messages.
+    pub direct_messages: u64,
+    /// The number of meetings.
+    pub meetings: u64,
+    /// The number of projects.
+    pub projects: u64,
+    /// The number of project files.
+    pub files: u64,
+    /// The number of documents.
+    pub documents: u64,
+    /// The number of tasks.
+    pub tasks: u64,
+    /// The number of events.
+    pub events: u64,
+}
+
+const README: &str = "\
+# What nexus held
+
+- `chat.md`, `chat.json` — the global chat
+- `meetings/` — each meeting with its members, decisions and messages
+- `direct-messages.md`, `direct-messages.json` — messages between conversations
+- `projects/ID/` — `project.json`, notes in `notes.md`, files in `files/`, listed in `files.json`
+- `documents/`, `documents.json`, `strategy.md` — the documents of the whole cluster
+- `tasks.md`, `tasks.json` — tasks; `board.json` — what was done with them, and the evidence
+- `decisions.json`, `principles.json`, `reminders.json`
+- `conversations.json`, `events.json` — who was there, and what happened
+
+All times are in UTC.
+";
+
+/// Writes all of a state into an empty folder.
+///
+/// # Errors
+/// If the state cannot be read, or a file cannot be written.
+pub fn write(state: &impl Read, folder: &Path) -> Result<Exported, ExportError> {
+    let mut done = Exported::default();
+    let mut root = Folder::new(folder)?;
+    root.text("README.md", README)?;
+    let said = messages(state, &Room::Global)?;
+    done.messages = count(&said);
+    root.text("chat.md", &transcript("Chat", &said))?;
+    root.json("chat.json", &said)?;
+    write_meetings(state, &mut root, &mut done)?;
+    write_mail(state, &mut root, &mut done)?;
+    write_projects(state, &mut root, &mut done)?;
+    write_documents(state, &mut root, &mut done)?;
+    write_tasks(state, &mut root, &mut done)?;
+    let made =
+        decisions::newest(state).map(|row| nexus_node_tools::work::decisions::shown(state, &row?));
+    root.json("decisions.json", &made.collect::<Result<Vec<_>, _>>()?)?;
+    root.json("principles.json", &nexus_node_tools::work::principles::list(state)?)?;
+    root.json("reminders.json", &nexus_node_tools::work::reminders::list(state, None)?)?;
+    let machines = Machines::load(state)?;
+    let mut known = Vec::new();
+    let mut last = String::new();
+    loop {
+        let page = conversations::walk(state, &last, limits::CONVERSATIONS_LIST_MAX)?;
+        let Some(row) = page.last() else { break };
+        last.clone_from(&row.id);
+        known.extend(page.iter().filter_map(|row| profile(row, &machines)));
+    }
+    root.json("conversations.json", &known)?;
+    let happened: Vec<Value> = events::all(state)
+        .map(|row| {
+            let row = row?;
+            let (at, actor, action) = (time::text(row.at), row.actor, row.action);
+            Ok(json!({
+                "timestamp": at, "actor": actor, "action": action, "target": row.target,
+                "detail": row.detail,
+            }))
+        })
+        .collect::<Result<_, Fault>>()?;
+    done.events = count(&happened);
+    root.json("events.json", &happened)?;
+    Ok(done)
+}
+
+fn count<T>(list: &[T]) -> u64 {
+    to_u64(list.len())
+}
+
+/// A message of any kind.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Said {
+    id: u64,
+    timestamp: String,
+    from: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sender_name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    to: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reply_to: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    category: Option<Category>,
+    text: String,
+}
+
+impl Said {
+    /// Writes it for people. Its text is Markdown already, as far as it is.
+    fn put_into(&self, text: &mut String) {
+        let Self { id, timestamp, from, text: said, .. } = self;
+        let name = self.sender_name.as_deref().unwrap_or(from);
+        let to = self.to.as_ref().map(|to| format!(" to {to}")).unwrap_or_default();
+        let kind = self.category.map(|kind| format!(", {}", word(&kind))).unwrap_or_default();
+        // Writing into a `String` cannot fail.
+        write!(text, "**{name}**{to}, #{id}, {timestamp}{kind}\n\n{said}\n\n---\n\n").ok();
+    }
+}
+
+fn transcript(title: &str, said: &[Said]) -> String {
+    let mut text = format!("# {title}\n\n");
+    said.iter().for_each(|message| message.put_into(&mut text));
+    text
+}
+
+/// Returns all messages of a room.
+fn messages(state: &impl Read, room: &Room) -> Result<Vec<Said>, Fault> {
+    let mut said = Vec::new();
+    let mut last = 0;
+    loop {
+        let page = chat::after(state, room, last, usize::MAX)?;
+        let Some(message) = page.last() else { return Ok(said) };
+        last = message.id;
+        said.extend(page.into_iter().map(|message| Said {
+            id: message.id,
+            timestamp: time::text(message.at),
+            from: message.from,
+            sender_name: message.sender_name,
+            to: None,
+            reply_to: None,
+            category: nexus_node_tools::messaging::chat::from_command(message.category),
+            text: message.text,
+        }));
+    }
+}
+
+fn write_meetings(
+    state: &impl Read,
+    root: &mut Folder,
+    done: &mut Exported,
+) -> Result<(), ExportError> {
+    let mut folder = root.folder("meetings")?;
+    let machines = Machines::load(state)?;
+    for found in meetings::newest(state, None, None)? {
+        let found = found?;
+        let shown = nexus_node_tools::messaging::meetings::view::meeting(&found, &machines);
+        let said = messages(state, &found.meeting.room())?;
+        let mut text = transcript(&found.meeting.topic, &said);
+        let ended = shown.end_time.as_ref().map(|at| format!(" to {at}")).unwrap_or_default();
+        write!(
+            text,
+            "From {}{ended}, with {}\n\n",
+            shown.start_time,
+            shown.participants.join(", ")
+        )
+        .ok();
+        if let Some(summary) = &found.meeting.summary {
+            write!(text, "## Outcome\n\n{summary}\n").ok();
+        }
+        let name = folder.free_name(&found.meeting.id);
+        folder.text(&format!("{name}.md"), &text)?;
+        folder.json(&format!("{name}.json"), &json!({"meeting": shown, "messages": said}))?;
+        done.meetings = done.meetings.saturating_add(1);
+    }
+    Ok(())
+}
+
+fn write_mail(
+    state: &impl Read,
+    root: &mut Folder,
+    done: &mut Exported,
+) -> Result<(), ExportError> {
+    let mut said = Vec::new();
+    for row in mail::all(state) {
+        let (to, envelope, text) = row?;
+        said.push(Said {
+            id: envelope.id,
+            timestamp: time::text(envelope.at),
+            from: envelope.from,
+            sender_name: Some(envelope.from_name),
+            to: Some(to),
+            reply_to: envelope.reply_to,
+            category: None,
+            text: text.unwrap_or_else(|| "(the text was deleted after it was read)".to_owned()),
+        });
+    }
+    said.sort_by_key(|message| message.id);
+    done.direct_messages = count(&said);
+    root.text("direct-messages.md", &transcript("Direct messages", &said))?;
+    root.json("direct-messages.json", &said)
+}
+
+fn write_projects(
+    state: &impl Read,
+    root: &mut Folder,
+    done: &mut Exported,
+) -> Result<(), ExportError> {
+    let mut folder = root.folder("projects")?;
+    for id in projects::ids(state) {
+        let id = id?;
+        let Some(project) = projects::project(state, &id)? else { continue };
+        let name = folder.free_name(&id);
+        let own = folder.folder(&name)?;
+        let mut files = own.folder("files")?;
+        own.json(
+            "project.json",
+            &json!({
+                "manifest": nexus_node_tools::content::projects::manifest::from_command(project.manifest),
+                "lastUpdated": time::text(project.updated_at), "updatedBy": project.updated_by,
+            }),
+        )?;
+        if let Some(notes) = projects::internal_docs(state, &id)? {
+            own.text("notes.md", &notes)?;
+        }
+        let mut list = Vec::new();
+        for asset in projects::assets(state, &id)?.unwrap_or_default() {
+            let file = files.body(state, &asset.name, asset.body)?;
+            done.files = done.files.saturating_add(1);
+            list.push(json!({"file": file, "asset": nexus_node_tools::content::projects::asset_entry(asset)}));
+        }
+        own.json("files.json", &list)?;
+        done.projects = done.projects.saturating_add(1);
+    }
+    Ok(())
+}
+
+fn write_documents(
+    state: &impl Read,
+    root: &mut Folder,
+    done: &mut Exported,
+) -> Result<(), ExportError> {
+    let mut folder = root.folder("documents")?;
+    let mut list = Vec::new();
+    let mut before = None;
+    loop {
+        let page = documents::list(state, before, limits::DOCUMENTS_LIST_MAX)?;
+        let Some(last) = page.last() else { break };
+        before = Some(last.order);
+        for document in &page {
+            let file = format!("{}.md", folder.free_name(&document.id));
+            folder.text(&file, &documents::content(state, document.body)?)?;
+            list.push(json!({"file": file, "document": nexus_node_tools::content::documents::entry(document)}));
+        }
+    }
+    done.documents = count(&list);
+    root.json("documents.json", &list)?;
+    if let Some(strategy) = documents::strategy(state)? {
+        root.text("strategy.md", &documents::content(state, strategy.body)?)?;
+    }
+    Ok(())
+}
+
+fn write_tasks(
+    state: &impl Read,
+    root: &mut Folder,
+    done: &mut Exported,
+) -> Result<(), ExportError> {
+    let (mut list, mut text) = (Vec::new(), "# Tasks\n\n".to_owned());
+    let (mut before, mut histories) = (None, Vec::new());
+    loop {
+        let page = tasks::list(state, None, before, limits::TASKS_LIST_MAX)?;
+        for row in &page.tasks {
+            let mut task = nexus_node_tools::work::tasks::to_task(state, row)?;
+            task.text = tasks::text(state, row.id)?;
+            let title = task.title.as_deref().unwrap_or("Without a title");
+            let (status, at) = (word(&task.status), &task.updated_at);
+            write!(text, "## {title} (task {}, {status}, {at})\n\n", task.id).ok();
+            if let Some(what) = &task.text {
+                write!(text, "{what}\n\n").ok();
+            }
+            if let Some(work) = &task.board {
+                write!(text, "{}\n\n", nexus_node_tools::work::board::view::sentence(&task)).ok();
+                write!(text, "Accepted when:\n\n- {}\n\n", work.criteria.join("\n- ")).ok();
+                text.extend(work.reason.iter().map(|reason| format!("{reason}\n\n")));
+                let (steps, evidence) =
+                    nexus_node_tools::work::board::view::history(state, row.id)?;
+                histories.push(json!({"task": task.id, "steps": steps, "evidence": evidence}));
+            }
+            before = Some(row.id);
+            list.push(task);
+        }
+        if !page.more {
+            break;
+        }
+    }
+    done.tasks = count(&list);
+    root.json("board.json", &histories)?;
+    root.text("tasks.md", &text)?;
+    root.json("tasks.json", &list)
+}
+
+/// Returns a value as JSON names it.
+fn word(value: &impl Serialize) -> String {
+    let json = serde_json::to_value(value).unwrap_or_default();
+    json.as_str().unwrap_or_default().to_owned()
+}
+
+/// Returns the same key for all names that some file system treats as one: those that differ in
+/// case, in Unicode form, or in dots and spaces at the end.
+fn collision_key(name: &str) -> String {
+    let folded = nexus_node_core::names::composed(name).to_uppercase().to_lowercase();
+    nexus_node_core::names::composed(folded.trim_end_matches(['.', ' ']))
+}
+
+/// A new folder, whose names differ on every file system.
+struct Folder {
+    path: PathBuf,
+    names: BTreeSet<String>,
+}
+
+impl Folder {
+    fn new(path: &Path) -> Result<Self, ExportError> {
+        let written = fs::create_dir_all(path);
+        written.map_err(|source| ExportError::Write { path: path.into(), source })?;
+        Ok(Self { path: path.into(), names: BTreeSet::new() })
+    }
+
+    fn folder(&self, name: &str) -> Result<Self, ExportError> {
+        Self::new(&self.path.join(name))
+    }
+
+    /// Returns a name for an id that is free here and good in a path.
+    fn free_name(&mut self, id: &str) -> String {
+        self.free_file_name(id, "")
+    }
+
+    /// Does the same with a name that ends in a file's extension, which stays at the end.
+    fn free_file_name(&mut self, id: &str, end: &str) -> String {
+        // Shortened in two parts, so that there is always room for a number.
+        let shorten =
+            |text: &str, bytes| text.split_at(text.floor_char_boundary(bytes)).0.to_owned();
+        let (stem, short_end) = (shorten(id, STEM_BYTES_MAX), shorten(end, EXTENSION_BYTES_MAX));
+        let mut name = projects::clean_name(&format!("{id}{end}"));
+        let mut number = 1_u64;
+        loop {
+            if let Some(free) = name.filter(|name| self.names.insert(collision_key(name))) {
+                return free;
+            }
+            number = number.saturating_add(1);
+            name = projects::clean_name(&format!("{stem}-{number}{short_end}"));
+        }
+    }
+
+    fn write(
+        &self,
+        name: &str,
+        write: impl FnOnce(&mut BufWriter<File>) -> Result<(), ExportError>,
+    ) -> Result<(), ExportError> {
+        let path = self.path.join(name);
+        let failed = |source| ExportError::Write { path: path.clone(), source };
+        let mut file = BufWriter::new(File::create_new(&path).map_err(failed)?);
+        write(&mut file)?;
+        file.flush().map_err(failed)
+    }
+
+    fn text(&self, name: &str, text: &str) -> Result<(), ExportError> {
+        let failed = |source| ExportError::Write { path: self.path.join(name), source };
+        self.write(name, |file| file.write_all(text.as_bytes()).map_err(failed))
+    }
+
+    fn json(&self, name: &str, value: &impl Serialize) -> Result<(), ExportError> {
+        let failed = |source| ExportError::Json { what: name.to_owned(), source };
+        self.write(name, |file| serde_json::to_writer_pretty(file, value).map_err(failed))
+    }
+
+    fn body(
+        &mut self,
+        state: &impl Read,
+        name: &str,
+        body: bodies::Body,
+    ) -> Result<String, ExportError> {
+        let dot = name.rfind('.').filter(|at| *at > 0).unwrap_or(name.len());
+        let (begin, end) = name.split_at(dot);
+        let name = self.free_file_name(begin, end);
+        let failed = |source| ExportError::Write { path: self.path.join(&name), source };
+        self.write(&name, |file| {
+            let mut at = 0;
+            while at < body.size {
+                let part = bodies::read(state, body, at, PART_BYTES)?.unwrap_or_default();
+                if part.is_empty() {
+                    return Err(Fault::at(&[], format!("file {name} is not whole")).into());
+                }
+                file.write_all(&part).map_err(failed)?;
+                at = at.saturating_add(to_u64(part.len()));
+            }
+            Ok(())
+        })?;
+        Ok(name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_that_a_file_system_would_merge_are_numbered() {
+        let mut folder = Folder { path: PathBuf::new(), names: BTreeSet::new() };
+        for (first, second) in
+            [("x|y", "x_y"), ("Cart", "cart"), ("é", "e\u{301}"), ("ας", "ασ"), ("a", "a.")]
+        {
+            folder.free_name(first);
+            assert_eq!(folder.free_name(second), format!("{second}-2"));
+        }
+        let long = "x:".repeat(100);
+        let names = [folder.free_name(&long), folder.free_name(&long)];
+        assert!(names[0] != names[1] && !names[1].contains(':'), "{names:?}");
+    }
+}

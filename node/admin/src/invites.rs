@@ -1,0 +1,154 @@
+//! Creates, lists and withdraws invites. The first invite opens the LAN.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use nexus_contract::http::{
+    Done, InviteList, InviteRequest, InviteState, InviteView, NewInvite, Role,
+};
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::cluster::{self, Invite};
+use nexus_domain::{clock, command, limits};
+use nexus_node_core::errors;
+use nexus_node_format::time;
+use nexus_raft::Cluster;
+
+use crate::lan::{Lan, LanError};
+
+/// How long a code is valid unless the user says otherwise.
+const TTL_SECONDS: u64 = 3_600;
+/// What to do if it is not known whether an invite was changed. Doing it again does no harm.
+const HOW_TO_CHECK: &str = "look at `nexus invite list`, and do it again";
+
+/// Opens the LAN, tells the cluster how to reach this node, and creates an invite code.
+///
+/// # Errors
+/// If the cluster's port cannot be opened, or the log refuses the invite.
+pub async fn make(
+    handle: &Cluster,
+    lan: &Lan,
+    request: &InviteRequest,
+) -> Result<NewInvite, ApiError> {
+    let seconds = request.ttl_seconds.unwrap_or(TTL_SECONDS);
+    let seconds_max = limits::INVITE_TICKS_MAX / 1_000;
+    if !(1..=seconds_max).contains(&seconds) {
+        return Err(ApiError::invalid_arguments(
+            "invite",
+            format!("ttlSeconds: is {seconds}; give 1 to {seconds_max} (30 days)"),
+        ));
+    }
+    lan.open().await.map_err(|error| lan_error(&error))?;
+    let addresses = lan
+        .describe()
+        .await
+        .map_err(|error| errors::admin_write_failed("invite", error, HOW_TO_CHECK))?;
+    let role = match request.role {
+        Some(Role::Voter) => command::Role::Voter,
+        Some(Role::Learner) => command::Role::Learner,
+        None => command::Role::Auto,
+    };
+    let made = handle
+        .invite(role, Duration::from_secs(seconds))
+        .await
+        .map_err(|error| errors::admin_write_failed("invite", error, HOW_TO_CHECK))?;
+    let code = made.code.encode();
+    let command = format!("nexus up --join {code}");
+    let seeds: String = addresses.iter().map(|address| format!(" --seed {address}")).collect();
+    Ok(NewInvite {
+        id: made.id,
+        role: request.role,
+        expires_at: time::text(made.expires_at_millis),
+        seed_command: format!("{command}{seeds}"),
+        line: None,
+        command,
+        code,
+        addresses: addresses.iter().map(SocketAddr::to_string).collect(),
+    })
+}
+
+/// Lists the invites that are still kept, newest first.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub async fn list(handle: &Cluster) -> Result<InviteList, ApiError> {
+    let fresh = handle
+        .read(|view| {
+            let invites = cluster::invites(view)?;
+            Ok((invites, cluster::members(view)?, clock::clock(view)?))
+        })
+        .await
+        .map_err(errors::read_failed)?;
+    let (mut invites, members, now) = fresh.value;
+    invites.sort_by(|a, b| b.made_at.cmp(&a.made_at).then_with(|| a.id.cmp(&b.id)));
+    let joined = |invite: &Invite| {
+        let node = invite.burned_by?;
+        let member = members.iter().find(|member| member.id == node);
+        Some(member.map_or_else(|| format!("node {node} (removed)"), |member| member.name.clone()))
+    };
+    let shown = |invite: &Invite| InviteView {
+        id: invite.id.clone(),
+        role: match invite.role {
+            command::Role::Voter => Some(Role::Voter),
+            command::Role::Learner => Some(Role::Learner),
+            command::Role::Auto => None,
+        },
+        state: state(invite, now),
+        created_at: time::text(invite.made_at),
+        expires_at: time::text(invite.expires_at),
+        joined: joined(invite),
+    };
+    Ok(InviteList { invites: invites.iter().map(shown).collect() })
+}
+
+/// Returns whether any invite can still be used, as far as this node knows.
+pub fn any_open(handle: &Cluster) -> bool {
+    let found = handle.read_local(|view| Ok((cluster::invites(view)?, clock::clock(view)?)));
+    found.is_ok_and(|(invites, now)| {
+        invites.iter().any(|invite| state(invite, now) == InviteState::Open)
+    })
+}
+
+fn state(invite: &Invite, now: clock::Clock) -> InviteState {
+    match invite.state {
+        cluster::InviteState::Used => InviteState::Used,
+        cluster::InviteState::Withdrawn => InviteState::Withdrawn,
+        cluster::InviteState::Burned => InviteState::Burned,
+        cluster::InviteState::Open
+            if now.tick >= invite.expires_tick || now.at >= invite.expires_at =>
+        {
+            InviteState::Expired
+        }
+        cluster::InviteState::Open => InviteState::Open,
+    }
+}
+
+/// Withdraws an invite, so that its code can no longer be used.
+///
+/// # Errors
+/// If there is no such invite, or no quorum answers.
+pub async fn withdraw(handle: &Cluster, id: &str) -> Result<Done, ApiError> {
+    let withdrawn = handle.withdraw(id).await;
+    withdrawn
+        .map_err(|error| errors::admin_write_failed("invite withdraw", error, HOW_TO_CHECK))?;
+    Ok(Done::new(format!("Invite {id} is withdrawn.")))
+}
+
+/// Closes the LAN: the node listens on loopback only again.
+///
+/// # Errors
+/// If the cluster has other members, or its address is set explicitly.
+pub async fn close_lan(handle: &Cluster, lan: &Lan) -> Result<Done, ApiError> {
+    let members = handle.read_local(|view| cluster::members(view)).map_err(errors::read_failed)?;
+    lan.close(members.len()).await.map_err(|error| lan_error(&error))?;
+    Ok(Done::new("The node listens on loopback only and is silent on the LAN."))
+}
+
+fn lan_error(error: &LanError) -> ApiError {
+    let code = match error {
+        LanError::Settings(_) => ErrorCode::Internal,
+        LanError::Rebind { .. } | LanError::Given(_) | LanError::Shared { .. } => {
+            ErrorCode::Conflict
+        }
+    };
+    ApiError::new(code, nexus_rt::error_chain(error))
+}

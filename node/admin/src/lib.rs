@@ -1,0 +1,13 @@
+//! Administration of a node and its cluster: status, invites, upgrades, backups and export.
+
+pub mod backup;
+pub mod binaries;
+pub mod daily_backups;
+mod damaged_files;
+pub mod export;
+pub mod invites;
+pub mod lan;
+pub mod peer_requests;
+pub mod quota;
+pub mod status;
+pub mod upgrade;

@@ -1,0 +1,51 @@
+//! What members ask each other beside the log, and who answers.
+//!
+//! It comes over the connections that members have anyway, so a machine that is no member can
+//! neither ask nor answer.
+
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use nexus_domain::NodeId;
+use nexus_node_coding::{Agents, PeerRequest};
+use nexus_node_config::VERSION;
+use nexus_raft::Answers;
+
+use crate::upgrade::{Programs, UpgradeRequest};
+
+/// Answers the questions of other members.
+#[derive(Debug)]
+pub struct Questions {
+    programs: Programs,
+    /// They hold the cluster, which holds this: the databases would never be closed.
+    agents: Weak<Agents>,
+}
+
+impl Questions {
+    /// Creates it.
+    pub fn new(programs: Programs, agents: &Arc<Agents>) -> Self {
+        Self { programs, agents: Arc::downgrade(agents) }
+    }
+}
+
+impl Answers for Questions {
+    fn answer(&self, from: NodeId, question: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+        let (programs, agents) = (self.programs.clone(), self.agents.upgrade());
+        Box::pin(async move {
+            if let Ok(request) = serde_json::from_slice(&question) {
+                return match request {
+                    UpgradeRequest::Program => programs.describe().await,
+                    UpgradeRequest::Part { hash, from } => programs.part(&hash, from).await,
+                };
+            }
+            let request = serde_json::from_slice(&question)
+                .map_err(|_newer| format!("it runs nexus {VERSION}, which cannot answer that"))?;
+            let agents = agents.ok_or_else(|| "it is stopping".to_owned())?;
+            match request {
+                PeerRequest::Agents(asked) => agents.answer_member(from, asked).await,
+                PeerRequest::Parcel { ticket, from } => agents.archive_part(&ticket, from).await,
+            }
+        })
+    }
+}

@@ -1,0 +1,441 @@
+//! The cluster as `nexus status` shows it, and the removal of members.
+
+use nexus_contract::http::{
+    ClusterView, DifferenceView, DigestPoint, DigestView, Done, MemberState, MemberView, Role,
+};
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::cluster;
+use nexus_node_core::{Context, errors};
+use nexus_node_format::{join_names, time, to_u64, versions};
+use nexus_raft::{
+    CertificateLife, Cluster, Difference, DigestAt, MemberRole, MemberStatus, Status,
+};
+
+use crate::damaged_files;
+
+/// How many days before a certificate expires a failed renewal is worth a warning. That is a
+/// quarter of its life; it should have been renewed at half of it.
+const CERTIFICATE_WARNING_DAYS: u64 = 90;
+
+/// Returns the cluster as its leader sees it, or as this node sees it if no leader answers.
+pub async fn view(context: &Context) -> ClusterView {
+    let (handle, outbox) = (&context.cluster, &context.outbox);
+    let status = handle.status().await;
+    let mut view = cluster_view(&status, handle.node());
+    view.as_of = status.stale.then(|| nexus_node_core::as_of(handle, status.as_of));
+    view.time_ahead_millis = handle.time_ahead_millis();
+    let rows = handle.read_local(|view| cluster::members(view)).unwrap_or_default();
+    for member in &mut view.members {
+        let row = rows.iter().find(|row| row.id == member.id);
+        member.never_votes = row.is_some_and(|row| row.role == nexus_raft::Role::Learner);
+    }
+    let founder = handle.read_local(|view| cluster::founder(view)).ok().flatten();
+    view.founder = founder.map(|founder| founder.name);
+    let signers = handle.read_local(|view| cluster::signers(view)).ok().unwrap_or_default();
+    view.signers = signers.holders.iter().map(|id| member_name(&status, *id)).collect();
+    if status.members.iter().any(|member| member.id == status.node) {
+        view.warnings.extend(key_warning(&view.signers, &status));
+    }
+    view.warnings.extend(certificate_warning(&handle.certificate(), &view.node));
+    if let Some((count, since)) = outbox.waiting_since() {
+        view.queued = u32::try_from(count).unwrap_or(u32::MAX);
+        view.warnings.push(queued_warning(count, since, status.stale));
+    }
+    view.warnings.extend(damaged_files::warnings(&context.data));
+    view
+}
+
+/// Returns a warning about messages that wait on this machine, the first of them since then.
+fn queued_warning(count: usize, since: u64, is_cut_off: bool) -> String {
+    let (noun, verb) = if count == 1 { ("message", "waits") } else { ("messages", "wait") };
+    let since = time::text(since);
+    if !is_cut_off {
+        let is = if count == 1 { "is" } else { "are" };
+        return format!("{count} {noun} that waited on this machine since {since} {is} being sent");
+    }
+    format!(
+        "{count} {noun} {verb} on this machine since {since}, to be sent once a majority of the \
+         voters answers; `nexus receipts NAME` lists the direct ones of a conversation"
+    )
+}
+
+/// Returns a warning if the certificate could not be renewed and soon expires, which would cut the
+/// node off.
+fn certificate_warning(life: &CertificateLife, node: &str) -> Option<String> {
+    let trouble = life.trouble.as_ref().filter(|_| life.days_left <= CERTIFICATE_WARNING_DAYS)?;
+    Some(format!(
+        "the certificate of {node} ends in {} days and could not be renewed ({trouble}): start a \
+         machine that holds authority.key, or put the copies of authority.key and authority.crt \
+         into the data folder of a member and restart that one",
+        life.days_left
+    ))
+}
+
+fn cluster_view(status: &Status, own: u64) -> ClusterView {
+    ClusterView {
+        cluster: status.cluster.clone(),
+        node: member_name(status, own),
+        leader: status.leader.map(|leader| member_name(status, leader)),
+        term: status.term,
+        applied: status.applied,
+        quorum: u32::try_from(status.quorum).unwrap_or(u32::MAX),
+        tolerance: u32::try_from(status.tolerance).unwrap_or(u32::MAX),
+        members: status.members.iter().map(member_view).collect(),
+        founder: None,
+        signers: Vec::new(),
+        moved_on: moved_on(status).map(str::to_owned).collect(),
+        stale: status.stale.then_some(true),
+        as_of: None,
+        time_ahead_millis: 0,
+        queued: 0,
+        differs: status.differs.as_ref().map(|difference| DifferenceView {
+            index: difference.index,
+            majority: difference.majority,
+            members: difference.members.iter().map(|id| member_name(status, *id)).collect(),
+        }),
+        warnings: warnings(status),
+    }
+}
+
+/// Returns the name of a member.
+fn member_name(status: &Status, id: u64) -> String {
+    let member = status.members.iter().find(|member| member.id == id);
+    member.map_or_else(|| format!("node {id}"), |member| member.name.clone())
+}
+
+fn member_view(member: &MemberStatus) -> MemberView {
+    MemberView {
+        id: member.id,
+        name: member.name.clone(),
+        role: match member.role {
+            MemberRole::Voter => Role::Voter,
+            MemberRole::Learner => Role::Learner,
+        },
+        state: match member.state {
+            nexus_raft::MemberState::Up => MemberState::Up,
+            nexus_raft::MemberState::Asleep => MemberState::Asleep,
+            nexus_raft::MemberState::Down => MemberState::Down,
+            nexus_raft::MemberState::Joining => MemberState::Joining,
+        },
+        addresses: member.addresses.clone(),
+        version: member.version.clone(),
+        // Of one that does not answer, the leader may know nothing but the length of the log.
+        lag: matches!(member.state, nexus_raft::MemberState::Up | nexus_raft::MemberState::Joining)
+            .then_some(member.lag),
+        since: (member.since > 0).then(|| time::text(member.since)),
+        clock_ahead_millis: member.clock_ahead_millis,
+        never_votes: false,
+    }
+}
+
+/// Returns the names of the members that have founded another cluster.
+fn moved_on(status: &Status) -> impl Iterator<Item = &str> {
+    let gone = status.members.iter().filter(|member| status.moved_on.contains(&member.id));
+    gone.map(|member| member.name.as_str())
+}
+
+/// Returns warnings: which machines writes depend on, and which one alone can let others in.
+fn warnings(status: &Status) -> Vec<String> {
+    let refused = status.refused.as_ref();
+    let mut warnings: Vec<String> = refused
+        .map(|text| format!("another member refuses this node: {text}"))
+        .into_iter()
+        .collect();
+    for name in moved_on(status) {
+        let stay = format!("; to go on without it: nexus node remove {name}");
+        warnings.push(format!(
+            "{name} has founded another cluster with its copy (nexus recover), and nothing that is \
+             written here arrives there: {}{}",
+            nexus_raft::how_to_follow(name),
+            if status.stale { "" } else { &stay }
+        ));
+    }
+    let voters = |up: bool| {
+        let of = status.members.iter().filter(move |member| {
+            member.role == MemberRole::Voter && (member.state == nexus_raft::MemberState::Up) == up
+        });
+        of.map(|member| member.name.as_str()).collect::<Vec<_>>()
+    };
+    let (up, away) = (voters(true), voters(false));
+    if !status.members.is_empty() && status.members.iter().all(|it| it.id != status.node) {
+        // The voters no longer concern it.
+        warnings.push(
+            "this node is no longer a member of the cluster: it was removed; to come back, type \
+             `nexus invite` on a member; then, here, `nexus down`, and the command that it has \
+             printed, with --discard added"
+                .to_owned(),
+        );
+        return warnings;
+    } else if to_u64(up.len()) < status.quorum {
+        warnings.push(match away.as_slice() {
+            [only] if status.quorum == 1 => format!(
+                "writes are blocked until {only} is back, which decides alone: wake it or check \
+                 the network"
+            ),
+            _ => format!(
+                "writes are blocked: {} voters must be up, and {} away; wake them or check the \
+                 network",
+                status.quorum,
+                names_with_verb(&away)
+            ),
+        });
+    } else if !away.is_empty() && status.tolerance == 0 {
+        warnings.push(format!(
+            "{} away; writes stop as soon as one more of these is: {}",
+            names_with_verb(&away),
+            up.join(", ")
+        ));
+    } else if status.members.len() > 1 && status.tolerance == 0 {
+        warnings.push(format!(
+            "writes stop when {} is away; with three voters, one may be away: nexus invite --voter",
+            join_names(&up, "or")
+        ));
+    }
+    if status.single_copy == Some(true) {
+        warnings.push(format!(
+            "what is written now is on the disk of {} alone, since no other machine keeps up: wake \
+             one, or connect it again",
+            join_names(&up, "and")
+        ));
+    }
+    warnings.extend(status.differs.as_ref().map(|found| difference_warning(status, found)));
+    warnings.extend(older_warning(status));
+    warnings
+}
+
+/// Returns who runs an older program than others, and what to do about it.
+fn older_warning(status: &Status) -> Option<String> {
+    let known = || status.members.iter().filter(|member| !member.version.is_empty());
+    let newest = versions::newest(known().map(|member| member.version.as_str()))?;
+    let older = known().filter(|member| versions::is_newer(newest, &member.version));
+    let older: Vec<&str> = older.map(|member| member.name.as_str()).collect();
+    (!older.is_empty()).then(|| {
+        let (who, runs) = (join_names(&older, "and"), if older.len() > 1 { "run" } else { "runs" });
+        format!("{who} {runs} an older nexus than {newest}: type `nexus upgrade` there")
+    })
+}
+
+/// Returns a warning about the key that lets machines join, if one machine alone has it, or none.
+fn key_warning(signers: &[String], status: &Status) -> Option<String> {
+    match signers {
+        [alone] => (status.members.len() > 1).then(|| {
+            format!(
+                "{alone} alone holds the key that lets machines join: keep a copy of \
+                 authority.key and authority.crt from its data folder in a safe place, or invite \
+                 another machine with --voter, which gets it, too"
+            )
+        }),
+        [] => (!status.stale).then(|| {
+            "no member is known to hold the key that lets machines join and renews certificates: \
+             put the copies of authority.key and authority.crt into the data folder of a member, \
+             and restart it"
+                .to_owned()
+        }),
+        [_, ..] => None,
+    }
+}
+
+fn names_with_verb(names: &[&str]) -> String {
+    let verb = if names.len() > 1 { "are" } else { "is" };
+    format!("{} {verb}", join_names(names, "and"))
+}
+
+/// Returns the warning about members whose state differs, and what to do about it.
+fn difference_warning(status: &Status, found: &Difference) -> String {
+    let names: Vec<String> = found.members.iter().map(|id| member_name(status, *id)).collect();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let first = names.first().copied().unwrap_or("NAME");
+    let (all, index) = (join_names(&names, "and"), found.index);
+    if found.majority {
+        return format!(
+            "the state of {all} differs from that of most members at entry {index}, so it stops; \
+             replace it: nexus node remove {first}, then join again with an empty folder"
+        );
+    }
+    format!(
+        "the states of {all} differ at entry {index}, and no majority has one of them: look at \
+         nexus status --digest on each, replace the one whose disk is damaged, and report it"
+    )
+}
+
+/// Returns this node's digests.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn digest(handle: &Cluster) -> Result<DigestView, ApiError> {
+    let report = handle.digests().map_err(errors::read_failed)?;
+    let own = handle.node();
+    let member = handle.read_local(|view| cluster::member(view, own));
+    let member = member.map_err(errors::read_failed)?;
+    let point = |mark: &DigestAt| DigestPoint {
+        index: mark.index,
+        content: mark.content.clone(),
+        books: mark.bookkeeping.clone(),
+    };
+    Ok(DigestView {
+        node: member.map_or_else(|| format!("node {own}"), |member| member.name),
+        now: point(&report.now),
+        kept: report.history.iter().map(point).collect(),
+    })
+}
+
+/// Returns the error for the removal of the only signer, which says what would be lost with it. The
+/// cluster does not know who else has copies of its key.
+fn only_signer_protected(name: &str) -> ApiError {
+    ApiError::new(
+        ErrorCode::Conflict,
+        format!(
+            "{name} alone holds authority.key, as far as the cluster knows: without it, no machine \
+             can join and no certificate can be renewed. Invite another machine with --voter, \
+             which gets the key, too; or copy authority.key and authority.crt from its data folder \
+             into that of another member, and restart that one. If the key may be lost, use \
+             --force (force=true); nothing was done"
+        ),
+    )
+}
+
+/// Removes the member with this name or id; the only signer only with `force`.
+///
+/// # Errors
+/// If there is no such member, it may not be removed, or no quorum answers.
+pub async fn remove(handle: &Cluster, name: &str, force: bool) -> Result<Done, ApiError> {
+    let known = |view: &nexus_raft::View<'_>| {
+        Ok((cluster::members(view)?, cluster::signers(view)?.holders))
+    };
+    let (members, signers) = handle.read_local(known).map_err(errors::read_failed)?;
+    let named = members.iter().find(|member| member.name == name);
+    let by_id = || {
+        let id = name.parse::<u64>().ok()?;
+        members.iter().find(|member| member.id == id)
+    };
+    let Some(member) = named.or_else(by_id) else {
+        let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
+        return Err(ApiError::new(
+            ErrorCode::NotFound,
+            format!("member {name:?} does not exist; the members are {}", names.join(", ")),
+        ));
+    };
+    if signers == [member.id] && members.len() > 1 && !force {
+        return Err(only_signer_protected(&member.name));
+    }
+    let how_to_check = if member.id == handle.node() {
+        "this node itself is being removed, and a removed node gets no more news: look at \
+         `nexus status` on another member"
+    } else {
+        "look at `nexus status`, best on another member, and remove it again if it is still there"
+    };
+    handle.remove(member.id).await.map_err(|error| {
+        let error = errors::admin_write_failed("node remove", error, how_to_check);
+        // An earlier removal is about to be finished.
+        if error.code == ErrorCode::Busy { error.with_retry_after(1) } else { error }
+    })?;
+    Ok(Done::new(format!(
+        "{} (node {}) is removed; its data folder can no longer be used with this cluster",
+        member.name, member.id
+    )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nexus_raft::MemberState::{self, Down, Up};
+
+    fn member((name, state): (&str, MemberState), id: u64) -> MemberStatus {
+        MemberStatus {
+            id,
+            name: name.to_owned(),
+            role: MemberRole::Voter,
+            state,
+            addresses: Vec::new(),
+            version: String::new(),
+            lag: 0,
+            since: 0,
+            clock_ahead_millis: None,
+        }
+    }
+
+    fn status(quorum: u64, tolerance: u64, voters: &[(&str, MemberState)]) -> Status {
+        let members = voters.iter().zip(1..).map(|(voter, id)| member(*voter, id)).collect();
+        Status { node: 1, quorum, tolerance, members, ..Status::default() }
+    }
+
+    fn differing(differs: Option<Difference>) -> Status {
+        let voters = [("alpha", Up), ("beta", Up), ("gamma", Up)];
+        let members = voters.into_iter().zip([1, 7, 9]).map(|(voter, id)| member(voter, id));
+        let members = members.collect();
+        Status { node: 1, quorum: 2, tolerance: 1, members, differs, ..Status::default() }
+    }
+
+    #[test]
+    fn warnings_are_sentences_about_however_many() {
+        for (status, words) in [
+            (
+                status(2, 0, &[("desk", Up), ("box", Down), ("lap", Down)]),
+                "writes are blocked: 2 voters must be up, and box and lap are away; wake",
+            ),
+            (
+                status(2, 0, &[("desk", Up), ("box", Up), ("lap", Down)]),
+                "lap is away; writes stop as soon as one more of these is: desk, box",
+            ),
+            (
+                status(3, 0, &[("a", Up), ("b", Up), ("c", Up), ("d", Down), ("e", Down)]),
+                "d and e are away; writes stop as soon as one more of these is: a, b, c",
+            ),
+            (status(2, 0, &[("desk", Up), ("box", Up)]), "writes stop when desk or box is away;"),
+        ] {
+            let found = warnings(&status);
+            assert!(found.first().is_some_and(|it| it.starts_with(words)), "{found:?}");
+        }
+    }
+
+    #[test]
+    fn a_single_copy_is_said() {
+        let alone = Status { single_copy: Some(true), ..status(1, 0, &[("desk", Up)]) };
+        let words = "what is written now is on the disk of desk alone";
+        assert!(warnings(&alone).iter().any(|it| it.starts_with(words)), "{:?}", warnings(&alone));
+    }
+
+    #[test]
+    fn a_removed_node_says_that_and_nothing_about_voters() {
+        let mut removed = status(2, 0, &[("desk", Down), ("box", Down)]);
+        removed.node = 9;
+        let found = warnings(&removed);
+        let [only] = found.as_slice() else { panic!("{found:?}") };
+        assert!(only.starts_with("this node is no longer a member of the cluster"), "{only}");
+    }
+
+    #[test]
+    fn whose_state_differs_is_named_for_programs_and_people() {
+        assert_eq!(cluster_view(&differing(None), 1).differs, None);
+        let odd = Difference { index: 128, majority: true, members: vec![7] };
+        let view = cluster_view(&differing(Some(odd)), 1);
+        let members = vec!["beta".to_owned()];
+        let expected = DifferenceView { index: 128, majority: true, members };
+        assert_eq!(view.differs.as_ref(), Some(&expected));
+        let json = serde_json::to_value(&view).unwrap();
+        assert_eq!(json["differs"]["members"][0], "beta", "{json}");
+        let told = |view: &ClusterView, words: &str| {
+            view.warnings.iter().any(|warning| warning.contains(words))
+        };
+        assert!(told(&view, "the state of beta differs from that of most members at entry 128"));
+        assert!(told(&view, "nexus node remove beta"), "{:?}", view.warnings);
+        let split = Difference { index: 64, majority: false, members: vec![1, 9] };
+        let view = cluster_view(&differing(Some(split)), 1);
+        assert!(told(&view, "the states of alpha and gamma differ at entry 64"), "{view:?}");
+        assert!(!told(&view, "node remove"), "nobody is to be removed: {view:?}");
+    }
+
+    #[test]
+    fn a_certificate_is_worth_a_warning_when_its_end_is_near_and_nobody_renews_it() {
+        let life = |days_left, trouble: Option<&str>| CertificateLife {
+            days_left,
+            trouble: trouble.map(str::to_owned),
+        };
+        assert_eq!(certificate_warning(&life(3, None), "alpha"), None);
+        assert_eq!(certificate_warning(&life(91, Some("no signer")), "alpha"), None);
+        let text = certificate_warning(&life(90, Some("no signer is awake")), "alpha").unwrap();
+        for words in ["alpha", "90 days", "no signer is awake", "authority.key"] {
+            assert!(text.contains(words), "{words}: {text}");
+        }
+    }
+}

@@ -1,0 +1,319 @@
+//! The programs of other members: whose is newer, and how it gets here.
+//!
+//! It comes over the same connections as everything between members, so a machine that is no member
+//! can neither ask for a program nor offer one.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream::{self, Stream};
+use nexus_contract::upgrade::{ProgramOffer, ProgramView};
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::NodeId;
+use nexus_node_config::VERSION;
+use nexus_node_core::Context;
+use nexus_node_core::peer::put;
+use nexus_node_format::{join_names, to_u64, versions};
+use nexus_raft::{Cluster, MemberState, MemberStatus};
+use nexus_rt::Jobs;
+use serde::{Deserialize, Serialize};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+use crate::binaries;
+
+/// How much of a program is sent at a time.
+const PART_BYTES: usize = 1 << 20;
+/// How long a part may take, or a description, for which the program is packed first.
+const ANSWER_LIMIT: Duration = Duration::from_secs(20);
+/// How long the packed program is kept after the last question about it.
+const KEEP: Duration = Duration::from_secs(60);
+
+/// A program that another member can have.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Description {
+    version: String,
+    /// The system and the processor that run it.
+    system: String,
+    hash: String,
+    bytes: usize,
+}
+
+/// The packed program, as long as somebody asks for it.
+#[derive(Debug, Clone)]
+struct Kept {
+    description: Description,
+    bytes: Bytes,
+    asked: Instant,
+}
+
+/// Answers the questions of other members about this node's program.
+#[derive(Debug, Clone)]
+pub struct Programs {
+    jobs: Jobs,
+    kept: Arc<Mutex<Option<Kept>>>,
+}
+
+/// A request of another node for this node's binaries.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum UpgradeRequest {
+    /// Describe the binaries.
+    Program,
+    /// Send the next part of them.
+    Part {
+        /// The hash of their archive.
+        hash: String,
+        /// The number of bytes that were already received.
+        from: usize,
+    },
+}
+
+impl Programs {
+    /// Creates it; the program is packed when the first member asks.
+    pub fn new(jobs: Jobs) -> Self {
+        Self { jobs, kept: Arc::default() }
+    }
+
+    /// Says which program this is.
+    pub(crate) async fn describe(&self) -> Result<Bytes, String> {
+        let kept = self.keep().await?;
+        let text = serde_json::to_vec(&kept.description);
+        text.map(Bytes::from).map_err(|error| error.to_string())
+    }
+
+    /// Returns a part of it; nothing after its end.
+    pub(crate) async fn part(&self, hash: &str, from: usize) -> Result<Bytes, String> {
+        let kept = self.keep().await?;
+        if hash != kept.description.hash {
+            return Err("its program has just been replaced: try again".to_owned());
+        }
+        let end = kept.bytes.len().min(from.saturating_add(PART_BYTES));
+        Ok(if from < end { kept.bytes.slice(from..end) } else { Bytes::new() })
+    }
+
+    /// Returns the packed program, and keeps it for the next question.
+    async fn keep(&self) -> Result<Kept, String> {
+        let mut present = self.kept.lock().await;
+        let kept = match &mut *present {
+            Some(kept) => kept,
+            none => none.insert(self.pack().await?),
+        };
+        kept.asked = Instant::now();
+        Ok(kept.clone())
+    }
+
+    async fn pack(&self) -> Result<Kept, String> {
+        let pack = || {
+            let packed = binaries::pack_own()?;
+            Ok::<_, io::Error>((binaries::compress(&packed.tar)?, packed.hash))
+        };
+        let packing = self.jobs.blocking("pack program", pack).await;
+        let (bytes, hash) =
+            packing.map_err(io::Error::other).flatten().map_err(|error| error.to_string())?;
+        self.jobs.spawn("forget program", self.clone().forget());
+        let description =
+            Description { version: VERSION.to_owned(), system: system(), hash, bytes: bytes.len() };
+        Ok(Kept { description, bytes: bytes.into(), asked: Instant::now() })
+    }
+
+    /// Forgets the program once nobody asks for it any more: it is a third of a node's memory.
+    async fn forget(self) {
+        let token = self.jobs.token();
+        let wait = async {
+            loop {
+                tokio::time::sleep(KEEP).await;
+                let mut present = self.kept.lock().await;
+                if present.as_ref().is_none_or(|kept| kept.asked.elapsed() >= KEEP) {
+                    *present = None;
+                    return;
+                }
+            }
+        };
+        token.run_until_cancelled(wait).await;
+    }
+}
+
+/// Returns the system and the processor for which this program was built.
+fn system() -> String {
+    format!("{} {}", std::env::consts::OS, std::env::consts::ARCH)
+}
+
+/// Returns the program of this node, and the one that another machine offers: the newest, or
+/// that of the machine `from`.
+///
+/// # Errors
+/// If there is no such machine, or if its program cannot be had.
+pub async fn program(context: &Context, from: Option<&str>) -> Result<ProgramView, ApiError> {
+    let path = binaries::own().map_err(|error| ApiError::internal(error.to_string()))?;
+    Ok(ProgramView {
+        version: VERSION.to_owned(),
+        path: path.display().to_string(),
+        offer: offered(context, from).await?.map(|(_, offer)| offer),
+    })
+}
+
+/// Returns what the archive of a machine's program consists of, and how many bytes it has.
+///
+/// # Errors
+/// If there is no such machine, or if its program cannot be had.
+pub async fn archive(
+    context: &Context,
+    from: &str,
+) -> Result<(u64, impl Stream<Item = io::Result<Bytes>> + Send + 'static), ApiError> {
+    let Some((node, offer)) = offered(context, Some(from)).await? else {
+        return Err(ApiError::new(ErrorCode::NotFound, format!("{from} offers no program")));
+    };
+    let bytes = offer.bytes;
+    let begin = (context.cluster.clone(), offer.hash, 0_usize);
+    let parts = stream::try_unfold(begin, move |(cluster, hash, from)| async move {
+        let part = UpgradeRequest::Part { hash: hash.clone(), from };
+        let part = put(&cluster, node, &part, ANSWER_LIMIT).await;
+        let part = part.map_err(io::Error::other)?;
+        let next = from.saturating_add(part.len());
+        Ok((!part.is_empty()).then_some((part, (cluster, hash, next))))
+    });
+    Ok((bytes, parts))
+}
+
+async fn offered(
+    context: &Context,
+    from: Option<&str>,
+) -> Result<Option<(NodeId, ProgramOffer)>, ApiError> {
+    let members = context.cluster.status().await.members;
+    let candidates = candidates(&members, context.cluster.node(), from)?;
+    let mut trouble = None;
+    for member in candidates {
+        let name = &member.name;
+        match described(&context.cluster, member.id).await {
+            Ok(theirs) if theirs.system == system() => {
+                let offer = ProgramOffer {
+                    from: name.clone(),
+                    version: theirs.version,
+                    hash: theirs.hash,
+                    bytes: to_u64(theirs.bytes),
+                };
+                return Ok(Some((member.id, offer)));
+            }
+            Ok(theirs) => {
+                trouble = Some(format!(
+                    "{name} has nexus {} for {}, and this machine is {}",
+                    theirs.version,
+                    theirs.system,
+                    system()
+                ));
+            }
+            Err(text) => {
+                trouble = Some(format!("{name} does not hand out its program: {text}"));
+            }
+        }
+    }
+    let Some(trouble) = trouble else { return Ok(None) };
+    let text = format!(
+        "{trouble}; install the new version here as the README says, then type: nexus restart"
+    );
+    Err(ApiError::new(ErrorCode::Conflict, text))
+}
+
+/// Returns the members that may have the program which is wanted, the best first.
+fn candidates<'a>(
+    members: &'a [MemberStatus],
+    own: NodeId,
+    from: Option<&str>,
+) -> Result<Vec<&'a MemberStatus>, ApiError> {
+    let others = || members.iter().filter(|member| member.id != own);
+    if let Some(name) = from {
+        if let Some(member) = others().find(|member| member.name == name) {
+            if member.state == MemberState::Up {
+                return Ok(vec![member]);
+            }
+            let text = format!("{name} does not answer now: wake it, or start its node, first");
+            return Err(ApiError::new(ErrorCode::Conflict, text));
+        }
+        let names: Vec<&str> = others().map(|member| member.name.as_str()).collect();
+        let text = format!(
+            "there is no other machine {name:?}; the others are {}",
+            join_names(&names, "and")
+        );
+        return Err(ApiError::new(ErrorCode::NotFound, text));
+    }
+    let is_newer = |member: &&MemberStatus| {
+        member.state == MemberState::Up && versions::is_newer(&member.version, VERSION)
+    };
+    let mut newer: Vec<&MemberStatus> = others().filter(is_newer).collect();
+    newer.sort_by(|one, other| {
+        versions::is_newer(&other.version, &one.version)
+            .cmp(&versions::is_newer(&one.version, &other.version))
+    });
+    Ok(newer)
+}
+
+async fn described(cluster: &Cluster, node: NodeId) -> Result<Description, String> {
+    let text = put(cluster, node, &UpgradeRequest::Program, ANSWER_LIMIT).await?;
+    serde_json::from_slice(&text).map_err(|error| format!("its answer cannot be read: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use nexus_raft::MemberRole;
+
+    use super::*;
+
+    fn member(id: NodeId, version: &str, state: MemberState) -> MemberStatus {
+        MemberStatus {
+            id,
+            name: format!("m{id}"),
+            role: MemberRole::Voter,
+            state,
+            addresses: Vec::new(),
+            version: version.to_owned(),
+            lag: 0,
+            since: 0,
+            clock_ahead_millis: None,
+        }
+    }
+
+    #[test]
+    fn the_newest_program_that_can_be_had_is_asked_for() {
+        let up = MemberState::Up;
+        let members = [
+            member(1, "1000.0.0", up),
+            member(2, "1000.2.0", up),
+            member(3, "1000.10.0", up),
+            member(4, "1001.0.0", MemberState::Asleep),
+            member(5, "0.0.1", up),
+            member(6, "2000.0.0", up),
+        ];
+        let ids = |from| {
+            let found = candidates(&members, 6, from)?;
+            Ok::<_, ApiError>(found.iter().map(|member| member.id).collect::<Vec<_>>())
+        };
+        assert_eq!(ids(None).unwrap(), [3, 2, 1]);
+        assert_eq!(ids(Some("m5")).unwrap(), [5]);
+        assert!(ids(Some("m4")).unwrap_err().message.contains("wake it"));
+        let error = ids(Some("m6")).unwrap_err();
+        assert!(error.message.contains("m1, m2, m3, m4 and m5"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_program_arrives_in_parts_and_whole() {
+        let programs = Programs::new(Jobs::new());
+        let described = programs.describe().await.unwrap();
+        let Description { hash, bytes, system: for_system, version } =
+            serde_json::from_slice(&described).unwrap();
+        assert_eq!((for_system, version.as_str()), (system(), VERSION));
+        let mut whole = Vec::new();
+        loop {
+            let part = programs.part(&hash, whole.len()).await.unwrap();
+            if part.is_empty() {
+                break;
+            }
+            whole.extend_from_slice(&part);
+        }
+        assert_eq!(whole.len(), bytes);
+        assert!(programs.part("other", 0).await.unwrap_err().contains("replaced"));
+    }
+}

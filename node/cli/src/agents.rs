@@ -1,0 +1,291 @@
+//! `nexus agents`: the coding agents of all machines, and who may see and steer those of this one.
+
+mod audit;
+mod endpoints;
+mod rights;
+
+use nexus_contract::agents::RunStatus;
+use nexus_contract::approvals::{
+    AnswerRequest, ApprovalList, ApprovalView, AwayRequest, PATH_APPROVALS, PATH_AWAY,
+    QUESTION_TOOL,
+};
+use nexus_contract::coding::{PATH_SEARCH, SearchResult};
+use nexus_contract::http::Done;
+use nexus_contract::rights::{GrantList, PATH_GRANTS};
+use nexus_node_format::approval::{UNAVAILABLE, fields, one_line};
+use nexus_node_format::time::local_text;
+use serde_json::{Value, json};
+
+use crate::machine::MachineArgs;
+use crate::out::Out;
+use crate::{Exit, Failure, Local};
+
+const AFTER_HELP: &str = "\
+Steering an agent is running commands on its machine. So the machines of your cluster see nothing
+of each other's agents until somebody on the machine itself allows it.
+
+Examples:
+  nexus agents                          which agents there are, and who may do what here
+  nexus agents allow laptop steer       let the machine laptop steer the agents of this one
+  nexus agents allow person:anna read   let anna see them, wherever she is
+  nexus agents allow ci read,send --folder /srv/shop --for 7d
+  nexus agents deny laptop              take it back
+  nexus agents audit                    who has asked what, here and from here
+  nexus agents answer 3f2a yes          allow what an agent asks; `nexus agents` shows that
+  nexus agents search \"rounding mode\"   look in what was said, on all machines
+  nexus agents add qwen --url http://localhost:11434/v1 --model qwen3
+
+See also: nexus sessions, nexus runs, nexus attach";
+
+/// Arguments of `nexus agents`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP, args_conflicts_with_subcommands = true)]
+pub struct AgentsArgs {
+    #[command(subcommand)]
+    verb: Option<AgentsVerb>,
+    #[command(flatten)]
+    machine: MachineArgs,
+    /// Print the answer as JSON
+    #[arg(long, global = true)]
+    pub json: bool,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum AgentsVerb {
+    /// Let somebody see or steer the agents of this machine
+    Allow(rights::AllowArgs),
+    /// Take that back
+    Deny(rights::DenyArgs),
+    /// Show who has used the agents of this machine, and those of others from here
+    Audit(audit::AuditArgs),
+    /// Answer what an agent asks, on whichever machine
+    Answer(AnswerArgs),
+    /// Look for words in the sessions of all machines
+    Search(SearchArgs),
+    /// Say that you leave this keyboard: Codex without its server asks on the pages then, too
+    Away(Local),
+    /// Say that you are back
+    Back(Local),
+    /// Make an agent of a model behind an OpenAI-compatible URL: it works in Codex
+    Add(endpoints::AddArgs),
+    /// Forget such an agent, and its key
+    Remove(endpoints::RemoveArgs),
+}
+
+#[derive(Debug, clap::Args)]
+struct AnswerArgs {
+    /// What is answered; the beginning of its id is enough
+    id: String,
+    /// yes or no
+    #[arg(value_parser = yes, action = clap::ArgAction::Set)]
+    allow: bool,
+    /// For questions: what you choose or say, one for each
+    choices: Vec<String>,
+    #[command(flatten)]
+    machine: MachineArgs,
+}
+
+#[derive(Debug, clap::Args)]
+struct SearchArgs {
+    /// The words, in any order
+    #[arg(required = true)]
+    words: Vec<String>,
+    /// Show at most this many sessions
+    #[arg(long, short = 'n', value_name = "COUNT", default_value = "30")]
+    #[arg(value_parser = nexus_node_config::value::count)]
+    count: usize,
+    #[command(flatten)]
+    machine: MachineArgs,
+}
+
+fn yes(word: &str) -> Result<bool, String> {
+    match word.to_lowercase().as_str() {
+        "yes" | "y" | "allow" => Ok(true),
+        "no" | "n" | "deny" => Ok(false),
+        _ => Err("give yes or no".to_owned()),
+    }
+}
+
+/// Shows the agents, or changes who may see them.
+///
+/// # Errors
+/// If the node is unreachable or refuses the request.
+pub async fn run(args: AgentsArgs, out: &mut Out) -> Result<Exit, Failure> {
+    match args.verb {
+        None => show(&args.machine, out).await,
+        Some(AgentsVerb::Allow(args)) => rights::allow(args, out).await,
+        Some(AgentsVerb::Deny(args)) => rights::deny(args, out).await,
+        Some(AgentsVerb::Audit(args)) => audit::show(&args, out).await,
+        Some(AgentsVerb::Answer(given)) => answer(given, out).await,
+        Some(AgentsVerb::Search(search)) => look_for(&search, out).await,
+        Some(AgentsVerb::Add(args)) => endpoints::add(args, out).await,
+        Some(AgentsVerb::Remove(args)) => endpoints::remove(args, out).await,
+        Some(AgentsVerb::Away(local)) => away(&local, true, out).await,
+        Some(AgentsVerb::Back(local)) => away(&local, false, out).await,
+    }
+}
+
+async fn show(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let machines = machine.machines().await?;
+    let node = machine.local.node()?;
+    let grants: GrantList = node.get(PATH_GRANTS).await?;
+    let asked: ApprovalList = node.get(&machine.path(PATH_APPROVALS, &[])).await?;
+    if out.is_json() {
+        let approvals = asked.approvals;
+        out.value(&json!({"machines": machines, "grants": grants, "approvals": approvals}));
+        return Ok(Exit::Done);
+    }
+    let mut rows = Vec::new();
+    for place in &machines {
+        let installed = place.agents.iter().filter(|agent| agent.installed);
+        let before = rows.len();
+        rows.extend(installed.map(|agent| {
+            let version = if agent.cli.is_some() { &agent.version } else { "sessions only" };
+            let running = agent.running.to_string();
+            vec![place.name.clone(), agent.name.clone(), version.to_owned(), running]
+        }));
+        rows.extend(place.endpoints.iter().map(|endpoint| {
+            let own = place.runs.iter().filter(|run| run.endpoint.as_ref() == Some(&endpoint.name));
+            let running = own.filter(|run| run.status == RunStatus::Running).count().to_string();
+            vec![place.name.clone(), endpoint.name.clone(), endpoint.to_string(), running]
+        }));
+        if rows.len() == before {
+            rows.push(vec![place.name.clone(), "-".to_owned(), String::new(), String::new()]);
+        }
+    }
+    out.table(&["MACHINE", "AGENT", "VERSION", "RUNNING"], rows);
+    troubles(&machines, out);
+    rights::show_elsewhere(&machines, out);
+    rights::show(&grants, "here", out);
+    if machine.on.is_none() {
+        rights::warn_of_idle(&grants, &machines, out);
+    }
+    for approval in &asked.approvals {
+        show_wish(approval, out);
+    }
+    Ok(Exit::Done)
+}
+
+/// Shows what an agent waits for, and how to answer it.
+pub(super) fn show_wish(approval: &ApprovalView, out: &mut Out) {
+    let (agent, device, tool) = (&approval.agent, &approval.device, &approval.tool);
+    let folder = Some(&approval.workspace).filter(|folder| !folder.is_empty());
+    let folder = folder.map(|folder| format!(", in {}", one_line(folder))).unwrap_or_default();
+    out.line(&format!("{agent} on {device} asks for {tool}{folder}:"));
+    let is_question = tool == QUESTION_TOOL && !approval.input.is_null();
+    let text = if is_question { questions(&approval.input) } else { details(&approval.input) };
+    text.lines().for_each(|line| out.line(&format!("  {line}")));
+    let how = match list(&approval.input, "questions").len() {
+        0 => "yes|no".to_owned(),
+        count => format!("yes{}", " CHOICE".repeat(count)),
+    };
+    out.hint(&format!("nexus agents answer {} {how}", approval.id));
+}
+
+/// Returns every field of a tool's input. Continuation lines are marked, so that a value cannot
+/// imitate another field.
+fn details(input: &Value) -> String {
+    if input.is_null() {
+        return UNAVAILABLE.to_owned();
+    }
+    let line = |(name, text): (String, String)| format!("{name}: {}", text.replace('\n', "\n  | "));
+    fields(input).into_iter().map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// Returns the questions with their options.
+fn questions(input: &Value) -> String {
+    let text = |of: &Value, name| of.get(name).and_then(Value::as_str).map(str::to_owned);
+    let mut lines = Vec::new();
+    for question in list(input, "questions") {
+        lines.extend(text(question, "question"));
+        let labels = list(question, "options").iter().filter_map(|option| text(option, "label"));
+        lines.extend(labels.map(|label| format!("- {label}")));
+    }
+    lines.join("\n")
+}
+
+fn list<'a>(of: &'a Value, name: &str) -> &'a [Value] {
+    of.get(name).and_then(Value::as_array).map_or(&[], Vec::as_slice)
+}
+
+async fn answer(given: AnswerArgs, out: &mut Out) -> Result<Exit, Failure> {
+    if given.id.is_empty() {
+        return Err(Failure::Usage("the id is missing: `nexus agents` shows it".to_owned()));
+    }
+    let node = given.machine.local.node()?;
+    let asked: ApprovalList = node.get(&given.machine.path(PATH_APPROVALS, &[])).await?;
+    let found = asked.approvals.iter().find(|approval| approval.id.starts_with(&given.id));
+    let questions = found.and_then(|approval| approval.input.get("questions")?.as_array());
+    let texts = questions.into_iter().flatten().filter_map(|question| question.get("question"));
+    let texts = texts.filter_map(Value::as_str).map(str::to_owned);
+    let request = AnswerRequest {
+        id: given.id,
+        allow: given.allow,
+        answers: texts.zip(given.choices.into_iter().map(Value::from)).collect(),
+        by: Some(given.machine.person.id()),
+    };
+    Ok(show_done(&node.post(PATH_APPROVALS, &request).await?, out))
+}
+
+async fn away(local: &Local, away: bool, out: &mut Out) -> Result<Exit, Failure> {
+    Ok(show_done(&local.node()?.post(PATH_AWAY, &AwayRequest { away }).await?, out))
+}
+
+fn show_done(done: &Done, out: &mut Out) -> Exit {
+    if out.is_json() {
+        out.value(done);
+    } else {
+        out.line(&done.message);
+    }
+    Exit::Done
+}
+
+/// Says which machines did not answer, and why.
+pub(super) fn troubles(machines: &[nexus_contract::coding::AgentMachine], out: &mut Out) {
+    for machine in machines {
+        if let Some(trouble) = &machine.trouble {
+            out.hint(&match &machine.as_of {
+                Some(as_of) => format!("{trouble}; what is shown is from {}", local_text(as_of)),
+                None => trouble.clone(),
+            });
+        }
+    }
+}
+
+async fn look_for(search: &SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let (words, limit) = (search.words.join(" "), search.count.to_string());
+    let path = search.machine.path(PATH_SEARCH, &[("words", &words), ("limit", &limit)]);
+    let found: SearchResult = search.machine.local.node()?.get(&path).await?;
+    if out.is_json() {
+        out.value(&found);
+        return Ok(Exit::Done);
+    }
+    if found.hits.is_empty() {
+        let is_complete =
+            found.left_out.is_empty() && found.machines.iter().all(|it| it.trouble.is_none());
+        out.line(if is_complete { "no matches" } else { "no matches in what could be searched" });
+    }
+    for hit in &found.hits {
+        let machine = hit.session.device.as_deref().map(|name| format!(" on {name}"));
+        out.line(&format!(
+            "{}:{}{}  {}",
+            hit.session.agent.id(),
+            hit.session.id,
+            machine.unwrap_or_default(),
+            hit.session.title
+        ));
+        out.line(&format!("  {}", hit.text.replace('\n', " ")));
+    }
+    troubles(&found.machines, out);
+    omissions(found.more, &found.left_out, search.count, out);
+    Ok(Exit::Done)
+}
+
+/// Says what a list of `count` sessions leaves out.
+pub(super) fn omissions(more: bool, left_out: &[String], count: usize, out: &mut Out) {
+    left_out.iter().for_each(|why| out.warning(why));
+    if more {
+        let higher = count.saturating_mul(10);
+        out.hint(&format!("these are the newest {count} sessions: use -n {higher} for more"));
+    }
+}

@@ -1,0 +1,45 @@
+//! `nexus agents audit`: who has used the agents of this machine, and those of others from here.
+
+use nexus_contract::audit::{Audit, AuditEntry, PATH_AUDIT};
+use nexus_node_config::value;
+use nexus_node_format::time::local_text;
+
+use crate::out::Out;
+use crate::{Exit, Failure, Local};
+
+/// How much of a message a row has.
+const TEXT_CHARS: usize = 40;
+
+/// Arguments of `nexus agents audit`.
+#[derive(Debug, clap::Args)]
+pub(super) struct AuditArgs {
+    /// How many notes at most
+    #[arg(long, short = 'n', value_name = "COUNT", default_value = "30")]
+    #[arg(value_parser = value::count)]
+    count: usize,
+    #[command(flatten)]
+    local: Local,
+}
+
+/// Shows the last notes, the newest first.
+pub(super) async fn show(args: &AuditArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let audit: Audit =
+        args.local.node()?.get(&format!("{PATH_AUDIT}?limit={}", args.count)).await?;
+    if out.is_json() {
+        out.value(&audit);
+    } else if audit.entries.is_empty() {
+        out.line("nobody has used an agent of this machine, or one of another from here");
+    } else {
+        let header = ["WHEN", "WHO", "FROM", "ON", "WHAT", "OUTCOME", "ABOUT"];
+        out.table(&header, audit.entries.into_iter().map(row).collect());
+    }
+    Ok(Exit::Done)
+}
+
+fn row(entry: AuditEntry) -> Vec<String> {
+    let text: String = entry.text.replace('\n', " ").chars().take(TEXT_CHARS).collect();
+    let mut about = vec![entry.agent, entry.session, entry.run, text];
+    about.retain(|part| !part.is_empty());
+    let at = local_text(&entry.at);
+    vec![at, entry.by, entry.from, entry.on, entry.action, entry.outcome, about.join(" ")]
+}

@@ -1,0 +1,113 @@
+//! `nexus agents add` and `remove`: other models as agents of this machine.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::PathBuf;
+
+use nexus_agents::endpoints::{CONTEXT_TOKENS_MIN, PROBE_LIMIT};
+use nexus_contract::endpoints::{Api, EndpointRequest, EndpointView, Key, PATH_ENDPOINTS};
+
+use crate::out::Out;
+use crate::{Exit, Failure, Local, percent_encoded};
+
+/// How much is read for a key: more than the node takes.
+const KEY_BYTES_MAX: u64 = 10_000;
+
+/// Arguments of `nexus agents add`. None is the key itself: other users can read arguments.
+#[derive(Debug, clap::Args)]
+pub(super) struct AddArgs {
+    /// What the agent is called; one that has this name already is replaced
+    name: String,
+    /// What stands before /chat/completions or /responses
+    #[arg(long)]
+    url: String,
+    /// What the model is called there
+    #[arg(long)]
+    model: String,
+    /// Read the key from this file, once
+    #[arg(long, value_name = "FILE", group = "key")]
+    key_file: Option<PathBuf>,
+    /// Read the key from standard input
+    #[arg(long, group = "key")]
+    key_stdin: bool,
+    /// Read the key from this variable, once
+    #[arg(long, value_name = "NAME", group = "key")]
+    key_env: Option<String>,
+    /// chat or responses [default: the first of them that answers]
+    #[arg(long, value_parser = api)]
+    api: Option<Api>,
+    /// How many tokens the model takes in: a session is compacted before it has more
+    #[arg(long, value_name = "TOKENS", value_parser = number)]
+    context: Option<u32>,
+    /// How long it may be silent; an answer may take six times as long [default: 300]
+    #[arg(long, value_name = "SECONDS", value_parser = number)]
+    patience: Option<u32>,
+    #[command(flatten)]
+    local: Local,
+}
+
+/// Arguments of `nexus agents remove`.
+#[derive(Debug, clap::Args)]
+pub(super) struct RemoveArgs {
+    /// What the agent is called
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    name: String,
+    #[command(flatten)]
+    local: Local,
+}
+
+pub(super) async fn add(args: AddArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let unread = |error| Failure::Usage(format!("the key cannot be read: {error}"));
+    let request = EndpointRequest {
+        key: key(&args).transpose().map_err(unread)?.map(|key| Key(key.trim().to_owned())),
+        name: args.name,
+        url: args.url,
+        model: args.model,
+        api: args.api,
+        context_tokens: args.context,
+        patience_seconds: args.patience,
+    };
+    // The node may try both APIs.
+    let node = args.local.node()?.with_limit(PROBE_LIMIT * 3);
+    let added: EndpointView = node.post(PATH_ENDPOINTS, &request).await?;
+    if let Some(tokens) = args.context.filter(|tokens| *tokens < CONTEXT_TOKENS_MIN) {
+        out.warning(&format!(
+            "a context of {tokens} tokens is too small for most runs: Codex's instructions and \
+             tools alone take about 11,000. Start the server with at least {CONTEXT_TOKENS_MIN}, \
+             and add the model again"
+        ));
+    }
+    if out.is_json() {
+        out.value(&added);
+    } else {
+        out.line(&format!("{} is {added}, and answers", added.name));
+        out.hint(&format!("nexus runs start {} \"run the tests\"", added.name));
+    }
+    Ok(Exit::Done)
+}
+
+pub(super) async fn remove(args: RemoveArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let path = format!("{PATH_ENDPOINTS}/{}", percent_encoded(&args.name));
+    Ok(super::show_done(&args.local.node()?.delete(&path).await?, out))
+}
+
+/// Reads the key. An error does not say from where: somebody may have given the key in its place.
+fn key(args: &AddArgs) -> Option<io::Result<String>> {
+    let read = |from: &mut dyn Read| io::read_to_string(from.take(KEY_BYTES_MAX));
+    match (&args.key_file, &args.key_env) {
+        (Some(file), _) => Some(File::open(file).and_then(|mut file| read(&mut file))),
+        (None, Some(name)) => {
+            let value = std::env::var_os(name).and_then(|value| value.into_string().ok());
+            Some(value.ok_or_else(|| io::Error::other("no variable has that name")))
+        }
+        (None, None) => args.key_stdin.then(|| read(&mut io::stdin())),
+    }
+}
+
+fn api(word: &str) -> Result<Api, &'static str> {
+    serde_json::from_value(word.into()).map_err(|_words| "give chat or responses")
+}
+
+fn number(text: &str) -> Result<u32, &'static str> {
+    text.parse().map_err(|_words| "give a whole number")
+}

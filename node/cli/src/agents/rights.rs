@@ -1,0 +1,199 @@
+//! `nexus agents allow` and `deny`: who may do what with the agents of a machine.
+
+use std::path::{Path, PathBuf};
+
+use nexus_adapter::ClientError;
+use nexus_contract::ErrorCode;
+use nexus_contract::agents::AgentKind;
+use nexus_contract::browsers::PERSON;
+use nexus_contract::coding::AgentMachine;
+use nexus_contract::rights::{
+    Access, Grant, GrantList, GrantRequest, PATH_GRANTS, PATH_RIGHTS, RightsRequest,
+};
+use nexus_node_config::value;
+use nexus_node_format::time::local_text;
+
+use crate::machine::MachineArgs;
+use crate::out::Out;
+use crate::{Exit, Failure};
+
+const AFTER_HELP: &str = "\
+Rights:
+  read      see sessions and runs
+  send      give agents messages; follow and stop those runs
+  stop      stop the work of others
+  full      with send: have agents do everything without asking
+  steer     all of those; also answer what agents ask, and move sessions
+  approve   let other machines in that ask, with --on from their own machine
+
+The rights take the place of those that WHO had. With --for, the old ones come back afterwards.
+
+Examples:
+  nexus agents allow laptop steer
+  nexus agents allow ci read,send --agent codex --folder /srv/shop --for 7d
+  nexus agents allow laptop read --on server    answers what laptop has asked on server";
+
+/// Arguments of `nexus agents allow`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub(super) struct AllowArgs {
+    /// A machine, person:NAME@MACHINE, person:NAME, or all
+    who: String,
+    /// What they may do: read, steer, or single rights with commas between them
+    #[arg(required = true, value_parser = rights)]
+    rights: Vec<Chosen>,
+    /// Only with claude, codex or cursor; can be given several times
+    #[arg(long = "agent", value_name = "AGENT", value_delimiter = ',')]
+    agents: Vec<AgentKind>,
+    /// Only in this folder, and below it; can be given several times
+    #[arg(long = "folder", value_name = "DIR")]
+    folders: Vec<String>,
+    /// Only for so long: a number followed by s, m, h or d; 30d at most
+    #[arg(long = "for", value_name = "TIME", value_parser = value::seconds)]
+    seconds: Option<u64>,
+    #[command(flatten)]
+    machine: MachineArgs,
+}
+
+/// Arguments of `nexus agents deny`.
+#[derive(Debug, clap::Args)]
+pub(super) struct DenyArgs {
+    /// A machine, person:NAME@MACHINE, person:NAME, or all
+    who: String,
+    #[command(flatten)]
+    machine: MachineArgs,
+}
+
+/// The rights in one word of the command line.
+#[derive(Debug, Clone)]
+struct Chosen(Vec<Access>);
+
+/// Gives somebody rights.
+pub(super) async fn allow(args: AllowArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let whole = |folder: String| if args.machine.on.is_none() { whole(folder) } else { folder };
+    let request = RightsRequest {
+        who: args.who,
+        rights: args.rights.into_iter().flat_map(|chosen| chosen.0).collect(),
+        agents: args.agents,
+        folders: args.folders.into_iter().map(whole).collect(),
+        seconds: args.seconds.map(|seconds| seconds.try_into().unwrap_or(u32::MAX)),
+        ..RightsRequest::default()
+    };
+    grant(&args.machine, request, out).await
+}
+
+/// Takes them back.
+pub(super) async fn deny(args: DenyArgs, out: &mut Out) -> Result<Exit, Failure> {
+    grant(&args.machine, RightsRequest { who: args.who, ..RightsRequest::default() }, out).await
+}
+
+/// Shows what a machine allows, and who asks there; `place` is `here`, or says which one it is.
+pub(super) fn show(list: &GrantList, place: &str, out: &mut Out) {
+    for grant in &list.grants {
+        let end = match &grant.until {
+            Some(until) => format!(", until {}", local_text(until)),
+            None if grant.in_settings => ", by agentRights in settings.json".to_owned(),
+            None => String::new(),
+        };
+        out.line(&match grant.terms.is_limited() {
+            true => format!("{} may {place}: {}{end}", grant.who, grant.words()),
+            false => format!("{} may {} {place}{end}", grant.who, grant.words()),
+        });
+    }
+    for Grant { who, .. } in list.grants.iter().filter(|grant| grant.any_machine) {
+        out.warning(&format!(
+            "any machine of the cluster can claim to be {who}: revoke this grant, then allow \
+             person:NAME@MACHINE with the name of a machine"
+        ));
+    }
+    for question in list.requests.iter().filter(|_| place == "here") {
+        let (by, machine, word) = (&question.by, &question.machine, question.access.word());
+        out.hint(&format!(
+            "{by} at {machine} wants to {word} the agents of this machine: \
+             nexus agents allow {machine} {word}"
+        ));
+    }
+}
+
+/// Warns of rights in the settings that hold for nobody, or nowhere.
+pub(super) fn warn_of_idle(list: &GrantList, machines: &[AgentMachine], out: &mut Out) {
+    for Grant { who, terms, .. } in list.grants.iter().filter(|grant| grant.in_settings) {
+        let is_known = machines.iter().any(|machine| machine.name.eq_ignore_ascii_case(who));
+        if !is_known && who != "all" && !who.starts_with(PERSON) {
+            out.warning(&format!("agentRights in settings.json names {who}, which is no machine"));
+        }
+        for folder in terms.folders.iter().filter(|folder| !Path::new(folder).is_dir()) {
+            out.warning(&format!(
+                "agentRights in settings.json names {folder}, which is no folder"
+            ));
+        }
+    }
+}
+
+/// Shows what one may do on other machines, and whom one can let in there.
+pub(super) fn show_elsewhere(machines: &[AgentMachine], out: &mut Out) {
+    for there in machines.iter().filter(|machine| !machine.is_this) {
+        let name = &there.name;
+        for terms in &there.may {
+            out.line(&format!("on {name} you may {terms}"));
+        }
+        for question in &there.requests {
+            let (by, machine, word) = (&question.by, &question.machine, question.access.word());
+            out.hint(&format!(
+                "{by} at {machine} wants to {word} the agents of {name}: \
+                 nexus agents allow {machine} {word} --on {name}"
+            ));
+        }
+    }
+}
+
+async fn grant(
+    machine: &MachineArgs,
+    request: RightsRequest,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    let (node, by) = (machine.local.node()?, Some(machine.person.id()));
+    let request = RightsRequest { device: machine.on.clone(), by: by.clone(), ..request };
+    let plain =
+        GrantRequest { who: request.who.clone(), access: request.rights.first().copied(), by };
+    // A node that was not started again since the upgrade knows only this one.
+    let list: GrantList = match RightsRequest::from(plain.clone()) == request {
+        true => node.post(PATH_GRANTS, &plain).await?,
+        false => node.post(PATH_RIGHTS, &request).await.map_err(too_old)?,
+    };
+    if out.is_json() {
+        out.value(&list);
+    } else if list.grants.is_empty() {
+        out.line("only the people of this machine may see and steer its agents");
+    } else {
+        let place = machine.on.as_ref().map(|name| format!("on {name}"));
+        show(&list, place.as_deref().unwrap_or("here"), out);
+        let stays = |it: &Grant| it.in_settings && it.who.eq_ignore_ascii_case(request.who.trim());
+        if list.grants.iter().any(stays) {
+            out.warning("what agentRights gives stays: change settings.json, then `nexus restart`");
+        }
+    }
+    Ok(Exit::Done)
+}
+
+/// Returns the whole path of a folder of this machine; shells leave a `~` in quotes as it is.
+fn whole(folder: String) -> String {
+    let in_home = Path::new(&folder).strip_prefix("~").ok().zip(nexus_node_config::home().ok());
+    let path = in_home.map_or_else(|| PathBuf::from(&folder), |(below, home)| home.join(below));
+    std::path::absolute(path).map_or(folder, |path| path.display().to_string())
+}
+
+/// Says what to do if the node lacks the path.
+fn too_old(error: ClientError) -> Failure {
+    let mut error = error.into_api_error(None);
+    if error.message.contains(PATH_RIGHTS) && error.code == ErrorCode::NotFound {
+        "the node runs an older nexus than this one: type `nexus restart` first"
+            .clone_into(&mut error.message);
+    }
+    error.into()
+}
+
+fn rights(word: &str) -> Result<Chosen, String> {
+    let rights = word.trim().trim_end_matches(',').split(',').map(str::parse);
+    rights.collect::<Result<_, _>>().map(Chosen)
+}

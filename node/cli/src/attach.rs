@@ -1,0 +1,134 @@
+//! `nexus attach`: follows a session of a coding agent on any machine, and writes into it.
+
+use std::collections::BTreeSet;
+use std::pin::pin;
+
+use nexus_contract::agents::{Run, RunStatus, Session};
+use nexus_contract::approvals::{ApprovalList, PATH_APPROVALS};
+use nexus_contract::coding::{PATH_SEND, SendRequest};
+use nexus_contract::mail::{Send, SendInput};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+
+use crate::agents::show_wish;
+use crate::machine::MachineArgs;
+use crate::out::Out;
+use crate::runs::interrupt;
+use crate::sessions::{read, show};
+use crate::{Exit, Failure};
+
+const AFTER_HELP: &str = "\
+Shows what is said in the session, wherever it runs, and sends each line that you type as your next
+message: the agent gets it at once if its program can take one while it works, else when it has
+finished. The line /stop ends its turn. Ctrl-D or Ctrl-C leaves; the agent goes on.
+
+Example:
+  nexus attach 5f0c1d2e";
+
+/// What is typed to end the agent's turn.
+const STOP: &str = "/stop";
+/// How many messages are shown at first.
+const FIRST: usize = 10;
+
+/// Arguments of `nexus attach`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct AttachArgs {
+    /// The session, as `nexus sessions` lists it; the beginning of its id is enough
+    session: String,
+    #[command(flatten)]
+    machine: MachineArgs,
+}
+
+/// Follows the session until the end of the input.
+///
+/// # Errors
+/// If the node is unreachable or refuses the request.
+pub async fn run(args: AttachArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let mut session = args.machine.find(&args.session).await?;
+    out.note(&format!("{} ({})", session.title, session.agent));
+    let mut lines = BufReader::new(tokio::io::stdin()).lines();
+    let mut shown: Option<u32> = None;
+    let mut since = String::new();
+    let mut reported = String::new();
+    let mut wishes = BTreeSet::new();
+    let mut sent: Vec<String> = Vec::new();
+    loop {
+        let before = std::mem::take(&mut since);
+        let query = [("since", before.as_str()), ("limit", "100")];
+        let asked = session.clone();
+        let mut change = pin!(read(&args.machine, &asked, &query));
+        let found = loop {
+            tokio::select! {
+                found = &mut change => break found?,
+                line = lines.next_line() => match line {
+                    Ok(Some(line)) if line.trim().is_empty() => {}
+                    Ok(Some(line)) if line.trim() == STOP => {
+                        let stopped = interrupt(&args.machine, &session, false).await?.stopped;
+                        out.note(if stopped { "stopped" } else { "nothing goes on there" });
+                    }
+                    Ok(Some(line)) => {
+                        sent.push(line.trim().to_owned());
+                        send(&args.machine, &session, line, out).await?;
+                    }
+                    Ok(None) | Err(_) => return Ok(Exit::Done),
+                },
+            }
+        };
+        session = found.session.clone();
+        since = found.session.updated_at.to_string();
+        let count = u32::try_from(found.transcript.len()).unwrap_or(u32::MAX);
+        let all = found.first.saturating_add(count);
+        let begin =
+            shown.unwrap_or_else(|| all.saturating_sub(FIRST.try_into().unwrap_or(u32::MAX)));
+        for (message, place) in found.transcript.iter().zip(found.first..) {
+            // What was typed here stands on the screen already.
+            let own = sent.iter().position(|line| *line == message.text.trim());
+            if place >= begin && own.map(|at| sent.remove(at)).is_none() {
+                show(message, &session, out);
+            }
+        }
+        shown = Some(all);
+        let failed = |run: &&Run| run.status == RunStatus::Failed && run.id != reported;
+        let path = args.machine.path(PATH_APPROVALS, &[]);
+        let asked: ApprovalList = args.machine.local.node()?.get(&path).await?;
+        for wish in asked.approvals.iter().filter(|wish| wish.session_id == session.id) {
+            if wishes.insert(wish.id.clone()) {
+                show_wish(wish, out);
+            }
+        }
+        if let Some(run) = found.runs.last().filter(failed) {
+            out.warning(&run.error);
+            reported.clone_from(&run.id);
+        }
+    }
+}
+
+async fn send(
+    machine: &MachineArgs,
+    session: &Session,
+    text: String,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    if session.open {
+        // It is in a terminal, and gets the message there.
+        let to = format!("{}:{}", session.agent.id(), session.id);
+        let input =
+            SendInput { to, text, notify_when_idle: false, expects_reply: false, wake: true };
+        machine.person.call::<Send>(&machine.local, &input).await?;
+        return Ok(());
+    }
+    let request = SendRequest {
+        agent: session.agent.id().to_owned(),
+        text,
+        session_id: Some(session.id.clone()),
+        device: session.device.clone(),
+        by: Some(machine.person.id()),
+        now: true,
+        ..SendRequest::default()
+    };
+    let begun: Run = machine.local.node()?.post(PATH_SEND, &request).await?;
+    if begun.status == RunStatus::Queued {
+        out.note("It gets that when it has finished.");
+    }
+    Ok(())
+}

@@ -1,0 +1,169 @@
+//! `nexus backup`: everything that people put in, as one file.
+
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use bytesize::ByteSize;
+use nexus_adapter::client::Download;
+use nexus_contract::http::{HEADER_AS_OF, HEADER_STALE, PATH_BACKUP};
+use nexus_node_config::folder::{BACKUPS, backup_name};
+use nexus_node_format::to_u64;
+use nexus_rt::{Clock as _, SystemClock};
+use serde::Serialize;
+use tokio::sync::watch;
+
+use crate::out::Out;
+use crate::{Exit, Failure, Local, progress};
+
+const AFTER_HELP: &str = "\
+The node goes on serving meanwhile. The file holds all messages, meetings, projects, documents and
+tasks, and no key of the cluster. `nexus restore FILE` makes a new cluster of it.
+
+Each node also keeps a backup of every day in backups/ in its data folder (setting \"backups\").";
+
+/// Stands for standard output.
+const STDOUT: &str = "-";
+
+/// Arguments of `nexus backup`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct BackupArgs {
+    /// The file to write; a folder, for one with the date in its name; or - for standard output
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+    /// Replace the file if it exists
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    local: Local,
+    /// Print the answer as JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// What was written.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Written {
+    file: PathBuf,
+    bytes: u64,
+    /// Set if no quorum confirmed that the data is current.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stale: Option<bool>,
+    /// The time up to which stale data is complete.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub as_of: Option<String>,
+}
+
+/// Runs the verb.
+///
+/// # Errors
+/// If the node is unreachable or refuses the request.
+pub async fn run(args: BackupArgs, out: &mut Out) -> Result<Exit, Failure> {
+    crate::words::check_output_path("backup", &args.file)?;
+    let to_stdout = args.file == Path::new(STDOUT);
+    if to_stdout && out.is_json() {
+        let text = "standard output cannot take both the backup and JSON: leave out --json";
+        return Err(Failure::Usage(text.to_owned()));
+    }
+    let file = if !to_stdout && args.file.is_dir() {
+        args.file.join(backup_name(SystemClock.wall_millis(), None))
+    } else {
+        args.file
+    };
+    if !to_stdout && let Some(data) = data_folder_of(&file) {
+        let text = format!(
+            "{} lies among the data of a node, {}: give another place",
+            file.display(),
+            data.display()
+        );
+        return Err(Failure::Usage(text));
+    }
+    if !args.force && !to_stdout && file.exists() {
+        let text = format!("{} exists: give another name, or add --force", file.display());
+        return Err(Failure::Usage(text));
+    }
+    let written = fetch(&args.local, &file, out).await?;
+    if out.is_json() {
+        out.value(&written);
+    } else if !to_stdout {
+        let size = ByteSize(written.bytes).display().iec();
+        out.line(&format!("{}: {size}", written.file.display()));
+    }
+    Ok(Exit::Done)
+}
+
+/// Returns the data folder in which a file would lie, if any: a backup there could take the place
+/// of what the node needs. Only `backups/` is for them.
+fn data_folder_of(file: &Path) -> Option<PathBuf> {
+    let file = std::path::absolute(file).ok()?;
+    let is_data = |folder: &&Path| ["member", "format"].iter().all(|it| folder.join(it).is_file());
+    let data = file.ancestors().skip(1).find(is_data)?;
+    (!file.starts_with(data.join(BACKUPS))).then(|| data.to_owned())
+}
+
+/// Writes a backup to a file, or to standard output if that is `-`.
+///
+/// # Errors
+/// If the node does not answer, or the file cannot be written.
+pub async fn fetch(local: &Local, file: &Path, out: &mut Out) -> Result<Written, Failure> {
+    let (sender, seen) = watch::channel((0, 0));
+    let node = local.node()?;
+    let work = async {
+        let download = node.download(PATH_BACKUP).await?;
+        let header = |name| download.header(name).map(str::to_owned);
+        let (stale, as_of) = (header(HEADER_STALE).map(|_true| true), header(HEADER_AS_OF));
+        let bytes = if file == Path::new(STDOUT) {
+            pass_on(download, &mut std::io::stdout().lock(), &sender).await?
+        } else {
+            save(download, file, &sender).await?
+        };
+        Ok::<_, Failure>(Written { file: file.to_owned(), bytes, stale, as_of })
+    };
+    let written = progress::follow(out, "backup", &seen, work).await??;
+    if written.stale == Some(true) {
+        let as_of = written.as_of.as_deref().unwrap_or("an unknown time");
+        out.warning(&format!(
+            "no majority of the cluster answers: this is what this machine has, complete up to \
+             {as_of}"
+        ));
+    }
+    Ok(written)
+}
+
+/// Writes the file under its name once it is whole. Only its owner may read it.
+async fn save(
+    download: Download,
+    file: &Path,
+    seen: &watch::Sender<progress::Bytes>,
+) -> Result<u64, Failure> {
+    let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
+    let folder = folder.unwrap_or_else(|| Path::new("."));
+    if !folder.is_dir() {
+        let text = format!("{} is no folder: make it first", folder.display());
+        return Err(Failure::Usage(text));
+    }
+    let failed = || format!("{} cannot be written", file.display());
+    let mut part = tempfile::NamedTempFile::new_in(folder).with_context(failed)?;
+    let bytes = pass_on(download, &mut part, seen).await?;
+    part.as_file().sync_all().with_context(failed)?;
+    part.persist(file).with_context(failed)?;
+    Ok(bytes)
+}
+
+async fn pass_on(
+    mut download: Download,
+    to: &mut impl Write,
+    seen: &watch::Sender<progress::Bytes>,
+) -> Result<u64, Failure> {
+    let total = download.bytes().unwrap_or(0);
+    let mut bytes: u64 = 0;
+    while let Some(part) = download.next().await? {
+        to.write_all(&part).context("the backup cannot be written")?;
+        bytes = bytes.saturating_add(to_u64(part.len()));
+        seen.send_replace((bytes, total));
+    }
+    to.flush().context("the backup cannot be written")?;
+    Ok(bytes)
+}

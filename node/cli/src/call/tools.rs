@@ -1,0 +1,151 @@
+//! What `nexus call` says about the tools: a line for each, or one with its arguments.
+
+use std::collections::BTreeSet;
+
+use nexus_contract::tool::ToolSpec;
+use nexus_contract::{ApiError, catalog};
+use serde_json::{Map, Value, json};
+
+use crate::out::Out;
+
+/// Lists the tools.
+pub(super) fn list(out: &mut Out) {
+    if out.is_json() {
+        return out.value(&catalog::listed());
+    }
+    let row = |tool: &ToolSpec| vec![tool.name.to_owned(), tool.description.to_owned()];
+    out.table(&["TOOL", "WHAT IT DOES"], catalog::all().iter().map(row).collect());
+    out.hint("nexus call TOOL --help shows the arguments of one");
+}
+
+/// Shows a tool and its arguments.
+pub(super) fn describe(name: &str, out: &mut Out) -> Result<(), ApiError> {
+    let tool = catalog::find(name).ok_or_else(|| ApiError::unknown_tool(name))?;
+    if out.is_json() {
+        out.value(&tool.listed());
+        return Ok(());
+    }
+    out.line(&format!("{}: {}", tool.title, tool.description));
+    out.line("");
+    let schema = tool.listed_input();
+    let arguments = arguments(&schema);
+    if arguments.is_empty() {
+        out.line("It takes no arguments.");
+    } else {
+        let row = |argument: &Argument<'_>| {
+            vec![argument.name.to_owned(), kind(argument.schema), argument.meaning()]
+        };
+        out.table(&["ARGUMENT", "VALUE", ""], arguments.iter().map(row).collect());
+    }
+    out.line("");
+    out.line(&format!("Example: {}", example(tool.name, &arguments)));
+    Ok(())
+}
+
+/// One argument of a tool.
+struct Argument<'a> {
+    name: &'a str,
+    schema: &'a Value,
+    is_required: bool,
+}
+
+impl Argument<'_> {
+    fn meaning(&self) -> String {
+        let described = self.schema.get("description").and_then(Value::as_str);
+        let required = self.is_required.then_some("Required.");
+        required.into_iter().chain(described).collect::<Vec<_>>().join(" ")
+    }
+}
+
+/// Returns a value that fits a schema, with no more than it needs.
+fn sample(schema: &Value) -> Value {
+    if let Some(first) = schema.pointer("/enum/0") {
+        return first.clone();
+    }
+    match schema.get("type").and_then(Value::as_str) {
+        Some("integer" | "number") => json!(1),
+        Some("boolean") => json!(true),
+        Some("array") => json!([]),
+        Some("object") => {
+            let fields = schema.as_object().map(arguments).unwrap_or_default();
+            let needed = fields.iter().filter(|field| field.is_required);
+            needed.map(|field| (field.name.to_owned(), sample(field.schema))).collect()
+        }
+        Some(_) | None => json!("..."),
+    }
+}
+
+/// Returns a tool's arguments, those that it needs first.
+fn arguments(schema: &Map<String, Value>) -> Vec<Argument<'_>> {
+    let required = schema.get("required").and_then(Value::as_array).into_iter().flatten();
+    let required: BTreeSet<&str> = required.filter_map(Value::as_str).collect();
+    let fields = schema.get("properties").and_then(Value::as_object).into_iter().flatten();
+    let mut arguments: Vec<Argument<'_>> = fields
+        .map(|(name, schema)| {
+            let is_required = required.contains(name.as_str());
+            Argument { name, schema, is_required }
+        })
+        .collect();
+    arguments.sort_by_key(|argument| !argument.is_required);
+    arguments
+}
+
+/// Returns in words which values an argument takes.
+fn kind(schema: &Value) -> String {
+    if let Some(words) = schema.get("enum").and_then(Value::as_array) {
+        return words.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(", ");
+    }
+    match schema.get("type").and_then(Value::as_str) {
+        Some("string") => "text".to_owned(),
+        Some("integer") => "whole number".to_owned(),
+        Some("boolean") => "true or false".to_owned(),
+        Some("array") => format!("list of {}", kind(schema.get("items").unwrap_or(&Value::Null))),
+        Some("object") => "object".to_owned(),
+        Some(other) => other.to_owned(),
+        None => "any".to_owned(),
+    }
+}
+
+/// Returns a command line with the arguments that the tool needs.
+fn example(name: &str, arguments: &[Argument<'_>]) -> String {
+    let needed = arguments.iter().filter(|argument| argument.is_required);
+    let needed: Map<String, Value> =
+        needed.map(|argument| (argument.name.to_owned(), sample(argument.schema))).collect();
+    if needed.is_empty() {
+        return format!("nexus call {name}");
+    }
+    format!("nexus call {name} '{}'", Value::Object(needed))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whoever copies the example gets an answer of the tool, or learns which value it knows.
+    #[test]
+    fn the_example_of_every_tool_has_what_it_needs() {
+        for tool in catalog::all() {
+            let schema = tool.listed_input();
+            let line = example(tool.name, &arguments(&schema));
+            let given = line.split_once('\'').map_or("{}", |(_, rest)| rest.trim_end_matches('\''));
+            let given: Value = serde_json::from_str(given).unwrap();
+            let error = nexus_contract::validate::arguments(tool, given).err();
+            let error = error.map(|error| error.to_string()).unwrap_or_default();
+            // Some values need an argument that others do not.
+            let optional = arguments(&schema).into_iter().filter(|argument| !argument.is_required);
+            let mut optional = optional.map(|argument| format!(" {}: is missing", argument.name));
+            if optional.any(|missing| error.contains(&missing)) {
+                continue;
+            }
+            assert!(
+                !error.contains("is missing") && !error.contains("expected"),
+                "{line}: {error}"
+            );
+        }
+        let stance = catalog::find("stance").unwrap().listed_input();
+        assert_eq!(
+            example("stance", &arguments(&stance)),
+            r#"nexus call stance '{"meetingId":"...","messageId":1,"stance":"endorse"}'"#
+        );
+    }
+}

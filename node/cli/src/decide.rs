@@ -1,0 +1,141 @@
+//! `nexus decide`: questions that are put to a vote.
+
+use nexus_contract::decisions::{Action, Decide, DecideInput, Decision, State};
+use nexus_node_format::time::{local_text, local_times};
+
+use crate::out::Out;
+use crate::person::Voice;
+use crate::{Exit, Failure};
+
+const AFTER_HELP: &str = "\
+Examples:
+  nexus decide                     what is open, and what was decided
+  nexus decide open \"Which database?\" sqlite postgres --room backend --within 10m
+  nexus decide settle 3 postgres
+  nexus decide reopen 3 \"it does not start on the build machine\"";
+
+/// Arguments of `nexus decide`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct DecideArgs {
+    #[command(subcommand)]
+    verb: Option<Verb>,
+    /// The acting person and the output format.
+    #[command(flatten)]
+    pub voice: Voice,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Verb {
+    /// List the decisions
+    List,
+    /// Ask those who are present
+    Open {
+        /// The question
+        question: String,
+        /// 2 to 10 answers
+        #[arg(required = true)]
+        options: Vec<String>,
+        /// What holds if nobody decides [default: the first]
+        #[arg(long, value_name = "OPTION")]
+        default: Option<String>,
+        /// The room or meeting whose members vote [default: everybody]
+        #[arg(long)]
+        room: Option<String>,
+        /// How long they have, and then a person [default: 5m]
+        #[arg(long, value_name = "TIME")]
+        within: Option<String>,
+        /// Which share has to agree [default: 51]
+        #[arg(long)]
+        percent: Option<u32>,
+    },
+    /// Vote, if you were asked
+    Vote {
+        /// The decision
+        id: u64,
+        /// Your choice
+        option: String,
+        /// The round, if it was reopened
+        #[arg(long)]
+        round: Option<u32>,
+    },
+    /// Decide it yourself
+    Settle {
+        /// The decision
+        id: u64,
+        /// What holds
+        option: String,
+    },
+    /// Ask again
+    Reopen {
+        /// The decision
+        id: u64,
+        /// What is known now that was not before
+        evidence: String,
+    },
+}
+
+/// Runs the verb.
+///
+/// # Errors
+/// If the node is unreachable or refuses the request.
+pub async fn run(args: DecideArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let of = |action, id| DecideInput { action, id, ..DecideInput::default() };
+    let input = match args.verb.unwrap_or(Verb::List) {
+        Verb::List => of(Action::List, None),
+        Verb::Open { question, options, default, room, within, percent } => {
+            let question = Some(question);
+            DecideInput {
+                question,
+                options,
+                default,
+                within,
+                percent,
+                room,
+                ..of(Action::Open, None)
+            }
+        }
+        Verb::Vote { id, option, round } => {
+            DecideInput { option: Some(option), round, ..of(Action::Vote, Some(id)) }
+        }
+        Verb::Settle { id, option } => {
+            DecideInput { option: Some(option), ..of(Action::Settle, Some(id)) }
+        }
+        Verb::Reopen { id, evidence } => {
+            DecideInput { text: Some(evidence), ..of(Action::Reopen, Some(id)) }
+        }
+    };
+    args.voice
+        .call::<Decide>(&input, out, |found, out| {
+            if input.action != Action::List {
+                out.line(&local_times(&found.message));
+            } else if found.decisions.is_empty() {
+                out.line("nothing was asked yet: nexus decide open QUESTION OPTION OPTION");
+            } else {
+                out.table(
+                    &["ID", "QUESTION", "VOTES", "STATE"],
+                    found.decisions.into_iter().map(row).collect(),
+                );
+            }
+        })
+        .await
+}
+
+fn row(decision: Decision) -> Vec<String> {
+    let Decision { id, question, options, votes, default, round, .. } = decision;
+    let counted = |option: String| {
+        format!("{option} ({})", votes.iter().filter(|vote| vote.option == option).count())
+    };
+    let until = local_text(&decision.until.unwrap_or_default());
+    let state = match decision.decided.zip(decision.decided_by) {
+        Some((option, by)) => format!("{option}, by {by}"),
+        None if decision.state == State::Voting => format!("round {round} until {until}"),
+        None => format!("needs a person by {until}, else {default}"),
+    };
+    vec![
+        id.to_string(),
+        question,
+        options.into_iter().map(counted).collect::<Vec<_>>().join(", "),
+        state,
+    ]
+}

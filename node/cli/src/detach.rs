@@ -1,0 +1,95 @@
+//! `nexus up --detach`: starts the node in the background, waits until it serves, and leaves it.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{BufRead as _, BufReader, Read as _, Seek as _, SeekFrom};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use nexus_node_config::Folder;
+use nexus_node_format::to_u64;
+use nexus_rt::Jobs;
+
+use crate::out::Out;
+use crate::{Exit, Failure};
+
+/// How often to show what troubles the node, while it does not serve yet.
+const LOOK: Duration = Duration::from_millis(500);
+/// What has this command call itself without it.
+const FLAG: &str = "--detach";
+
+/// Returns where a node in the background logs: beside its data, which a join may set aside.
+pub(super) fn log_file(folder: &Folder) -> PathBuf {
+    let mut name = folder.path().as_os_str().to_owned();
+    name.push(".log");
+    name.into()
+}
+
+/// Starts the node.
+///
+/// # Errors
+/// If the node cannot be started.
+pub async fn run(folder: &Folder, out: &mut Out) -> Result<Exit, Failure> {
+    let path = log_file(folder);
+    let (mut child, mut log) = start(&path)?;
+    let mut said = BufReader::new(child.stdout.take().ok_or_else(|| anyhow::anyhow!("no pipe"))?);
+    let jobs = Jobs::new();
+    let reading = jobs.blocking("first line", move || {
+        let mut line = String::new();
+        said.read_line(&mut line).map(|_length| line)
+    });
+    tokio::pin!(reading);
+    let line = loop {
+        match tokio::time::timeout(LOOK, &mut reading).await {
+            Ok(line) => break line.map_err(anyhow::Error::new)?.map_err(anyhow::Error::new)?,
+            Err(_elapsed) => show(&mut log, out),
+        }
+    };
+    if !line.is_empty() {
+        out.line(line.trim_end());
+        out.note(&format!("It runs in the background, and logs to {}.", path.display()));
+        let is_usual = Folder::find(None).is_ok_and(|usual| usual == *folder);
+        let data = folder.path().display();
+        let data = if is_usual { String::new() } else { format!(" --data '{data}'") };
+        out.hint(&format!("to stop it: nexus down{data}"));
+        return Ok(Exit::Done);
+    }
+    // It has ended, and its last words say why.
+    let status = child.wait().map_err(anyhow::Error::new)?;
+    show(&mut log, out);
+    Ok(if status.code() == Some(2) { Exit::Usage } else { Exit::Failed })
+}
+
+/// Starts this program again without the flag, with its log in a file that is opened for reading,
+/// too.
+fn start(path: &Path) -> Result<(Child, File), Failure> {
+    let cannot = |what: &'static str| move |error| anyhow::Error::new(error).context(what);
+    if let Some(parent) = path.parent() {
+        std::fs::create_dir_all(parent).map_err(cannot("the folder of the log cannot be made"))?;
+    }
+    let log = File::create(path).map_err(cannot("the log cannot be written"))?;
+    let reader = File::open(path).map_err(cannot("the log cannot be read"))?;
+    let program = std::env::current_exe().map_err(cannot("this program cannot be found"))?;
+    let arguments: Vec<OsString> = std::env::args_os().skip(1).filter(|it| it != FLAG).collect();
+    let mut command = Command::new(program);
+    command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log);
+    // Ctrl-C and the end of the terminal are not for it.
+    #[cfg(unix)]
+    std::os::unix::process::CommandExt::process_group(&mut command, 0);
+    let child = command.spawn().map_err(cannot("the node cannot be started"))?;
+    Ok((child, reader))
+}
+
+/// Shows what went wrong since the last time.
+fn show(log: &mut File, out: &mut Out) {
+    let mut text = Vec::new();
+    let from = log.stream_position().unwrap_or_default();
+    log.read_to_end(&mut text).ok();
+    // The last line may still be written.
+    let whole = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
+    log.seek(SeekFrom::Start(from.saturating_add(to_u64(whole)))).ok();
+    let text = String::from_utf8_lossy(text.get(..whole).unwrap_or_default()).into_owned();
+    let is_news = |line: &&str| !line.contains(" INFO ");
+    text.lines().filter(is_news).for_each(|line| out.note(line));
+}

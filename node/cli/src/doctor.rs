@@ -1,0 +1,172 @@
+//! `nexus doctor`: looks at everything between a conversation and the cluster, and names the cure
+//! of whatever is wrong.
+
+mod clients;
+mod clocks;
+
+use nexus_adapter::doctor::{Finding, Grade};
+use nexus_adapter::install::{self, Client, Setup};
+use nexus_adapter::{ClientError, LocalNode};
+use nexus_contract::hook::HookStatus;
+use nexus_contract::http::{
+    ClusterView, Health, MemberState, PATH_CLUSTER, PATH_HEALTH, PATH_HOOK, Role,
+};
+use nexus_node_config::VERSION;
+use serde_json::{Value, json};
+
+use crate::install::{environment, of_node};
+use crate::out::Out;
+use crate::{Exit, Failure, Local, end_it};
+
+/// Arguments of `nexus doctor`.
+#[derive(Debug, clap::Args)]
+pub struct DoctorArgs {
+    /// The client to look at [default: those that are found here]
+    #[arg(value_enum, value_name = "CLIENT")]
+    client: Option<Which>,
+    #[command(flatten)]
+    local: Local,
+    /// Print the answer as JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Which {
+    Claude,
+    Codex,
+    Cursor,
+}
+
+/// Looks, and says what is wrong. The exit code says whether anything does not work.
+///
+/// # Errors
+/// If the data folder or the home folder cannot be found.
+pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let local = of_node(&args.local);
+    let node = local.node()?;
+    let mut found = cluster(&node, &local).await;
+    let running = std::env::current_exe()
+        .map_err(|error| anyhow::Error::new(error).context("the running program is not found"))?;
+    let path = nexus_node_config::search_path();
+    let (program, _) = install::program(&running, &path);
+    let setup =
+        Setup { home: nexus_node_config::home()?, program, environment: environment(&local)? };
+    // A folder that is gone is no project.
+    let project = std::env::current_dir().unwrap_or_default();
+    for client in Client::ALL {
+        let is_meant = match args.client {
+            Some(Which::Claude) => client == Client::Claude,
+            Some(Which::Codex) => client == Client::Codex,
+            Some(Which::Cursor) => client == Client::Cursor,
+            None => {
+                client.is_there(&setup.home, &path)
+                    || !install::noted(client, &setup.home).is_empty()
+            }
+        };
+        if is_meant {
+            found.extend(clients::look(client, &setup, &project));
+        }
+    }
+    let status: Option<HookStatus> = node.get(PATH_HOOK).await.ok();
+    found.extend(status.iter().flat_map(|status| clients::conversations(status, &setup)));
+    show(&found, out);
+    let is_bad = found.iter().any(|finding| finding.grade == Grade::Bad);
+    Ok(if is_bad { Exit::Failed } else { Exit::Done })
+}
+
+/// Looks at the node and its cluster.
+async fn cluster(node: &LocalNode, local: &Local) -> Vec<Finding> {
+    let health: Health = match node.get(PATH_HEALTH).await {
+        Ok(health) => health,
+        Err(error) => return vec![unreachable(error, local)],
+    };
+    let mut found = vec![Finding::good(format!("the node {} answers", health.node))];
+    let own = nexus_contract::CONTRACT_VERSION;
+    if health.version != VERSION || health.contract_version != own {
+        let text = format!(
+            "the node runs nexus {}, and this program is {VERSION}: it was upgraded and not \
+             started anew",
+            health.version
+        );
+        found.push(Finding::warning(text, "nexus down, then nexus up"));
+    }
+    let view: ClusterView = match node.get(PATH_CLUSTER).await {
+        Ok(view) => view,
+        Err(error) => {
+            found.push(unreachable(error, local));
+            return found;
+        }
+    };
+    if view.members.iter().all(|member| member.name != view.node) && !view.members.is_empty() {
+        // What the others do is no concern of it any more.
+        let why = view.warnings.into_iter();
+        found.extend(why.map(|text| Finding { grade: Grade::Bad, text, cure: None }));
+        return found;
+    }
+    // A leader that was left alone does not know yet that nobody follows it.
+    let voters = view.members.iter().filter(|member| member.role == Role::Voter);
+    let up = voters.filter(|member| member.state == MemberState::Up).count();
+    let is_blocked = view.stale == Some(true) || up < usize::try_from(view.quorum).unwrap_or(0);
+    if is_blocked {
+        let text = "no majority of the voters answers: reads are old, messages wait, and nothing \
+                    else can be written";
+        found.push(Finding::bad(text, "nexus status shows which machine is missing: wake it"));
+    }
+    // A warning says what has become of those that have founded another cluster.
+    let is_gone = |name: &String| view.moved_on.contains(name);
+    let down = view.members.iter().filter(|member| member.state == MemberState::Down);
+    for member in down.filter(|member| !is_gone(&member.name)) {
+        let text = format!("the member {} does not answer", member.name);
+        let cure = if is_blocked && !view.moved_on.is_empty() {
+            "nexus up there".to_owned()
+        } else if is_blocked {
+            "nexus up there; if so many are gone for good that nobody can decide: nexus down here, \
+             then nexus recover"
+                .to_owned()
+        } else {
+            format!("nexus up there; if it is gone for good: nexus node remove {}", member.name)
+        };
+        found.push(Finding::warning(text, cure));
+    }
+    found.extend(clocks::look(&view));
+    let warnings = view.warnings.into_iter();
+    found.extend(warnings.map(|text| Finding { grade: Grade::Warning, text, cure: None }));
+    found
+}
+
+fn unreachable(error: ClientError, local: &Local) -> Finding {
+    if let Some(holder) = local.silent_holder(&error) {
+        return Finding::bad(format!("{holder} does not answer"), end_it(&holder));
+    }
+    let up = local.source().map_or_else(|_| "nexus up".to_owned(), |source| source.up_command());
+    Finding::bad(error.into_api_error(None).message, up)
+}
+
+fn show(found: &[Finding], out: &mut Out) {
+    if out.is_json() {
+        let all: Vec<Value> = found
+            .iter()
+            .map(|finding| {
+                json!({"grade": word(finding.grade), "text": finding.text, "cure": finding.cure})
+            })
+            .collect();
+        let ok = found.iter().all(|finding| finding.grade != Grade::Bad);
+        out.value(&json!({"ok": ok, "findings": all}));
+        return;
+    }
+    for finding in found {
+        out.line(&format!("{:<8} {}", word(finding.grade), finding.text));
+        if let Some(cure) = &finding.cure {
+            out.line(&format!("{:<8} -> {cure}", ""));
+        }
+    }
+}
+
+fn word(grade: Grade) -> &'static str {
+    match grade {
+        Grade::Good => "ok",
+        Grade::Warning => "warning",
+        Grade::Bad => "wrong",
+    }
+}

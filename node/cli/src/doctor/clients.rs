@@ -1,0 +1,139 @@
+//! What the clients of this user lack, in words for somebody who has not installed anything yet.
+
+use std::path::{Path, PathBuf};
+
+use nexus_adapter::doctor::{self, Finding};
+use nexus_adapter::install::{self, Client, Doubled, Setup};
+use nexus_contract::conversations::ClientKind;
+use nexus_contract::hook::{HeardConversation, HookStatus, WaitKind};
+
+use crate::install::connected_folders;
+
+/// Looks at a client, wherever it is connected. `project` is the folder that its user is in.
+pub(super) fn look(client: Client, setup: &Setup, project: &Path) -> Vec<Finding> {
+    let folders = folders(client, setup).into_iter();
+    folders.flat_map(|folder| look_in(client, &folder, setup, project)).collect()
+}
+
+/// Returns the folders that a client is used with, as far as anybody knows.
+fn folders(client: Client, setup: &Setup) -> Vec<PathBuf> {
+    if let Some(chosen) = nexus_node_config::client_folder(client) {
+        return vec![chosen];
+    }
+    let mut folders = connected_folders(client, &setup.home);
+    // One that was left out on purpose lacks nothing.
+    if folders.iter().any(|folder| has_any(client, folder, setup)) {
+        folders.retain(|folder| has_any(client, folder, setup));
+    }
+    folders
+}
+
+/// Returns whether `nexus uninstall` would find anything.
+fn has_any(client: Client, folder: &Path, setup: &Setup) -> bool {
+    install::uninstall(client, folder, &setup.home).map_or(true, |plan| !plan.steps.is_empty())
+}
+
+fn look_in(client: Client, folder: &Path, setup: &Setup, project: &Path) -> Vec<Finding> {
+    let mut found = doctor::client(client, folder, setup);
+    let doubled = install::doubled(client, folder, setup, project).unwrap_or_default();
+    let (of_project, of_user): (Vec<Doubled>, Vec<Doubled>) =
+        doubled.into_iter().partition(|doubled| doubled.is_of_project);
+    let missing = missing(client, folder, setup, of_user);
+    found.splice(..0, missing.into_iter().flatten());
+    found
+        .extend(of_project.into_iter().map(|doubled| Finding::warning(doubled.what, doubled.cure)));
+    found.extend(install::leftovers(client, folder, project).into_iter().map(|leftover| {
+        let fix = if leftover.is_removable {
+            command(client, folder, setup)
+        } else {
+            "delete those hooks from the file".to_owned()
+        };
+        Finding::bad(leftover.text, fix)
+    }));
+    found
+}
+
+/// Returns what `nexus install` would mend, if there is anything.
+fn missing(
+    client: Client,
+    folder: &Path,
+    setup: &Setup,
+    doubled: Vec<Doubled>,
+) -> Option<Vec<Finding>> {
+    let plan = install::install(client, folder, setup).ok()?;
+    if plan.steps.is_empty() {
+        return None;
+    }
+    let command = command(client, folder, setup);
+    if !doubled.is_empty() {
+        let doubled = doubled.into_iter();
+        return Some(doubled.map(|doubled| Finding::bad(doubled.what, &command)).collect());
+    }
+    let title = client.title();
+    let text = if has_any(client, folder, setup) {
+        let steps = plan.steps.iter().map(|step| format!("{} {}", step.path.display(), step.what));
+        let steps = steps.collect::<Vec<_>>().join("; ");
+        format!("{title} has only a part of nexus, or an old one. What is to be done: {steps}")
+    } else {
+        format!(
+            "{title} does not have nexus yet, in {}: its conversations have none of the tools, and \
+             nobody can write to them",
+            folder.display()
+        )
+    };
+    Some(vec![Finding::bad(text, command)])
+}
+
+/// Returns the command that connects a client in that folder.
+fn command(client: Client, folder: &Path, setup: &Setup) -> String {
+    let word = client.as_str();
+    let is_found =
+        nexus_node_config::client_folder(client).is_some() || folder == client.folder(&setup.home);
+    let folder = folder.display();
+    let named = if is_found { String::new() } else { format!(" --{word}-dir {folder}") };
+    format!("nexus install {word}{named}")
+}
+
+/// Says of each conversation what wakes it.
+pub(super) fn conversations(status: &HookStatus, setup: &Setup) -> Vec<Finding> {
+    status.conversations.iter().map(|heard| conversation(heard, setup)).collect()
+}
+
+fn conversation(heard: &HeardConversation, setup: &Setup) -> Finding {
+    let id = &heard.id;
+    match heard.waits {
+        Some(WaitKind::Monitor) => Finding::good(format!("{id} is woken by its monitor")),
+        Some(WaitKind::Idle) => Finding::good(format!("{id} is woken by its hook")),
+        Some(WaitKind::Listen) => Finding::good(format!("{id} listens")),
+        None if heard.is_working => {
+            Finding::good(format!("{id} is working, and hears of news at its next step"))
+        }
+        None => {
+            let text = format!("nothing wakes {id}: it hears of news at its next prompt");
+            Finding::warning(text, cure(heard.client, setup))
+        }
+    }
+}
+
+/// Returns what has a conversation be woken again.
+fn cure(client: ClientKind, setup: &Setup) -> String {
+    let (client, cure) = match client {
+        ClientKind::Claude => (
+            Client::Claude,
+            "type something there; if that does not help, end it and go on with claude --continue",
+        ),
+        // After Esc it does not look at its queue before the next prompt (decision 81).
+        ClientKind::Codex => (
+            Client::Codex,
+            "type something there; to have Codex woken after Esc as well, run \
+             codex app-server daemon start before you start it",
+        ),
+    };
+    let lacks = |folder: &PathBuf| {
+        install::install(client, folder, setup).is_ok_and(|plan| !plan.steps.is_empty())
+    };
+    match folders(client, setup).iter().find(|folder| lacks(folder)) {
+        Some(folder) => format!("{}, then start it anew", command(client, folder, setup)),
+        None => cure.to_owned(),
+    }
+}

@@ -1,0 +1,83 @@
+//! `nexus down`: stops the node of this machine and waits until it is gone.
+
+use std::time::Duration;
+
+use nexus_contract::http::{Done, PATH_STOP};
+use nexus_contract::{ApiError, ErrorCode};
+use serde_json::json;
+use tokio::time::Instant;
+
+use crate::out::Out;
+use crate::{Exit, Failure, Local, end_it};
+
+/// How long a stop may take: running calls end within ten seconds, the rest is quick.
+const LIMIT: Duration = Duration::from_secs(30);
+/// How long a node may take to start; one that waits to join does not listen before it has.
+const START_LIMIT: Duration = Duration::from_secs(5);
+/// How often the folder is looked at meanwhile.
+const LOOK: Duration = Duration::from_millis(50);
+
+/// Arguments of `nexus down`.
+#[derive(Debug, clap::Args)]
+pub struct DownArgs {
+    #[command(flatten)]
+    local: Local,
+    /// Print the answer as JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// Stops the node.
+///
+/// # Errors
+/// If the node is unreachable or refuses the request.
+pub async fn run(args: DownArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let folder = args.local.folder()?;
+    let node = args.local.node()?;
+    let since = Instant::now();
+    let told = loop {
+        let told: Result<Done, _> = node.post(PATH_STOP, &json!({})).await;
+        // One that is still starting listens in a moment.
+        let starts = told.is_err() && folder.holder().is_some_and(|holder| holder.http.is_none());
+        if !starts || since.elapsed() >= START_LIMIT {
+            break told;
+        }
+        tokio::time::sleep(LOOK).await;
+    };
+    if let Err(error) = &told
+        && let Some(holder) = args.local.silent_holder(error)
+    {
+        let text = format!("{holder} does not answer; {}", end_it(&holder));
+        return Err(ApiError::new(ErrorCode::Stopping, text).into());
+    }
+    let told = told?.message;
+    if args.local.given_endpoint().is_some() {
+        return Ok(done(out, "the node was told to stop"));
+    }
+    let since = Instant::now();
+    while let Some(holder) = folder.holder() {
+        if since.elapsed() >= LIMIT {
+            let text = format!(
+                "{holder} was told to stop, but still runs after {} s: look at its log, or {}",
+                LIMIT.as_secs(),
+                end_it(&holder)
+            );
+            return Err(ApiError::new(ErrorCode::Stopping, text).into());
+        }
+        tokio::time::sleep(LOOK).await;
+    }
+    let exit = done(out, "the node has stopped");
+    if let Some((_, waiting)) = told.split_once("; ").filter(|_| !out.is_json()) {
+        out.warning(waiting);
+    }
+    Ok(exit)
+}
+
+fn done(out: &mut Out, message: &str) -> Exit {
+    if out.is_json() {
+        out.value(&Done::new(message));
+    } else {
+        out.line(message);
+    }
+    Exit::Done
+}

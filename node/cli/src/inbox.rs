@@ -1,0 +1,119 @@
+//! `nexus inbox`: shows a person's new messages, and everything else that waits for them.
+
+use nexus_contract::board::Stage;
+use nexus_contract::decisions::State;
+use nexus_contract::inbox::{PATH_INBOX, Pending};
+use nexus_contract::mail::{DirectMessage, Read, ReadInput};
+use nexus_contract::rights::GrantQuestion;
+use nexus_contract::tasks::Task;
+use nexus_contract::{ErrorCode, limits};
+use nexus_node_format::time::local_text;
+use serde_json::json;
+
+use crate::out::Out;
+use crate::person::PersonArgs;
+use crate::{Exit, Failure, Local, agents, call, percent_encoded};
+
+/// Arguments of `nexus inbox`.
+#[derive(Debug, clap::Args)]
+pub struct InboxArgs {
+    #[command(flatten)]
+    person: PersonArgs,
+    #[command(flatten)]
+    local: Local,
+    /// Print the answer as JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// Shows the messages, which are read from then on, and the items that stay until they are settled.
+///
+/// # Errors
+/// If the node is unreachable or refuses the request.
+pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
+    // First, so that a failure here leaves the messages unread.
+    let pending = pending(&args, out).await?;
+    let input = ReadInput { count: limits::MAIL_MAX, ..ReadInput::default() };
+    let (read, mut result) = args.person.call::<Read>(&args.local, &input).await?;
+    if out.is_json() {
+        result.extend(pending.map(|pending| ("pending".to_owned(), json!(pending))));
+        out.value(&result);
+        return Ok(Exit::Done);
+    }
+    if read.messages.is_empty() {
+        out.line(&format!("no new messages for {}", args.person.name()));
+    }
+    read.messages.iter().for_each(|message| show(message, out));
+    if let Some(last) = read.messages.iter().rfind(|message| message.expects_reply) {
+        out.hint(&format!("to answer: nexus send --answer {} TEXT", last.message_id));
+    }
+    if read.remaining > 0 {
+        out.hint(&format!("{} more are unread: nexus inbox", read.remaining));
+    }
+    if let Some(pending) = pending.filter(|pending| pending.count() > 0) {
+        show_pending(&pending, out);
+    }
+    call::show_marks(&result, out);
+    Ok(Exit::Done)
+}
+
+/// Fetches the items that wait; `None` if the node is too old to list them.
+async fn pending(args: &InboxArgs, out: &mut Out) -> Result<Option<Pending>, Failure> {
+    let path = format!("{PATH_INBOX}?by={}", percent_encoded(&args.person.id()));
+    let answer = args.local.node()?.get::<Pending>(&path).await;
+    match answer.map_err(|error| error.into_api_error(None)) {
+        Ok(pending) => Ok(Some(pending)),
+        Err(error) if error.code == ErrorCode::NotFound => {
+            out.warning("the node runs an older nexus, which lists only messages: nexus restart");
+            Ok(None)
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn show_pending(pending: &Pending, out: &mut Out) {
+    out.line("");
+    out.line(&format!("Waiting for you: {}", pending.count()));
+    for approval in &pending.approvals {
+        agents::show_wish(approval, out);
+    }
+    for GrantQuestion { machine, by, access } in &pending.access_requests {
+        out.line(&format!("{by} on {machine} requests the permission {}", access.word()));
+        out.hint(&format!("nexus agents allow {machine} {}", access.word()));
+    }
+    for meeting in &pending.drafts {
+        out.line(&format!("Meeting {} has a draft to approve: {}", meeting.id, meeting.topic));
+        out.hint("endorse it or object in the web UI: nexus open");
+    }
+    for task in &pending.tasks {
+        show_task(task, out);
+    }
+    for decision in &pending.decisions {
+        let (id, options) = (decision.id, decision.options.join(" | "));
+        let verb = if decision.state == State::Voting { "vote" } else { "settle" };
+        out.line(&format!("Decision {id} is open: {} ({options})", decision.question));
+        out.hint(&format!("nexus decide {verb} {id} OPTION"));
+    }
+}
+
+fn show_task(task: &Task, out: &mut Out) {
+    let (id, title) = (&task.id, task.title.as_deref().unwrap_or_default());
+    let stage = task.board.as_ref().map(|work| work.stage);
+    out.line(&format!("Task {id} ({}): {title}", stage.map_or("assigned to you", Stage::words)));
+    let next = match stage {
+        Some(Stage::Review) => format!(", then nexus task accept {id} or nexus task return {id}"),
+        Some(Stage::PendingApproval) => format!(", then nexus task confirm {id}"),
+        _ => String::new(),
+    };
+    out.hint(&format!("nexus task show {id}{next}"));
+}
+
+fn show(message: &DirectMessage, out: &mut Out) {
+    let from = if message.from.name.is_empty() { &message.from.id } else { &message.from.name };
+    let wants = if message.expects_reply { ", wants an answer" } else { "" };
+    let at = local_text(&message.created_at);
+    out.line(&format!("{from}, {at} ({}{wants})", message.message_id));
+    for line in message.text.lines() {
+        out.line(&format!("  {line}"));
+    }
+}

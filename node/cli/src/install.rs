@@ -1,0 +1,370 @@
+//! `nexus install` and `nexus uninstall`: connect the AI clients of this user, and let go of them.
+//!
+//! Each client is planned as a whole before anything of it is written, and one that cannot be
+//! connected does not keep the others from it.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use nexus_adapter::install::{self, Client, InstallError, Outcome, Plan, Setup, Step};
+use nexus_node_config::Folder;
+use serde_json::{Value, json};
+
+use crate::out::Out;
+use crate::{Exit, Failure, Local};
+
+const AFTER_HELP: &str = "\
+Examples:
+  nexus install                    connect every client that is found here
+  nexus install codex --dry-run    show what that would change
+  nexus uninstall                  take it all away again
+
+Nothing of others is touched: comments, order and white space of your settings stay, a link stays a
+link, and a file that was changed has a copy beside it, which ends with .before-nexus.";
+
+/// Which clients are meant.
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+enum Which {
+    Claude,
+    Codex,
+    Cursor,
+    All,
+}
+
+/// What both verbs take.
+#[derive(Debug, clap::Args)]
+struct Choice {
+    /// The client [default: those that are found here]
+    #[arg(value_name = "CLIENT")]
+    which: Option<Which>,
+    /// A configuration folder of Claude Code; can be given several times [default: ~/.claude]
+    #[arg(long, value_name = "DIR", env = "CLAUDE_CONFIG_DIR")]
+    claude_dir: Vec<PathBuf>,
+    /// A configuration folder of Codex; can be given several times [default: ~/.codex]
+    #[arg(long, value_name = "DIR", env = "CODEX_HOME")]
+    codex_dir: Vec<PathBuf>,
+    /// Show what would be done, and do nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Print the answer as JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// Arguments of `nexus install`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct InstallArgs {
+    #[command(flatten)]
+    choice: Choice,
+    #[command(flatten)]
+    local: Local,
+    /// Where n2n-nexus was told to find Node.js
+    #[arg(long, value_name = "PATH", hide = true)]
+    node: Option<PathBuf>,
+}
+
+/// Arguments of `nexus uninstall`.
+#[derive(Debug, clap::Args)]
+pub struct UninstallArgs {
+    #[command(flatten)]
+    choice: Choice,
+}
+
+impl InstallArgs {
+    /// Returns whether the answer is JSON.
+    pub fn json(&self) -> bool {
+        self.choice.json
+    }
+}
+
+impl UninstallArgs {
+    /// Returns whether the answer is JSON.
+    pub fn json(&self) -> bool {
+        self.choice.json
+    }
+}
+
+/// Connects clients.
+///
+/// # Errors
+/// If a client's settings cannot be read or written.
+pub fn run(args: &InstallArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let running = std::env::current_exe()
+        .map_err(|error| anyhow::Error::new(error).context("the running program is not found"))?;
+    let (program, is_on_path) = install::program(&running, &nexus_node_config::search_path());
+    let setup = Setup {
+        home: nexus_node_config::home()?,
+        program,
+        environment: environment(&of_node(&args.local))?,
+    };
+    if args.node.is_some() {
+        out.hint("--node is not needed any more: nexus runs without Node.js");
+    }
+    if !is_on_path {
+        out.warning(&format!(
+            "clients will start {}, which is not on your PATH: if it moves, run this again",
+            setup.program.display()
+        ));
+    }
+    if nexus_node_config::token_given().is_some() {
+        out.hint("NEXUS_TOKEN is not written anywhere: clients need it in their environment too");
+    }
+    args.choice.follow(&setup.home, &Verb::Install(&setup), out)
+}
+
+/// Lets go of clients.
+///
+/// # Errors
+/// If a client's settings cannot be read or written.
+pub fn run_uninstall(args: &UninstallArgs, out: &mut Out) -> Result<Exit, Failure> {
+    args.choice.follow(&nexus_node_config::home()?, &Verb::Uninstall, out)
+}
+
+/// What is done to the clients.
+enum Verb<'a> {
+    Install(&'a Setup),
+    Uninstall,
+}
+
+impl Verb<'_> {
+    fn plan(&self, client: Client, folder: &Path, home: &Path) -> Result<Plan, InstallError> {
+        match self {
+            Self::Install(setup) => install::install(client, folder, setup),
+            Self::Uninstall => install::uninstall(client, folder, home),
+        }
+    }
+
+    /// Returns what to say of a client for which nothing is to be done.
+    fn nothing(&self) -> &'static str {
+        match self {
+            Self::Install(_) => "has all of nexus already",
+            Self::Uninstall => "has nothing of nexus",
+        }
+    }
+
+    /// Returns the folders that are meant if the user names none.
+    fn folders(&self, client: Client, home: &Path) -> Vec<PathBuf> {
+        match self {
+            Self::Install(_) => vec![client.folder(home)],
+            Self::Uninstall => connected_folders(client, home),
+        }
+    }
+
+    /// Returns the other folders in which clients of these still have nexus.
+    fn left(&self, clients: &[(Client, PathBuf)], home: &Path) -> Vec<(Client, PathBuf)> {
+        let is_meant = |client: &Client| clients.iter().any(|(meant, _)| meant == client);
+        let noted = Client::ALL.into_iter().filter(is_meant).flat_map(|client| {
+            install::noted(client, home).into_iter().map(move |folder| (client, folder))
+        });
+        let is_left = |left: &(Client, PathBuf)| !clients.contains(left);
+        let all = noted.filter(is_left).collect();
+        if matches!(self, Self::Uninstall) { all } else { Vec::new() }
+    }
+
+    /// Returns what else the user should know, now that it is done.
+    fn closing(&self, client: Client, folder: &Path) -> Vec<String> {
+        let (Self::Install(setup), Ok(project)) = (self, std::env::current_dir()) else {
+            return Vec::new();
+        };
+        let doubled = install::doubled(client, folder, setup, &project).unwrap_or_default();
+        let of_project = doubled.iter().filter(|doubled| doubled.is_of_project);
+        of_project.map(ToString::to_string).collect()
+    }
+}
+
+/// Returns the folders in which a client may have something of nexus: those that were given to
+/// `nexus install`, and the usual one.
+pub(super) fn connected_folders(client: Client, home: &Path) -> Vec<PathBuf> {
+    let mut folders = install::noted(client, home);
+    let usual = client.folder(home);
+    if folders.is_empty() || usual.is_dir() {
+        folders.insert(0, usual);
+    }
+    folders
+}
+
+/// Returns what the user said of the node. n2n-nexus was told `discover` to find it by itself, as
+/// nexus does without a word.
+pub(super) fn of_node(local: &Local) -> Local {
+    let is_address = |given: &String| !given.eq_ignore_ascii_case("discover");
+    Local { endpoint: local.given_endpoint().filter(is_address), ..local.clone() }
+}
+
+/// Returns what clients have to tell the program, because they pass little of their environment on.
+pub(super) fn environment(local: &Local) -> Result<BTreeMap<String, String>, Failure> {
+    let mut environment = BTreeMap::new();
+    let folder = local.folder()?;
+    if folder != Folder::find(None)? {
+        environment.insert("NEXUS_ROOT".to_owned(), folder.path().display().to_string());
+    }
+    environment.extend(local.given_endpoint().map(|url| ("NEXUS_ENDPOINT".to_owned(), url)));
+    Ok(environment)
+}
+
+impl Choice {
+    /// Returns the clients that are meant, each with its folder.
+    fn clients(&self, verb: &Verb<'_>, home: &Path) -> Result<Vec<(Client, PathBuf)>, Failure> {
+        let path = nexus_node_config::search_path();
+        let is_meant = |client: Client| match self.which {
+            Some(Which::All) => true,
+            Some(Which::Claude) => client == Client::Claude,
+            Some(Which::Codex) => client == Client::Codex,
+            Some(Which::Cursor) => client == Client::Cursor,
+            None => {
+                !self.folders(client).is_empty()
+                    || client.is_there(home, &path)
+                    || verb.folders(client, home) != [client.folder(home)]
+            }
+        };
+        let mut clients = Vec::new();
+        for client in Client::ALL.into_iter().filter(|client| is_meant(*client)) {
+            let given = self.folders(client);
+            for folder in &given {
+                let whole = std::path::absolute(folder).map_err(anyhow::Error::new)?;
+                clients.push((client, whole));
+            }
+            if given.is_empty() {
+                let folders = verb.folders(client, home).into_iter();
+                clients.extend(folders.map(|folder| (client, folder)));
+            }
+        }
+        if clients.is_empty() {
+            let names = Client::ALL.map(Client::as_str).join(", ");
+            return Err(Failure::Failed(anyhow::anyhow!(
+                "no client was found in {}; name the one that you will use: {names}",
+                home.display()
+            )));
+        }
+        Ok(clients)
+    }
+
+    /// Returns the folders that the user named. An empty variable means none.
+    fn folders(&self, client: Client) -> Vec<&PathBuf> {
+        let given = match client {
+            Client::Claude => self.claude_dir.as_slice(),
+            Client::Codex => self.codex_dir.as_slice(),
+            Client::Cursor => &[],
+        };
+        given.iter().filter(|folder| !folder.as_os_str().is_empty()).collect()
+    }
+
+    /// Does for each client what is planned, and tells of it.
+    fn follow(&self, home: &Path, verb: &Verb<'_>, out: &mut Out) -> Result<Exit, Failure> {
+        let mut told = Vec::new();
+        let mut is_whole = true;
+        let clients = self.clients(verb, home)?;
+        for (client, folder) in &clients {
+            let ended = self.carry_out(verb, *client, folder, home).map(|(plan, outcomes)| {
+                is_whole &= outcomes.iter().all(|outcome| *outcome == Outcome::Done);
+                let steps: Vec<(&Step, Outcome)> = plan.steps.iter().zip(outcomes).collect();
+                if out.is_json() {
+                    told.push(as_json(*client, folder, &steps, &plan.notes));
+                } else {
+                    show(*client, folder, &steps, &plan.notes, verb.nothing(), out);
+                }
+            });
+            if let Err(error) = ended {
+                is_whole = false;
+                let error = nexus_rt::error_chain(&error);
+                if out.is_json() {
+                    told.push(json!({"client": client.as_str(), "folder": folder, "error": error}));
+                } else {
+                    out.note(&format!("error: {}: {error}", client.title()));
+                }
+            }
+        }
+        for (client, folder) in verb.left(&clients, home) {
+            let (title, word, folder) = (client.title(), client.as_str(), folder.display());
+            out.hint(&format!(
+                "{title} has nexus in {folder} too: nexus uninstall {word} --{word}-dir {folder}"
+            ));
+        }
+        if out.is_json() {
+            out.value(&json!({"dryRun": self.dry_run, "clients": told}));
+        } else if self.dry_run {
+            out.note("nothing was done: this was a dry run");
+        }
+        Ok(if is_whole { Exit::Done } else { Exit::Failed })
+    }
+
+    /// Does what is planned for one client; returns the plan, and what became of its steps.
+    fn carry_out(
+        &self,
+        verb: &Verb<'_>,
+        client: Client,
+        folder: &Path,
+        home: &Path,
+    ) -> Result<(Plan, Vec<Outcome>), InstallError> {
+        let mut plan = verb.plan(client, folder, home)?;
+        if self.dry_run {
+            let outcome =
+                |step: &Step| if step.is_read_only() { Outcome::ReadOnly } else { Outcome::Done };
+            let outcomes = plan.steps.iter().map(outcome).collect();
+            return Ok((plan, outcomes));
+        }
+        // It is noted first, so that whatever stops this half-way can be taken away again.
+        let is_install = matches!(verb, Verb::Install(_));
+        let is_noted = !is_install || is_done(&install::note(client, folder, home, true));
+        let outcomes: Vec<Outcome> =
+            plan.steps.iter().map(Step::apply).collect::<Result<_, InstallError>>()?;
+        if !is_install && outcomes.iter().all(|outcome| *outcome == Outcome::Done) {
+            // If it stays there, the next time finds nothing in that folder.
+            install::note(client, folder, home, false).ok();
+        }
+        if !is_noted {
+            let (word, folder) = (client.as_str(), folder.display());
+            plan.notes.push(format!(
+                "to take this away, you will have to name the folder, which could not be noted in \
+                 your home: nexus uninstall {word} --{word}-dir {folder}"
+            ));
+        }
+        for note in verb.closing(client, folder) {
+            if !plan.notes.contains(&note) {
+                plan.notes.push(note);
+            }
+        }
+        Ok((plan, outcomes))
+    }
+}
+
+fn is_done(outcome: &Result<Outcome, InstallError>) -> bool {
+    matches!(outcome, Ok(Outcome::Done))
+}
+
+fn as_json(client: Client, folder: &Path, steps: &[(&Step, Outcome)], notes: &[String]) -> Value {
+    let steps: Vec<Value> = steps
+        .iter()
+        .map(|(step, outcome)| {
+            let by_hand = (*outcome == Outcome::ReadOnly).then_some(&step.by_hand);
+            json!({"path": step.path, "what": step.what, "byHand": by_hand})
+        })
+        .collect();
+    json!({"client": client.as_str(), "folder": folder, "steps": steps, "notes": notes})
+}
+
+fn show(
+    client: Client,
+    folder: &Path,
+    steps: &[(&Step, Outcome)],
+    notes: &[String],
+    nothing: &str,
+    out: &mut Out,
+) {
+    if steps.is_empty() {
+        out.line(&format!("{} in {} {nothing}", client.title(), folder.display()));
+    }
+    for (step, outcome) in steps {
+        let path = step.path.display();
+        match outcome {
+            Outcome::Done => out.line(&format!("{path} {}", step.what)),
+            Outcome::ReadOnly => {
+                let by_hand = step.by_hand.trim_end();
+                out.line(&format!("{path} is read-only. To be done by hand:\n\n{by_hand}\n"));
+            }
+        }
+    }
+    for note in notes {
+        out.hint(note);
+    }
+}

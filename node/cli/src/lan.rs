@@ -1,0 +1,51 @@
+//! `nexus lan off`: undoes what an invite opened, until another machine has joined.
+
+use nexus_contract::http::{Done, PATH_LAN};
+
+use crate::out::Out;
+use crate::{Exit, Failure, Local};
+
+/// Arguments of `nexus lan`.
+#[derive(Debug, clap::Args)]
+pub struct LanArgs {
+    #[command(subcommand)]
+    verb: LanVerb,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum LanVerb {
+    /// Listen on loopback only, and announce nothing, until the next invite or join
+    Off(OffArgs),
+}
+
+#[derive(Debug, clap::Args)]
+struct OffArgs {
+    #[command(flatten)]
+    local: Local,
+    /// Print the answer as JSON
+    #[arg(long)]
+    json: bool,
+}
+
+impl LanArgs {
+    /// Returns whether the answer is JSON.
+    pub fn json(&self) -> bool {
+        let LanVerb::Off(args) = &self.verb;
+        args.json
+    }
+}
+
+/// Runs the verb.
+///
+/// # Errors
+/// If the node is unreachable or refuses the request.
+pub async fn run(args: LanArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let LanVerb::Off(args) = args.verb;
+    let done: Done = args.local.node()?.delete(PATH_LAN).await?;
+    if out.is_json() {
+        out.value(&done);
+    } else {
+        out.line(&done.message);
+    }
+    Ok(Exit::Done)
+}

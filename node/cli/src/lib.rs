@@ -1,0 +1,230 @@
+//! The commands that are clients of a running node, one module for each.
+//!
+//! Each command's `run` returns an [`Exit`] or a [`Failure`], which [`report`] prints. The parser,
+//! and the commands that open a data folder, are in `node/src/cli.rs`, so this crate does not
+//! depend on RocksDB.
+
+pub mod agents;
+pub mod attach;
+pub mod backup;
+pub mod call;
+pub mod chat;
+pub mod completions;
+pub mod decide;
+pub mod detach;
+pub mod doctor;
+pub mod down;
+pub mod hook;
+pub mod inbox;
+pub mod install;
+pub mod invite;
+pub mod lan;
+pub mod machine;
+pub mod mcp;
+pub mod move_session;
+pub mod node;
+pub mod open;
+pub mod out;
+pub mod peers;
+pub mod person;
+pub mod principles;
+pub mod progress;
+pub mod quota;
+pub mod receipts;
+pub mod remind;
+pub mod restart;
+pub mod room;
+pub mod runs;
+pub mod send;
+pub mod service;
+pub mod sessions;
+pub mod status;
+pub mod task;
+pub mod upgrade;
+pub mod usage;
+pub mod version;
+pub mod words;
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::Args;
+use nexus_adapter::{ClientError, EndpointSource, LocalNode};
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_node_config::{Folder, FolderError, Holder, value};
+use out::Out;
+
+/// How every verb finds the node of this machine.
+#[derive(Debug, Clone, Args)]
+pub struct Local {
+    /// The data folder [default: n2n-nexus in the platform's data folder]
+    #[arg(long, value_name = "DIR", env = "NEXUS_ROOT")]
+    pub data: Option<PathBuf>,
+    /// The node's address, if not the one in the data folder
+    #[arg(long, value_name = "URL", env = "NEXUS_ENDPOINT", value_parser = value::endpoint)]
+    pub(crate) endpoint: Option<String>,
+}
+
+impl Local {
+    /// Returns the data folder.
+    ///
+    /// # Errors
+    /// If no folder is given and the platform has no data folder.
+    pub fn folder(&self) -> Result<Folder, FolderError> {
+        Folder::find(self.data.as_deref())
+    }
+
+    /// Returns the node's address, if one was given.
+    pub(crate) fn given_endpoint(&self) -> Option<String> {
+        self.endpoint.clone().filter(|given| !given.is_empty())
+    }
+
+    /// Returns who holds the data folder, if a call has failed because that process does not
+    /// answer.
+    pub(crate) fn silent_holder(&self, error: &ClientError) -> Option<Holder> {
+        let is_silent = matches!(error, ClientError::NotReachable { address_given: false, .. });
+        self.folder().ok()?.holder().filter(|_| is_silent)
+    }
+
+    /// Returns how to find the node.
+    ///
+    /// # Errors
+    /// If there is no data folder, or `NEXUS_TOKEN` is malformed.
+    pub fn source(&self) -> Result<EndpointSource, Failure> {
+        let endpoint = self.given_endpoint();
+        let data = self.folder()?.path().to_owned();
+        let token = nexus_node_config::token_given();
+        // It goes into a header, which carries no other characters.
+        if token.as_ref().is_some_and(|token| !nexus_adapter::endpoint::is_token(token)) {
+            return Err(Failure::Usage(
+                "NEXUS_TOKEN has characters that a token never has: give the one line that is in \
+                 the file token of the data folder"
+                    .to_owned(),
+            ));
+        }
+        Ok(EndpointSource { data, endpoint, token })
+    }
+
+    /// Returns the client of the node.
+    ///
+    /// # Errors
+    /// See [`Self::source`].
+    pub fn node(&self) -> Result<LocalNode, Failure> {
+        Ok(LocalNode::new(self.source()?))
+    }
+}
+
+/// Why a verb did not do what it was asked.
+#[derive(Debug)]
+pub enum Failure {
+    /// The node, or the way to it, said no; the code decides the exit code.
+    Refused(Box<ApiError>),
+    /// The command line is wrong in a way that its parser cannot see.
+    Usage(String),
+    /// Something on this machine failed.
+    Failed(anyhow::Error),
+}
+
+impl From<ApiError> for Failure {
+    fn from(error: ApiError) -> Self {
+        Self::Refused(Box::new(error))
+    }
+}
+
+impl From<ClientError> for Failure {
+    fn from(error: ClientError) -> Self {
+        error.into_api_error(None).into()
+    }
+}
+
+impl From<FolderError> for Failure {
+    fn from(error: FolderError) -> Self {
+        Self::Failed(error.into())
+    }
+}
+
+impl From<anyhow::Error> for Failure {
+    fn from(error: anyhow::Error) -> Self {
+        Self::Failed(error)
+    }
+}
+
+/// Says how to end a process that does not answer.
+pub fn end_it(holder: &Holder) -> String {
+    if holder.pid == 0 {
+        // It never said who it is, and `kill 0` would end whoever types it.
+        return "find out which process has the folder open, and end it".to_owned();
+    }
+    format!("end it with: kill -9 {} (nothing that was answered is lost)", holder.pid)
+}
+
+/// What the end of a verb means for the shell.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Exit {
+    /// Success.
+    Done = 0,
+    /// The command was refused or failed.
+    Failed = 1,
+    /// The command line is invalid.
+    Usage = 2,
+    /// No node answers on this machine.
+    NotReachable = 3,
+    /// No quorum answers, or the outcome is unknown.
+    Unavailable = 4,
+}
+
+impl Exit {
+    /// Returns the exit code for an error.
+    pub fn of(code: ErrorCode) -> Self {
+        if matches!(code, ErrorCode::NodeUnreachable | ErrorCode::Starting | ErrorCode::Stopping) {
+            Self::NotReachable
+        } else if matches!(code, ErrorCode::NoQuorum | ErrorCode::UnknownOutcome) {
+            Self::Unavailable
+        } else {
+            Self::Failed
+        }
+    }
+}
+
+impl From<Exit> for ExitCode {
+    fn from(exit: Exit) -> Self {
+        Self::from(match exit {
+            Exit::Done => 0,
+            Exit::Failed => 1,
+            Exit::Usage => 2,
+            Exit::NotReachable => 3,
+            Exit::Unavailable => 4,
+        })
+    }
+}
+
+/// Prints a failure, and returns its exit code.
+pub fn report(failure: &Failure, out: &mut Out) -> Exit {
+    match failure {
+        Failure::Refused(error) => {
+            out.refusal(error);
+            Exit::of(error.code)
+        }
+        Failure::Usage(text) => {
+            out.refusal(&ApiError::new(ErrorCode::BadRequest, text));
+            Exit::Usage
+        }
+        Failure::Failed(error) => {
+            out.refusal(&ApiError::internal(nexus_rt::error_chain(error.as_ref())));
+            Exit::Failed
+        }
+    }
+}
+
+/// Returns a text as one segment of a URL's path.
+pub fn percent_encoded(text: &str) -> String {
+    let mut encoded = String::new();
+    for byte in text.bytes() {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            encoded.push(char::from(byte));
+        } else {
+            encoded.push_str(&format!("%{byte:02X}"));
+        }
+    }
+    encoded
+}

@@ -1,0 +1,132 @@
+//! Whose coding agents a command is about, who gives it, and how sessions are named.
+
+use nexus_contract::agents::Session;
+use nexus_contract::coding::{AgentMachine, AgentsView, PATH_CODING, PATH_SESSIONS, SessionList};
+use nexus_contract::conversations::PeersOutput;
+use nexus_contract::http::PATH_PEERS;
+use nexus_contract::{ApiError, ErrorCode};
+
+use crate::person::PersonArgs;
+use crate::{Failure, Local, percent_encoded};
+
+/// How long the whole id of a run is.
+const RUN_ID_BYTES: usize = 12;
+
+/// Which machine, and who asks.
+#[derive(Debug, Clone, clap::Args)]
+pub(super) struct MachineArgs {
+    /// Another machine than this one
+    #[arg(long, value_name = "MACHINE")]
+    pub(super) on: Option<String>,
+    #[command(flatten)]
+    pub(super) person: PersonArgs,
+    #[command(flatten)]
+    pub(super) local: Local,
+}
+
+impl MachineArgs {
+    /// Returns a path with who asks, and what else is given.
+    pub(super) fn path(&self, path: &str, query: &[(&str, &str)]) -> String {
+        let mut path = format!("{path}?by={}", percent_encoded(&self.person.id()));
+        for (name, value) in query.iter().filter(|(_, value)| !value.is_empty()) {
+            path.push_str(&format!("&{name}={}", percent_encoded(value)));
+        }
+        path
+    }
+
+    /// Asks for the sessions of one machine, or of all.
+    pub(super) async fn sessions(&self, query: &[(&str, &str)]) -> Result<SessionList, Failure> {
+        let machine = self.on.as_deref().unwrap_or("all");
+        let mut query = query.to_vec();
+        query.push(("device", machine));
+        Ok(self.local.node()?.get(&self.path(PATH_SESSIONS, &query)).await?)
+    }
+
+    /// Returns what the machines have of agents: all, or the one that was named.
+    pub(super) async fn machines(&self) -> Result<Vec<AgentMachine>, Failure> {
+        let Some(name) = &self.on else {
+            return Ok(self.sessions(&[("limit", "1")]).await?.machines);
+        };
+        let path = self.path(PATH_CODING, &[("device", name)]);
+        let view: AgentsView = self.local.node()?.get(&path).await?;
+        Ok(vec![AgentMachine::of(name.clone(), view)])
+    }
+
+    /// Finds a run by its id or the beginning of it; returns its id and the machine.
+    pub(super) async fn find_run(&self, name: &str) -> Result<(String, String), Failure> {
+        let machines = self.machines().await?;
+        let mut found = machines.iter().flat_map(|machine| {
+            let runs = machine.runs.iter().filter(|run| run.id.starts_with(name));
+            runs.map(|run| (run.id.clone(), machine.name.clone()))
+        });
+        match (found.next(), found.next()) {
+            (Some(run), None) if !name.is_empty() => Ok(run),
+            (Some(_), _) => Err(Failure::Usage(format!("{name:?} may be several runs: give more"))),
+            // Who may stop runs there need not see them.
+            (None, _) if self.on.is_some() && name.len() == RUN_ID_BYTES => {
+                Ok((name.to_owned(), self.on.clone().unwrap_or_default()))
+            }
+            (None, _) => {
+                let text = format!("no run is called {name:?}: `nexus runs` lists them");
+                Err(ApiError::new(ErrorCode::NotFound, text).into())
+            }
+        }
+    }
+
+    /// Returns the sessions whose ids begin so. Of a machine that is away, there is what is known.
+    async fn named(&self, id: &str, machine: Option<&str>) -> Result<Vec<Session>, Failure> {
+        let node = self.local.node()?;
+        let path = |device| self.path(PATH_SESSIONS, &[("id", id), ("device", device)]);
+        let error = match node.get::<SessionList>(&path(machine.unwrap_or("all"))).await {
+            Ok(list) => return Ok(list.sessions),
+            Err(error) => error,
+        };
+        let Some(machine) = machine else { return Err(error.into()) };
+        let mut known = node.get::<SessionList>(&path("all")).await?.sessions;
+        known
+            .retain(|it| it.device.as_ref().is_some_and(|name| name.eq_ignore_ascii_case(machine)));
+        if known.is_empty() { Err(error.into()) } else { Ok(known) }
+    }
+
+    /// Finds a session by the name of its conversation, by its id or by the beginning of that, on
+    /// whichever machine it is.
+    pub(super) async fn find(&self, name: &str) -> Result<Session, Failure> {
+        let name = name.trim();
+        let path = format!("{PATH_PEERS}?includeOffline=true");
+        let peers: PeersOutput = self.local.node()?.get(&path).await?;
+        let peer = peers.peers.iter().find(|peer| peer.name.eq_ignore_ascii_case(name));
+        let (id, machine) = match (peer, name.split_once('@')) {
+            (Some(peer), _) => (peer.id.as_str(), self.on.as_deref()),
+            (None, Some((id, machine))) => (id, Some(machine)),
+            (None, None) => (name, self.on.as_deref()),
+        };
+        if id.is_empty() || id.ends_with(':') {
+            return Err(Failure::Usage("the session's id is missing".to_owned()));
+        }
+        let (agent, own) = id.split_once(':').unwrap_or(("", id));
+        let mut found = self.named(if peer.is_some() { id } else { own }, machine).await?;
+        found.retain(|session| agent.is_empty() || agent.parse() == Ok(session.agent));
+        let mut found = found.into_iter();
+        match (found.next(), found.next()) {
+            (Some(session), None) => Ok(session),
+            (None, _) => {
+                let text = format!("no session is called {name:?}: `nexus sessions` lists them");
+                Err(ApiError::new(ErrorCode::NotFound, text).into())
+            }
+            (Some(one), Some(other)) => {
+                let remedy = match one.id == other.id {
+                    true => "two machines have it; choose one with --on",
+                    false => "give more of the id",
+                };
+                let (one, other) = (shown(&one), shown(&other));
+                Err(Failure::Usage(format!("{name:?} may be {one} or {other}: {remedy}")))
+            }
+        }
+    }
+}
+
+/// Returns the name of a session with its machine.
+fn shown(session: &Session) -> String {
+    let machine = session.device.as_deref().map(|name| format!("@{name}")).unwrap_or_default();
+    format!("{}:{}{machine}", session.agent.id(), session.id)
+}

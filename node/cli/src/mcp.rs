@@ -1,0 +1,55 @@
+//! `nexus mcp`: hands standard input and output over to the MCP server.
+
+use std::io::IsTerminal as _;
+
+use nexus_adapter::stdio::{self, Options};
+use nexus_contract::catalog::ToolSet;
+use nexus_node_config::{Settings, value};
+
+use crate::out::Out;
+use crate::{Exit, Failure, Local};
+
+/// Arguments of `nexus mcp`.
+#[derive(Debug, clap::Args)]
+pub struct McpArgs {
+    /// The instance id [env: `NEXUS_INSTANCE_ID`] [default: made from host, working directory and
+    /// client]
+    #[arg(long, value_name = "ID", value_parser = value::some_instance)]
+    id: Option<String>,
+    /// The tools that the client sees and may call: all, or core, the ten that let agents talk and
+    /// share work [default: tools in settings.json, else all]
+    #[arg(long, value_name = "SET", value_parser = value::tools)]
+    tools: Option<ToolSet>,
+    #[command(flatten)]
+    local: Local,
+}
+
+/// Serves until the client is gone.
+///
+/// # Errors
+/// If the options are invalid, or stdio fails.
+pub async fn run(args: McpArgs, out: &mut Out) -> Result<Exit, Failure> {
+    if std::io::stdin().is_terminal() {
+        out.note(
+            "This is for MCP clients, which start it themselves: it waits for JSON-RPC now. To \
+             connect them: nexus install. Ctrl-D ends it.",
+        );
+    }
+    // An empty variable means none, an empty flag is a mistake; so the variable is read here.
+    let id = match (args.id, nexus_node_config::instance_given()) {
+        (Some(id), _) => Some(id),
+        (None, Some(given)) => Some(value::some_instance(&given).map_err(|error| {
+            Failure::Usage(format!("NEXUS_INSTANCE_ID is {given:?}: it {error}"))
+        })?),
+        (None, None) => None,
+    };
+    let set = match args.tools {
+        Some(set) => set,
+        None => Settings::read(&args.local.folder()?.settings()).map_err(anyhow::Error::new)?.tools,
+    };
+    let options =
+        Options::for_this_process(args.local.source()?, id, set, nexus_node_config::surroundings())
+            .map_err(|error| anyhow::Error::new(error).context("the working directory is gone"))?;
+    stdio::serve(options).await.map_err(anyhow::Error::new)?;
+    Ok(Exit::Done)
+}

@@ -1,0 +1,185 @@
+//! The only place that prints: data to standard output, everything else to standard error.
+//!
+//! Much of it is other people's text. Nothing in it reaches the terminal as a command.
+//!
+//! A command waits until what it says can be written, as every tool does. What stays, a node or an
+//! MCP server, waits for nobody: its words go the way of its log.
+
+use std::io::Write as _;
+
+use anstyle::AnsiColor;
+use comfy_table::{ContentArrangement, Table, presets};
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_node_format::health::Mood;
+use nexus_rt::console;
+use nexus_rt::terminal::{escaped, plain};
+use serde::Serialize;
+
+/// Where a verb puts what it has to say.
+#[derive(Debug)]
+pub struct Out {
+    json: bool,
+    waits: bool,
+}
+
+impl Out {
+    /// Makes that of a command; with `json`, answers and errors are JSON on standard output.
+    pub fn new(json: bool) -> Self {
+        Self { json, waits: true }
+    }
+
+    /// Makes that of a process that stays, and waits for no reader.
+    pub fn of_service() -> Self {
+        Self { json: false, waits: false }
+    }
+
+    /// Returns whether answers are JSON.
+    pub fn is_json(&self) -> bool {
+        self.json
+    }
+
+    /// Writes one line of data.
+    pub fn line(&mut self, text: &str) {
+        let text = escaped(text);
+        if !self.waits {
+            return console::stdout().send(format!("{text}\n").as_bytes());
+        }
+        // If the reader has gone, there is nobody to tell.
+        let mut stdout = std::io::stdout().lock();
+        writeln!(stdout, "{text}").and_then(|()| stdout.flush()).ok();
+    }
+
+    /// Writes the contents of a file: as they are for a program, and harmless for a terminal.
+    pub(crate) fn contents(&mut self, text: &str) {
+        if std::io::IsTerminal::is_terminal(&std::io::stdout()) {
+            return self.line(text);
+        }
+        // If the reader has gone, there is nobody to tell.
+        std::io::stdout().write_all(text.as_bytes()).ok();
+    }
+
+    /// Writes a picture of blocks, black on white whatever the terminal's colours.
+    pub(crate) fn picture(&mut self, lines: &str) {
+        let style = AnsiColor::Black.on(AnsiColor::BrightWhite);
+        for line in lines.lines() {
+            // If the reader has gone, there is nobody to tell.
+            writeln!(anstream::stdout(), "{style}{line}{style:#}").ok();
+        }
+    }
+
+    /// Writes one line of data that says how things are, in colour on a terminal that has any.
+    pub(crate) fn verdict(&mut self, mood: Mood, text: &str) {
+        let style = colour(mood).on_default();
+        // If the reader has gone, there is nobody to tell.
+        writeln!(anstream::stdout(), "{style}{}{style:#}", escaped(text)).ok();
+    }
+
+    /// Writes a value as JSON, in one document.
+    pub fn value(&mut self, value: &impl Serialize) {
+        match serde_json::to_string_pretty(value) {
+            Ok(text) => self.line(&text),
+            Err(error) => self.note(&format!("the answer cannot be written as JSON: {error}")),
+        }
+    }
+
+    /// Writes a table; cells lose their control characters, since they hold other people's text.
+    pub(crate) fn table(&mut self, header: &[&str], rows: Vec<Vec<String>>) {
+        let mut table = Table::new();
+        table.load_style(presets::NOTHING);
+        // What is read by a program stays one line a row.
+        if let Some(width) = terminal_width() {
+            table.set_content_arrangement(ContentArrangement::Dynamic).set_width(width);
+        }
+        table.set_header(header.iter().copied());
+        for row in rows {
+            table.add_row(row.iter().map(|cell| plain(cell)));
+        }
+        let text = table.to_string();
+        for line in text.lines() {
+            self.line(line.trim_end());
+        }
+    }
+
+    /// Writes a remark that is not data.
+    pub fn note(&mut self, text: &str) {
+        let text = escaped(text);
+        if !self.waits {
+            return console::stderr().send(format!("{text}\n").as_bytes());
+        }
+        // What the log says comes first.
+        console::stderr().finish();
+        writeln!(std::io::stderr().lock(), "{text}").ok();
+    }
+
+    /// Writes what to do next.
+    pub fn hint(&mut self, text: &str) {
+        self.note(&format!("hint: {text}"));
+    }
+
+    /// Writes what the user should know.
+    pub fn warning(&mut self, text: &str) {
+        self.note(&format!("warning: {text}"));
+    }
+
+    /// Writes why nothing was done, and what to do.
+    pub fn refusal(&mut self, error: &ApiError) {
+        if self.json {
+            self.value(&error.to_json());
+            return;
+        }
+        // These come from this machine, and already say what to do.
+        let local = matches!(
+            error.code,
+            ErrorCode::Internal
+                | ErrorCode::BadRequest
+                | ErrorCode::NodeUnreachable
+                | ErrorCode::Other
+        );
+        if local {
+            self.note(&format!("error: {}", error.message));
+        } else {
+            self.note(&format!("error: {} ({})", error.message, error.code));
+        }
+        if let Some(id) = &error.request_id {
+            self.hint(&format!("call again with --request-id {id}: it has one effect"));
+        } else if is_bare(error) {
+            self.hint(error.code.advice());
+        }
+    }
+}
+
+/// Returns how many columns the terminal has to which standard output goes, if it does.
+fn terminal_width() -> Option<u16> {
+    #[cfg(unix)]
+    let columns = rustix::termios::tcgetwinsize(std::io::stdout()).ok()?.ws_col;
+    #[cfg(not(unix))]
+    let columns = 0;
+    (columns > 0).then_some(columns)
+}
+
+/// Returns whether a refusal says what is wrong but not what to do. Most say both; more advice
+/// would repeat them, or miss the point.
+pub fn is_bare(error: &ApiError) -> bool {
+    let needs_more = matches!(
+        error.code,
+        ErrorCode::NotFound
+            | ErrorCode::Conflict
+            | ErrorCode::NotHere
+            | ErrorCode::InviteEnded
+            | ErrorCode::DiskFull
+    );
+    // What does not exist is often named together with what does.
+    let says_more = error.code == ErrorCode::NotFound && !error.message.ends_with("does not exist");
+    // What to do comes after a semicolon.
+    let says_how = error.code == ErrorCode::Conflict && error.message.contains("; ");
+    needs_more && !says_more && !says_how
+}
+
+/// Returns the terminal colour of a mood.
+fn colour(mood: Mood) -> AnsiColor {
+    match mood {
+        Mood::Good => AnsiColor::Green,
+        Mood::Fair => AnsiColor::Yellow,
+        Mood::Bad => AnsiColor::Red,
+    }
+}

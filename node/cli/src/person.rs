@@ -1,0 +1,114 @@
+//! As whom somebody speaks from the command line, and how they call a tool.
+
+use nexus_contract::browsers::PERSON;
+use nexus_contract::http::ToolCall;
+use nexus_contract::{ApiError, ErrorCode, Tool};
+use nexus_node_config::value;
+use serde_json::{Map, Value};
+
+use crate::out::Out;
+use crate::{Exit, Failure, Local, call};
+
+/// What the tools name for a model, and what a person types instead.
+const INSTEAD: [(&str, &str); 10] = [
+    ("list_tasks shows", "`nexus task` shows"),
+    ("taskId: task", "task"),
+    ("room with action list", "`nexus room`"),
+    ("decide with action list", "`nexus decide`"),
+    ("remind without arguments", "`nexus remind`"),
+    ("principles with action list", "`nexus principles`"),
+    ("peers shows", "`nexus peers` shows"),
+    ("read returns the ids of messages sent to you", "`nexus inbox` shows the ids of new messages"),
+    ("list_meetings shows", "`nexus call list_meetings` shows"),
+    ("messageId: message", "message"),
+];
+
+/// Who speaks.
+#[derive(Debug, Clone, clap::Args)]
+pub struct PersonArgs {
+    /// Who you are to the others [default: the name of your account]
+    #[arg(long = "as", value_name = "NAME", value_parser = value::person)]
+    name: Option<String>,
+}
+
+impl PersonArgs {
+    /// Returns the name.
+    pub fn name(&self) -> String {
+        self.name.clone().unwrap_or_else(nexus_node_config::person)
+    }
+
+    /// Returns the id under which the others know this person.
+    pub fn id(&self) -> String {
+        format!("{PERSON}{}", self.name())
+    }
+
+    /// Calls a tool as this person.
+    pub(super) async fn call<T: Tool>(
+        &self,
+        local: &Local,
+        input: &T::Input,
+    ) -> Result<(T::Output, Map<String, Value>), Failure> {
+        let unreadable = |error| anyhow::Error::new(error).context("the answer cannot be read");
+        let call = ToolCall {
+            tool: T::NAME.to_owned(),
+            args: serde_json::to_value(input).map_err(unreadable)?,
+            conversation: Some(self.id()),
+            ..ToolCall::default()
+        };
+        let result = call::send(&local.node()?, call).await.map_err(for_people)?;
+        let output = serde_json::from_value(Value::Object(result.clone())).map_err(unreadable)?;
+        Ok((output, result))
+    }
+}
+
+/// Who speaks to which node, for verbs with verbs of their own: it may stand before or after those.
+#[derive(Debug, clap::Args)]
+#[command(mut_args = everywhere)]
+pub struct Voice {
+    /// The acting person.
+    #[command(flatten)]
+    pub person: PersonArgs,
+    /// The node to call.
+    #[command(flatten)]
+    pub local: Local,
+    /// Print the answer as JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+fn everywhere(arg: clap::Arg) -> clap::Arg {
+    let is_shared = matches!(arg.get_long(), Some("as" | "data" | "endpoint" | "json"));
+    arg.global(is_shared)
+}
+
+impl Voice {
+    /// Calls a tool, and prints its answer: as JSON, or with `show`.
+    pub(super) async fn call<T: Tool>(
+        &self,
+        input: &T::Input,
+        out: &mut Out,
+        show: impl FnOnce(T::Output, &mut Out),
+    ) -> Result<Exit, Failure> {
+        let (output, result) = self.person.call::<T>(&self.local, input).await?;
+        if out.is_json() {
+            out.value(&result);
+        } else {
+            show(output, out);
+            call::show_marks(&result, out);
+        }
+        Ok(Exit::Done)
+    }
+}
+
+/// Says what went wrong as somebody reads it who has never heard of tools.
+fn for_people(mut error: ApiError) -> ApiError {
+    if error.code == ErrorCode::InvalidArguments
+        && let Some((_tool, what)) = error.message.split_once(": ")
+    {
+        error.message = what.to_owned();
+    }
+    for (tool, typed) in INSTEAD {
+        error.message = error.message.replace(tool, typed);
+    }
+    error
+}

@@ -1,0 +1,81 @@
+//! `nexus principles`: what finished tasks have taught.
+
+use nexus_contract::principles::{Action, Lesson, Principles, PrinciplesInput, Rank};
+
+use crate::out::Out;
+use crate::person::Voice;
+use crate::{Exit, Failure};
+
+const AFTER_HELP: &str = "\
+Examples:
+  nexus principles
+  nexus principles learn 7 \"Run the migrations before the tests\"
+  nexus principles retire 2";
+
+/// Arguments of `nexus principles`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct PrinciplesArgs {
+    #[command(subcommand)]
+    verb: Option<Verb>,
+    /// The acting person and the output format.
+    #[command(flatten)]
+    pub voice: Voice,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Verb {
+    /// List lessons and principles
+    List,
+    /// Note what a task has taught; with a second task, it becomes a principle
+    Learn {
+        /// An accepted task
+        task: String,
+        /// The lesson
+        text: String,
+    },
+    /// Make a lesson a principle now
+    Pin {
+        /// Its number
+        id: u64,
+    },
+    /// Show a principle to new conversations no more
+    Retire {
+        /// Its number
+        id: u64,
+    },
+}
+
+/// Runs the verb.
+///
+/// # Errors
+/// If the node is unreachable or refuses the request.
+pub async fn run(args: PrinciplesArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let (action, task_id, text, id) = match args.verb.unwrap_or(Verb::List) {
+        Verb::List => (Action::List, None, None, None),
+        Verb::Learn { task, text } => (Action::Learn, Some(task), Some(text), None),
+        Verb::Pin { id } => (Action::Pin, None, None, Some(id)),
+        Verb::Retire { id } => (Action::Retire, None, None, Some(id)),
+    };
+    args.voice
+        .call::<Principles>(&PrinciplesInput { action, task_id, text, id }, out, |found, out| {
+            if action != Action::List || found.lessons.is_empty() {
+                return out.line(&found.message);
+            }
+            out.table(
+                &["ID", "IS", "PROJECT", "TASKS", "TEXT"],
+                found.lessons.into_iter().map(row).collect(),
+            );
+        })
+        .await
+}
+
+fn row(lesson: Lesson) -> Vec<String> {
+    let rank = match lesson.rank {
+        Rank::Lesson => "lesson",
+        Rank::Principle => "principle",
+        Rank::Retired => "retired",
+    };
+    let project = lesson.project.unwrap_or_else(|| "all".to_owned());
+    vec![lesson.id.to_string(), rank.to_owned(), project, lesson.tasks.join(", "), lesson.text]
+}

@@ -1,0 +1,88 @@
+//! `nexus quota`: the total size limit for the files of all projects.
+
+use bytesize::ByteSize;
+use nexus_contract::http::{PATH_QUOTA, QuotaRequest, QuotaView};
+use nexus_node_config::value;
+
+use crate::out::Out;
+use crate::{Exit, Failure, Local};
+
+/// Arguments of `nexus quota`.
+#[derive(Debug, clap::Args)]
+pub struct QuotaArgs {
+    /// New total size limit for project files, such as 2GiB
+    #[arg(value_parser = limit)]
+    size: Option<ByteSize>,
+    #[command(flatten)]
+    local: Local,
+    /// Print the answer as JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// Reads the limit. A small number without a unit is hardly meant as bytes.
+fn limit(text: &str) -> Result<ByteSize, String> {
+    let size = value::size(text)?;
+    let is_bare = text.trim().chars().all(|letter| letter.is_ascii_digit());
+    if is_bare && (1..1 << 20).contains(&size.0) {
+        return Err(format!("means {text} bytes: add a unit, as in {text}GiB, or {text}B"));
+    }
+    Ok(size)
+}
+
+/// Runs the verb.
+///
+/// # Errors
+/// If the node is unreachable or refuses the request.
+pub async fn run(args: QuotaArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let node = args.local.node()?;
+    let view: QuotaView = match args.size {
+        Some(ByteSize(bytes)) => node.put(PATH_QUOTA, &QuotaRequest { bytes }).await?,
+        None => node.get(PATH_QUOTA).await?,
+    };
+    if out.is_json() {
+        out.value(&view);
+    } else {
+        out.line(&text(&view));
+    }
+    Ok(Exit::Done)
+}
+
+fn text(view: &QuotaView) -> String {
+    let shown = |bytes| ByteSize(bytes).display().iec();
+    let mut text = format!("project files: {} of {}", shown(view.used), shown(view.bytes));
+    if view.coming > 0 {
+        text.push_str(&format!(", {} being uploaded", shown(view.coming)));
+    }
+    if view.used > view.bytes {
+        text.push_str("; no new files are taken until there is room");
+    }
+    if view.stale == Some(true) {
+        let as_of = view.as_of.as_deref().unwrap_or("an unknown time");
+        text.push_str(&format!(" (the last that this node knew, as of {as_of})"));
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_quota_is_shown_in_words() {
+        let view = QuotaView { bytes: 1 << 30, used: 3 << 20, coming: 0, stale: None, as_of: None };
+        assert_eq!(text(&view), "project files: 3.0 MiB of 1.0 GiB");
+        let view = QuotaView {
+            bytes: 1 << 20,
+            coming: 2_048,
+            stale: Some(true),
+            as_of: Some("2026-12-01T10:00:00.000Z".into()),
+            ..view
+        };
+        assert_eq!(
+            text(&view),
+            "project files: 3.0 MiB of 1.0 MiB, 2.0 KiB being uploaded; no new files are taken \
+             until there is room (the last that this node knew, as of 2026-12-01T10:00:00.000Z)"
+        );
+    }
+}

@@ -1,0 +1,72 @@
+//! `nexus remind`: a text that comes as a direct message when its time has come.
+
+use nexus_contract::reminders::{Remind, RemindInput, Reminder};
+use nexus_node_format::time::{local_text, local_times};
+use nexus_node_format::when;
+
+use crate::out::Out;
+use crate::person::Voice;
+use crate::{Exit, Failure};
+
+const AFTER_HELP: &str = "\
+Examples:
+  nexus remind                     what is to come
+  nexus remind me at 15:30 call the printer
+  nexus remind codex@shop in 20m look at the build
+  nexus remind anna tomorrow 9:00 the release
+  nexus remind --cancel 3";
+
+/// Arguments of `nexus remind`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct RemindArgs {
+    /// A name or me; a time such as 20m, 15:30 or 2027-01-31 09:00; and the text
+    #[arg(value_name = "WHOM WHEN WHAT")]
+    words: Vec<String>,
+    /// Cancel a reminder
+    #[arg(long, value_name = "ID", conflicts_with = "words")]
+    cancel: Option<u64>,
+    /// The acting person and the output format.
+    #[command(flatten)]
+    pub voice: Voice,
+}
+
+/// Runs the verb.
+///
+/// # Errors
+/// If the node is unreachable or refuses the request.
+pub async fn run(mut args: RemindArgs, out: &mut Out) -> Result<Exit, Failure> {
+    if matches!(args.words.as_slice(), [word] if crate::words::means_list(word)) {
+        args.words.clear();
+    }
+    let lists = args.words.is_empty() && args.cancel.is_none();
+    let input = RemindInput { cancel: args.cancel, ..read(&args.words)? };
+    args.voice
+        .call::<Remind>(&input, out, |found, out| {
+            if !lists || found.reminders.is_empty() {
+                return out.line(&local_times(&found.message));
+            }
+            let row =
+                |it: Reminder| vec![it.id.to_string(), local_text(&it.at), it.to.name, it.text];
+            out.table(
+                &["ID", "WHEN", "WHOM", "WHAT"],
+                found.reminders.into_iter().map(row).collect(),
+            );
+        })
+        .await
+}
+
+/// Reads the words: as many are the time as make one.
+fn read(words: &[String]) -> Result<RemindInput, Failure> {
+    let Some((whom, rest)) = words.split_first() else { return Ok(RemindInput::default()) };
+    let parts = (1..rest.len()).rev().map(|count| rest.split_at(count));
+    let ends_well = |at: &[String]| at.last().is_some_and(|last| !when::FILLERS.contains(&&**last));
+    let found =
+        parts.filter(|(at, _)| ends_well(at)).find(|(at, _)| when::is_moment(&at.join(" ")));
+    let Some((at, text)) = found else {
+        let usage = "say whom, when and what, such as: nexus remind me at 15:30 call the printer";
+        return Err(Failure::Usage(usage.to_owned()));
+    };
+    let to = Some(whom.clone()).filter(|whom| !whom.eq_ignore_ascii_case("me"));
+    Ok(RemindInput { at: Some(at.join(" ")), text: Some(text.join(" ")), to, cancel: None })
+}

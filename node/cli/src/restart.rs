@@ -1,0 +1,98 @@
+//! `nexus restart`: has the node stop in order and start again, as the program that is on the disk.
+
+use std::time::Duration;
+
+use nexus_contract::ErrorCode;
+use nexus_contract::http::{Done, Health, PATH_HEALTH};
+use nexus_contract::upgrade::PATH_RESTART;
+use serde_json::json;
+use tokio::time::Instant;
+
+use crate::out::Out;
+use crate::{Exit, Failure, Local, end_it};
+
+/// How long a node may take to stop and to start: running calls end within ten seconds.
+const LIMIT: Duration = Duration::from_secs(60);
+/// How often to look whether it serves again.
+const LOOK: Duration = Duration::from_millis(50);
+
+const AFTER_HELP: &str = "\
+The node goes on as the same process, with the same arguments, whoever started it. Use it after a
+newer program has taken the place of this one; `nexus upgrade` does it by itself.";
+
+/// Arguments of `nexus restart`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct RestartArgs {
+    #[command(flatten)]
+    local: Local,
+    /// Print the answer as JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// Starts the node again.
+///
+/// # Errors
+/// If the node is unreachable or refuses the request.
+pub async fn run(args: RestartArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let Some(health) = restart(&args.local).await? else {
+        let done = Done::new("the node was told to start again");
+        if out.is_json() {
+            out.value(&done);
+        } else {
+            out.line(&done.message);
+        }
+        return Ok(Exit::Done);
+    };
+    if out.is_json() {
+        out.value(&json!({"ok": true, "version": health.version}));
+    } else {
+        out.line(&format!("the node serves again, as nexus {}", health.version));
+    }
+    Ok(Exit::Done)
+}
+
+/// Starts the node again, waits until it serves, and returns what it says then. One that was given
+/// by its address is not waited for: nobody knows where it will serve.
+pub(super) async fn restart(local: &Local) -> Result<Option<Health>, Failure> {
+    let (folder, up) = (local.folder()?, local.source()?.up_command());
+    let before = folder.read_endpoint().map(|endpoint| endpoint.started_at);
+    let told: Result<Done, _> = local.node()?.post(PATH_RESTART, &json!({})).await;
+    if let Err(error) = told {
+        let mut error = error.into_api_error(None);
+        if error.code == ErrorCode::NotFound {
+            // A node from before there was this path.
+            error.message = format!(
+                "the node runs an older nexus, which cannot start itself again: nexus down, then \
+                 {up}"
+            );
+        }
+        return Err(error.into());
+    }
+    if local.given_endpoint().is_some() {
+        return Ok(None);
+    }
+    let since = Instant::now();
+    loop {
+        let now = folder.read_endpoint().map(|endpoint| endpoint.started_at);
+        if now.is_some() && now != before {
+            // Its address may be another one.
+            let health: Result<Health, _> = local.node()?.get(PATH_HEALTH).await;
+            if let Ok(health) = health {
+                return Ok(Some(health));
+            }
+        }
+        if since.elapsed() >= LIMIT {
+            let what = match folder.holder() {
+                Some(holder) => {
+                    format!("does not serve yet: look at its log, or {}", end_it(&holder))
+                }
+                None => format!("has ended: its log says why; to start it: {up}"),
+            };
+            let text = format!("the node was told to start again, and {what}");
+            return Err(anyhow::anyhow!(text).into());
+        }
+        tokio::time::sleep(LOOK).await;
+    }
+}

@@ -1,0 +1,324 @@
+//! `nexus runs`: gives coding agents something to do, on any machine, and shows how it goes.
+
+use nexus_adapter::ClientError;
+use nexus_contract::agents::{Freedom, Phase, Run, RunEvent, RunEventKind, RunStatus, Session};
+use nexus_contract::coding::{
+    AgentMachine, Followed, InterruptRequest, PATH_INTERRUPT, PATH_RUNS, PATH_SEND, PATH_STOP_RUN,
+    SendRequest, StopRequest, Stopped,
+};
+use nexus_node_format::time::local_time;
+
+use crate::machine::MachineArgs;
+use crate::out::Out;
+use crate::{Exit, Failure};
+
+const AFTER_HELP: &str = "\
+Examples:
+  nexus runs                                                  what goes on, and what has ended
+  nexus runs start codex \"run the tests\" --folder /srv/shop
+  nexus runs start claude \"mend them\" --folder /srv/shop --on desk
+  nexus runs show run_0a1b2c3d
+  nexus runs stop run_0a1b2c3d --on desk
+  nexus runs stop 5f0c1d2e                                    the turn in a session, also one that
+                                                              is open in a terminal
+
+A run belongs to the node: it goes on when you press Ctrl-C.";
+
+/// How the ids of runs begin.
+const RUN: &str = "run_";
+
+/// Arguments of `nexus runs`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP, args_conflicts_with_subcommands = true)]
+pub struct RunsArgs {
+    #[command(subcommand)]
+    verb: Option<RunsVerb>,
+    #[command(flatten)]
+    machine: MachineArgs,
+    /// Print the answer as JSON
+    #[arg(long, global = true)]
+    pub json: bool,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum RunsVerb {
+    /// Begin a new session
+    Start(StartArgs),
+    /// Show what an agent said, and go on as long as it works
+    Show(RunArgs),
+    /// End a run, or the turn that goes on in a session
+    Stop(StopArgs),
+}
+
+#[derive(Debug, clap::Args)]
+struct StartArgs {
+    /// claude, codex, cursor, or a name from `nexus agents add`
+    agent: String,
+    /// What is to be done; else it is read from standard input
+    text: Vec<String>,
+    /// The folder, on the machine that works [default: this one; with --on, the home there]
+    #[arg(long, value_name = "DIR")]
+    folder: Option<String>,
+    /// Let it read only
+    #[arg(long, conflicts_with = "full")]
+    read_only: bool,
+    /// Let it do everything without asking
+    #[arg(long)]
+    full: bool,
+    /// Do not wait for it
+    #[arg(long, short)]
+    detach: bool,
+    #[command(flatten)]
+    machine: MachineArgs,
+}
+
+#[derive(Debug, clap::Args)]
+struct StopArgs {
+    /// The run, as `nexus runs` lists it, or the session, as `nexus sessions` does
+    #[arg(value_name = "RUN|SESSION")]
+    what: String,
+    /// End the program, too, that has the session open, so that it can go on elsewhere
+    #[arg(long)]
+    close: bool,
+    #[command(flatten)]
+    machine: MachineArgs,
+}
+
+#[derive(Debug, clap::Args)]
+struct RunArgs {
+    /// The run, as `nexus runs` lists it
+    run: String,
+    #[command(flatten)]
+    machine: MachineArgs,
+}
+
+/// Lists the runs, or does something with one.
+///
+/// # Errors
+/// If the node is unreachable or refuses the request.
+pub async fn run(args: RunsArgs, out: &mut Out) -> Result<Exit, Failure> {
+    match args.verb {
+        None => list(&args.machine, out).await,
+        Some(RunsVerb::Start(start)) => begin(start, out).await,
+        Some(RunsVerb::Show(run)) => {
+            let (id, device) = run.machine.find_run(&run.run).await?;
+            follow(&run.machine, &id, &device, out).await
+        }
+        Some(RunsVerb::Stop(args)) => stop(args, out).await,
+    }
+}
+
+async fn list(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let machines = machine.machines().await?;
+    if out.is_json() {
+        out.value(&machines);
+        return Ok(Exit::Done);
+    }
+    let of = |place: &AgentMachine| {
+        let name = place.name.clone();
+        place.runs.clone().into_iter().map(move |run| (run, name.clone()))
+    };
+    let mut runs: Vec<(Run, String)> = machines.iter().flat_map(of).collect();
+    runs.sort_by(|(one, _), (other, _)| other.started_at.total_cmp(&one.started_at));
+    let row = |(run, machine): (Run, String)| {
+        let at = local_time(nexus_node_format::time::from_seconds(run.started_at));
+        let text: String = run.text.chars().take(60).collect();
+        let agent = run.endpoint.unwrap_or_else(|| run.agent.id().to_owned());
+        let status = run.status.word().to_owned();
+        vec![run.id, agent, machine, status, at, text.replace('\n', " ")]
+    };
+    if runs.is_empty() {
+        out.line("no agent was given anything to do");
+        out.hint("give one something: nexus runs start codex \"run the tests\"");
+    } else {
+        out.table(
+            &["RUN", "AGENT", "MACHINE", "STATE", "BEGAN", "TEXT"],
+            runs.into_iter().map(row).collect(),
+        );
+    }
+    crate::agents::troubles(&machines, out);
+    Ok(Exit::Done)
+}
+
+async fn begin(args: StartArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let workspace = match args.machine.on {
+        Some(_) => args.folder,
+        None => {
+            let whole = std::path::absolute(args.folder.as_deref().unwrap_or("."));
+            whole.ok().map(|folder| folder.display().to_string())
+        }
+    };
+    let request = SendRequest {
+        agent: args.agent,
+        text: crate::send::text(args.text)?,
+        workspace,
+        device: args.machine.on.clone(),
+        freedom: match (args.read_only, args.full) {
+            (true, _) => Freedom::ReadOnly,
+            (_, true) => Freedom::Full,
+            _ => Freedom::Edit,
+        },
+        by: Some(args.machine.person.id()),
+        ..SendRequest::default()
+    };
+    let run: Run = args.machine.local.node()?.post(PATH_SEND, &request).await?;
+    if args.detach {
+        if out.is_json() {
+            out.value(&run);
+        } else {
+            out.line(&run.id);
+        }
+        return Ok(Exit::Done);
+    }
+    let agent = run.endpoint.as_deref().unwrap_or(run.agent.name());
+    out.note(&format!("{agent} works as {} in {}", run.id, run.workspace));
+    follow(&args.machine, &run.id, args.machine.on.as_deref().unwrap_or_default(), out).await
+}
+
+async fn stop(args: StopArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let answer = if args.what.starts_with(RUN) && !args.close {
+        let (run, device) = args.machine.find_run(&args.what).await?;
+        let (device, by) = (Some(device), Some(args.machine.person.id()));
+        let request = StopRequest { run, device, by };
+        args.machine.local.node()?.post::<_, Stopped>(PATH_STOP_RUN, &request).await?
+    } else {
+        match (args.machine.find(&args.what).await, whole_name(&args)) {
+            (Ok(session), _) => interrupt(&args.machine, &session, args.close).await?,
+            (Err(_), Some(request)) => {
+                args.machine.local.node()?.post(PATH_INTERRUPT, &request).await?
+            }
+            (Err(failure), None) => return Err(failure),
+        }
+    };
+    if out.is_json() {
+        out.value(&answer);
+    } else {
+        out.line(if answer.stopped { "stopped" } else { "nothing goes on there" });
+    }
+    Ok(Exit::Done)
+}
+
+/// Returns the request for `AGENT:ID --on MACHINE`: who may stop a turn need not see its session.
+fn whole_name(args: &StopArgs) -> Option<InterruptRequest> {
+    let (agent, id) = args.what.split_once(':')?;
+    let (device, by) = (Some(args.machine.on.clone()?), Some(args.machine.person.id()));
+    let (agent, session_id) = (agent.parse().ok()?, id.to_owned());
+    Some(InterruptRequest { agent, session_id, close: args.close, device, by })
+}
+
+/// Ends the turn that goes on in a session.
+pub(super) async fn interrupt(
+    machine: &MachineArgs,
+    session: &Session,
+    close: bool,
+) -> Result<Stopped, Failure> {
+    let (agent, session_id, by) = (session.agent, session.id.clone(), Some(machine.person.id()));
+    let device = session.device.clone();
+    let request = InterruptRequest { agent, session_id, close, device, by };
+    Ok(machine.local.node()?.post(PATH_INTERRUPT, &request).await?)
+}
+
+/// Returns the error of a look at a run. That the look did nothing says nothing of the agent.
+fn lost(error: ClientError, id: &str) -> Failure {
+    let mut error = error.into_api_error(None);
+    let done = format!("`nexus runs show {id}` will say how far the agent got");
+    error.message = error.message.replace("nothing was done", &done);
+    error.into()
+}
+
+/// Prints what happens in a run until it ends.
+async fn follow(
+    machine: &MachineArgs,
+    id: &str,
+    device: &str,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    let node = machine.local.node()?;
+    let mut said = Said::default();
+    let mut after = 0_u64;
+    loop {
+        let number = after.to_string();
+        let query = [("device", device), ("after", number.as_str())];
+        let path = machine.path(&format!("{PATH_RUNS}/{id}"), &query);
+        let found: Followed = tokio::select! {
+            found = node.get(&path) => found.map_err(|error| lost(error, id))?,
+            _pressed = tokio::signal::ctrl_c() => {
+                out.note(&format!("\nIt goes on: nexus runs show {id}, or stop {id}"));
+                return Ok(Exit::Done);
+            }
+        };
+        let is_over = found.run.ended_at.is_some();
+        if !out.is_json() {
+            found.events.iter().for_each(|event| said.show(event, out));
+        }
+        after = found.events.last().map_or(after, |event| event.seq);
+        if !is_over || (after < found.run.seq && !found.events.is_empty()) {
+            continue;
+        }
+        said.finish(out);
+        if out.is_json() {
+            out.value(&found.run);
+        } else if found.run.error == found.run.status.word() {
+            out.note(&found.run.error);
+        } else if found.run.status != RunStatus::Done {
+            out.note(&format!("{}: {}", found.run.status.word(), found.run.error));
+        } else if let Some(usage) = found.run.usage {
+            out.note(&usage.to_string());
+        }
+        let is_done = found.run.status == RunStatus::Done;
+        return Ok(if is_done { Exit::Done } else { Exit::Failed });
+    }
+}
+
+/// What an agent is saying, and how much of that was printed: whole lines.
+#[derive(Default)]
+struct Said {
+    text: String,
+    printed: usize,
+}
+
+impl Said {
+    fn show(&mut self, event: &RunEvent, out: &mut Out) {
+        match event.kind {
+            RunEventKind::Text if event.partial => {
+                self.text.push_str(&event.text);
+                self.print(false, out);
+            }
+            RunEventKind::Text => {
+                // Its beginning may have come in parts.
+                if !event.text.starts_with(self.text.get(..self.printed).unwrap_or_default()) {
+                    self.printed = 0;
+                }
+                self.text.clone_from(&event.text);
+                self.finish(out);
+            }
+            RunEventKind::Tool if event.phase != Some(Phase::Completed) => {
+                self.finish(out);
+                out.note(&format!("  {}", event.text));
+            }
+            RunEventKind::Tool
+            | RunEventKind::Started
+            | RunEventKind::Done
+            | RunEventKind::Error => {}
+        }
+    }
+
+    fn print(&mut self, with_rest: bool, out: &mut Out) {
+        let new = self.text.get(self.printed..).unwrap_or_default();
+        let end = if with_rest { Some(new.len()) } else { new.rfind('\n') };
+        let Some(lines) = end.and_then(|end| new.get(..end)) else { return };
+        if !lines.is_empty() || !with_rest {
+            lines.split('\n').for_each(|line| out.line(line));
+        }
+        self.printed = self.printed.saturating_add(lines.len());
+        if !with_rest {
+            self.printed = self.printed.saturating_add(1);
+        }
+    }
+
+    /// Prints what is left of the present message.
+    fn finish(&mut self, out: &mut Out) {
+        self.print(true, out);
+        *self = Self::default();
+    }
+}

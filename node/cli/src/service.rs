@@ -1,0 +1,236 @@
+//! `nexus service`: has the system start the node, with the machine or with its user's session; and
+//! `nexus logs`, which shows what that node logs.
+
+mod manager;
+mod unit;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use manager::Manager;
+use nexus_adapter::install::program;
+use nexus_node_config::Folder;
+use serde_json::json;
+use tokio::time::Instant;
+use unit::Unit;
+
+use crate::out::Out;
+use crate::{Exit, Failure};
+
+/// How long the node may take until it serves.
+const START_LIMIT: Duration = Duration::from_secs(30);
+/// How often to look whether it does.
+const LOOK: Duration = Duration::from_millis(50);
+
+const AFTER_HELP: &str = "\
+A crash starts the node again, `nexus down` does not: it stays down until the next login or start of
+the machine, or until `nexus service install`. The settings are those of the data folder.
+
+Examples:
+  nexus service install         start the node now, and at each login
+  sudo nexus service install    the same with the machine, under your account
+  nexus logs -f                 follow its log
+  nexus service uninstall       stop it, and forget the service; the data stays";
+
+/// Arguments of `nexus service`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct ServiceArgs {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Action {
+    /// Start the node now, and whenever the machine or your session starts
+    Install(Install),
+    /// Stop the node, and start it by hand from now on
+    Uninstall(Scope),
+    /// Show whether the service is installed, and runs
+    Status(Scope),
+}
+
+#[derive(Debug, clap::Args)]
+struct Install {
+    /// The data folder [default: n2n-nexus in the platform's data folder]
+    #[arg(long, value_name = "DIR", env = "NEXUS_ROOT")]
+    data: Option<PathBuf>,
+    /// Print the service's file, and do nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    scope: Scope,
+}
+
+/// Whose service is meant.
+#[derive(Debug, Clone, clap::Args)]
+struct Scope {
+    /// That of the whole machine [default for root]
+    #[arg(long, conflicts_with = "user")]
+    system: bool,
+    /// That of the user [default for others]
+    #[arg(long)]
+    user: bool,
+    /// Print the answer as JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// Arguments of `nexus logs`.
+#[derive(Debug, clap::Args)]
+pub struct LogsArgs {
+    /// Go on with what is logged from now on
+    #[arg(long, short)]
+    follow: bool,
+    /// How many lines of before to show
+    #[arg(long, short = 'n', value_name = "N", default_value_t = 100)]
+    lines: u32,
+    #[command(flatten)]
+    scope: Scope,
+}
+
+impl ServiceArgs {
+    /// Returns whether the answer is JSON.
+    pub fn json(&self) -> bool {
+        match &self.action {
+            Action::Install(install) => install.scope.json,
+            Action::Uninstall(scope) | Action::Status(scope) => scope.json,
+        }
+    }
+}
+
+impl Scope {
+    fn manager(&self) -> Result<Manager, Failure> {
+        let is_root = rustix::process::geteuid().is_root();
+        Ok(Manager::find(self.system || (is_root && !self.user))?)
+    }
+}
+
+/// Runs the verb.
+///
+/// # Errors
+/// If the service manager is missing or fails.
+pub async fn run(args: ServiceArgs, out: &mut Out) -> Result<Exit, Failure> {
+    match args.action {
+        Action::Install(args) => install(args, out).await,
+        Action::Uninstall(scope) => uninstall(&scope, out),
+        Action::Status(scope) => status(&scope, out),
+    }
+}
+
+async fn install(args: Install, out: &mut Out) -> Result<Exit, Failure> {
+    let manager = args.scope.manager()?;
+    let running = std::env::current_exe().map_err(anyhow::Error::new)?;
+    let (program, _) = program(&running, &nexus_node_config::search_path());
+    let folder = Folder::find(args.data.as_deref())?;
+    let is_usual = folder == Folder::find(None)?;
+    let (user, log) = (nexus_node_config::account(), log_file()?);
+    // Under sudo, the environment is root's and not that of the service's user.
+    let is_sudo = std::env::var_os("SUDO_USER").is_some();
+    let unit = Unit {
+        environment: if is_sudo { Vec::new() } else { unit::inherited(std::env::vars_os()) },
+        program: &program,
+        data: (!is_usual).then(|| folder.path()),
+        user: manager.is_system().then_some(&user),
+        log: &log,
+    };
+    let text = manager.text(&unit);
+    if args.dry_run {
+        out.line(text.trim_end());
+        return Ok(Exit::Done);
+    }
+    manager.install(&text)?;
+    let file = manager.file().display().to_string();
+    let other = folder.holder().filter(|_| !manager.is_running());
+    if let Some(other) = other {
+        out.warning(&format!(
+            "{other} was started by hand and goes on; to have the service take its place now: \
+             nexus down, then nexus service install"
+        ));
+    } else {
+        manager.start()?;
+        // The folder of another account is none of ours.
+        if !manager.is_system() || (is_usual && user == nexus_node_config::os_user()) {
+            await_node(&folder).await?;
+        }
+    }
+    let starts = manager.starts(&user);
+    if out.is_json() {
+        out.value(&json!({"ok": true, "file": file, "starts": starts}));
+    } else {
+        out.line(&format!("{file} is written: the node starts {starts}"));
+    }
+    Ok(Exit::Done)
+}
+
+/// Waits until the node serves.
+async fn await_node(folder: &Folder) -> Result<(), Failure> {
+    let since = Instant::now();
+    while folder.holder().is_none_or(|holder| holder.http.is_none()) {
+        if since.elapsed() >= START_LIMIT {
+            let text = "the service was started, and its node does not serve yet: nexus logs";
+            return Err(anyhow::anyhow!(text).into());
+        }
+        tokio::time::sleep(LOOK).await;
+    }
+    Ok(())
+}
+
+fn uninstall(scope: &Scope, out: &mut Out) -> Result<Exit, Failure> {
+    let manager = scope.manager()?;
+    let was_there = manager.uninstall()?;
+    let file = manager.file().display();
+    if out.is_json() {
+        out.value(&json!({"ok": true, "removed": was_there}));
+    } else if was_there {
+        out.line(&format!("{file} is removed, and its node has stopped; the data stays"));
+    } else {
+        out.line(&format!("there is no service: {file} does not exist"));
+    }
+    Ok(Exit::Done)
+}
+
+fn status(scope: &Scope, out: &mut Out) -> Result<Exit, Failure> {
+    let manager = scope.manager()?;
+    let (is_installed, is_running) = (manager.file().exists(), manager.is_running());
+    let file = manager.file().display().to_string();
+    if out.is_json() {
+        let file = is_installed.then_some(file);
+        out.value(&json!({"installed": is_installed, "running": is_running, "file": file}));
+    } else if !is_installed {
+        out.line("there is no service; to make one: nexus service install");
+    } else if is_running {
+        out.line(&format!("the service runs, as {file} says"));
+    } else {
+        out.line(&format!("the service of {file} does not run"));
+        out.hint("why it ended: nexus logs; to start it: nexus service install");
+    }
+    Ok(if is_running { Exit::Done } else { Exit::NotReachable })
+}
+
+/// Shows the log.
+///
+/// # Errors
+/// If the log cannot be found or shown.
+pub fn logs(args: &LogsArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let manager = args.scope.manager()?;
+    if !manager.file().exists() {
+        let detached = crate::detach::log_file(&Folder::find(None)?);
+        out.hint(&if detached.exists() {
+            format!("there is no service; `nexus up --detach` logs to {}", detached.display())
+        } else {
+            "there is no service; a node that was started by hand logs to its terminal".to_owned()
+        });
+    }
+    let mut command = manager.log(args.lines, args.follow, &log_file()?);
+    let ended = command.status().map_err(|error| {
+        let what = format!("{} cannot be run", command.get_program().display());
+        anyhow::Error::new(error).context(what)
+    })?;
+    Ok(if ended.success() { Exit::Done } else { Exit::Failed })
+}
+
+/// Returns where launchd puts the log.
+fn log_file() -> Result<PathBuf, Failure> {
+    Ok(nexus_node_config::home()?.join("Library/Logs/nexus.log"))
+}

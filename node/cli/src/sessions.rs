@@ -1,0 +1,172 @@
+//! `nexus sessions`: what coding agents have written down, on all machines.
+
+use nexus_contract::agents::{
+    AgentKind, Changes, Role, Session, SessionMessage, SessionStatus, Transcript,
+};
+use nexus_contract::coding::PATH_SESSIONS;
+use nexus_node_config::value;
+use nexus_node_format::time::local_time;
+
+use crate::machine::MachineArgs;
+use crate::out::Out;
+use crate::{Exit, Failure};
+
+const AFTER_HELP: &str = "\
+Examples:
+  nexus sessions                     the newest, of all machines that let you see theirs
+  nexus sessions --on desk --agent codex
+  nexus sessions 5f0c1d2e            what was said in one; the beginning of its id is enough
+  nexus sessions 5f0c1d2e --diff     what has changed in its folder since the last commit";
+
+/// Arguments of `nexus sessions`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct SessionsArgs {
+    /// Show what was said in this session
+    #[arg(value_name = "ID")]
+    id: Option<String>,
+    /// Show what has changed in its folder since the last commit
+    #[arg(long, requires = "id")]
+    diff: bool,
+    /// Only those of claude, codex or cursor
+    #[arg(long, value_name = "AGENT")]
+    agent: Option<AgentKind>,
+    /// Only those about this folder
+    #[arg(long, value_name = "DIR")]
+    folder: Option<String>,
+    /// How many at most
+    #[arg(long, short = 'n', value_name = "COUNT", default_value = "20")]
+    #[arg(value_parser = value::count)]
+    count: usize,
+    #[command(flatten)]
+    machine: MachineArgs,
+    /// Print the answer as JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// Lists the sessions, or shows one.
+///
+/// # Errors
+/// If the node is unreachable or refuses the request.
+pub async fn run(args: SessionsArgs, out: &mut Out) -> Result<Exit, Failure> {
+    if let Some(id) = &args.id {
+        let session = args.machine.find(id).await?;
+        if args.diff {
+            return diff(&args.machine, &session, out).await;
+        }
+        let mut found = read(&args.machine, &session, &[]).await?;
+        while found.first > 0 && found.transcript.len() < args.count {
+            let before = found.first.to_string();
+            let earlier = read(&args.machine, &session, &[("before", &before)]).await?;
+            if earlier.first >= found.first {
+                break;
+            }
+            found.first = earlier.first;
+            found.session.truncated = earlier.session.truncated;
+            found.transcript.splice(..0, earlier.transcript);
+        }
+        if out.is_json() {
+            out.value(&found);
+        } else {
+            let first = found.transcript.len().saturating_sub(args.count);
+            found.transcript.iter().skip(first).for_each(|message| show(message, &session, out));
+            if first > 0 || found.first > 0 {
+                let all = found.session.messages;
+                out.hint(&format!("earlier messages are left out: use -n {all} for all"));
+            } else if found.session.truncated {
+                out.warning("a file of this session is missing, or has a line over 16 MiB");
+            }
+            if let Some(usage) = found.last_turn {
+                out.note(&format!("the last turn, {usage}"));
+            }
+        }
+        return Ok(Exit::Done);
+    }
+    let count = args.count.to_string();
+    let agent = args.agent.map_or("", AgentKind::id);
+    // On this machine it is a path like any other; elsewhere it has to be whole.
+    let whole =
+        |folder: &String| std::fs::canonicalize(folder).ok().map(|it| it.display().to_string());
+    let folder = args.folder.as_ref().map(|folder| whole(folder).unwrap_or_else(|| folder.clone()));
+    let folder = folder.as_deref().unwrap_or_default();
+    let query = [("agent", agent), ("workspace", folder), ("limit", count.as_str())];
+    let list = args.machine.sessions(&query).await?;
+    if out.is_json() {
+        out.value(&list);
+        return Ok(Exit::Done);
+    }
+    if list.sessions.is_empty() {
+        out.line("no sessions");
+    } else {
+        let rows = list.sessions.iter().map(row).collect();
+        out.table(&["ID", "AGENT", "MACHINE", "STATE", "WRITTEN", "TITLE", "FOLDER"], rows);
+    }
+    crate::agents::troubles(&list.machines, out);
+    crate::agents::omissions(list.more, &list.left_out, args.count, out);
+    Ok(Exit::Done)
+}
+
+async fn diff(machine: &MachineArgs, session: &Session, out: &mut Out) -> Result<Exit, Failure> {
+    let path = format!("{PATH_SESSIONS}/{}/{}/changes", session.agent.id(), session.id);
+    let query = [("device", session.device.as_deref().unwrap_or_default())];
+    let changes: Changes = machine.local.node()?.get(&machine.path(&path, &query)).await?;
+    if out.is_json() {
+        out.value(&changes);
+    } else if changes.files.is_empty() {
+        out.line("nothing has changed since the last commit");
+    } else {
+        changes.diff.lines().for_each(|line| out.line(line));
+        if changes.truncated {
+            out.warning("there is more: look at the folder itself");
+        }
+    }
+    Ok(Exit::Done)
+}
+
+fn row(session: &Session) -> Vec<String> {
+    let state = match session.status {
+        SessionStatus::Running => "at work",
+        SessionStatus::Active => "just now",
+        SessionStatus::Idle => "",
+    };
+    vec![
+        session.id.clone(),
+        session.endpoint.as_deref().unwrap_or(session.agent.id()).to_owned(),
+        session.device.clone().unwrap_or_else(|| "this one".to_owned()),
+        match &session.moved_to {
+            Some(machine) => format!("moved to {machine}"),
+            None if session.also_on.is_empty() => state.to_owned(),
+            None => format!("{state} (also on {})", session.also_on.join(", ")).trim().to_owned(),
+        },
+        local_time(nexus_node_format::time::from_seconds(session.updated_at)),
+        session.title.clone(),
+        session.workspace.clone(),
+    ]
+}
+
+/// Reads what was said in a session.
+pub(super) async fn read(
+    machine: &MachineArgs,
+    session: &Session,
+    query: &[(&str, &str)],
+) -> Result<Transcript, Failure> {
+    let path = format!("{PATH_SESSIONS}/{}/{}", session.agent.id(), session.id);
+    let mut query = query.to_vec();
+    query.push(("device", session.device.as_deref().unwrap_or_default()));
+    Ok(machine.local.node()?.get(&machine.path(&path, &query)).await?)
+}
+
+/// Prints a message.
+pub(super) fn show(message: &SessionMessage, session: &Session, out: &mut Out) {
+    match message.role {
+        Role::User => out.line("You:"),
+        Role::Assistant => out.line(&format!("{}:", session.agent)),
+    }
+    for line in message.words().lines() {
+        out.line(&format!("  {line}"));
+    }
+    for step in &message.steps {
+        out.line(&format!("  > {}", step.replace('\n', " ")));
+    }
+}

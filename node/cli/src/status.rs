@@ -1,0 +1,208 @@
+//! `nexus status`: how the cluster is and who may go, or what is wrong if no node answers.
+
+use std::time::Duration;
+
+use nexus_contract::http::{
+    ClusterView, DigestPoint, DigestView, MemberState, MemberView, PATH_CLUSTER, PATH_DIGEST, Role,
+};
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_node_config::{Folder, value};
+use nexus_node_format::health::{self, Mood};
+use nexus_node_format::time::{knew, local_text, local_time, local_times};
+use tokio::time::Instant;
+
+use crate::out::Out;
+use crate::{Exit, Failure, Local, end_it};
+
+/// How long a node may take to answer: it asks the leader first, which may be about to change.
+const ANSWER_LIMIT: Duration = Duration::from_secs(5);
+/// How long to wait for a leader that may come in a moment, and how often to look.
+const SETTLE_LIMIT: Duration = Duration::from_millis(1_500);
+const LOOK: Duration = Duration::from_millis(50);
+/// How long `--wait` waits for an index.
+const WAIT_LIMIT: Duration = Duration::from_secs(60);
+
+/// Arguments of `nexus status`.
+#[derive(Debug, clap::Args)]
+pub struct StatusArgs {
+    #[command(flatten)]
+    local: Local,
+    /// Show digests of this node's state instead, to compare nodes at an index that both have
+    #[arg(long)]
+    digest: bool,
+    /// Wait up to a minute, until this node has applied that index
+    #[arg(long, value_name = "INDEX", value_parser = value::whole, allow_negative_numbers = true)]
+    wait: Option<u64>,
+    /// Show terms, indexes and ids, too
+    #[arg(long, short)]
+    verbose: bool,
+    /// Print the answer as JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// Shows the status.
+///
+/// # Errors
+/// If the node is unreachable or refuses the request.
+pub async fn run(args: StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let waiting = args.wait.map_or(Duration::ZERO, |_index| WAIT_LIMIT);
+    let shown = tokio::time::timeout(waiting + ANSWER_LIMIT, show(&args, out)).await;
+    let is_silent = match &shown {
+        Err(_elapsed) => true,
+        Ok(Err(Failure::Refused(error))) => error.code == ErrorCode::NodeUnreachable,
+        Ok(_) => false,
+    };
+    match (shown, args.local.given_endpoint()) {
+        (Ok(shown), None) if !is_silent => shown,
+        (Ok(shown), Some(_)) => shown,
+        (_, None) => {
+            let text = what_is_wrong(&args.local.folder()?, &args.local.source()?.up_command());
+            Err(ApiError::new(ErrorCode::NodeUnreachable, text).into())
+        }
+        (Err(_elapsed), Some(url)) => {
+            let text = format!("{url} does not answer within {} s", ANSWER_LIMIT.as_secs());
+            Err(ApiError::new(ErrorCode::NodeUnreachable, text).into())
+        }
+    }
+}
+
+async fn show(args: &StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let node = args.local.node()?;
+    if let Some(index) = args.wait {
+        let since = Instant::now();
+        loop {
+            let view: DigestView = node.get(&format!("{PATH_DIGEST}?wait={index}")).await?;
+            if view.now.index >= index {
+                break;
+            }
+            if since.elapsed() >= WAIT_LIMIT {
+                let text = format!(
+                    "this node did not reach index {index} within {} s; it is at {}",
+                    WAIT_LIMIT.as_secs(),
+                    view.now.index
+                );
+                return Err(ApiError::new(ErrorCode::NoQuorum, text).into());
+            }
+        }
+    }
+    if args.digest {
+        let view: DigestView = node.get(PATH_DIGEST).await?;
+        if out.is_json() {
+            out.value(&view);
+        } else {
+            digest_table(&view, out);
+        }
+        return Ok(Exit::Done);
+    }
+    let mut view: ClusterView = node.get(PATH_CLUSTER).await?;
+    let since = Instant::now();
+    // Right after a start, or a loss, the others are about to agree on a leader.
+    while !out.is_json() && health::may_pass(&view) && since.elapsed() < SETTLE_LIMIT {
+        tokio::time::sleep(LOOK).await;
+        view = node.get(PATH_CLUSTER).await?;
+    }
+    let (mood, sentence) = health::verdict(&view);
+    if out.is_json() {
+        // Programs see in it how the cluster is.
+        out.value(&view);
+        return Ok(Exit::Done);
+    }
+    out.verdict(mood, &sentence);
+    cluster_table(&view, args.verbose, out);
+    Ok(if mood == Mood::Bad { Exit::Unavailable } else { Exit::Done })
+}
+
+fn cluster_table(view: &ClusterView, verbose: bool, out: &mut Out) {
+    if let Some(text) = health::who_may_go(view) {
+        out.line(&text);
+    }
+    // The one that was known may be gone.
+    let leader = view.leader.as_deref().filter(|_| view.stale != Some(true)).unwrap_or("none");
+    let more = if verbose {
+        format!(", term {}, applied {}", view.term, view.applied)
+    } else {
+        String::new()
+    };
+    // One that was removed has no name any more.
+    let own = view.node.strip_prefix("node ").unwrap_or(&view.node);
+    out.line(&format!("cluster {}, node {own}, leader {leader}{more}", view.cluster));
+    out.line("");
+    // Few need to know how far the others are, unless one is behind.
+    let has_lag = verbose || view.members.iter().any(|member| member.lag > Some(0));
+    let shown = |column: &str| match column {
+        "ID" => verbose,
+        "LAG" => has_lag,
+        _ => true,
+    };
+    let columns = ["ID", "NAME", "ROLE", "STATE", "SINCE", "LAG", "VERSION", "ADDRESSES"];
+    let rows = view.members.iter().map(|member| {
+        let cells = columns.into_iter().zip(member_row(member));
+        cells.filter(|(column, _)| shown(column)).map(|(_, cell)| cell).collect()
+    });
+    let header: Vec<&str> = columns.into_iter().filter(|column| shown(column)).collect();
+    out.table(&header, rows.collect());
+    if view.stale == Some(true) {
+        out.warning(&format!("no leader answers: {}", knew(view.as_of.as_deref())));
+    }
+    for warning in &view.warnings {
+        out.warning(&local_times(warning));
+    }
+}
+
+fn member_row(member: &MemberView) -> Vec<String> {
+    let role = match member.role {
+        Role::Voter => "voter",
+        Role::Learner => "learner",
+    };
+    let state = match member.state {
+        MemberState::Up => "up",
+        MemberState::Asleep => "asleep",
+        MemberState::Down => "down",
+        MemberState::Joining => "joining",
+    };
+    vec![
+        member.id.to_string(),
+        member.name.clone(),
+        role.to_owned(),
+        state.to_owned(),
+        member.since.as_deref().map_or("-".to_owned(), local_text),
+        member.lag.map_or("-".to_owned(), |lag| lag.to_string()),
+        member.version.clone(),
+        member.addresses.join(" "),
+    ]
+}
+
+fn digest_table(view: &DigestView, out: &mut Out) {
+    let row = |kind: &str, point: &DigestPoint| {
+        vec![kind.to_owned(), point.index.to_string(), point.content.clone(), point.books.clone()]
+    };
+    let mut rows = vec![row("now", &view.now)];
+    rows.extend(view.kept.iter().rev().map(|point| row("kept", point)));
+    out.table(&["", "INDEX", "CONTENT", "BOOKS"], rows);
+}
+
+/// Says why no node answers, and what to type.
+fn what_is_wrong(folder: &Folder, up: &str) -> String {
+    let path = folder.path().display();
+    if !folder.path().exists() {
+        return format!("no node has been started in {path} yet; start one with: {up}");
+    }
+    match (folder.holder(), folder.read_endpoint()) {
+        (Some(holder), Some(_)) => format!(
+            "{path} is in use by {holder}, which does not answer; look at its log, or {}",
+            end_it(&holder)
+        ),
+        (Some(holder), None) => format!(
+            "{path} is in use by {holder}, or is waiting to join; look at its log, or try again \
+             in a moment"
+        ),
+        (None, Some(endpoint)) => format!(
+            "the node in {path} is gone: it was started {} as process {} and never shut down \
+             properly; its data is safe; start it again with: {up}",
+            local_time(endpoint.started_at),
+            endpoint.pid
+        ),
+        (None, None) => format!("no node is running in {path}; start it with: {up}"),
+    }
+}

@@ -1,0 +1,61 @@
+//! `nexus task offer`, `limit` and `machines`: what machines do for the board.
+
+use std::path::PathBuf;
+
+use anyhow::Context as _;
+use nexus_contract::workshops::{Offer, PATH_WORKSHOPS, WorkshopList, WorkshopRequest};
+
+use crate::out::Out;
+use crate::person::Voice;
+use crate::{Exit, Failure};
+
+#[derive(Debug, clap::Args)]
+pub(super) struct OfferArgs {
+    /// A git repository; each task gets a worktree and a branch of it
+    #[arg(default_value = ".")]
+    folder: PathBuf,
+    /// Which agent: claude, codex, or one of `nexus agents add`
+    #[arg(long, default_value = "claude")]
+    agent: String,
+    /// How many may work on this machine at a time, up to 4; 0 ends the offer
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    most: u32,
+    /// Let them run any command without asking
+    #[arg(long)]
+    full: bool,
+}
+
+/// Changes what is given, and shows what all machines do.
+pub(super) async fn change(
+    voice: &Voice,
+    wanted: Option<OfferArgs>,
+    tokens_a_day: Option<u64>,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    let offer = wanted.map(|OfferArgs { folder, agent, most, full }| {
+        let folder = std::path::absolute(folder).context("the folder cannot be found")?;
+        anyhow::Ok(Offer { folder: folder.display().to_string(), agent, most, free: full })
+    });
+    let request =
+        WorkshopRequest { by: voice.person.id(), offer: offer.transpose()?, tokens_a_day };
+    let list: WorkshopList = voice.local.node()?.post(PATH_WORKSHOPS, &request).await?;
+    if out.is_json() {
+        out.value(&list);
+        return Ok(Exit::Done);
+    }
+    if list.machines.is_empty() {
+        out.line("no machine starts agents for tasks: nexus task offer, in a repository");
+    }
+    for workshop in list.machines {
+        let machine = workshop.machine;
+        for Offer { folder, agent, most, free } in workshop.offers {
+            let asks = if free { ", which asks for nothing" } else { "" };
+            out.line(&format!("{machine} starts {agent} in {folder}, {most} at a time{asks}"));
+        }
+        if let Some(most) = workshop.tokens_a_day {
+            let today = if workshop.rests { "; today's are used up" } else { "" };
+            out.line(&format!("{machine} gets tasks until it has used {most} tokens a day{today}"));
+        }
+    }
+    Ok(Exit::Done)
+}

@@ -1,0 +1,239 @@
+//! `nexus upgrade`: takes the newer program of another machine, and has the node go on with it.
+
+mod staging;
+
+use std::fs::File;
+use std::io::{IsTerminal as _, Write as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use nexus_contract::ErrorCode;
+use nexus_contract::http::{ClusterView, MemberState, PATH_CLUSTER, Role};
+use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, ProgramOffer, ProgramView};
+use nexus_node_format::{join_names, time, to_u64};
+use nexus_rt::{Clock as _, SystemClock};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::json;
+use staging::{Binary, Staging};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::out::Out;
+use crate::{Exit, Failure, Local, progress, restart};
+
+/// How long to wait for machines that are just being started again.
+const OTHERS_LIMIT: Duration = Duration::from_secs(20);
+/// How long a machine may have been away to be one of them.
+const JUST_LEFT_MILLIS: u64 = 2 * 60 * 1_000;
+/// How often to look for them.
+const LOOK: Duration = Duration::from_millis(500);
+
+const AFTER_HELP: &str = "\
+Each machine upgrades itself: type this on one after the other, or on all at once, since each waits
+for those that are just starting again. Machines of different versions work together meanwhile.
+`nexus status` shows who has which version.
+
+Any member can offer a binary, and that binary then runs with your permissions. So nexus shows the
+machine, the version and the hashes, and runs nothing until you accept them. Scripts accept with
+--sha256 or --yes.
+
+Examples:
+  nexus upgrade                 take the newest program of any machine that is awake
+  nexus upgrade --check         only say whether there is a newer one
+  nexus upgrade --from desk     take that of desk, even if it is older
+  nexus upgrade --from desk --yes       do not ask";
+
+/// Arguments of `nexus upgrade`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct UpgradeArgs {
+    /// Take the program of this machine, whatever its version
+    #[arg(long, value_name = "NAME")]
+    from: Option<String>,
+    /// Only say what there is
+    #[arg(long)]
+    check: bool,
+    /// Install without asking; combine it with --from to choose the machine that you trust
+    #[arg(long, short)]
+    yes: bool,
+    /// Install without asking, but only the archive with this hash, which --check shows
+    #[arg(long, value_name = "HASH")]
+    sha256: Option<String>,
+    #[command(flatten)]
+    local: Local,
+    /// Print the answer as JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// Runs the verb.
+///
+/// # Errors
+/// If the node is unreachable or refuses the request.
+pub async fn run(args: UpgradeArgs, out: &mut Out) -> Result<Exit, Failure> {
+    if args.local.given_endpoint().is_some() {
+        let text = "upgrade replaces the program of this machine's node: leave out --endpoint and \
+                    NEXUS_ENDPOINT";
+        return Err(Failure::Usage(text.to_owned()));
+    }
+    let view = look(&args).await?;
+    let Some(offer) = view.offer else {
+        if out.is_json() {
+            out.value(&json!({"ok": true, "version": view.version}));
+        } else {
+            out.line(&format!("nexus {} is the newest on any machine that is awake", view.version));
+        }
+        return Ok(Exit::Done);
+    };
+    if args.check {
+        if out.is_json() {
+            out.value(&json!({"ok": true, "version": view.version, "offer": offer}));
+        } else {
+            out.line(&format!(
+                "{} has nexus {}, and this machine {}",
+                offer.from, offer.version, view.version
+            ));
+            out.note(&format!("archive SHA-256: {}", offer.hash));
+        }
+        return Ok(Exit::Done);
+    }
+    if let Some(hash) =
+        args.sha256.as_ref().filter(|it| !it.trim().eq_ignore_ascii_case(&offer.hash))
+    {
+        let (from, offered) = (&offer.from, &offer.hash);
+        let text = format!("{from} offers the archive {offered}, not {hash}: nothing was changed");
+        return Err(anyhow::anyhow!(text).into());
+    }
+    let staging = Staging::beside(Path::new(&view.path), &args.local)?;
+    let archive = fetch(&args.local, &offer, &staging, out).await?;
+    let binaries = staging.unpack(&archive, &offer)?;
+    confirm(&args, &offer, &binaries, out)?;
+    staging.test(&binaries, &offer)?;
+    staging.install(&binaries)?;
+    await_others(&args.local, out).await?;
+    let version = restart::restart(&args.local).await?.map(|health| health.version);
+    let now = version.unwrap_or_else(|| offer.version.clone());
+    if out.is_json() {
+        out.value(&json!({
+            "ok": true, "version": now, "before": view.version, "from": offer.from,
+            "hash": offer.hash, "binaries": binaries,
+        }));
+    } else {
+        out.line(&format!("this machine runs nexus {now} now, from {}", offer.from));
+    }
+    Ok(Exit::Done)
+}
+
+/// Asks what there is.
+async fn look(args: &UpgradeArgs) -> Result<ProgramView, Failure> {
+    let query = args.from.as_ref().map(|from| format!("?from={}", encoded(from)));
+    let path = format!("{PATH_PROGRAM}{}", query.unwrap_or_default());
+    args.local.node()?.get(&path).await.map_err(|error| {
+        let mut error = error.into_api_error(None);
+        if error.code == ErrorCode::NotFound && error.message.contains(PATH_PROGRAM) {
+            error.message = "the node runs an older nexus, which cannot be upgraded in this way: \
+                             nexus down, then nexus up"
+                .to_owned();
+        }
+        error.into()
+    })
+}
+
+fn encoded(name: &str) -> impl std::fmt::Display {
+    utf8_percent_encode(name, NON_ALPHANUMERIC)
+}
+
+/// Shows where the binaries come from, and asks the user unless a flag has accepted them.
+fn confirm(
+    args: &UpgradeArgs,
+    offer: &ProgramOffer,
+    binaries: &[Binary],
+    out: &mut Out,
+) -> Result<(), Failure> {
+    // Quoted, because the other machine chooses both texts.
+    out.note(&format!("The machine {:?} offers nexus {:?}. SHA-256:", offer.from, offer.version));
+    out.note(&format!("  {}  archive", offer.hash));
+    for Binary { name, sha256 } in binaries {
+        out.note(&format!("  {sha256}  {name}"));
+    }
+    if binaries.len() == 1 {
+        out.warning("the archive has no nexus-hook: an installed one keeps its version");
+    }
+    if args.yes || args.sha256.is_some() {
+        return Ok(());
+    }
+    if !std::io::stdin().is_terminal() {
+        return Err(Failure::Usage(format!(
+            "the upgrade needs your confirmation, and nothing was changed: run it in a terminal, \
+             or add --sha256 {} or --yes",
+            offer.hash
+        )));
+    }
+    out.note("They will run with your permissions. Trust that machine and install them? [y/N]");
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer).context("cannot read the answer")?;
+    if ["y", "yes"].contains(&answer.trim().to_lowercase().as_str()) {
+        return Ok(());
+    }
+    Err(anyhow::anyhow!("the upgrade was declined, and nothing was changed").into())
+}
+
+/// Fetches the archive, and returns where it is.
+async fn fetch(
+    local: &Local,
+    offer: &ProgramOffer,
+    staging: &Staging,
+    out: &mut Out,
+) -> Result<PathBuf, Failure> {
+    let path = staging.path("archive");
+    let (sender, seen) = watch::channel((0, offer.bytes));
+    let what = format!("nexus {} from {}", offer.version, offer.from);
+    let node = local.node()?;
+    let work = async {
+        let failed = || format!("{} cannot be written", path.display());
+        let mut file = File::create(&path).with_context(failed)?;
+        let from = format!("{PATH_ARCHIVE}?from={}", encoded(&offer.from));
+        let mut download = node.download(&from).await?;
+        let mut bytes: u64 = 0;
+        while let Some(part) = download.next().await? {
+            file.write_all(&part).with_context(failed)?;
+            bytes = bytes.saturating_add(to_u64(part.len()));
+            sender.send_replace((bytes, offer.bytes));
+        }
+        Ok::<_, Failure>(())
+    };
+    progress::follow(out, &what, &seen, work).await??;
+    Ok(path)
+}
+
+/// Waits for the machines that have just stopped, as they do for an upgrade: one after the other,
+/// the cluster goes on writing.
+async fn await_others(local: &Local, out: &mut Out) -> Result<(), Failure> {
+    let (since, node) = (Instant::now(), local.node()?);
+    let mut said = false;
+    loop {
+        let view: ClusterView = node.get(PATH_CLUSTER).await?;
+        let gone = just_left(&view, SystemClock.wall_millis());
+        if gone.is_empty() || since.elapsed() >= OTHERS_LIMIT {
+            return Ok(());
+        }
+        if !std::mem::replace(&mut said, true) {
+            out.note(&format!(
+                "{} has just stopped: waiting up to {} s, to go one after the other",
+                join_names(&gone, "and"),
+                OTHERS_LIMIT.as_secs()
+            ));
+        }
+        tokio::time::sleep(LOOK).await;
+    }
+}
+
+fn just_left(view: &ClusterView, now: u64) -> Vec<&str> {
+    let left = view.members.iter().filter(|member| {
+        let since = member.since.as_deref().and_then(time::millis);
+        let lately = since.is_some_and(|since| now.saturating_sub(since) < JUST_LEFT_MILLIS);
+        member.role == Role::Voter && member.state == MemberState::Down && lately
+    });
+    left.map(|member| member.name.as_str()).collect()
+}

@@ -1,0 +1,147 @@
+//! A person's yes before a conversation has an agent do something, or stop (`confirmOrders`).
+//!
+//! What a conversation has read may have talked it into that. The question is an approval like any
+//! other, and a yes does what it says. A call cannot wait as long as people take, so what has come
+//! of it is kept for the same call again.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use nexus_agents::runs::{Answers as _, Asked, Decision};
+use nexus_contract::ApiError;
+use nexus_contract::agents::AgentKind;
+use nexus_contract::coding::{CodingError, Reason};
+use nexus_contract::steering::{Action, CodingAgents, CodingAgentsInput, CodingAgentsOutput};
+use nexus_contract::tool::Tool as _;
+use serde_json::json;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+use crate::Agents;
+use crate::approvals::prompts::People;
+
+/// How long a question stands.
+const STANDS: Duration = Duration::from_secs(600);
+/// How long after it was asked it is known what has come of it.
+const KEPT: Duration = Duration::from_secs(1_200);
+/// How long a call waits for that.
+const WAIT: Duration = Duration::from_secs(8);
+/// How many questions and answers there are at most; further orders are refused.
+const KEPT_MAX: usize = 32;
+
+const NOT_YET: &str = "Not done yet: a person is asked under \"Needs you\" for ten minutes, and it \
+                       is done when they say yes. The same call again says what has come of it.";
+
+type Outcome = Result<CodingAgentsOutput, ApiError>;
+
+/// What people were asked, by the words of the question.
+#[derive(Debug, Default)]
+pub(crate) struct Consents(Mutex<BTreeMap<String, Consent>>);
+
+#[derive(Debug)]
+struct Consent {
+    asked: Instant,
+    outcome: watch::Receiver<Option<Outcome>>,
+    /// The call that was told the outcome, if one was: any other one is a new order.
+    told: Option<Option<String>>,
+}
+
+impl Agents {
+    /// Does a call of the tool; first asks a person, if the settings want that for such a call.
+    pub(crate) async fn act_with_consent(
+        self: &Arc<Self>,
+        by: &str,
+        request: Option<&str>,
+        input: CodingAgentsInput,
+    ) -> Outcome {
+        let words = sentence(by, &input, &self.name());
+        let Some((consents, words)) = self.consents.as_ref().zip(words) else {
+            return crate::tool::act(self, by, request, input).await;
+        };
+        let action = input.action;
+        let is_same = |consent: &Consent| {
+            consent.told.as_ref().is_none_or(|told| request.is_some() && told.as_deref() == request)
+        };
+        let mut outcome = {
+            let mut all = nexus_rt::lock(&consents.0);
+            all.retain(|known, it| it.asked.elapsed() < KEPT && (*known != words || is_same(it)));
+            if all.len() >= KEPT_MAX && !all.contains_key(&words) {
+                let text = "people were asked too much in the last minutes: try again later";
+                return Err(CodingError::new(Reason::Busy, text).into());
+            }
+            let ask = || self.ask_people(by, request, input, &words);
+            all.entry(words.clone()).or_insert_with(ask).outcome.clone()
+        };
+        let came = timeout(WAIT, outcome.wait_for(Option::is_some)).await;
+        let Some(outcome) = came.ok().and_then(|came| came.ok()?.clone()) else {
+            return Ok(CodingAgentsOutput {
+                action,
+                note: Some(NOT_YET.into()),
+                ..Default::default()
+            });
+        };
+        if let Some(consent) = nexus_rt::lock(&consents.0).get_mut(&words) {
+            consent.told = Some(request.map(str::to_owned));
+        }
+        outcome
+    }
+
+    fn ask_people(
+        self: &Arc<Self>,
+        by: &str,
+        request: Option<&str>,
+        input: CodingAgentsInput,
+        words: &str,
+    ) -> Consent {
+        // The question is shown with the session that asks, if that is one.
+        let (agent, session_id) = crate::usage::session(by)
+            .unwrap_or_else(|| (input.agent.unwrap_or(AgentKind::Claude), by.to_owned()));
+        let (tool, wish) = (CodingAgents::NAME.to_owned(), json!({"command": words}));
+        let asked = Asked { agent, session_id, folder: PathBuf::new(), tool, input: wish };
+        let asking = People(Arc::downgrade(self)).answer(asked);
+        let (agents, by, request) = (Arc::clone(self), by.to_owned(), request.map(str::to_owned));
+        let work = async move {
+            let why = match timeout(STANDS, asking).await {
+                Ok(Decision::Allow(_)) => {
+                    return crate::tool::act(&agents, &by, request.as_deref(), input).await;
+                }
+                Ok(Decision::Deny(why)) => why,
+                Err(_elapsed) => "nobody has allowed this in time, and nothing was done".to_owned(),
+            };
+            Err(CodingError::new(Reason::NotAllowed, why).into())
+        };
+        let ((tell, outcome), token) = (watch::channel(None), self.jobs.token());
+        self.jobs.spawn("coding consent", async move {
+            tell.send_replace(Box::pin(token.run_until_cancelled(work)).await);
+        });
+        Consent { asked: Instant::now(), outcome, told: None }
+    }
+}
+
+/// Says what a call would do, if it does more than look. Two calls that differ never read the same.
+fn sentence(by: &str, input: &CodingAgentsInput, here: &str) -> Option<String> {
+    let given = |text: &Option<String>| text.clone().filter(|text| !text.is_empty());
+    let machine = given(&input.device);
+    match input.action {
+        Action::Send => {
+            let chat = given(&input.session_id).map(|id| format!("session {id:?}"));
+            let folder = given(&input.workspace).map(|folder| format!(" in {folder:?}"));
+            Some(format!(
+                "{by} wants to tell {} on {}, in {}{}: {:?}",
+                input.agent?,
+                machine.as_deref().unwrap_or(here).escape_debug(),
+                chat.as_deref().unwrap_or("a new session"),
+                folder.unwrap_or_default(),
+                input.text.as_deref()?
+            ))
+        }
+        Action::Stop => {
+            let place = machine.map(|name| format!(" on {}", name.escape_debug()));
+            let run = input.run_id.as_deref()?;
+            Some(format!("{by} wants to stop {run:?}{}", place.unwrap_or_default()))
+        }
+        Action::Agents | Action::Sessions | Action::Session | Action::Runs | Action::Search => None,
+    }
+}

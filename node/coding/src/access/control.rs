@@ -1,0 +1,189 @@
+//! Who may see and steer the coding agents of this machine.
+//!
+//! Steering an agent is running commands on its machine. So nobody else may, until whoever uses the
+//! machine says so; that is in the log, under this machine's name, or in its settings. Who is not
+//! allowed yet becomes a question on this machine's pages; silence is no.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use nexus_contract::browsers::PERSON;
+use nexus_contract::coding::{CodingError, Reason};
+use nexus_contract::rights::{Access, GrantQuestion, Terms};
+use nexus_domain::command::agents::Who;
+use nexus_domain::{NodeId, agents, cluster};
+use nexus_node_core::machines::Machines;
+use nexus_raft::{Cluster, ReadError};
+use nexus_rt::Clock;
+
+use super::grant_changes::Lent;
+use super::grants::{ALL, of_log};
+use super::permissions::Rights;
+use super::requests::{Wish, Wishes};
+use crate::Asker;
+
+/// Who may see and steer the agents of this machine.
+#[derive(Debug)]
+pub struct Door {
+    cluster: Cluster,
+    clock: Arc<dyn Clock>,
+    /// What the settings allow, and to whom.
+    pub(super) settled: Vec<(String, Terms)>,
+    /// Expiries that are not in the log.
+    pub(super) lent: Lent,
+    /// Who has asked for more.
+    pub(super) wishes: Wishes,
+}
+
+impl Door {
+    /// Creates it, with what the settings allow.
+    pub fn new(
+        cluster: Cluster,
+        clock: Arc<dyn Clock>,
+        data: &Path,
+        settled: Vec<(String, Terms)>,
+    ) -> Self {
+        Self { cluster, clock, settled, lent: Lent::open(data), wishes: Wishes::default() }
+    }
+
+    /// Returns what somebody may do here now.
+    pub fn rights(&self, asker: Asker<'_>) -> Result<Rights, CodingError> {
+        self.granted(asker, true)
+    }
+
+    /// Returns the same, with or without what everybody may do.
+    fn granted(&self, asker: Asker<'_>, as_anybody: bool) -> Result<Rights, CodingError> {
+        let own = self.cluster.node();
+        if asker.node == own {
+            return Ok(Rights::all());
+        }
+        let person = Some(asker.by).filter(|by| by.starts_with(PERSON));
+        let failed = |error: ReadError| CodingError::new(Reason::Failed, error);
+        let member = self.cluster.read_local(|view| cluster::member(view, asker.node));
+        if member.map_err(failed)?.is_none() {
+            // Grants to everybody or to a person do not outlive the removal of the machine.
+            return Ok(Rights::default());
+        }
+        let mut granted = self.in_force().map_err(failed)?;
+        granted.retain(|who, _| {
+            who.includes(asker.node, person) && (as_anybody || *who != Who::Everybody)
+        });
+        let mut all: Vec<Terms> = granted.into_values().map(|(terms, _)| terms).collect();
+        if !self.settled.is_empty() {
+            let machine = self.name(asker.node).to_lowercase();
+            let is_bound_here = |who: &str| {
+                let id = who.strip_suffix(&machine).and_then(|id| id.strip_suffix('@'));
+                id.is_some_and(|id| {
+                    Who::PersonAt(id.into(), asker.node).includes(asker.node, person)
+                })
+            };
+            let applies = |who: &str| match self.bound_person(who) {
+                Some(_) => is_bound_here(who),
+                None => (as_anybody && who == ALL) || who == machine || Some(who) == person,
+            };
+            let settled = self.settled.iter().filter(|(who, _)| applies(who));
+            all.extend(settled.map(|(_, terms)| terms.clone()));
+        }
+        all.retain(|terms| !terms.rights.is_empty());
+        Ok(Rights(all))
+    }
+
+    /// Returns this machine's grants in the log that are in force, each with its expiry if it has
+    /// one. The local clock decides, so a grant also expires without a quorum.
+    pub(super) fn in_force(&self) -> Result<BTreeMap<Who, (Terms, Option<u64>)>, ReadError> {
+        let (own, now) = (self.cluster.node(), self.clock.wall_millis());
+        // Read first: an entry is removed from the file only after the log has replaced it.
+        let local = self.lent.snapshot();
+        let logged = self.cluster.read_local(|view| agents::grants(view, own, now))?;
+        let current = |(who, grant): (Who, agents::Grant)| {
+            let current = match grant.deadline {
+                Some(_) => (of_log(&grant.terms), grant.deadline),
+                None => local.apply(&who, of_log(&grant.terms), now),
+            };
+            (who, current)
+        };
+        Ok(logged.into_iter().map(current).collect())
+    }
+
+    /// Returns when the next temporary grant expires.
+    pub(super) fn next_deadline(&self) -> Option<u64> {
+        self.in_force().ok()?.values().filter_map(|(_, deadline)| *deadline).min()
+    }
+
+    /// Parses `person:NAME@MACHINE`; `None` unless MACHINE is a member. Names can contain `@`.
+    pub(super) fn bound_person(&self, word: &str) -> Option<Who> {
+        let members = self.cluster.local_status().members;
+        let bound = |(at, _): (usize, &str)| {
+            let (person, machine) = (word.get(..at)?, word.get(at + 1..)?);
+            let member = members.iter().find(|it| it.name.eq_ignore_ascii_case(machine))?;
+            Some(Who::PersonAt(person.to_owned(), member.id))
+        };
+        word.match_indices('@').filter(|_| word.starts_with(PERSON)).find_map(bound)
+    }
+
+    /// Returns the rights of somebody who has one of these, or needs none. If nobody has said yet
+    /// whether they may have the first, notes the question.
+    pub fn check(&self, asker: Asker<'_>, any: &[Access]) -> Result<Rights, CodingError> {
+        let rights = self.rights(asker)?;
+        let is_missing = |_: &&Access| !any.iter().any(|access| rights.has(*access));
+        let Some(&missing) = any.first().filter(is_missing) else { return Ok(rights) };
+        // The owner has thought about this guest, and a hasty yes would replace that.
+        if missing == Access::Approve || self.granted(asker, false)?.are_chosen() {
+            return Err(self.beyond(asker, &rights, missing));
+        }
+        let (here, there) = (self.name(self.cluster.node()), self.name(asker.node));
+        let (access, verb) =
+            if missing == Access::Read { (missing, "see") } else { (Access::Steer, "steer") };
+        let wish = Wish { node: asker.node, by: asker.by.to_owned(), access };
+        let narrower = match missing {
+            Access::Send => " (or only `read,send --folder DIR` in place of `steer`)",
+            Access::Read | Access::Stop | Access::Full | Access::Steer | Access::Approve => "",
+        };
+        let refused = match self.wishes.is_refused(&wish, asker.insists) {
+            true => format!("whoever uses {here} does not let you {verb} its coding agents"),
+            false if !asker.insists => format!("{here} has not let you {verb} its coding agents"),
+            false => format!(
+                "{here} has not let you {verb} its coding agents. Its pages ask for that now: \
+                 answer there, or type there: nexus agents allow {there} {}{narrower}",
+                access.word()
+            ),
+        };
+        Err(CodingError::new(Reason::NotAllowed, refused))
+    }
+
+    /// Returns the refusal for somebody whose rights do not reach so far.
+    pub(crate) fn beyond(&self, asker: Asker<'_>, rights: &Rights, needed: Access) -> CodingError {
+        let (here, there) = (self.name(self.cluster.node()), self.name(asker.node));
+        let has = if rights.0.is_empty() { "none".to_owned() } else { rights.to_string() };
+        let further = if rights.has(needed) { " for other agents or folders" } else { "" };
+        let text = format!(
+            "this needs the right {}{further}, and your rights on {here} are: {has}. Each machine \
+             decides for itself: `nexus agents allow {there} RIGHTS` there changes them",
+            needed.word()
+        );
+        CodingError::new(Reason::NotAllowed, text)
+    }
+
+    /// Returns the name of a machine.
+    pub fn name(&self, node: NodeId) -> String {
+        let name = self.cluster.read_local(|view| Ok(Machines::load(view)?.name(node)));
+        name.unwrap_or_else(|_unreadable| format!("node {node}"))
+    }
+
+    /// Returns who asks, and was not answered yet.
+    pub fn questions(&self) -> Vec<GrantQuestion> {
+        let named =
+            |Wish { node, by, access }| GrantQuestion { machine: self.name(node), by, access };
+        self.wishes.open().into_iter().map(named).collect()
+    }
+
+    /// Says no to a question, for a while.
+    pub fn refuse(&self, question: &GrantQuestion) {
+        let members = self.cluster.local_status().members;
+        if let Some(member) = members.iter().find(|member| member.name == question.machine) {
+            let (node, by, access) = (member.id, question.by.clone(), question.access);
+            self.wishes.refuse(Wish { node, by, access });
+        }
+    }
+}

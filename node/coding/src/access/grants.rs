@@ -1,0 +1,209 @@
+//! What the owner of a machine lets others do with its coding agents.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use nexus_contract::browsers::PERSON;
+use nexus_contract::rights::{Access, Grant, GrantList, RightsRequest, Terms};
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::command::agents as logged;
+use nexus_domain::command::agents::{AgentCommand, Level, Right, Who};
+use nexus_domain::{Command, conversations};
+use nexus_node_core::caller::{CallerState, person_caller};
+use nexus_node_core::{Call, Context, errors};
+use nexus_node_format::time;
+
+use crate::{Agents, Question};
+
+/// Means everybody.
+pub(super) const ALL: &str = "all";
+
+/// Each right, and what the log calls it.
+const RIGHTS: [(Access, Right); 6] = [
+    (Access::Read, Right::Read),
+    (Access::Send, Right::Send),
+    (Access::Stop, Right::Stop),
+    (Access::Full, Right::Full),
+    (Access::Approve, Right::Approve),
+    (Access::Steer, Right::Steer),
+];
+
+/// Grants, revokes and expires permissions for this machine's agents.
+#[derive(Debug, Clone)]
+pub struct Grants {
+    pub(super) context: Context,
+    pub(super) agents: Arc<Agents>,
+}
+
+impl Grants {
+    /// Creates it for this node.
+    pub fn new(context: Context, agents: Arc<Agents>) -> Self {
+        Self { context, agents }
+    }
+
+    /// Returns who may do what with the agents of this machine, and who asks now.
+    ///
+    /// # Errors
+    /// If the local state cannot be read.
+    pub fn grants(&self) -> Result<GrantList, ApiError> {
+        let door = &self.agents.door;
+        let named = |(who, (terms, deadline)): (Who, (Terms, Option<u64>))| {
+            let (is_unbound, until) = (matches!(who, Who::Person(_)), deadline.map(time::text));
+            let who = match who {
+                Who::Everybody => ALL.to_owned(),
+                Who::Member(node) => door.name(node),
+                Who::Person(person) => person,
+                Who::PersonAt(person, node) => format!("{person}@{}", door.name(node)),
+            };
+            Some(Grant { until, any_machine: is_unbound, ..Grant::new(who, terms)? })
+        };
+        let in_force = door.in_force().map_err(errors::read_failed)?;
+        let mut grants: Vec<Grant> = in_force.into_iter().filter_map(named).collect();
+        let settled = door.settled.iter().cloned().filter_map(|(who, may)| Grant::new(who, may));
+        grants.extend(settled.map(|grant| {
+            let any_machine =
+                grant.who.starts_with(PERSON) && door.bound_person(&grant.who).is_none();
+            Grant { in_settings: true, any_machine, ..grant }
+        }));
+        Ok(GrantList { grants, requests: door.questions() })
+    }
+
+    /// Says what somebody may do with the agents of this machine, or answers what they have asked
+    /// on another one. Returns what holds there then.
+    ///
+    /// # Errors
+    /// If nobody is called so, if the terms are none, or if it cannot be written.
+    pub async fn grant(
+        &self,
+        by: &str,
+        mut request: RightsRequest,
+        request_id: Option<&str>,
+    ) -> Result<GrantList, ApiError> {
+        if let Some(member) = self.agents.member(request.device.take().as_deref())? {
+            return Ok(self.agents.ask(by, Some(&member.name), Question::Admit(request)).await?);
+        }
+        self.grant_here(by, &request, request_id).await
+    }
+
+    pub(super) async fn grant_here(
+        &self,
+        by: &str,
+        request: &RightsRequest,
+        request_id: Option<&str>,
+    ) -> Result<GrantList, ApiError> {
+        let (who, terms) = (self.who(&request.who)?, resolved(request.terms())?);
+        if terms.rights.is_empty() && request.seconds.is_some() {
+            let text = "seconds: only rights can be given for a while; name some";
+            return Err(ApiError::new(ErrorCode::InvalidArguments, text));
+        }
+        self.change_rights(by, &who, &terms, request.seconds, request_id).await?;
+        // Revoking a person includes their bound grants; binding replaces a grant spelled the same.
+        let id = request.who.trim().to_lowercase();
+        let is_replaced = |other: &Who| match other {
+            Who::Person(person) => *other != who && *person == id,
+            Who::PersonAt(person, _) => terms.rights.is_empty() && *person == id,
+            Who::Everybody | Who::Member(_) => false,
+        };
+        let in_force = self.agents.door.in_force().map_err(errors::read_failed)?;
+        for other in in_force.into_keys().filter(is_replaced) {
+            self.change_rights(by, &other, &Terms::default(), None, None).await?;
+        }
+        self.agents.enforce_grants().await;
+        self.grants()
+    }
+
+    /// Writes down what somebody may do from now on.
+    pub(super) async fn write_grant(
+        &self,
+        by: &str,
+        who: &Who,
+        command: AgentCommand,
+        request_id: Option<&str>,
+    ) -> Result<(), ApiError> {
+        let caller = CallerState::Known(person_caller(by));
+        let call =
+            Call { request_id, id_is_optional: true, ..Call::new("nexus agents allow", caller) };
+        self.context.propose(&call, Command::Agents(command)).await?;
+        self.agents.door.wishes.forget(who);
+        Ok(())
+    }
+
+    /// Returns whom a word means: everybody, a person, or a machine.
+    fn who(&self, word: &str) -> Result<Who, ApiError> {
+        let lower = word.trim().to_lowercase();
+        if lower == ALL {
+            return Ok(Who::Everybody);
+        }
+        if lower.starts_with(PERSON) {
+            // Beside older members, a known person such as `person:root@desk` stays unbound.
+            let known =
+                self.context.cluster.read_local(|view| conversations::caller_row(view, &lower));
+            let is_name = !self.has_logged_expiry()? && known.is_ok_and(|row| row.is_some());
+            let bound = self.agents.door.bound_person(&lower).filter(|_| !is_name);
+            return Ok(bound.unwrap_or(Who::Person(lower)));
+        }
+        match self.agents.member(Some(word.trim())) {
+            Ok(Some(member)) => Ok(Who::Member(member.id)),
+            Ok(None) => {
+                let text = format!("{word} is this machine: its own people may do everything here");
+                Err(ApiError::new(ErrorCode::InvalidArguments, text))
+            }
+            Err(error) => {
+                let text = format!("{error}; a person is {PERSON}NAME, and all is everybody");
+                Err(ApiError::new(ErrorCode::NotFound, text))
+            }
+        }
+    }
+}
+
+/// Returns terms as the log has them.
+pub(super) fn of_log(terms: &logged::Terms) -> Terms {
+    let rights = RIGHTS.into_iter().filter(|(_, right)| terms.rights.contains(right));
+    let agents = terms.agents.iter().filter_map(|agent| agent.parse().ok()).collect();
+    let read = Terms {
+        rights: rights.map(|(access, _)| access).collect(),
+        agents,
+        folders: terms.folders.clone(),
+    };
+    // Rights to agents that only a newer program knows are none to all the others.
+    if read.agents.is_empty() == terms.agents.is_empty() { read } else { Terms::default() }
+}
+
+/// Returns the command for terms: one that older clusters know, where there is one.
+pub(crate) fn command(who: Who, terms: &Terms) -> AgentCommand {
+    if terms.rights.is_empty() {
+        return AgentCommand::Deny { who };
+    }
+    if *terms == Terms::from(Access::Read) {
+        return AgentCommand::Allow { who, level: Level::Read };
+    }
+    if terms.has(Access::Steer) && !terms.has(Access::Approve) {
+        return AgentCommand::Allow { who, level: Level::Steer };
+    }
+    AgentCommand::Permit { who, terms: to_log(terms) }
+}
+
+/// Converts terms for the log.
+pub(super) fn to_log(terms: &Terms) -> logged::Terms {
+    let rights = RIGHTS.into_iter().filter(|(access, _)| terms.rights.contains(access));
+    logged::Terms {
+        rights: rights.map(|(_, right)| right).collect(),
+        agents: terms.agents.iter().map(|agent| agent.id().to_owned()).collect(),
+        folders: terms.folders.clone(),
+    }
+}
+
+/// Checks terms, and follows the links in their folders.
+fn resolved(mut terms: Terms) -> Result<Terms, ApiError> {
+    let invalid = |text: String| ApiError::new(ErrorCode::InvalidArguments, text);
+    terms.check().map_err(|text| invalid(format!("rights: {text}")))?;
+    for folder in &mut terms.folders {
+        let whole = Some(Path::new(folder)).filter(|path| path.is_absolute() && path.is_dir());
+        let real = whole.and_then(|path| path.canonicalize().ok()?.to_str().map(str::to_owned));
+        let text = || format!("folders: there is no folder {folder:?}; give the whole path of one");
+        *folder = real.ok_or_else(|| invalid(text()))?;
+    }
+    terms.folders.sort();
+    terms.folders.dedup();
+    Ok(terms)
+}

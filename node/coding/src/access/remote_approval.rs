@@ -1,0 +1,106 @@
+//! A machine at which nobody sits has its guests let in from another one.
+//!
+//! Who has the right `approve` answers what somebody has asked here, with no more than was asked,
+//! and never for themselves. This machine checks that, and writes it to the log in its own name.
+
+use std::sync::Mutex;
+
+use nexus_contract::coding::{CodingError, Reason};
+use nexus_contract::rights::{Access, GrantList, GrantQuestion, RightsRequest};
+use nexus_contract::{ApiError, ErrorCode};
+use tokio::sync::{mpsc, oneshot};
+
+use super::grants::Grants;
+use crate::{Agents, Asker};
+
+/// How many answers wait to be written; further ones wait for room.
+const WAITING_MAX: usize = 8;
+
+/// Answers on their way to the log: only the service can write there for a person.
+#[derive(Debug)]
+pub(crate) struct Admissions {
+    sender: mpsc::Sender<Admission>,
+    receiver: Mutex<Option<mpsc::Receiver<Admission>>>,
+}
+
+#[derive(Debug)]
+struct Admission {
+    by: String,
+    /// What is allowed; nothing for a no.
+    request: Option<RightsRequest>,
+    done: oneshot::Sender<Result<GrantList, ApiError>>,
+}
+
+impl Default for Admissions {
+    fn default() -> Self {
+        let (sender, receiver) = mpsc::channel(WAITING_MAX);
+        Self { sender, receiver: Mutex::new(Some(receiver)) }
+    }
+}
+
+impl Agents {
+    /// Returns the questions here that somebody elsewhere may answer.
+    pub(crate) fn guests_for(&self, asker: Asker<'_>) -> Vec<GrantQuestion> {
+        let approves = |by| {
+            self.door.rights(Asker { by, ..asker }).is_ok_and(|rights| rights.has(Access::Approve))
+        };
+        if !asker.is_person() || !approves(asker.by) {
+            return Vec::new();
+        }
+        // One owner may have the same name everywhere: then it is the machine that is trusted.
+        let (own, is_trusted) = (self.door.name(asker.node), approves(""));
+        let mut guests = self.door.questions();
+        guests.retain(|guest| guest.machine != own && (is_trusted || guest.by != asker.by));
+        guests
+    }
+
+    /// Answers what a machine has asked here.
+    pub(crate) async fn admit(
+        &self,
+        asker: Asker<'_>,
+        request: RightsRequest,
+    ) -> Result<GrantList, CodingError> {
+        let mut guests = self.guests_for(asker);
+        guests.retain(|guest| guest.machine.eq_ignore_ascii_case(request.who.trim()));
+        let (here, who) = (self.name(), &request.who);
+        let Some(asked) = guests.iter().map(|guest| guest.access).max() else {
+            let text = format!(
+                "from elsewhere, {here} lets in only other machines that have just asked there, \
+                 and {who} is none: `nexus agents` lists them"
+            );
+            return Err(CodingError::new(Reason::NotAllowed, text));
+        };
+        if !request.rights.iter().all(|right| asked.includes(*right)) {
+            let text = format!("{who} has asked {here} for {}: give no more", asked.word());
+            return Err(CodingError::new(Reason::NotAllowed, text));
+        }
+        let request = Some(request).filter(|request| !request.rights.is_empty());
+        if request.is_none() {
+            guests.iter().for_each(|guest| self.door.refuse(guest));
+        }
+        let stops = || CodingError::new(Reason::Busy, format!("{here} stops: try again"));
+        let (done, is_done) = oneshot::channel();
+        let admission = Admission { by: asker.by.to_owned(), request, done };
+        self.admissions.sender.send(admission).await.map_err(|_closed| stops())?;
+        is_done.await.map_err(|_closed| stops())?.map_err(|error| {
+            let is_wrong = error.code == ErrorCode::InvalidArguments;
+            CodingError::new(if is_wrong { Reason::Usage } else { Reason::Busy }, error.message)
+        })
+    }
+}
+
+impl Grants {
+    /// Writes such answers until the node stops.
+    pub(super) async fn write_admissions(&self) {
+        let receiver = nexus_rt::lock(&self.agents.admissions.receiver).take();
+        let Some(mut receiver) = receiver else { return };
+        while let Some(Admission { by, request, done }) = receiver.recv().await {
+            let list = match request {
+                Some(request) => Box::pin(self.grant_here(&by, &request, None)).await,
+                None => self.grants(),
+            };
+            // Who has answered may be gone.
+            done.send(list).ok();
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Who has asked for rights to the agents of this machine, and who was told no.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use nexus_contract::rights::Access;
+use nexus_domain::NodeId;
+use nexus_domain::command::agents::Who;
+use tokio::time::Instant;
+
+/// How long a question stays after it was last asked.
+const ASKS: Duration = Duration::from_secs(120);
+/// How long a no lasts before the question may come again.
+const NO: Duration = Duration::from_secs(600);
+/// How many questions there are at most; others are refused without one.
+const QUESTIONS_MAX: usize = 50;
+
+/// The questions, and the noes.
+#[derive(Debug, Default)]
+pub(super) struct Wishes(Mutex<BTreeMap<Wish, Word>>);
+
+/// What somebody wants.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Wish {
+    pub(crate) node: NodeId,
+    pub(crate) by: String,
+    pub(crate) access: Access,
+}
+
+/// Whether somebody has said no, and until when it is kept.
+#[derive(Debug, Clone, Copy)]
+struct Word {
+    is_no: bool,
+    until: Instant,
+}
+
+impl Wishes {
+    /// Returns whether somebody has said no; if nobody has said anything, it is asked.
+    pub(crate) fn is_refused(&self, wish: &Wish, insists: bool) -> bool {
+        let mut asked = nexus_rt::lock(&self.0);
+        let now = Instant::now();
+        asked.retain(|_, word| word.until > now);
+        if let Some(word) = asked.get_mut(wish) {
+            if !word.is_no && insists {
+                word.until = now + ASKS;
+            }
+            return word.is_no;
+        }
+        if insists && asked.len() < QUESTIONS_MAX {
+            asked.insert(wish.clone(), Word { is_no: false, until: now + ASKS });
+        }
+        false
+    }
+
+    /// Returns those that were not answered yet.
+    pub(crate) fn open(&self) -> Vec<Wish> {
+        let (asked, now) = (nexus_rt::lock(&self.0), Instant::now());
+        let open = asked.iter().filter(|(_, word)| !word.is_no && word.until > now);
+        open.map(|(wish, _)| wish.clone()).collect()
+    }
+
+    /// Says no, for a while.
+    pub(super) fn refuse(&self, wish: Wish) {
+        nexus_rt::lock(&self.0).insert(wish, Word { is_no: true, until: Instant::now() + NO });
+    }
+
+    /// Forgets the questions of those about whom something was decided.
+    pub(crate) fn forget(&self, who: &Who) {
+        let concerns = |wish: &Wish| match who {
+            Who::Everybody => true,
+            Who::Member(node) => wish.node == *node,
+            Who::Person(_) | Who::PersonAt(..) => who.includes(wish.node, Some(&wish.by)),
+        };
+        nexus_rt::lock(&self.0).retain(|wish, _| !concerns(wish));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_question_without_an_answer_goes_and_a_no_lasts_longer() {
+        let (wishes, second) = (Wishes::default(), Duration::from_secs(1));
+        let wish = Wish { node: 2, by: "person:anna".into(), access: Access::Read };
+        assert!(!wishes.is_refused(&wish, false) && wishes.open().is_empty());
+        assert!(!wishes.is_refused(&wish, true));
+        advance(second * 119).await;
+        assert_eq!(wishes.open(), std::slice::from_ref(&wish));
+        advance(second).await;
+        assert!(wishes.open().is_empty());
+        wishes.refuse(wish.clone());
+        advance(second * 599).await;
+        assert!(wishes.is_refused(&wish, true) && wishes.open().is_empty());
+        advance(second).await;
+        assert!(!wishes.is_refused(&wish, true) && wishes.open().len() == 1);
+    }
+}

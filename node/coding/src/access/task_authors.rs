@@ -1,0 +1,54 @@
+//! Names a task's author in the audit of its run.
+//!
+//! The run is started with the permissions of the person who offered the machine, but its prompt
+//! comes from the author.
+
+use std::collections::VecDeque;
+use std::sync::Mutex;
+
+use data_encoding::HEXLOWER;
+use nexus_contract::audit::AuditEntry;
+use sha2::{Digest as _, Sha256};
+
+/// The number of prompts that are remembered: more than can run and wait on a machine.
+const PROMPTS_MAX: usize = 256;
+
+/// The authors of the latest task prompts, newest first.
+#[derive(Debug, Default)]
+pub(crate) struct TaskAuthors(Mutex<VecDeque<Prompt>>);
+
+#[derive(Debug)]
+struct Prompt {
+    sha256: String,
+    author: String,
+    run: Option<String>,
+}
+
+impl TaskAuthors {
+    /// Records the author of a prompt that is about to be sent.
+    pub(crate) fn expect(&self, text: &str, author: &str) {
+        let sha256 = HEXLOWER.encode(&Sha256::digest(text.as_bytes()));
+        let mut prompts = nexus_rt::lock(&self.0);
+        prompts.push_front(Prompt { sha256, author: author.to_owned(), run: None });
+        prompts.truncate(PROMPTS_MAX);
+    }
+
+    /// Returns whether a prompt is that of a task which has no run yet.
+    pub(crate) fn is_expected(&self, text: &str) -> bool {
+        let sha256 = HEXLOWER.encode(&Sha256::digest(text.as_bytes()));
+        nexus_rt::lock(&self.0).iter().any(|prompt| prompt.run.is_none() && prompt.sha256 == sha256)
+    }
+
+    /// Puts the author into an entry for the start or the end of a task's run.
+    pub(crate) fn attribute(&self, mut entry: AuditEntry) -> AuditEntry {
+        let matches = |prompt: &&mut Prompt| match &prompt.run {
+            None => entry.action == "send" && entry.text_sha256 == prompt.sha256,
+            Some(run) => entry.action == "end" && entry.run == *run,
+        };
+        if let Some(prompt) = nexus_rt::lock(&self.0).iter_mut().find(matches) {
+            prompt.run = Some(entry.run.clone()).filter(|run| !run.is_empty());
+            entry.by.clone_from(&prompt.author);
+        }
+        entry
+    }
+}

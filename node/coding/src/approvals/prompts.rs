@@ -1,0 +1,90 @@
+//! What an agent asks the node itself: in a run, or through the server that its terminals share.
+
+use std::pin::Pin;
+use std::sync::Weak;
+
+use data_encoding::HEXLOWER;
+use nexus_adapter::hook::permission;
+use nexus_agents::runs::{Answers, Asked, Decision};
+use nexus_contract::approvals::AskCall;
+use nexus_domain::command::agents::End;
+use serde_json::Value;
+
+use crate::Agents;
+
+/// Has people answer the agents of this machine.
+#[derive(Debug)]
+pub(crate) struct People(pub(crate) Weak<Agents>);
+
+/// A question that is open. It is dropped when its program needs no answer any more.
+struct Asking<'a> {
+    agents: &'a Agents,
+    call: &'a AskCall,
+}
+
+impl Drop for Asking<'_> {
+    fn drop(&mut self) {
+        let is_run = self.agents.runs.is_live(self.call.agent, &self.call.session_id);
+        self.agents.approvals.end(&self.call.id, if is_run { End::Gone } else { End::Keyboard });
+    }
+}
+
+impl Answers for People {
+    fn answer(&self, asked: Asked) -> Pin<Box<dyn Future<Output = Decision> + Send>> {
+        let agents = self.0.upgrade();
+        let input = asked.input.clone();
+        let call = AskCall {
+            id: HEXLOWER.encode(&nexus_rt::unique_bytes::<8>()),
+            agent: asked.agent,
+            session_id: asked.session_id,
+            cwd: asked.folder.display().to_string(),
+            tool: asked.tool,
+            input: asked.input,
+            // No hook speaks of it: nobody sits there.
+            input_hash: String::new(),
+            idle_seconds: None,
+        };
+        Box::pin(async move {
+            let Some(agents) = agents else { return refused("the node stops.") };
+            let _asking = Asking { agents: &agents, call: &call };
+            loop {
+                let answer = agents.hold(call.clone()).await;
+                if let Some(output) = answer.output {
+                    return decision(&output, input);
+                }
+                if answer.ended {
+                    return refused("too many agents wait for an answer on this machine.");
+                }
+            }
+        })
+    }
+}
+
+fn refused(reason: &str) -> Decision {
+    Decision::Deny(format!("This was not allowed: {reason}"))
+}
+
+/// Reads what a hook would print.
+fn decision(output: &Value, input: Value) -> Decision {
+    permission::read(output)
+        .map_or_else(refused, |new| Decision::Allow(new.cloned().unwrap_or(input)))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_answer_becomes_what_the_program_is_told() {
+        let of = |word: Value| {
+            decision(&json!({"hookSpecificOutput": {"decision": word}}), json!({"a": 1}))
+        };
+        assert_eq!(of(json!({"behavior": "allow"})), Decision::Allow(json!({"a": 1})));
+        let changed = json!({"behavior": "allow", "updatedInput": {"a": 2}});
+        assert_eq!(of(changed), Decision::Allow(json!({"a": 2})));
+        let denied = of(json!({"behavior": "deny", "message": "anna says no."}));
+        assert!(matches!(denied, Decision::Deny(text) if text.contains("anna says no")));
+    }
+}

@@ -1,0 +1,81 @@
+//! A small value that is kept in memory and persisted as JSON in a private file.
+//!
+//! A damaged file is set aside and reported, as [`StateFile`] describes.
+
+use std::path::PathBuf;
+use std::sync::{Mutex, MutexGuard};
+
+use nexus_contract::coding::{CodingError, Reason};
+use nexus_rt::state_file::StateFile;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// The value and its file.
+#[derive(Debug)]
+pub(crate) struct JsonFile<T> {
+    file: StateFile,
+    value: Mutex<T>,
+}
+
+impl<T: Clone + Default + Serialize + DeserializeOwned> JsonFile<T> {
+    /// Loads the value. Starts with the default if the file is missing or had to be set aside.
+    pub(crate) fn open(path: PathBuf) -> Self {
+        Self::open_or_else(path, || {})
+    }
+
+    /// Loads the value like [`Self::open`], and calls `on_damage` before a file is set aside.
+    pub(crate) fn open_or_else(path: PathBuf, on_damage: impl FnOnce()) -> Self {
+        let file = StateFile::new(path);
+        // An editor may have added a byte order mark.
+        let parse = |bytes: &[u8]| {
+            serde_json::from_slice::<T>(bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes))
+        };
+        let value = file.try_load(parse).unwrap_or_else(|why| {
+            on_damage();
+            file.set_aside(&why);
+            None
+        });
+        Self { file, value: Mutex::new(value.unwrap_or_default()) }
+    }
+
+    pub(crate) fn read(&self) -> MutexGuard<'_, T> {
+        nexus_rt::lock(&self.value)
+    }
+
+    /// Records something that has already happened. If the write fails, the change is logged, and
+    /// lasts until the node stops or a later write succeeds.
+    pub(crate) fn change<R>(&self, change: impl FnOnce(&mut T) -> R) -> R {
+        let mut value = self.read();
+        let changed = change(&mut value);
+        if let Err(error) = self.write(&value) {
+            tracing::warn!("{error}");
+        }
+        changed
+    }
+
+    /// Changes the value only if `change` and the write both succeed.
+    pub(crate) fn try_change(
+        &self,
+        change: impl FnOnce(&mut T) -> Result<(), CodingError>,
+    ) -> Result<(), CodingError> {
+        let mut value = self.read();
+        let mut new = value.clone();
+        change(&mut new)?;
+        self.write(&new)?;
+        *value = new;
+        Ok(())
+    }
+
+    /// Deletes the file, so that the next start has the default value.
+    pub(crate) fn remove_file(&self) -> std::io::Result<()> {
+        self.file.remove()
+    }
+
+    fn write(&self, value: &T) -> Result<(), CodingError> {
+        let json = serde_json::to_vec(value).map_err(std::io::Error::other);
+        json.and_then(|json| self.file.save(&json)).map_err(|error| {
+            let text = format!("cannot write {}: {error}", self.file.path().display());
+            CodingError::new(Reason::Failed, text)
+        })
+    }
+}

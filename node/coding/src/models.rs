@@ -1,0 +1,111 @@
+//! The models that were added to this machine. No other machine can add one, or learn its key.
+
+use nexus_agents::endpoints::{Endpoint, EndpointError};
+use nexus_contract::agents::{AgentKind, Session};
+use nexus_contract::coding::{CodingError, Reason};
+use nexus_contract::endpoints::{EndpointRequest, EndpointView};
+
+use crate::Agents;
+
+/// How many there are at most: each is a choice on the page. One more is refused.
+const ENDPOINTS_MAX: usize = 32;
+
+impl Agents {
+    /// Adds an endpoint whose model answers, in the place of one with the same name.
+    ///
+    /// # Errors
+    /// Why not; then nothing has changed.
+    pub async fn add_endpoint(
+        &self,
+        request: EndpointRequest,
+    ) -> Result<EndpointView, CodingError> {
+        if self.programs.cli(AgentKind::Codex).is_none() {
+            let text = "an added model works in Codex, which is not installed on this machine: run \
+                        `npm install -g @openai/codex`; it needs no login for this";
+            return Err(CodingError::new(Reason::NotInstalled, text));
+        }
+        let endpoint = Endpoint::probe(request).await.map_err(|error| match error {
+            EndpointError::Check(_) => CodingError::new(Reason::Usage, error),
+            EndpointError::Probe(_) => CodingError::new(Reason::Failed, error),
+        })?;
+        let view = endpoint.view.clone();
+        self.endpoints.try_change(|all| {
+            all.insert(view.name.clone(), endpoint);
+            if all.len() > ENDPOINTS_MAX {
+                let text = format!("{ENDPOINTS_MAX} models are added already: remove one");
+                return Err(CodingError::new(Reason::Busy, text));
+            }
+            Ok(())
+        })?;
+        Ok(view)
+    }
+
+    /// Forgets an endpoint and its key, and stops the runs that use it.
+    ///
+    /// # Errors
+    /// If there is none of this name.
+    pub fn remove_endpoint(&self, name: &str) -> Result<(), CodingError> {
+        let name = name.to_lowercase();
+        let text = "no model was added here under this name: `nexus agents` lists them";
+        let unknown = || CodingError::new(Reason::UnknownAgent, text);
+        self.endpoints.try_change(|all| all.remove(&name).map(drop).ok_or_else(unknown))?;
+        for run in self.runs.list(usize::MAX) {
+            if run.endpoint.as_ref() == Some(&name) {
+                self.runs.stop(&run.id);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns what may be shown of them.
+    pub(crate) fn endpoint_views(&self) -> Vec<EndpointView> {
+        self.endpoints.read().values().map(|endpoint| endpoint.view.clone()).collect()
+    }
+
+    /// Returns the program that the name of an agent stands for, and the endpoint if it is one's.
+    pub(crate) fn called(&self, name: &str) -> Result<(AgentKind, Option<String>), CodingError> {
+        let (all, endpoint) = (self.endpoints.read(), name.trim().to_lowercase());
+        if all.contains_key(&endpoint) {
+            return Ok((AgentKind::Codex, Some(endpoint)));
+        }
+        name.parse().map(|agent| (agent, None)).map_err(|mut text: String| {
+            text.extend(all.keys().map(|name| format!(", or {name}")));
+            CodingError::new(Reason::UnknownAgent, text)
+        })
+    }
+
+    /// Checks that an agent of this name can be started here.
+    pub(crate) fn check_installed(&self, name: &str) -> Result<(), CodingError> {
+        let (agent, _) = self.called(name)?;
+        let missing = || {
+            CodingError::new(Reason::NotInstalled, nexus_agents::runs::RunError::NoProgram(agent))
+        };
+        self.programs.cli(agent).map(drop).ok_or_else(missing)
+    }
+
+    /// Returns the endpoint of a run. A session keeps its own: its history goes to no other model.
+    pub(crate) fn endpoint_for(
+        &self,
+        named: Option<String>,
+        session: Option<&Session>,
+    ) -> Result<Option<Box<Endpoint>>, CodingError> {
+        let own = session.map_or(&named, |session| &session.endpoint);
+        if named.is_some() && named != *own {
+            let own = own.as_deref().unwrap_or(AgentKind::Codex.id());
+            let text = format!("this session is one of {own}: name that, or begin a new session");
+            return Err(CodingError::new(Reason::Usage, text));
+        }
+        let Some(name) = own else { return Ok(None) };
+        let found = self.endpoints.read().get(name).cloned();
+        Ok(Some(Box::new(found.ok_or_else(|| missing(name, &self.name()))?)))
+    }
+}
+
+/// The answer if a machine does not have the endpoint of a session.
+pub(crate) fn missing(name: &str, machine: &str) -> CodingError {
+    let text = format!(
+        "this session is one of {name}, which {machine} does not have. Type there: nexus agents \
+         add {name} --url URL --model MODEL"
+    );
+    CodingError::new(Reason::NotInstalled, text)
+}

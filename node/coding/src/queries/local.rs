@@ -1,0 +1,352 @@
+//! Answers what is asked about the agents of this machine.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use nexus_agents::GitError;
+use nexus_agents::changes::{ChangesError, changes_within};
+use nexus_agents::sessions::{self, Page, Sessions, Visible};
+use nexus_contract::agents::{
+    AgentKind, Changes, Hit, Run, RunStatus, Session, SessionStatus, Transcript,
+};
+use nexus_contract::coding::{AgentsView, CodingError, Followed, Reason, Stopped};
+use nexus_contract::rights::Access;
+use serde::Serialize;
+use serde_json::Value;
+use tokio::time::{Instant, timeout};
+
+use super::paging::{PAGE_MAX, Reply};
+use crate::access::permissions::Rights;
+use crate::transfer::archives::failed;
+use crate::{Agents, Asker, Question, Wanted};
+
+/// How many runs a list has.
+pub const RUNS: usize = 20;
+/// How much of a run's output a list shows.
+const OUTPUT_CHARS: usize = 4_000;
+/// How many messages of a session are sent at a time.
+const MESSAGES: usize = 400;
+/// How long a question waits for news; whoever wants to know more asks again.
+const WAIT: Duration = Duration::from_secs(10);
+/// How much later than the end of its run a program may write something, in seconds.
+const JUST_NOW: f64 = 2.0;
+/// How often to look whether a program has written something, while somebody waits for it.
+const LOOK: Duration = Duration::from_millis(200);
+
+impl Agents {
+    /// Answers a question, if whoever asks may know.
+    ///
+    /// # Errors
+    /// Why not.
+    pub async fn answer(
+        self: &Arc<Self>,
+        asker: Asker<'_>,
+        question: Question,
+    ) -> Result<Value, CodingError> {
+        let rights = self.door.check(asker, question.needs())?;
+        match question {
+            Question::Overview { fresh } => json(&self.overview(asker, rights, fresh).await),
+            Question::Sessions(wanted) => json(&self.list(rights, wanted).await?),
+            Question::Session { agent, id, before, limit, since } => {
+                let page = Page { before, limit: limit.unwrap_or(MESSAGES).min(MESSAGES) };
+                if let Some(since) = since {
+                    let id = self.latest(agent, id.clone());
+                    self.check_session(asker, Access::Read, agent, &id).await?;
+                    self.wait_for_change(agent, &id, since).await;
+                }
+                // It may have been taken back meanwhile.
+                let id = self.latest(agent, id);
+                let rights = self.check_session(asker, Access::Read, agent, &id).await?;
+                let mut found = self.transcript(agent, id, page).await?;
+                found.runs.retain(|run| rights.covers(Access::Read, run.agent, &run.workspace));
+                json(&found)
+            }
+            Question::Search { words, agent, limit, skip } => {
+                json(&self.hits(rights, words, agent, (skip, limit)).await?)
+            }
+            Question::Run { id, after } => {
+                let events = match after {
+                    Some(after) => self.runs.follow(&id, after, WAIT).await.unwrap_or_default(),
+                    None => Vec::new(),
+                };
+                let run = self.runs.get(&id).ok_or_else(|| no_run(&id))?;
+                self.check_run(asker, Access::Read, &run)?;
+                json(&Followed { run, events })
+            }
+            Question::Send { id, order } => json(&self.take_order(asker, id, order).await?),
+            Question::Approval { id } => json(&self.approvals.contents(&id).unwrap_or_default()),
+            Question::Choose { id, answers } => json(&self.approvals.keep(&id, asker.by, answers)?),
+            Question::Stop { run } => json(&self.stop(asker, &run)?),
+            Question::Interrupt { agent, id, close } => {
+                json(&self.stop_turn(asker, agent, id, close).await?)
+            }
+            Question::Changes { agent, id } => json(&self.changes(asker, agent, &id).await?),
+            Question::Usage { .. } if !rights.has_everywhere(Access::Read) => {
+                Err(self.door.beyond(asker, &rights, Access::Read))
+            }
+            Question::Usage { per, days } => json(&self.usage_here(per, days).await?),
+            Question::Move(step) => self.step(asker, step).await,
+            Question::Admit(request) => json(&self.admit(asker, request).await?),
+            Question::AtWork { agent, id } => json(&self.is_at_work(agent, &id)),
+        }
+    }
+
+    async fn overview(&self, asker: Asker<'_>, rights: Rights, fresh: bool) -> AgentsView {
+        let runs = self.runs.list(usize::MAX).into_iter();
+        let runs = runs.filter(|run| reaches(asker, &rights, Access::Read, run));
+        let runs = runs.take(RUNS).map(shortened).collect();
+        let (agents, endpoints) = (self.programs.agents(fresh).await, self.endpoint_views());
+        let requests = self.guests_for(asker);
+        AgentsView { agents, endpoints, runs, may: rights.0, requests, device: None }
+    }
+
+    /// Returns the rights of somebody who has this one with a session.
+    async fn check_session(
+        &self,
+        asker: Asker<'_>,
+        access: Access,
+        agent: AgentKind,
+        id: &str,
+    ) -> Result<Rights, CodingError> {
+        let rights = self.door.check(asker, &[access])?;
+        let is_covered = rights.has_everywhere(access)
+            || rights.covers(access, agent, &self.origin_of(agent, id).await?.session.workspace);
+        if is_covered { Ok(rights) } else { Err(self.door.beyond(asker, &rights, access)) }
+    }
+
+    /// Checks that somebody has a right with a run now.
+    fn check_run(&self, asker: Asker<'_>, access: Access, run: &Run) -> Result<(), CodingError> {
+        let rights = self.door.check(asker, &[access, Access::Send])?;
+        let is_covered = reaches(asker, &rights, access, run);
+        if is_covered { Ok(()) } else { Err(self.door.beyond(asker, &rights, access)) }
+    }
+
+    fn stop(&self, asker: Asker<'_>, id: &str) -> Result<Stopped, CodingError> {
+        let Some(run) = self.runs.get(id) else { return Ok(Stopped { stopped: false }) };
+        self.check_run(asker, Access::Stop, &run)?;
+        if run.by != asker.by && !asker.is_person() {
+            let text = "somebody else has begun this run: only people may stop it";
+            return Err(CodingError::new(Reason::NotAllowed, text));
+        }
+        Ok(Stopped { stopped: self.runs.stop(id) })
+    }
+
+    async fn stop_turn(
+        &self,
+        asker: Asker<'_>,
+        agent: AgentKind,
+        id: String,
+        close: bool,
+    ) -> Result<Stopped, CodingError> {
+        self.origin_of(agent, &id).await?;
+        self.check_session(asker, Access::Stop, agent, &id).await?;
+        if !asker.is_person() {
+            let text = "only people may stop what somebody else has begun";
+            return Err(CodingError::new(Reason::NotAllowed, text));
+        }
+        let id = self.successor(agent, &id).unwrap_or(id);
+        let Stopped { stopped } = self.interrupt(asker, (agent, &id)).await?;
+        let is_closed = close && self.close(agent, &id).await;
+        Ok(Stopped { stopped: stopped || is_closed })
+    }
+
+    /// Returns what has changed in the folder of a session since its last commit.
+    async fn changes(
+        &self,
+        asker: Asker<'_>,
+        agent: AgentKind,
+        id: &str,
+    ) -> Result<Changes, CodingError> {
+        let rights = self.check_session(asker, Access::Read, agent, id).await?;
+        let beyond = self.door.beyond(asker, &rights, Access::Read);
+        let folder = self.origin_of(agent, id).await?.folder;
+        let look = move || {
+            let text = "nobody knows the folder of this session";
+            let folder = folder.ok_or_else(|| CodingError::new(Reason::Failed, text))?;
+            let is_allowed =
+                |folder: &Path| rights.covers(Access::Read, agent, &folder.to_string_lossy());
+            match changes_within(&folder, is_allowed) {
+                Err(ChangesError::NotAllowed) => Err(beyond),
+                // git quotes files that it cannot parse, and those can be links to any file.
+                Err(ChangesError::Git(GitError::Failed { .. } | GitError::File { .. }))
+                    if !rights.has(Access::Steer) =>
+                {
+                    let text = "git cannot read the repository: run `git status` there to see why";
+                    Err(CodingError::new(Reason::Failed, text))
+                }
+                changes => changes.map_err(failed),
+            }
+        };
+        self.jobs.blocking("read changes", look).await.map_err(failed).flatten()
+    }
+
+    /// Reads what the programs have written down.
+    pub(crate) async fn look<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Sessions, SystemTime) -> T + Send + 'static,
+    ) -> Result<T, CodingError> {
+        let sessions = Arc::clone(&self.sessions);
+        let now = SystemTime::UNIX_EPOCH + Duration::from_millis(self.clock.wall_millis());
+        let read = self.jobs.blocking("read sessions", move || work(&sessions, now)).await;
+        read.map_err(|error| CodingError::new(Reason::Failed, error))
+    }
+
+    async fn list(&self, rights: Rights, wanted: Wanted) -> Result<Reply<Session>, CodingError> {
+        let (id, skip) = (wanted.id.map(|id| self.written_as(id)), wanted.skip);
+        let wanted = sessions::Wanted {
+            agent: wanted.agent,
+            workspace: wanted.workspace.map(PathBuf::from),
+            limit: wanted.limit.min(PAGE_MAX).saturating_add(skip.unwrap_or(0)),
+        };
+        let list = move |all: &Sessions, now| {
+            let visible: Visible<'_> = &|agent, folder| rights.covers(Access::Read, agent, folder);
+            let visible = Some(visible).filter(|_| !rights.has_everywhere(Access::Read));
+            all.list_named(own_part(id.as_deref()), &wanted, visible, now)
+        };
+        let mut found = self.look(list).await?;
+        self.note_present(found.found.iter_mut().collect()).await?;
+        Ok(Reply::new(found, skip))
+    }
+
+    async fn hits(
+        &self,
+        rights: Rights,
+        words: String,
+        agent: Option<AgentKind>,
+        (skip, limit): (Option<usize>, usize),
+    ) -> Result<Reply<Hit>, CodingError> {
+        let limit = limit.min(PAGE_MAX).saturating_add(skip.unwrap_or(0));
+        let search = move |all: &Sessions, now| {
+            let visible: Visible<'_> = &|agent, folder| rights.covers(Access::Read, agent, folder);
+            all.search_visible(&words, agent, limit, visible, now)
+        };
+        let mut hits = self.look(search).await?;
+        self.note_present(hits.found.iter_mut().map(|hit| &mut hit.session).collect()).await?;
+        Ok(Reply::new(hits, skip))
+    }
+
+    /// Notes in sessions what their files do not tell: who works there, and which have moved.
+    pub(crate) async fn note_present(
+        &self,
+        mut sessions: Vec<&mut Session>,
+    ) -> Result<(), CodingError> {
+        let (open, turns) = (self.in_terminals().await?, self.look(|all, _| all.turns()).await?);
+        let runs = self.runs.list(usize::MAX);
+        for session in &mut sessions {
+            session.status = match (turns.get(&session.id), session.status) {
+                (Some(true), _) => SessionStatus::Running,
+                (Some(false), SessionStatus::Running) => SessionStatus::Active,
+                (_, written) => written,
+            };
+            note_work(session, &runs, &open);
+        }
+        self.note_moves(self.cluster.node(), sessions.into_iter());
+        Ok(())
+    }
+
+    async fn transcript(
+        &self,
+        agent: AgentKind,
+        id: String,
+        page: Page,
+    ) -> Result<Transcript, CodingError> {
+        let wanted = id.clone();
+        let found = self.look(move |all, now| all.read(agent, &wanted, page, now)).await?;
+        let mut found = found.ok_or_else(|| no_session(agent, &id))?;
+        self.note_present(vec![&mut found.session]).await?;
+        let of_session = |run: &Run| run.agent == agent && is_about(run, &id);
+        let runs = self.runs.list(RUNS).into_iter().filter(of_session).map(shortened);
+        found.runs = runs.collect();
+        found.runs.reverse();
+        Ok(found)
+    }
+
+    /// Waits until something was written into a session, or a turn begins or ends.
+    async fn wait_for_change(&self, agent: AgentKind, id: &str, since: f64) {
+        let mut runs = self.runs.changes();
+        let until = Instant::now() + WAIT;
+        let was_busy = self.sessions.is_busy(agent, id);
+        while Instant::now() < until && self.sessions.is_busy(agent, id) == was_busy {
+            let id = id.to_owned();
+            let written = self.look(move |all, _| all.changed(agent, &id)).await.ok().flatten();
+            let is_new = |at: SystemTime| {
+                let at = at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+                (at.as_secs_f64() - since).abs() > 0.000_5
+            };
+            if written.is_none_or(|(_, at)| is_new(at)) {
+                return;
+            }
+            if timeout(LOOK, runs.changed()).await.is_ok() {
+                return;
+            }
+        }
+    }
+}
+
+/// Returns whether rights reach a run: who may send also follows and stops their own.
+fn reaches(asker: Asker<'_>, rights: &Rights, access: Access, run: &Run) -> bool {
+    let is_own = run.from_node == Some(asker.node) && run.by == asker.by;
+    (is_own && rights.has(Access::Send)) || rights.covers(access, run.agent, &run.workspace)
+}
+
+/// Returns an id without the program's name that conversations have before it.
+pub(crate) fn own_part(id: Option<&str>) -> &str {
+    id.and_then(|id| id.rsplit(':').next()).unwrap_or_default()
+}
+
+fn is_about(run: &Run, session: &str) -> bool {
+    run.session_id == session || run.asked_session_id == session
+}
+
+/// Notes in a session who works there: a run, or a program that has it open.
+fn note_work(session: &mut Session, runs: &[Run], open: &BTreeSet<String>) {
+    let is_there = |run: &&Run| run.agent == session.agent && is_about(run, &session.id);
+    let own = || runs.iter().filter(is_there);
+    if let Some(run) = own().find(|run| run.status == RunStatus::Running) {
+        session.status = SessionStatus::Running;
+        session.run = Some(run.id.clone());
+        return;
+    }
+    session.open = open.contains(&session.id) && own().all(|run| run.ended_at.is_some());
+    // Of a turn that was stopped, the program may write no end.
+    let ended = own().find_map(|run| run.ended_at);
+    // Nobody knows when one ended that died with its node.
+    let has_died = !session.open
+        && own().next().is_some_and(|run| {
+            run.ended_at == Some(run.started_at)
+                && run.text.starts_with(session.last_user.trim_end_matches('…'))
+        });
+    if session.status == SessionStatus::Running
+        && ended.is_some_and(|ended| has_died || ended + JUST_NOW >= session.updated_at)
+    {
+        session.status = SessionStatus::Active;
+    }
+}
+
+/// Returns a run with the end of its output only.
+pub(crate) fn shortened(mut run: Run) -> Run {
+    let count = run.output.chars().count();
+    if count > OUTPUT_CHARS {
+        run.output = run.output.chars().skip(count - OUTPUT_CHARS).collect();
+    }
+    run
+}
+
+pub(crate) fn json(answer: &impl Serialize) -> Result<Value, CodingError> {
+    serde_json::to_value(answer).map_err(|error| CodingError::new(Reason::Failed, error))
+}
+
+pub(crate) fn no_session(agent: AgentKind, id: &str) -> CodingError {
+    let id: String = id.chars().take(64).collect();
+    CodingError::new(Reason::NoSession, format!("{agent} has no session {id:?} on this machine"))
+}
+
+fn no_run(id: &str) -> CodingError {
+    let id: String = id.chars().take(64).collect();
+    CodingError::new(
+        Reason::NoRun,
+        format!("this machine knows no run {id:?}: the last 50 are kept"),
+    )
+}

@@ -1,0 +1,122 @@
+//! What happens in the runs of this machine, and in those ordered from here, as one stream.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_contract::agents::{Run, RunEventKind};
+use nexus_contract::coding::{Followed, Reason};
+use serde_json::{Value, json};
+use tokio::sync::mpsc;
+
+use super::remote::Sent;
+use crate::{Agents, Question};
+
+/// How many messages wait for a slow reader; then the runs' followers wait for it.
+const WAITING_MAX: usize = 64;
+/// How many of the newest runs are looked at.
+const RUNS: usize = 50;
+/// How long to wait for a machine that does not answer, for as long as somebody reads.
+const AGAIN: Duration = Duration::from_secs(5);
+
+impl Agents {
+    /// Begins to tell what happens in the runs of this machine, until the receiver is dropped.
+    pub fn events(self: &Arc<Self>) -> mpsc::Receiver<Value> {
+        let (sender, receiver) = mpsc::channel(WAITING_MAX);
+        let (agents, token) = (Arc::clone(self), self.jobs.token());
+        self.jobs.spawn("coding events", async move {
+            token.run_until_cancelled(agents.tell(sender)).await;
+        });
+        receiver
+    }
+
+    async fn tell(self: Arc<Self>, sender: mpsc::Sender<Value>) {
+        let (mut changes, mut sent) = (self.runs.changes(), self.sent.subscribe());
+        let mut known = BTreeSet::new();
+        // Of what was there before the reader, only the rest is told.
+        let mut is_new = false;
+        loop {
+            let own = |run: Run| Sent { machine: String::new(), by: run.by.clone(), run };
+            let mut runs: Vec<_> = self.runs.list(RUNS).into_iter().map(own).collect();
+            runs.extend(sent.borrow_and_update().iter().take(RUNS).cloned());
+            known.retain(|known| runs.iter().any(|run| run.run.id == *known));
+            for run in runs.into_iter().filter(|run| known.insert(run.run.id.clone())) {
+                let (agents, sender, token) =
+                    (Arc::clone(&self), sender.clone(), self.jobs.token());
+                self.jobs.spawn("coding run", async move {
+                    token.run_until_cancelled(agents.tell_run(run, is_new, sender)).await;
+                });
+            }
+            is_new = true;
+            tokio::select! {
+                changed = changes.changed() => if changed.is_err() { return },
+                _ = sent.changed() => {}
+                () = sender.closed() => return,
+            }
+        }
+    }
+
+    /// Tells one run; `None` if that ends before the run does.
+    async fn tell_run(
+        self: Arc<Self>,
+        of: Sent,
+        is_new: bool,
+        sender: mpsc::Sender<Value>,
+    ) -> Option<()> {
+        let begun = self.next_of(&of, None, &sender).await?.run;
+        if !is_new && begun.ended_at.is_some() {
+            return Some(());
+        }
+        sender.send(message(&begun, None, true)).await.ok()?;
+        let mut after = if is_new { 0 } else { begun.seq };
+        loop {
+            let Followed { run, events } = self.next_of(&of, Some(after), &sender).await?;
+            if events.is_empty() && run.ended_at.is_some() {
+                return sender.send(message(&run, None, true)).await.ok();
+            }
+            for event in events {
+                after = event.seq;
+                let is_mark = !matches!(event.kind, RunEventKind::Text | RunEventKind::Tool);
+                let event = serde_json::to_value(&event).unwrap_or_default();
+                sender.send(message(&run, Some(event), is_mark)).await.ok()?;
+            }
+        }
+    }
+
+    /// Asks for a run until its machine answers; `None` if that refuses, or the reader is gone.
+    async fn next_of(
+        self: &Arc<Self>,
+        of: &Sent,
+        after: Option<u64>,
+        sender: &mpsc::Sender<Value>,
+    ) -> Option<Followed> {
+        while !sender.is_closed() {
+            let question = Question::Run { id: of.run.id.clone(), after };
+            match self.put::<Followed>(&of.by, Some(&of.machine), question, false).await {
+                Ok(mut found) => {
+                    found.run.device = Some(of.machine.clone()).filter(|name| !name.is_empty());
+                    return Some(found);
+                }
+                Err(error) if error.code == Reason::DeviceOffline => {
+                    tokio::time::sleep(AGAIN).await;
+                }
+                Err(_refused) => break,
+            }
+        }
+        None
+    }
+}
+
+/// Returns a message as readers of nanoMuse know it. The whole run is in those that begin or end
+/// something.
+fn message(run: &Run, event: Option<Value>, with_run: bool) -> Value {
+    let event = event.unwrap_or_else(|| json!({"run": run.id, "kind": "run", "text": ""}));
+    json!({
+        "kind": "coding",
+        "event": event,
+        "agent": run.agent,
+        "session_id": run.session_id,
+        "device": run.device,
+        "run": with_run.then_some(run),
+    })
+}

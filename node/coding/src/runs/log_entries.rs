@@ -1,0 +1,38 @@
+//! What the log is told of the agents of this machine: no word of what they say.
+
+use nexus_agents::runs::Runs;
+use nexus_contract::agents::{Run, RunStatus};
+use nexus_domain::command::agents::{AgentCommand, Outcome};
+use nexus_domain::{Actor, Command};
+use nexus_raft::{Cluster, ProposeError, Request};
+
+/// Writes something about an agent of this machine to the log.
+pub(crate) async fn note(cluster: &Cluster, command: AgentCommand) -> Result<(), ProposeError> {
+    let request = Request { actor: Actor::Node, id: None, command: Command::Agents(command) };
+    let noted = cluster.propose(request).await.map(drop);
+    noted.inspect_err(|error| tracing::debug!(%error, "the log did not take what an agent does"))
+}
+
+/// Notes who had an agent do something, and later how that ended.
+pub(super) async fn follow_run(cluster: Cluster, runs: Runs, run: Run) {
+    let Run { id, agent, .. } = run;
+    let agent = agent.id().to_owned();
+    let (session, by) = (run.asked_session_id, run.by);
+    note(&cluster, AgentCommand::Began { run: id.clone(), agent: agent.clone(), session, by })
+        .await
+        .ok();
+    let mut changes = runs.changes();
+    loop {
+        let outcome = match runs.get(&id).map(|run| run.status) {
+            Some(RunStatus::Queued | RunStatus::Running) if changes.changed().await.is_ok() => {
+                continue;
+            }
+            Some(RunStatus::Queued | RunStatus::Running) => return,
+            Some(RunStatus::Done) => Outcome::Done,
+            Some(RunStatus::Stopped) => Outcome::Stopped,
+            Some(RunStatus::Failed) | None => Outcome::Failed,
+        };
+        note(&cluster, AgentCommand::Ended { run: id, agent, outcome }).await.ok();
+        return;
+    }
+}

@@ -1,0 +1,120 @@
+//! Runs that were ordered from here on other machines: what this machine knows of each.
+//!
+//! Such a run has one id on both machines, so nothing can be mistranslated. Its record here follows
+//! the one there, and outlasts a link that drops.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use nexus_contract::agents::{Run, RunStatus};
+use nexus_contract::coding::{CodingError, Followed, Reason};
+use tokio::time::timeout;
+
+use super::submit::remember;
+use crate::access::audit;
+use crate::queries::local::shortened;
+use crate::{Agents, Asked, Question};
+
+/// How long a machine may hold up a list.
+const LIST_LIMIT: Duration = Duration::from_secs(3);
+/// How long to wait for one that does not answer.
+const AGAIN: Duration = Duration::from_secs(10);
+/// How long a run is followed: as long as the settings let one take.
+const FOLLOW_LIMIT: Duration = Duration::from_secs(7 * 86_400);
+
+/// A run that was ordered from here on another machine.
+#[derive(Debug, Clone)]
+pub(crate) struct Sent {
+    pub(crate) machine: String,
+    pub(crate) by: String,
+    /// As it was seen last.
+    pub(crate) run: Run,
+}
+
+impl Agents {
+    /// Notes a run on another machine, and follows it: its id is enough here from now on.
+    pub(crate) fn note_sent(self: &Arc<Self>, sent: Sent) {
+        let id = sent.run.id.clone();
+        // The same order has the same run.
+        if self.sent_to(&id).is_some() {
+            return;
+        }
+        self.sent.send_modify(|all| remember(all, sent));
+        let (agents, token) = (Arc::clone(self), self.jobs.token());
+        self.jobs.spawn("coding run elsewhere", async move {
+            token.run_until_cancelled(timeout(FOLLOW_LIMIT, agents.follow_sent(&id))).await;
+        });
+    }
+
+    /// Returns the machine of a run that was ordered from here.
+    pub(crate) fn sent_to(&self, run: &str) -> Option<String> {
+        self.shadow(run).map(|sent| sent.machine)
+    }
+
+    /// Returns the newest runs that somebody has ordered from here, each with its machine.
+    pub async fn sent_by(&self, by: &str, limit: usize) -> Vec<Run> {
+        let own = || {
+            let all = self.sent.borrow();
+            all.iter().filter(|sent| sent.by == by).take(limit).cloned().collect::<Vec<_>>()
+        };
+        let live = own().into_iter().filter(|sent| sent.run.ended_at.is_none());
+        join_all(live.map(|sent| timeout(LIST_LIMIT, self.renew_sent(sent, None)))).await;
+        own().into_iter().map(|sent| Run { device: Some(sent.machine), ..sent.run }).collect()
+    }
+
+    fn shadow(&self, run: &str) -> Option<Sent> {
+        self.sent.borrow().iter().find(|sent| sent.run.id == run).cloned()
+    }
+
+    async fn follow_sent(&self, id: &str) {
+        while let Some(sent) = self.shadow(id) {
+            if sent.run.ended_at.is_some() {
+                return self.note(audit::of_end(&sent.run), self.name(), sent.machine);
+            }
+            // No event comes after this one, so the answer comes with the end, or after a while.
+            if !self.renew_sent(sent, Some(u64::MAX)).await {
+                tokio::time::sleep(AGAIN).await;
+            }
+        }
+    }
+
+    /// Asks for a run, and notes what is said; returns whether its machine has answered.
+    async fn renew_sent(&self, sent: Sent, after: Option<u64>) -> bool {
+        let Sent { machine, by, run } = sent;
+        let asked = Asked::new(&by, Question::Run { id: run.id.clone(), after }, false);
+        let answer = async {
+            let member = self.member(Some(&machine))?;
+            let member = member.ok_or_else(|| CodingError::new(Reason::NoDevice, "it is gone"))?;
+            crate::read::<Followed>(self.ask_member(&member, asked).await?)
+        };
+        let answer = answer.await.map(|found| found.run);
+        let is_away = answer.as_ref().is_err_and(|error| error.code == Reason::DeviceOffline);
+        let now = Duration::from_millis(self.clock.wall_millis()).as_secs_f64();
+        self.sent.send_if_modified(|all| {
+            if let Some(sent) = all.iter_mut().find(|sent| sent.run.id == run.id) {
+                take_in(&mut sent.run, answer, now);
+            }
+            // Those who wait are told of new runs only.
+            false
+        });
+        !is_away
+    }
+}
+
+/// Has the record here say what the machine of a run has answered.
+fn take_in(known: &mut Run, answer: Result<Run, CodingError>, now: f64) {
+    match answer {
+        // Two answers may overtake each other.
+        _ if known.ended_at.is_some() => {}
+        Ok(run) => *known = shortened(run),
+        Err(error) => {
+            let code = error.to_json().get("code").and_then(|it| it.as_str().map(str::to_owned));
+            known.error = format!("{error} ({})", code.unwrap_or_default());
+            // The run itself goes on without the link.
+            if error.code != Reason::DeviceOffline {
+                (known.status, known.ended_at) = (RunStatus::Failed, Some(now));
+            }
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Machines that share a home have the same sessions, and must not go on with one at the same time.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use futures::future::join_all;
+use nexus_contract::agents::{AgentKind, Session};
+use nexus_contract::coding::{CodingError, Reason};
+use serde_json::Value;
+
+use crate::{Agents, Asked, Asker, Question};
+
+/// How long the others may take to say whether they work in a session. One that is silent cannot
+/// be seen, and holds nothing up.
+const ANSWER_LIMIT: Duration = Duration::from_secs(1);
+
+/// The session in which a run is about to begin here; orders are taken one at a time.
+#[derive(Debug, Default)]
+pub(crate) struct Claim(Mutex<Option<(AgentKind, String)>>);
+
+/// Keeps a claim until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Claimed<'a>(&'a Claim);
+
+impl Drop for Claimed<'_> {
+    fn drop(&mut self) {
+        *nexus_rt::lock(&self.0.0) = None;
+    }
+}
+
+impl Agents {
+    /// Returns whether a run of this machine works in a session, or is about to.
+    pub(crate) fn is_at_work(&self, agent: AgentKind, id: &str) -> bool {
+        // In this order: the claim ends when the run is there.
+        let is_claimed = *nexus_rt::lock(&self.claim.0) == Some((agent, id.to_owned()));
+        is_claimed || self.runs.is_live(agent, id)
+    }
+
+    /// Checks that no other machine works in a session. It is claimed first, so that of two that
+    /// ask each other in the same moment, never both go on.
+    pub(crate) async fn claim(
+        &self,
+        asker: Asker<'_>,
+        agent: AgentKind,
+        id: &str,
+    ) -> Result<Claimed<'_>, CodingError> {
+        *nexus_rt::lock(&self.claim.0) = Some((agent, id.to_owned()));
+        let claimed = Claimed(&self.claim);
+        // Of a session that has moved, the log says whose it is.
+        if self.runs.is_live(agent, id) || self.holder(agent, id).is_some() {
+            return Ok(claimed);
+        }
+        let mut others = self.cluster.local_status().members;
+        others.retain(|member| member.id != self.cluster.node());
+        let ask = async |member| {
+            let asked = Asked::new(asker.by, Question::AtWork { agent, id: id.to_owned() }, false);
+            let answer = tokio::time::timeout(ANSWER_LIMIT, self.ask_member(member, asked)).await;
+            matches!(answer, Ok(Ok(Value::Bool(true))))
+        };
+        let mut asking = Vec::new();
+        for member in &others {
+            asking.push(ask(member));
+        }
+        let answers = join_all(asking).await;
+        let Some((other, _)) = others.iter().zip(answers).find(|(_, works)| *works) else {
+            return Ok(claimed);
+        };
+        let text = format!(
+            "{0} has this session too, and works in it now: send your message to {0}, or wait",
+            other.name
+        );
+        Err(CodingError::new(Reason::Busy, text))
+    }
+}
+
+/// Notes in the sessions of all machines which other machines have the same one.
+pub(crate) fn mark(sessions: &mut [Session], here: &str) {
+    let machine = |session: &Session| session.device.as_deref().unwrap_or(here).to_owned();
+    let mut places: BTreeMap<_, Vec<String>> = BTreeMap::new();
+    for session in sessions.iter().filter(|session| session.moved_to.is_none()) {
+        places.entry((session.agent, session.id.clone())).or_default().push(machine(session));
+    }
+    for session in sessions {
+        let (own, all) = (machine(session), places.get(&(session.agent, session.id.clone())));
+        session.also_on = all.into_iter().flatten().filter(|it| **it != own).cloned().collect();
+    }
+}

@@ -1,0 +1,310 @@
+//! Orders for the agents of this machine: who may give which, and who has given which run.
+
+use std::collections::VecDeque;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_agents::confinement::Protected;
+use nexus_agents::runs::{Order, Prior, RunError};
+use nexus_agents::sessions::{FRESH, Origin};
+use nexus_contract::agents::{AgentKind, Freedom, Run, Session, SessionStatus};
+use nexus_contract::coding::{CodingError, Reason, SendRequest};
+use nexus_contract::rights::Access;
+use nexus_domain::NodeId;
+use nexus_node_format::time;
+
+use super::log_entries;
+use crate::access::audit;
+use crate::access::permissions::{Rights, needed_for};
+use crate::transfer::copies::key;
+use crate::{Agents, Asker};
+
+/// How many orders are remembered of either kind: more than can work and wait on a machine.
+const ORDERS_MAX: usize = 200;
+/// How many runs a guest may have on a machine, so that there is room for those who steer it.
+const OF_GUEST_MAX: usize = 2;
+/// How many orders a machine that may only send has in a minute; fewer than runs are kept.
+const RATE_MAX: usize = 20;
+const RATE_SPAN: Duration = Duration::from_secs(60);
+
+/// Explains why a run that asked to edit files is read-only.
+const NO_FOLDER_GRANTED: &str = "read-only, because the permission names no folder: to allow \
+                                 edits, grant `send` with --folder";
+
+/// An order that this machine has taken.
+#[derive(Debug)]
+pub(crate) struct Begun {
+    order: String,
+    run: String,
+    by: String,
+}
+
+impl Agents {
+    /// Begins the run of an order, unless the same order has come before.
+    pub(crate) async fn take_order(
+        self: &Arc<Self>,
+        asker: Asker<'_>,
+        id: String,
+        order: SendRequest,
+    ) -> Result<Run, CodingError> {
+        // One at a time, so that an order that comes again finds its run.
+        let mut begun = self.begun.lock().await;
+        let rights = self.door.check(asker, &[Access::Send])?;
+        let known = begun.iter().find(|known| known.order == id && known.by == asker.by);
+        if let Some(run) = known.and_then(|known| self.runs.get(&known.run)) {
+            return Ok(run);
+        }
+        self.check_room(asker, &rights)?;
+        let run = self.send(asker, &rights, order).await?;
+        begun.retain(|known| self.runs.get(&known.run).is_some());
+        remember(&mut begun, Begun { order: id, run: run.id.clone(), by: asker.by.to_owned() });
+        Ok(run)
+    }
+
+    /// Stops the runs that those who have ordered them could not order any more.
+    pub(crate) async fn stop_forbidden(&self) {
+        // An order that was let in before has its run by then.
+        let _no_order = self.begun.lock().await;
+        for (run, rights) in self.of_others() {
+            if !rights.covers(needed_for(run.freedom), run.agent, &run.workspace) {
+                self.runs.stop(&run.id);
+            }
+        }
+    }
+
+    /// Checks that a conversation here does not work for a guest, who would come to all that this
+    /// machine may do through it.
+    pub(crate) fn check_not_for_guest(&self, caller: &str) -> Result<(), CodingError> {
+        let session = self.presence.session_of(caller);
+        // Only Codex names its conversation in any case.
+        let is_unknown = caller.starts_with("mcp-");
+        let may_be = |run: &Run| {
+            key(run.agent, &run.session_id) == session
+                || (is_unknown && run.agent != AgentKind::Codex)
+        };
+        if self.of_others().any(|(run, rights)| may_be(&run) && !rights.has(Access::Steer)) {
+            let text = "this call may come from an agent that works for a machine with single \
+                        rights here, and such an agent uses no others: go on without them";
+            return Err(CodingError::new(Reason::NotAllowed, text));
+        }
+        Ok(())
+    }
+
+    /// Returns the runs of other machines that have not ended, each with the present rights of
+    /// whoever has ordered it.
+    fn of_others(&self) -> impl Iterator<Item = (Run, Rights)> {
+        let live = self.runs.list(usize::MAX).into_iter().filter(|run| run.ended_at.is_none());
+        live.filter_map(|run| {
+            let asker = Asker { node: run.from_node?, by: &run.by, insists: false };
+            let rights = self.door.rights(asker).unwrap_or_default();
+            Some((run, rights))
+        })
+    }
+
+    /// Checks the limits of guests: conversations, and machines that do not steer here. Such a
+    /// machine counts as one, whatever names it gives.
+    fn check_room(&self, asker: Asker<'_>, rights: &Rights) -> Result<(), CodingError> {
+        let steers = rights.has(Access::Steer);
+        if steers && asker.is_person() {
+            return Ok(());
+        }
+        let mut own = self.runs.list(usize::MAX);
+        own.retain(
+            |run| if steers { run.by == asker.by } else { run.from_node == Some(asker.node) },
+        );
+        let lately = own.iter().filter(|run| self.age(run.started_at) < RATE_SPAN);
+        let text = if own.iter().filter(|run| run.ended_at.is_none()).count() >= OF_GUEST_MAX {
+            format!("you have {OF_GUEST_MAX} runs there: wait for one, or stop it")
+        } else if !steers && lately.count() >= RATE_MAX {
+            format!("you have begun {RATE_MAX} runs there within a minute: wait a little")
+        } else {
+            return Ok(());
+        };
+        Err(CodingError::new(Reason::Busy, text))
+    }
+
+    /// Returns how long ago a time of the records is, or how far ahead after the clock was set.
+    fn age(&self, seconds: f64) -> Duration {
+        Duration::from_millis(self.clock.wall_millis().abs_diff(time::from_seconds(seconds)))
+    }
+
+    /// Gives an agent a message.
+    async fn send(
+        self: &Arc<Self>,
+        asker: Asker<'_>,
+        rights: &Rights,
+        request: SendRequest,
+    ) -> Result<Run, CodingError> {
+        let (agent, endpoint) = self.called(&request.agent)?;
+        let session_id = request.session_id.filter(|id| !id.is_empty());
+        // An agent that reads only must not have another one do more.
+        let freedom = if asker.is_person() { request.freedom } else { Freedom::ReadOnly };
+        // The turn that goes on has the freedom of whoever began it.
+        let may_join = request.now && asker.is_person() && rights.has(Access::Steer);
+        if let Some(session) = session_id.as_ref().filter(|_| may_join)
+            && let Some(run) = self.runs.add(agent, session, &request.text).await
+        {
+            return Ok(run);
+        }
+        let mut workspace = request.workspace.filter(|folder| !folder.is_empty());
+        let within = rights.roots(needed_for(freedom), agent);
+        if session_id.is_none() && workspace.is_none() {
+            workspace = within.first().map(|root| root.display().to_string());
+        }
+        let mut stays_held = false;
+        if !rights.has(Access::Steer) {
+            let folders = self.touched(agent, session_id.as_deref(), workspace.as_deref()).await?;
+            let covers = |access| folders.iter().all(|folder| rights.covers(access, agent, folder));
+            if !covers(needed_for(freedom)) {
+                return Err(self.door.beyond(asker, rights, needed_for(freedom)));
+            }
+            stays_held = !covers(Access::Full);
+        }
+        let (_claimed, prior) = match &session_id {
+            Some(id) => {
+                (Some(self.claim(asker, agent, id).await?), Some(self.origin(agent, id).await?))
+            }
+            None => (None, None),
+        };
+        let lacks_folder = freedom == Freedom::Edit && stays_held && within.is_empty();
+        let freedom = if lacks_folder { Freedom::ReadOnly } else { freedom };
+        let order = Order {
+            protected: self.protected(asker, rights, freedom, workspace.as_deref(), &request.text),
+            remark: lacks_folder.then_some(NO_FOLDER_GRANTED),
+            agent,
+            endpoint: self.endpoint_for(endpoint, prior.as_ref().map(|prior| &prior.session))?,
+            text: request.text,
+            session_id: session_id.map(|id| self.successor(agent, &id).unwrap_or(id)),
+            workspace: workspace.map(PathBuf::from),
+            within,
+            freedom,
+            stays_held,
+            by: asker.by.to_owned(),
+            from_node: Some(asker.node).filter(|node| *node != self.cluster.node()),
+            prior: prior.map(|origin| Prior {
+                is_in_turn: self.is_in_turn(&origin.session),
+                folder: origin.folder,
+                title: origin.session.title,
+                resumable: origin.session.resumable,
+                last: origin.last,
+            }),
+        };
+        // A program that others call so too is asked first whose it is.
+        self.programs.find(agent).await;
+        let run = self.runs.start(order).map_err(refused)?;
+        self.follow_to_end(run.clone(), asker.node);
+        Ok(run)
+    }
+
+    /// Returns the data to hide from a run for another machine, an agent or a task. A person who
+    /// may steer and asks for full access is treated like the owner.
+    fn protected(
+        &self,
+        asker: Asker<'_>,
+        rights: &Rights,
+        freedom: Freedom,
+        workspace: Option<&str>,
+        prompt: &str,
+    ) -> Option<Protected> {
+        let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+        let data = real(&self.data);
+        let worktrees = real(&data.join(nexus_domain::board::WORKTREES));
+        // A task that has moved here works in a folder outside the worktrees.
+        let is_task = self.task_authors.is_expected(prompt)
+            || workspace.is_some_and(|it| real(Path::new(it)).starts_with(&worktrees));
+        let is_sender_trusted = !is_task && asker.is_person() && rights.has(Access::Steer);
+        let is_owner =
+            is_sender_trusted && (asker.node == self.cluster.node() || freedom == Freedom::Full);
+        (!is_owner).then_some(Protected { data, worktrees, is_sender_trusted })
+    }
+
+    /// Returns the folders for which an order needs a right, one at least: that which is named, and
+    /// that of its session, which tells its history wherever it goes on.
+    async fn touched(
+        &self,
+        agent: AgentKind,
+        session: Option<&str>,
+        workspace: Option<&str>,
+    ) -> Result<Vec<String>, CodingError> {
+        let mut folders = Vec::new();
+        if let Some(named) = workspace.map(Path::new) {
+            // One that is missing is refused as that later, if what is above it is allowed.
+            let there = named.ancestors().find(|part| part.is_absolute() && part.exists());
+            let there = there.ok_or_else(|| refused(RunError::NoFolder(named.to_owned())))?;
+            folders.push(there.display().to_string());
+        }
+        match session {
+            Some(id) => folders.push(self.origin_of(agent, id).await?.session.workspace),
+            None if folders.is_empty() => folders.push(String::new()),
+            None => {}
+        }
+        Ok(folders)
+    }
+
+    /// Returns where a session comes from, if it can go on here.
+    async fn origin(&self, agent: AgentKind, id: &str) -> Result<Origin, CodingError> {
+        if let Some(why) = self.closed(agent, &self.latest(agent, id.to_owned())) {
+            return Err(CodingError::new(Reason::Busy, why));
+        }
+        let mut origin = self.origin_of(agent, id).await?;
+        self.note_present(vec![&mut origin.session]).await?;
+        if origin.session.open {
+            let text = format!(
+                "this session is open in a terminal, and would have two ends: write to the \
+                 conversation {}:{id}, which gets your message there, or close it first",
+                agent.id()
+            );
+            return Err(CodingError::new(Reason::Busy, text));
+        }
+        Ok(origin)
+    }
+
+    /// Returns whether only its file says that a turn goes on in a session.
+    fn is_in_turn(&self, session: &Session) -> bool {
+        session.status == SessionStatus::Running
+            && self.age(session.updated_at) < FRESH
+            && !self.runs.is_live(session.agent, &session.id)
+            // One that has moved here was stopped in the middle of its turn.
+            && self.holder(session.agent, &session.id).is_none()
+    }
+
+    /// Tells the log and the audit of a run, and renews the copy of its session at its end.
+    fn follow_to_end(self: &Arc<Self>, run: Run, from: NodeId) {
+        let agents = Arc::clone(self);
+        self.jobs.spawn("log run", async move {
+            let (token, id) = (agents.jobs.token(), run.id.clone());
+            let log = log_entries::follow_run(agents.cluster.clone(), agents.runs.clone(), run);
+            let audit = async {
+                let mut changes = agents.runs.changes();
+                let is_live = || agents.runs.get(&id).is_some_and(|run| run.ended_at.is_none());
+                while is_live() && changes.changed().await.is_ok() {}
+                if let Some(run) = agents.runs.get(&id) {
+                    agents.note(audit::of_end(&run), agents.door.name(from), agents.name());
+                }
+            };
+            Box::pin(token.run_until_cancelled(async { tokio::join!(log, audit) })).await;
+            if let Some(run) = agents.runs.get(&id) {
+                agents.renew_soon(run.agent, &run.session_id);
+            }
+        });
+    }
+}
+
+/// Adds the newest, and forgets the oldest.
+pub(crate) fn remember<T>(all: &mut VecDeque<T>, new: T) {
+    all.push_front(new);
+    all.truncate(ORDERS_MAX);
+}
+
+fn refused(error: RunError) -> CodingError {
+    let reason = match error {
+        RunError::NoProgram(_) => Reason::NotInstalled,
+        RunError::TooLong(_) => Reason::TooLarge,
+        RunError::NoSession(_) => Reason::NoSession,
+        RunError::Outside(_) => Reason::NotAllowed,
+        RunError::TooManyLive | RunError::TooManyWaiting | RunError::Stopping => Reason::Busy,
+        RunError::NoText(_) | RunError::NoFolder(_) | RunError::OtherUser(_) => Reason::Usage,
+    };
+    CodingError::new(reason, error)
+}

@@ -1,0 +1,188 @@
+//! Sessions that are open in a terminal: what their hooks are told, and how their turn ends from
+//! elsewhere.
+//!
+//! An ordinary terminal takes no order from outside, but its program asks a hook about tools. So
+//! Claude Code has its command ended, and then its turn; Codex is denied every tool until it ends
+//! the turn itself.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use nexus_adapter::{hook as client, process};
+use nexus_agents::terminals;
+use nexus_contract::agents::{AgentKind, SessionStatus};
+use nexus_contract::coding::{CodingError, Stopped};
+use nexus_contract::hook::{HookAnswer, POST_TOOL_USE_FAILURE, Process};
+use nexus_domain::command::Client;
+use nexus_node_core::hook::{Kind, ParsedHook};
+use tokio::time::Instant;
+
+use crate::{Agents, Asker};
+
+/// How long a turn is ended that was to end: longer than most answers of a model take.
+const HALT: Duration = Duration::from_secs(600);
+/// How long a program may take to end.
+const CLOSE_LIMIT: Duration = Duration::from_secs(10);
+/// How often to look whether it has.
+const LOOK: Duration = Duration::from_millis(100);
+/// How many open sessions of Codex are known; further ones count as closed.
+const CODEX_MAX: usize = 1_000;
+
+/// What is known of the terminals of this machine, by their sessions.
+#[derive(Debug, Default)]
+pub(crate) struct Terminals {
+    /// The turns that somebody has stopped.
+    halts: Mutex<BTreeMap<String, Halt>>,
+    /// The processes of Codex: only its hooks tell which has which session.
+    codex: Mutex<BTreeMap<String, Process>>,
+}
+
+#[derive(Debug)]
+struct Halt {
+    by: String,
+    until: Instant,
+}
+
+impl Terminals {
+    /// Learns from a hook that a turn is over, and who has a session open.
+    pub(crate) fn hear(&self, event: &ParsedHook) {
+        let session = event.session();
+        match event.kind() {
+            Kind::BeforeTool | Kind::AfterTool | Kind::AfterTools | Kind::Other => return,
+            Kind::Start | Kind::Prompt | Kind::Stop | Kind::Interrupted | Kind::End => {}
+        }
+        nexus_rt::lock(&self.halts).remove(session);
+        if event.client() != Client::Codex {
+            return;
+        }
+        let mut codex = nexus_rt::lock(&self.codex);
+        codex.retain(|known, process| {
+            known != session && process::is_running(process) == Some(true)
+        });
+        let process = event.process().and_then(|process| process.parse().ok());
+        if let Some(process) = process.filter(|_| event.kind() != Kind::End)
+            && codex.len() < CODEX_MAX
+        {
+            codex.insert(session.to_owned(), process);
+        }
+    }
+
+    /// Returns the sessions that Codex has open, with their processes.
+    fn codex(&self) -> BTreeMap<String, Process> {
+        let mut all = nexus_rt::lock(&self.codex).clone();
+        all.retain(|_, process| process::is_running(process) == Some(true));
+        all
+    }
+
+    fn halt(&self, session: &str, by: &str) {
+        let until = Instant::now() + HALT;
+        nexus_rt::lock(&self.halts).insert(session.to_owned(), Halt { by: by.to_owned(), until });
+    }
+
+    /// Says who has stopped the turn of a session, if somebody has.
+    fn halted(&self, session: &str) -> Option<String> {
+        let mut halts = nexus_rt::lock(&self.halts);
+        halts.retain(|_, halt| halt.until > Instant::now());
+        let by = &halts.get(session)?.by;
+        let name = by.split_once(':').map_or(by.as_str(), |(_, name)| name);
+        Some(format!("{name} has stopped this turn"))
+    }
+}
+
+impl Agents {
+    /// Returns what a hook is told instead of everything else: that its session has moved, or that
+    /// somebody has stopped its turn. The conversation is elsewhere then, or rests.
+    pub fn gate(&self, event: &ParsedHook) -> Option<HookAnswer> {
+        let (agent, session) = (agent(event.client())?, event.session());
+        let why = self.held_back(agent, session)?;
+        let output = match event.kind() {
+            Kind::Prompt => Some(client::hold(&why)),
+            Kind::BeforeTool => Some(client::deny_tool(&why)),
+            // Claude Code goes on whatever it is told then, and asks again after all tools.
+            Kind::AfterTool if event.name() == POST_TOOL_USE_FAILURE => None,
+            // Codex would show its model the reason instead of what the tool has done.
+            Kind::AfterTool if agent == AgentKind::Codex => None,
+            Kind::AfterTool | Kind::AfterTools => Some(client::end_turn(&why)),
+            Kind::Start | Kind::Stop | Kind::Interrupted | Kind::End | Kind::Other => None,
+        };
+        Some(HookAnswer { output, wait: None })
+    }
+
+    /// Returns why the turn in a session must not go on, if that is so.
+    pub(crate) fn held_back(&self, agent: AgentKind, session: &str) -> Option<String> {
+        self.closed(agent, session).or_else(|| self.terminals.halted(session))
+    }
+
+    /// Returns the sessions that are open where nobody else can write as their user.
+    pub(crate) async fn in_terminals(&self) -> Result<BTreeSet<String>, CodingError> {
+        let (mut open, shared) = self.look(|all, _| (all.open(), all.in_background())).await?;
+        open.retain(|session| !shared.contains_key(session));
+        let codex: BTreeSet<_> = self.terminals.codex().into_keys().collect();
+        if !codex.is_empty() {
+            open.extend(&codex - &self.runs.shared(AgentKind::Codex).await);
+        }
+        Ok(open)
+    }
+
+    /// Returns whether somebody works in a session now.
+    pub(crate) async fn is_working(&self, agent: AgentKind, id: &str) -> Result<bool, CodingError> {
+        if self.runs.is_live(agent, id) || self.sessions.is_busy(agent, id) == Some(true) {
+            return Ok(true);
+        }
+        // Of one that no program has open, what was written may end in the middle of a turn.
+        Ok(agent == AgentKind::Codex
+            && self.origin_of(agent, id).await?.session.status == SessionStatus::Running
+            && (self.terminals.codex().contains_key(id)
+                || self.runs.shared(agent).await.contains(id)))
+    }
+
+    /// Ends the turn that goes on in a session.
+    pub(crate) async fn interrupt(
+        &self,
+        asker: Asker<'_>,
+        (agent, id): (AgentKind, &str),
+    ) -> Result<Stopped, CodingError> {
+        let stopped = self.is_working(agent, id).await?;
+        if stopped && !self.runs.interrupt(agent, id).await {
+            self.terminals.halt(id, asker.by);
+            self.approvals.wake();
+            terminals::end_commands(&self.sessions, agent, id).await;
+        }
+        Ok(Stopped { stopped })
+    }
+
+    /// Ends the program that has a session open, but no server; returns whether there was one.
+    pub async fn close(&self, agent: AgentKind, id: &str) -> bool {
+        let codex = self.terminals.codex().remove(id);
+        let claude = self.sessions.processes(id).into_keys();
+        let claude = claude.filter_map(|process| process::find(process.try_into().ok()?));
+        let programs: Vec<_> = claude.chain(codex.clone()).collect();
+        let is_asked = match codex {
+            Some(process) => terminals::close_codex(process.id).await,
+            None => {
+                self.runs.close_background(agent, id).await
+                    || terminals::close(&self.sessions, agent, id).await
+            }
+        };
+        // Claude Code still writes after it has said that the session is closed.
+        let is_open = || {
+            self.sessions.open().contains(id)
+                || programs.iter().any(|program| process::is_running(program) == Some(true))
+        };
+        let until = Instant::now() + CLOSE_LIMIT;
+        while is_asked && is_open() && Instant::now() < until {
+            tokio::time::sleep(LOOK).await;
+        }
+        is_asked
+    }
+}
+
+/// Returns the agent that a client is.
+pub(crate) fn agent(client: Client) -> Option<AgentKind> {
+    match client {
+        Client::Claude => Some(AgentKind::Claude),
+        Client::Codex => Some(AgentKind::Codex),
+        Client::Other | Client::Instance => None,
+    }
+}

@@ -1,0 +1,202 @@
+//! Parcels: sessions with their folders, packed for another machine, which fetches them in parts.
+//!
+//! Whoever knows the ticket of a parcel can fetch it: only those learn it who may steer the agents
+//! here, and only members can ask.
+
+use std::collections::BTreeMap;
+use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use data_encoding::HEXLOWER;
+use nexus_agents::handover::{self, Manifest};
+use nexus_agents::sessions::Sessions;
+use nexus_contract::agents::AgentKind;
+use nexus_contract::coding::{CodingError, Reason};
+use nexus_domain::NodeId;
+use nexus_node_core::peer;
+use nexus_node_format::to_u64;
+use nexus_raft::Cluster;
+use nexus_rt::Jobs;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use crate::queries::remote::PeerRequest;
+
+/// How much is sent at a time.
+const PART_BYTES: u64 = 1 << 20;
+/// How long a part may take.
+const PART_LIMIT: Duration = Duration::from_secs(20);
+/// How long a parcel is kept after the last question about it.
+const KEEP: Duration = Duration::from_secs(120);
+/// Free space that archives must leave for the node's databases.
+const RESERVE_BYTES: u64 = 256 * 1024 * 1024;
+/// An archive is stored, unpacked, read into a repository and checked out.
+const COPIES: u64 = 4;
+
+/// A parcel that can be fetched.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Packed {
+    /// Lets its holder fetch it.
+    pub ticket: String,
+    pub bytes: u64,
+    pub manifest: Manifest,
+    /// The conversation that the session speaks for, whose inbox, meetings and tasks go along.
+    pub conversation: String,
+}
+
+/// The parcels that others may fetch, by their tickets.
+#[derive(Debug, Clone)]
+pub(crate) struct Parcels {
+    folder: PathBuf,
+    jobs: Jobs,
+    open: Arc<Mutex<BTreeMap<String, Instant>>>,
+}
+
+impl Parcels {
+    /// Creates it; what an earlier node has left is gone.
+    pub(crate) fn new(folder: PathBuf, jobs: Jobs) -> Self {
+        // There is none at the first start.
+        std::fs::remove_dir_all(&folder).ok();
+        nexus_agents::set_git_scratch_folder(&folder.with_file_name("git"));
+        Self { folder, jobs, open: Arc::default() }
+    }
+
+    /// Packs a session.
+    pub(super) async fn pack(
+        &self,
+        sessions: Arc<Sessions>,
+        (agent, id): (AgentKind, String),
+        conversation: String,
+        known: Vec<String>,
+    ) -> Result<Packed, CodingError> {
+        let ticket = HEXLOWER.encode(&nexus_rt::unique_bytes::<16>());
+        let (folder, file) = (self.folder.clone(), self.file(&ticket));
+        let packing = move || {
+            std::fs::create_dir_all(&folder).map_err(failed)?;
+            check_space(free_bytes(&folder), 0)?;
+            let manifest = handover::pack(&sessions, agent, &id, &known, &file).map_err(failed)?;
+            let bytes = file.metadata().map_err(failed)?.len();
+            check_space(free_bytes(&folder), 0)
+                .inspect_err(|_| drop(std::fs::remove_file(&file)))?;
+            Ok((bytes, manifest))
+        };
+        let packed = self.jobs.blocking("pack session", packing).await;
+        let (bytes, manifest) = packed.map_err(failed).flatten()?;
+        nexus_rt::lock(&self.open).insert(ticket.clone(), Instant::now());
+        self.jobs.spawn("forget parcel", self.clone().forget(ticket.clone()));
+        Ok(Packed { ticket, bytes, manifest, conversation })
+    }
+
+    /// Returns a part of a parcel; nothing after its end.
+    pub(crate) async fn part(&self, ticket: &str, from: u64) -> Result<Bytes, String> {
+        let gone = "the session archive has expired: try the move again";
+        match nexus_rt::lock(&self.open).get_mut(ticket) {
+            Some(asked) => *asked = Instant::now(),
+            None => return Err(gone.to_owned()),
+        }
+        let file = self.file(ticket);
+        let reading = move || {
+            let mut part = Vec::new();
+            let mut file = std::fs::File::open(file)?;
+            file.seek(SeekFrom::Start(from))?;
+            file.take(PART_BYTES).read_to_end(&mut part)?;
+            Ok::<_, std::io::Error>(Bytes::from(part))
+        };
+        let read = self.jobs.blocking("read parcel", reading).await;
+        read.map_err(std::io::Error::other).flatten().map_err(|error| format!("{gone}: {error}"))
+    }
+
+    /// Returns where a parcel of another machine is put until its session is in place.
+    pub(super) fn arriving(&self, packed: &Packed) -> PathBuf {
+        let name: String = packed.ticket.chars().filter(char::is_ascii_alphanumeric).collect();
+        self.folder.join(format!("from-{name}"))
+    }
+
+    fn file(&self, ticket: &str) -> PathBuf {
+        self.folder.join(ticket)
+    }
+
+    /// Forgets a parcel that nobody asks for any more.
+    async fn forget(self, ticket: String) {
+        let token = self.jobs.token();
+        let is_old = || {
+            let open = nexus_rt::lock(&self.open);
+            open.get(&ticket).is_none_or(|asked| asked.elapsed() >= KEEP)
+        };
+        while !is_old() && !token.is_cancelled() {
+            token.run_until_cancelled(tokio::time::sleep(KEEP)).await;
+        }
+        nexus_rt::lock(&self.open).remove(&ticket);
+        std::fs::remove_file(self.file(&ticket)).ok();
+    }
+}
+
+/// Fetches a parcel from another machine into a new file.
+pub(super) async fn fetch(
+    cluster: &Cluster,
+    node: NodeId,
+    packed: &Packed,
+    to: &Path,
+) -> Result<(), CodingError> {
+    if let Some(folder) = to.parent() {
+        std::fs::create_dir_all(folder).map_err(failed)?;
+        check_space(free_bytes(folder), packed.bytes)?;
+    }
+    let mut file =
+        tempfile::NamedTempFile::new_in(to.parent().unwrap_or(Path::new("."))).map_err(failed)?;
+    let mut from = 0;
+    while from < packed.bytes {
+        let part = PeerRequest::Parcel { ticket: packed.ticket.clone(), from };
+        let part = peer::put(cluster, node, &part, PART_LIMIT).await;
+        let part = part.map_err(|text| CodingError::new(Reason::DeviceOffline, text))?;
+        if part.is_empty() {
+            return Err(CodingError::new(
+                Reason::Failed,
+                "the session archive is incomplete: try again",
+            ));
+        }
+        file.write_all(&part).map_err(failed)?;
+        from = from.saturating_add(to_u64(part.len()));
+    }
+    file.as_file().sync_all().map_err(failed)?;
+    file.persist(to).map_err(failed)?;
+    Ok(())
+}
+
+fn free_bytes(folder: &Path) -> Option<u64> {
+    rustix::fs::statvfs(folder).ok().map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize))
+}
+
+/// Checks that an archive of this size leaves the reserve free. Unknown free space passes.
+fn check_space(free: Option<u64>, bytes: u64) -> Result<(), CodingError> {
+    let needed = bytes.saturating_mul(COPIES).saturating_add(RESERVE_BYTES);
+    let Some(free) = free.filter(|free| *free < needed) else { return Ok(()) };
+    let text = format!(
+        "not enough disk space for the session archive: {} MB are free and {} MB are needed; free \
+         space under the data folder",
+        free / 1_000_000,
+        needed.div_ceil(1_000_000),
+    );
+    Err(CodingError::new(Reason::Failed, text))
+}
+
+/// Says why something cannot be packed or put into place.
+pub(crate) fn failed(error: impl std::error::Error) -> CodingError {
+    CodingError::new(Reason::Failed, nexus_rt::error_chain(&error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_archive_that_would_fill_the_disk_is_refused() {
+        assert_eq!(check_space(Some(RESERVE_BYTES + 4_000), 1_000), Ok(()));
+        let error = check_space(Some(1_000_000_000), 500_000_000).unwrap_err().message;
+        assert!(error.contains("1000 MB are free and 2269 MB are needed"), "{error}");
+    }
+}

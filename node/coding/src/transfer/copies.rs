@@ -1,0 +1,405 @@
+//! Copies of sessions on other machines, for a lid that closes without warning.
+//!
+//! Whoever works in a session has its machine send a new copy at the end of each turn. While that
+//! machine is away, the other one can go on alone.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_adapter::hook::closed;
+use nexus_agents::handover::Placed;
+use nexus_contract::agents::{AgentKind, Session, SessionStatus};
+use nexus_contract::coding::{CodingError, Reason};
+use nexus_contract::moving::{CopyList, CopyView};
+use nexus_contract::rights::Access;
+use nexus_domain::NodeId;
+use nexus_node_format::time;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::archives::{Packed, fetch};
+use crate::access::revocation::Sender;
+use crate::json_file::JsonFile;
+use crate::queries::local::{no_session, own_part};
+use crate::queries::question::Step;
+use crate::{Agents, Asker, Question};
+
+/// How long after the end of a turn its program may still write it down.
+const SETTLE: Duration = Duration::from_secs(1);
+/// How many copies a machine sends, and how many it keeps: each has a whole folder. One more is
+/// refused.
+const COPIES_MAX: usize = 200;
+/// Where they are noted.
+pub(super) const FILE: &str = "copies.json";
+
+/// What a machine notes of copies.
+#[derive(Debug)]
+pub(crate) struct Copies {
+    folder: PathBuf,
+    noted: JsonFile<Noted>,
+}
+
+/// Sessions, as `claude:ID`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Noted {
+    /// Own sessions of which others keep a copy.
+    sent: BTreeMap<String, Sent>,
+    /// Sessions of others whose copies are here.
+    kept: BTreeMap<String, Kept>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Sent {
+    title: String,
+    /// The machine that keeps it.
+    on: String,
+    /// Who wants that.
+    by: String,
+    /// When the last copy was made, milliseconds since 1970.
+    at: Option<u64>,
+    trouble: Option<String>,
+    /// The machine of the requester; missing in files from before nexus 0.6.
+    #[serde(default)]
+    from_node: Option<NodeId>,
+    #[serde(default)]
+    state: CopyState,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum CopyState {
+    #[default]
+    Active,
+    /// A permission was revoked; the other machine still has to delete the copy.
+    Revoked,
+    /// The copy is deleted, and the entry only says why.
+    Deleted,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Kept {
+    session: Session,
+    conversation: String,
+    /// The machine that has the session.
+    from: String,
+    at: u64,
+}
+
+/// Returns the name of a session among those of all programs.
+pub(crate) fn key(agent: AgentKind, id: &str) -> String {
+    format!("{}:{id}", agent.id())
+}
+
+impl Copies {
+    /// Reads what was noted before the last stop.
+    pub(crate) fn open(folder: PathBuf) -> Self {
+        Self { noted: JsonFile::open(folder.join(FILE)), folder }
+    }
+
+    fn file(&self, key: &str) -> PathBuf {
+        self.folder.join(key.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-"))
+    }
+
+    /// Returns the sessions of a machine whose copies are here, as far as an id names them.
+    pub(crate) fn kept_for(&self, machine: &str, id: Option<&str>) -> Vec<Session> {
+        let noted = self.noted.read();
+        let kept = noted.kept.values().filter(|kept| kept.from == machine).filter(|kept| {
+            id == Some(&kept.conversation) || kept.session.id.starts_with(own_part(id))
+        });
+        kept.map(|kept| Session { status: SessionStatus::Idle, ..kept.session.clone() }).collect()
+    }
+
+    fn sent(&self, agent: AgentKind, id: &str) -> Option<Sent> {
+        self.noted.read().sent.get(&key(agent, id)).cloned()
+    }
+}
+
+impl Agents {
+    /// Returns the copies that others keep for this machine, and those that it keeps.
+    pub fn copies(&self) -> CopyList {
+        let (here, noted) = (self.name(), self.copies.noted.read().clone());
+        let view = |key: &str, title: String, from: String, on: String, at: Option<u64>| {
+            let (agent, id) = key.split_once(':')?;
+            let (session_id, as_of) = (id.to_owned(), at.map(time::text));
+            let agent = agent.parse().ok()?;
+            Some(CopyView { agent, session_id, title, from, on, as_of, trouble: None })
+        };
+        let sent = noted.sent.into_iter().filter_map(|(key, sent)| {
+            let view = view(&key, sent.title, here.clone(), sent.on, sent.at)?;
+            let is_here = self.elsewhere(view.agent, &view.session_id).is_none();
+            is_here.then_some(CopyView { trouble: sent.trouble, ..view })
+        });
+        let kept = noted.kept.into_iter().filter_map(|(key, kept)| {
+            view(&key, kept.session.title, kept.from, here.clone(), Some(kept.at))
+        });
+        CopyList { copies: sent.chain(kept).collect() }
+    }
+
+    /// Has another machine keep a copy of a session from now on, or no longer.
+    pub(super) async fn copy_to(
+        self: &Arc<Self>,
+        asker: Asker<'_>,
+        (agent, id): (AgentKind, &str),
+        on: Option<String>,
+    ) -> Result<(), CodingError> {
+        let by = asker.by;
+        let before = self.copies.sent(agent, id);
+        let Some(on) = on.filter(|on| !on.is_empty()) else {
+            self.copies.noted.try_change(|noted| {
+                noted.sent.remove(&key(agent, id));
+                Ok(())
+            })?;
+            if let Some(before) = before {
+                let drop = Step::Drop { agent, id: id.to_owned() };
+                // One that is away keeps its copy, and is asked before it is used.
+                self.ask::<Value>(by, Some(&before.on), Question::Move(drop)).await.ok();
+            }
+            return Ok(());
+        };
+        let Some(member) = self.member(Some(&on))? else {
+            let text = "the session is on that machine: name another one for the copy";
+            return Err(CodingError::new(Reason::Usage, text));
+        };
+        if let Some(why) = self.closed(agent, id) {
+            return Err(CodingError::new(Reason::Busy, why));
+        }
+        // Once this machine is away, nobody could allow that any more.
+        if self.door.check(Asker { node: member.id, by, insists: false }, &[Access::Steer]).is_err()
+        {
+            let (here, there) = (self.name(), &member.name);
+            let text = format!(
+                "{there} could not take the session over while {here} is away. Type on {here} \
+                 first: nexus agents allow {there} steer"
+            );
+            return Err(CodingError::new(Reason::NotAllowed, text));
+        }
+        let title = self.origin_of(agent, id).await?.session.title;
+        let sent = Sent {
+            title,
+            on: member.name,
+            by: by.to_owned(),
+            at: None,
+            trouble: None,
+            from_node: Some(asker.node),
+            state: CopyState::Active,
+        };
+        self.copies.noted.try_change(|noted| {
+            if noted.sent.len() >= COPIES_MAX {
+                // No list shows those that have moved away, so nobody would end them.
+                noted.sent.retain(|key, _| !closed::file(&self.data, own_part(Some(key))).exists());
+            }
+            check_room(&noted.sent, &key(agent, id))?;
+            noted.sent.insert(key(agent, id), sent);
+            Ok(())
+        })?;
+        self.renew(agent, id).await.inspect_err(|_| {
+            self.copies.noted.change(|noted| match before {
+                Some(before) => noted.sent.insert(key(agent, id), before),
+                None => noted.sent.remove(&key(agent, id)),
+            });
+        })
+    }
+
+    /// Sends a new copy of a session, if another machine is to have one.
+    pub(crate) async fn renew(
+        self: &Arc<Self>,
+        agent: AgentKind,
+        id: &str,
+    ) -> Result<(), CodingError> {
+        let _one_at_a_time = self.copying.lock().await;
+        self.end_forbidden_copies();
+        let Some(Sent { on, by, state: CopyState::Active, .. }) = self.copies.sent(agent, id)
+        else {
+            return Ok(());
+        };
+        if self.elsewhere(agent, id).is_some() {
+            return Ok(());
+        }
+        let now = self.clock.wall_millis();
+        let sent = async {
+            let known = self.known_there(&by, &on, agent, id).await?;
+            let session = Box::new(self.origin_of(agent, id).await?.session);
+            let node = self.member(Some(&on))?.ok_or_else(own_parcel)?.id;
+            let keeper = Sender { node, by: by.clone() };
+            let packed = Box::new(self.pack(keeper.asker(), agent, id.to_owned(), known).await?);
+            // An older node would keep a copy that it cannot open when it is needed.
+            if let Some(format) = packed.manifest.newer_format() {
+                self.ask::<Value>(&by, Some(&on), Question::Move(Step::Supports { format }))
+                    .await?;
+            }
+            let keep = Step::Keep { from: self.name(), packed, session };
+            self.ask::<Value>(&by, Some(&on), Question::Move(keep)).await
+        };
+        let sent = sent.await;
+        self.copies.noted.change(|noted| {
+            if let Some(copy) = noted.sent.get_mut(&key(agent, id))
+                && copy.state == CopyState::Active
+            {
+                copy.trouble = sent.as_ref().err().map(ToString::to_string);
+                copy.at = if sent.is_ok() { Some(now) } else { copy.at };
+            }
+        });
+        sent.map(drop)
+    }
+
+    /// Ends the copies whose keeper or requester may no longer steer this machine.
+    pub(crate) fn end_forbidden_copies(&self) {
+        let sent = self.copies.noted.read().sent.clone();
+        for (key, copy) in sent.into_iter().filter(|(_, copy)| copy.state == CopyState::Active) {
+            let keeper = self.member(Some(&copy.on)).ok().flatten().map(|member| member.id);
+            let is_revoked = |node: &NodeId| {
+                let rights = self.door.rights(Asker { node: *node, by: &copy.by, insists: false });
+                rights.is_ok_and(|rights| !rights.has(Access::Steer))
+            };
+            let Some(node) = keeper.into_iter().chain(copy.from_node).find(is_revoked) else {
+                continue;
+            };
+            let why =
+                format!("ended: {} may no longer steer {}", self.door.name(node), self.name());
+            self.copies.noted.change(|noted| {
+                if let Some(copy) = noted.sent.get_mut(&key) {
+                    (copy.state, copy.trouble) = (CopyState::Revoked, Some(why));
+                }
+            });
+        }
+    }
+
+    /// Asks the keepers of revoked copies to delete them. The next call retries an offline one.
+    pub(crate) async fn delete_revoked_copies(self: &Arc<Self>) {
+        let keys: Vec<_> = self
+            .copies
+            .noted
+            .read()
+            .sent
+            .iter()
+            .filter(|(_, copy)| copy.state == CopyState::Revoked)
+            .map(|(key, _)| key.clone())
+            .collect();
+        for key in keys {
+            let _one_at_a_time = self.copying.lock().await;
+            let Some((Ok(agent), id)) = key.split_once(':').map(|(agent, id)| (agent.parse(), id))
+            else {
+                continue;
+            };
+            let Some(Sent { on, by, state: CopyState::Revoked, .. }) = self.copies.sent(agent, id)
+            else {
+                continue;
+            };
+            // The copy of a session that has moved away may now come from its new machine.
+            let delete = Question::Move(Step::Drop { agent, id: id.to_owned() });
+            if self.elsewhere(agent, id).is_none()
+                && self.put::<Value>(&by, Some(&on), delete, false).await.is_ok()
+            {
+                self.copies.noted.change(|noted| {
+                    let copy = noted.sent.get_mut(&key).filter(|it| it.state == CopyState::Revoked);
+                    if let Some(copy) = copy {
+                        copy.state = CopyState::Deleted;
+                    }
+                });
+            }
+        }
+    }
+
+    /// Sends a new copy soon, if one is to be sent: a turn has ended.
+    pub(crate) fn renew_soon(self: &Arc<Self>, agent: AgentKind, id: &str) {
+        if self.copies.sent(agent, id).is_none() {
+            return;
+        }
+        let (agents, id, token) = (Arc::clone(self), id.to_owned(), self.jobs.token());
+        self.jobs.spawn("copy of a session", async move {
+            let work = async {
+                let copied = agents.sessions.changed(agent, &id);
+                agents.renew(agent, &id).await?;
+                tokio::time::sleep(SETTLE).await;
+                let is_whole = agents.sessions.changed(agent, &id) == copied;
+                if is_whole { Ok(()) } else { agents.renew(agent, &id).await }
+            };
+            let renewed = token.run_until_cancelled(work).await;
+            if let Some(Err(error)) = renewed {
+                tracing::warn!(%error, id, "the copy of a session is old");
+            }
+        });
+    }
+
+    /// Fetches a copy from another machine, and keeps it instead of the last one.
+    pub(crate) async fn keep(
+        &self,
+        from: &str,
+        packed: &Packed,
+        session: Session,
+    ) -> Result<(), CodingError> {
+        let key = key(session.agent, &session.id);
+        let member = self.member(Some(from))?.ok_or_else(own_parcel)?;
+        check_room(&self.copies.noted.read().kept, &key)?;
+        fetch(&self.cluster, member.id, packed, &self.copies.file(&key)).await?;
+        let (conversation, from, at) =
+            (packed.conversation.clone(), member.name, self.clock.wall_millis());
+        self.copies.noted.try_change(|noted| {
+            noted.kept.insert(key, Kept { session, conversation, from, at });
+            Ok(())
+        })
+    }
+
+    /// Notes the sessions as closed that were taken over while this machine was away.
+    pub(crate) fn mark_taken_over(&self) {
+        let copied: Vec<_> = self.copies.noted.read().sent.keys().cloned().collect();
+        for (agent, id) in copied.iter().filter_map(|key| key.split_once(':')) {
+            if let Ok(agent) = agent.parse()
+                && !closed::file(&self.data, id).exists()
+            {
+                self.mark(agent, id);
+            }
+        }
+    }
+
+    /// Forgets a copy.
+    pub(super) fn forget_copy(&self, agent: AgentKind, id: &str) {
+        let key = key(agent, id);
+        if self.copies.noted.change(|noted| noted.kept.remove(&key)).is_some() {
+            std::fs::remove_file(self.copies.file(&key)).ok();
+        }
+    }
+
+    /// Puts a copy where its session goes on.
+    pub(super) async fn take_copy(
+        &self,
+        (agent, id): (AgentKind, &str),
+        folder: Option<String>,
+    ) -> Result<Placed, CodingError> {
+        let file = self.copies.file(&key(agent, id));
+        let kept = self.copies.noted.read().kept.get(&key(agent, id)).cloned();
+        let kept = kept.ok_or_else(|| no_session(agent, id))?;
+        let placed = self.put_in_place((agent, id), file, folder, &kept.conversation).await?;
+        self.forget_copy(agent, id);
+        Ok(placed)
+    }
+}
+
+/// The answer to a machine that offers its own sessions to itself.
+pub(super) fn own_parcel() -> CodingError {
+    CodingError::new(Reason::Usage, "the session is on this machine already")
+}
+
+fn check_room<T>(copies: &BTreeMap<String, T>, key: &str) -> Result<(), CodingError> {
+    if copies.len() < COPIES_MAX || copies.contains_key(key) {
+        return Ok(());
+    }
+    let text =
+        format!("a machine has {COPIES_MAX} copies at most: end one that `nexus move` lists");
+    Err(CodingError::new(Reason::Busy, text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_machine_renews_its_copies_and_takes_no_other() {
+        let copies = (0..COPIES_MAX).map(|number| (number.to_string(), ())).collect();
+        assert_eq!(check_room(&copies, "7"), Ok(()));
+        assert_eq!(check_room(&copies, "new").unwrap_err().code, Reason::Busy);
+    }
+}

@@ -1,0 +1,99 @@
+//! Which machine may write into a session that has moved (decision 133).
+
+use std::path::PathBuf;
+
+use nexus_adapter::hook::closed;
+use nexus_contract::agents::{AgentKind, Session};
+use nexus_contract::coding::{CodingError, Reason};
+use nexus_domain::{NodeId, agents};
+use nexus_node_config::folder::write_whole;
+use nexus_node_core::machines::Machines;
+
+use crate::Agents;
+
+impl Agents {
+    /// Returns why nobody may write into a session on this machine, and what to do, if that is so.
+    pub(crate) fn closed(&self, agent: AgentKind, session: &str) -> Option<String> {
+        let why = match self.elsewhere(agent, session) {
+            Some(machine) => format!("this session has moved to {machine}; to bring it back"),
+            None => {
+                self.holder(agent, session).and_then(|_| self.arrivals.awaited(agent, session))?;
+                "this session is on its way to this machine; if it does not come".to_owned()
+            }
+        };
+        Some(format!("{why}: nexus move {session} --to {}", self.name()))
+    }
+
+    /// Returns the folder of a conversation that was moved here; `None` while it is on its way.
+    pub(crate) async fn arrived_in(&self, id: &str) -> Result<Option<PathBuf>, CodingError> {
+        let lost = || CodingError::new(Reason::NoSession, format!("{id} has no folder here"));
+        let (agent, session) = crate::usage::session(id).ok_or_else(lost)?;
+        if self.closed(agent, &session).is_some() {
+            return Ok(None);
+        }
+        self.origin_of(agent, &session).await?.folder.ok_or_else(lost).map(Some)
+    }
+
+    /// Writes down whether a session is closed here, for hooks that find no node.
+    pub fn mark(&self, agent: AgentKind, session: &str) {
+        let file = closed::file(&self.data, session);
+        let Some(why) = self.closed(agent, session) else {
+            // Most never had one.
+            std::fs::remove_file(file).ok();
+            return;
+        };
+        // If the folder cannot be made, the next line says so.
+        std::fs::create_dir_all(self.data.join(closed::FOLDER)).ok();
+        if let Err(error) = write_whole(&file, why.as_bytes(), 0o600) {
+            tracing::warn!(%error, session, "a moved session is closed only while this node runs");
+        }
+    }
+
+    /// Returns the machine that the log names for a session: it has one once the session has moved.
+    pub fn holder(&self, agent: AgentKind, session: &str) -> Option<NodeId> {
+        let read = self.cluster.read_local(|view| agents::holder(view, agent.id(), session));
+        read.ok().flatten().map(|holder| holder.node)
+    }
+
+    /// Returns the machine on which a session goes on, if that is not this one.
+    pub fn elsewhere(&self, agent: AgentKind, session: &str) -> Option<String> {
+        let own = self.cluster.node();
+        let read = self.cluster.read_local(|view| {
+            let holder = agents::holder(view, agent.id(), session)?;
+            let other = holder.filter(|holder| holder.node != own);
+            other.map(|holder| Ok(Machines::load(view)?.name(holder.node))).transpose()
+        });
+        // Who cannot read the state says so elsewhere.
+        read.ok().flatten()
+    }
+
+    /// Notes in sessions of a machine where they go on, if they have moved away from it.
+    pub(crate) fn note_moves<'a>(
+        &self,
+        machine: NodeId,
+        sessions: impl Iterator<Item = &'a mut Session>,
+    ) {
+        let noted = self.cluster.read_local(|view| {
+            let mut machines = None;
+            for session in sessions {
+                let holder = agents::holder(view, session.agent.id(), &session.id)?;
+                session.moved_to = match holder.filter(|holder| holder.node != machine) {
+                    None => None,
+                    Some(holder) => {
+                        let known = machines.take().map_or_else(|| Machines::load(view), Ok)?;
+                        Some(machines.insert(known).name(holder.node))
+                    }
+                };
+            }
+            Ok(())
+        });
+        if let Err(error) = noted {
+            tracing::warn!(%error, "where sessions go on cannot be read");
+        }
+    }
+
+    /// Returns this machine's name.
+    pub fn name(&self) -> String {
+        self.door.name(self.cluster.node())
+    }
+}

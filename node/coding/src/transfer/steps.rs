@@ -1,0 +1,274 @@
+//! What a machine does when a session leaves it or comes to it. [`super::moving`] has the order.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use nexus_agents::handover::{self, Offer, Placed};
+use nexus_agents::sessions::Origin;
+use nexus_agents::terminals;
+use nexus_contract::agents::{AgentKind, Freedom, Run, RunStatus};
+use nexus_contract::coding::{CodingError, Reason};
+use nexus_domain::NodeId;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::archives::{Packed, failed, fetch};
+use super::copies::{key, own_parcel};
+use crate::access::audit;
+use crate::access::revocation::Sender;
+use crate::queries::local::{json, no_session};
+use crate::queries::question::Step;
+use crate::{Agents, Asker, Question};
+
+/// How long a turn may take to end before its session moves: a model may be thinking.
+const REST_LIMIT: Duration = Duration::from_secs(180);
+/// How often to look whether it has.
+const LOOK: Duration = Duration::from_millis(200);
+/// How long this machine may take to have all that the log has.
+const LOG_LIMIT: Duration = Duration::from_secs(10);
+
+/// A session that rests.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Left {
+    pub(crate) work: Work,
+    pub(crate) offer: Offer,
+}
+
+/// What was going on in a session when it left.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Work {
+    /// The turn that was ended, by what it might do.
+    pub(super) turn: Option<Freedom>,
+    /// The run of that turn, if nexus started it.
+    #[serde(default)]
+    pub(super) turn_run: Option<Run>,
+    /// The messages that waited for it, oldest first.
+    pub(crate) waiting: Vec<Run>,
+}
+
+impl Agents {
+    /// Does a step of a session's way. Some ask other machines, who ask this one; so the future is
+    /// boxed.
+    pub fn step<'a>(
+        self: &'a Arc<Self>,
+        asker: Asker<'a>,
+        step: Step,
+    ) -> BoxFuture<'a, Result<Value, CodingError>> {
+        Box::pin(async move {
+            match step {
+                Step::Await { agent, id, from } => {
+                    json(&self.await_session(agent, &id, from).await?)
+                }
+                Step::Stay { agent, id } => {
+                    json(&self.catch_up().await.map(|()| self.mark(agent, &id))?)
+                }
+                Step::Awaited { agent, id } => json(&self.arrivals.awaited(agent, &id)),
+                Step::Leave { agent, id, keeps_senders } => {
+                    json(&self.leave(asker, agent, &id, keeps_senders).await?)
+                }
+                Step::Resume { sender, order } => {
+                    self.answer_as(&sender, Question::send(None, order)).await
+                }
+                Step::Pack { agent, id, known } => json(&self.pack(asker, agent, id, known).await?),
+                Step::Copy { agent, id, on } => json(&self.copy_to(asker, (agent, &id), on).await?),
+                Step::Supports { format } if format > handover::FORMAT => {
+                    Err(failed(handover::HandoverError::Newer(format)))
+                }
+                Step::Supports { .. } => Ok(Value::Null),
+                Step::Copies => json(&self.copies()),
+                Step::Know(offer) => json(&self.known_here(offer).await?),
+                Step::Take { from, packed, folder } => {
+                    json(&self.take(&from, &packed, folder).await?)
+                }
+                Step::TakeCopy { agent, id, folder } => {
+                    json(&self.take_copy((agent, &id), folder).await?)
+                }
+                Step::Keep { from, packed, session } => {
+                    json(&self.keep(&from, &packed, *session).await?)
+                }
+                Step::Drop { agent, id } => {
+                    self.forget_copy(agent, &id);
+                    Ok(Value::Null)
+                }
+            }
+        })
+    }
+
+    /// Keeps what is here of a session closed until the session has come. A program that has it
+    /// open since it left can do nothing with it, and would be in the way.
+    async fn await_session(
+        &self,
+        agent: AgentKind,
+        id: &str,
+        from: NodeId,
+    ) -> Result<(), CodingError> {
+        self.catch_up().await?;
+        if self.closed(agent, id).is_some() {
+            self.close(agent, id).await;
+        }
+        if self.holder(agent, id) != Some(self.cluster.node()) {
+            self.arrivals.note_awaited(agent, id, from)?;
+        }
+        Ok(())
+    }
+
+    /// Waits until this machine knows where the log has each session now.
+    pub(crate) async fn catch_up(&self) -> Result<(), CodingError> {
+        if self.cluster.ready(LOG_LIMIT).await {
+            return Ok(());
+        }
+        let text = format!("{} reaches no majority: `nexus status` says whom to wake", self.name());
+        Err(CodingError::new(Reason::Busy, text))
+    }
+
+    /// Fetches a session, and puts it where it goes on.
+    async fn take(
+        &self,
+        from: &str,
+        packed: &Packed,
+        folder: Option<String>,
+    ) -> Result<Placed, CodingError> {
+        let member = self.member(Some(from))?.ok_or_else(own_parcel)?;
+        let file = self.parcels.arriving(packed);
+        fetch(&self.cluster, member.id, packed, &file).await?;
+        let session = (packed.manifest.agent, packed.manifest.session.as_str());
+        let placed = self.put_in_place(session, file.clone(), folder, &packed.conversation).await;
+        std::fs::remove_file(file).ok();
+        placed.inspect(|placed| self.forget_copy(placed.agent, &placed.session))
+    }
+
+    /// Ends the turn that goes on in a session, and waits until it rests.
+    async fn leave(
+        &self,
+        asker: Asker<'_>,
+        agent: AgentKind,
+        id: &str,
+        keeps_senders: bool,
+    ) -> Result<Left, CodingError> {
+        self.catch_up().await?;
+        self.mark(agent, id);
+        self.recall(agent, id).await?;
+        let mut waiting = {
+            // An order that was let in before has its run by then.
+            let _no_order = self.begun.lock().await;
+            self.runs.list(usize::MAX)
+        };
+        waiting.retain(|run| run.agent == agent && run.session_id == id);
+        let at_work = waiting.iter().find(|run| run.status == RunStatus::Running);
+        let freedom = at_work.map_or(Freedom::Edit, |run| run.freedom);
+        let turn_run = at_work.cloned().map(crate::queries::local::shortened);
+        // An older node would send a guest's prompts in its own name.
+        let is_carried =
+            |run: &Run| keeps_senders || run.from_node.is_none_or(|it| it == asker.node);
+        waiting.retain(|run| {
+            run.status == RunStatus::Queued && self.runs.stop(&run.id) && is_carried(run)
+        });
+        waiting.reverse();
+        let turn = self.interrupt(asker, (agent, id)).await?.stopped.then_some(freedom);
+        if turn.is_some() {
+            // Else they would finish here what the agent does again there.
+            self.runs.end_commands(agent, id).await;
+        }
+        self.rest(agent, id).await?;
+        let turn = turn.filter(|_| turn_run.as_ref().is_none_or(is_carried));
+        Ok(Left { work: Work { turn, turn_run, waiting }, offer: self.offer(agent, id).await? })
+    }
+
+    /// Waits until nobody works in a session, and its program has written everything down.
+    async fn rest(&self, agent: AgentKind, id: &str) -> Result<(), CodingError> {
+        let until = Instant::now() + REST_LIMIT;
+        let mut written = None;
+        while Instant::now() < until {
+            if self.is_working(agent, id).await? {
+                // The model may have thought of another one meanwhile.
+                terminals::end_commands(&self.sessions, agent, id).await;
+                written = None;
+            } else {
+                let now = self.sessions.changed(agent, id);
+                if written.replace(now) == Some(now) {
+                    return Ok(());
+                }
+            }
+            tokio::time::sleep(LOOK).await;
+        }
+        let text = "the agent does not end its turn: stop it at its keyboard, then try again";
+        Err(CodingError::new(Reason::Busy, text))
+    }
+
+    async fn offer(&self, agent: AgentKind, id: &str) -> Result<Offer, CodingError> {
+        let folder = self.origin_of(agent, id).await?.folder;
+        let sessions = Arc::clone(&self.sessions);
+        let offer = move || {
+            let homes = sessions.homes();
+            handover::offer(homes, folder.as_deref().unwrap_or(&homes.user)).map_err(failed)
+        };
+        self.jobs.blocking("look at folder", offer).await.map_err(failed).flatten()
+    }
+
+    /// Returns which commits of a session's folder another machine has.
+    pub(super) async fn known_there(
+        self: &Arc<Self>,
+        by: &str,
+        on: &str,
+        agent: AgentKind,
+        id: &str,
+    ) -> Result<Vec<String>, CodingError> {
+        let offer = self.offer(agent, id).await?;
+        self.ask(by, Some(on), Question::Move(Step::Know(offer))).await
+    }
+
+    async fn known_here(&self, offer: Offer) -> Result<Vec<String>, CodingError> {
+        let sessions = Arc::clone(&self.sessions);
+        let look =
+            move || handover::known_commits(&offer.destination(sessions.homes()), &offer.commits);
+        self.jobs.blocking("look at folder", look).await.map_err(failed)
+    }
+
+    pub(crate) async fn pack(
+        &self,
+        owner: Asker<'_>,
+        agent: AgentKind,
+        id: String,
+        known: Vec<String>,
+    ) -> Result<Packed, CodingError> {
+        let conversation = self.presence.speaks_for(&key(agent, &id));
+        let packed =
+            self.parcels.pack(Arc::clone(&self.sessions), (agent, id), conversation, known).await?;
+        let owner = Sender { node: owner.node, by: owner.by.to_owned() };
+        crate::runs::submit::remember(
+            &mut nexus_rt::lock(&self.archives),
+            (packed.ticket.clone(), owner),
+        );
+        Ok(packed)
+    }
+
+    /// Answers a question with the permissions of its original sender, and audits it as theirs.
+    async fn answer_as(
+        self: &Arc<Self>,
+        sender: &Sender,
+        question: Question,
+    ) -> Result<Value, CodingError> {
+        let entry = audit::of_question(&question);
+        let answer = Box::pin(self.answer(sender.asker(), question)).await;
+        if let Some(mut entry) = entry {
+            entry.by.clone_from(&sender.by);
+            self.note(audit::answered(entry, &answer), self.door.name(sender.node), self.name());
+        }
+        answer
+    }
+
+    /// Returns where a session comes from, whoever has it open.
+    pub(crate) async fn origin_of(
+        &self,
+        agent: AgentKind,
+        id: &str,
+    ) -> Result<Origin, CodingError> {
+        let wanted = id.to_owned();
+        let found = self.look(move |all, _| all.origin(agent, &wanted)).await?;
+        found.ok_or_else(|| no_session(agent, id))
+    }
+}

@@ -1,0 +1,253 @@
+//! Tokens and time of the agents, from their programs' own files, read when somebody asks.
+//!
+//! Each machine counts what was used on it, so a session that has moved is not counted twice.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures::future::join_all;
+use jiff::civil::Date;
+use jiff::tz::TimeZone;
+use nexus_agents::sessions::{Abroad, Answer};
+use nexus_contract::agents::AgentKind;
+use nexus_contract::coding::{AgentMachine, CodingError, Reason};
+use nexus_contract::usage::{Cost, DAYS_MAX, Per, UsageReport, UsageRow};
+use nexus_domain::{Fault, Read, board, tasks};
+
+use crate::transfer::copies::key;
+use crate::{Agents, Question};
+
+/// How many conversations a machine names: those that have cost most. The rest is one row.
+const CONVERSATIONS_MAX: usize = 200;
+const OTHERS: &str = "others";
+
+impl Agents {
+    /// Returns the tokens in and out, without those read from a cache, that a conversation of this
+    /// machine has used since a time, also before it moved here; `None` if none are written down.
+    pub async fn spent(&self, conversation: &str, from_millis: u64) -> Option<u64> {
+        let spent = self.look(move |all, _| all.spent(from_millis, &Abroad::new())).await.ok()?;
+        let own = spent.iter().flat_map(|((agent, id), answers)| {
+            let spoken = self.presence.spoken_for(&key(*agent, id));
+            answers.iter().filter(move |answer| spoken.at(answer.at) == conversation)
+        });
+        let cost = sum(own.map(|answer| answer.cost));
+        if cost.usage.is_some() || cost.incomplete {
+            return cost.tokens();
+        }
+        let (agent, id) = session(&self.written_as(conversation.to_owned()))?;
+        let earlier = self.answers_in(agent, &id).await.ok()?;
+        earlier.iter().any(|answer| answer.cost.usage.is_some()).then_some(0)
+    }
+
+    /// Returns the same for all that was done on this machine since its midnight.
+    pub async fn spent_today(&self) -> u64 {
+        // That fails only while the node stops.
+        let rows = self.usage_here(Per::Machine, 1).await.unwrap_or_default();
+        sum(rows.iter().map(|row| row.cost)).tokens().unwrap_or(0)
+    }
+
+    /// Asks one machine or all what was used there in the last days, today included.
+    ///
+    /// # Errors
+    /// If the days are too many, or the machine that was named does not say.
+    pub async fn usage(
+        self: &Arc<Self>,
+        by: &str,
+        machine: Option<&str>,
+        per: Per,
+        days: u32,
+    ) -> Result<UsageReport, CodingError> {
+        if !(1..=DAYS_MAX).contains(&days) {
+            let text = format!("days is {days}: give 1 to {DAYS_MAX}");
+            return Err(CodingError::new(Reason::Usage, text));
+        }
+        if per == Per::Task {
+            return self.usage_of_tasks(days, machine);
+        }
+        let names = machine.map_or_else(|| self.members(), |name| vec![name.to_owned()]);
+        let asked = names.iter().map(|name| {
+            self.put::<Vec<UsageRow>>(
+                by,
+                Some(name),
+                Question::Usage { per, days },
+                machine.is_some(),
+            )
+        });
+        let answers = join_all(asked).await;
+        let (mut rows, mut machines) = (Vec::new(), Vec::new());
+        for (name, answer) in names.into_iter().zip(answers) {
+            let mut said =
+                AgentMachine { is_this: name == self.name(), name, ..Default::default() };
+            match answer {
+                Ok(more) => rows.extend(more),
+                Err(error) if machine.is_some() => return Err(error),
+                Err(error) => {
+                    said.is_refused = error.code == Reason::NotAllowed;
+                    said.trouble = Some(error.message);
+                }
+            }
+            machines.push(said);
+        }
+        let mut total = sum(rows.iter().map(|row| row.cost));
+        total.incomplete |= machines.iter().any(|machine| machine.trouble.is_some());
+        Ok(UsageReport { rows: merged(rows, per), total, machines })
+    }
+
+    /// Returns what tasks have cost. The log has that, so no machine is asked.
+    fn usage_of_tasks(&self, days: u32, machine: Option<&str>) -> Result<UsageReport, CodingError> {
+        if machine.is_some() {
+            let text = "a task may be worked on on several machines: name none";
+            return Err(CodingError::new(Reason::Usage, text));
+        }
+        let from = first_midnight(self.clock.wall_millis(), days, &TimeZone::system()).unwrap_or(0);
+        let found = self.cluster.read_local(|view| costs(view, from));
+        let mut rows =
+            merged(found.map_err(|error| CodingError::new(Reason::Failed, error))?, Per::Task);
+        shorten(&mut rows);
+        Ok(UsageReport { total: sum(rows.iter().map(|row| row.cost)), rows, machines: Vec::new() })
+    }
+
+    /// Returns what was used on this machine.
+    pub(crate) async fn usage_here(
+        &self,
+        per: Per,
+        days: u32,
+    ) -> Result<Vec<UsageRow>, CodingError> {
+        let (zone, here) = (TimeZone::system(), self.name());
+        let from = first_midnight(self.clock.wall_millis(), days, &zone).unwrap_or(0);
+        let (abroad, presence) = (self.arrivals.abroad(), Arc::clone(&self.presence));
+        self.look(move |all, _| {
+            let spent = all.spent(from, &abroad);
+            let (here, zone) = (&here, &zone);
+            let rows = spent.iter().flat_map(|((agent, id), answers)| {
+                let spoken = presence.spoken_for(&key(*agent, id));
+                answers.iter().map(move |answer| {
+                    let name = match per {
+                        Per::Conversation => spoken.at(answer.at).to_owned(),
+                        Per::Machine | Per::Task => here.clone(),
+                        Per::Day => day(answer.at, zone).unwrap_or(Date::MAX).to_string(),
+                    };
+                    UsageRow { name, title: String::new(), cost: answer.cost }
+                })
+            });
+            let mut rows = merged(rows, per);
+            if per == Per::Conversation {
+                shorten(&mut rows);
+                let named: Vec<_> = rows.iter().map_while(|row| session(&row.name)).collect();
+                rows.iter_mut().zip(all.titles(&named)).for_each(|(row, title)| row.title = title);
+            }
+            rows
+        })
+        .await
+    }
+
+    /// Returns all answers in the files of a session.
+    pub(crate) async fn answers_in(
+        &self,
+        agent: AgentKind,
+        id: &str,
+    ) -> Result<Vec<Answer>, CodingError> {
+        let id = id.to_owned();
+        self.look(move |all, _| all.answers(agent, &id)).await
+    }
+}
+
+pub(crate) fn session(conversation: &str) -> Option<(AgentKind, String)> {
+    let (agent, id) = conversation.split_once(':')?;
+    Some((agent.parse().ok()?, id.to_owned()))
+}
+
+fn sum(costs: impl Iterator<Item = Cost>) -> Cost {
+    let mut sum = Cost::default();
+    costs.for_each(|cost| sum.add(cost));
+    sum
+}
+
+/// Makes one row of those with the same name, and puts them in order.
+fn merged(rows: impl IntoIterator<Item = UsageRow>, per: Per) -> Vec<UsageRow> {
+    let mut named = BTreeMap::<String, UsageRow>::new();
+    for row in rows {
+        let sum = named.entry(row.name).or_default();
+        sum.cost.add(row.cost);
+        if sum.title.is_empty() {
+            sum.title = row.title;
+        }
+    }
+    let mut rows: Vec<_> = named.into_iter().map(|(name, row)| UsageRow { name, ..row }).collect();
+    match per {
+        Per::Day => rows.reverse(),
+        Per::Conversation | Per::Machine | Per::Task => {
+            rows.sort_by_key(|row| Reverse(row.cost.tokens()));
+        }
+    }
+    rows
+}
+
+fn shorten(rows: &mut Vec<UsageRow>) {
+    if rows.len() > CONVERSATIONS_MAX {
+        let cost = sum(rows.drain(CONVERSATIONS_MAX..).map(|row| row.cost));
+        rows.push(UsageRow { name: OTHERS.to_owned(), title: String::new(), cost });
+    }
+}
+
+fn day(millis: u64, zone: &TimeZone) -> Option<Date> {
+    let time = jiff::Timestamp::from_millisecond(millis.try_into().ok()?).ok()?;
+    Some(time.to_zoned_datetime(zone.clone()).date())
+}
+
+/// Returns when the first of some days began, of which today is the last.
+fn first_midnight(now: u64, days: u32, zone: &TimeZone) -> Option<u64> {
+    let first = (1..days.min(DAYS_MAX)).try_fold(day(now, zone)?, |day, _| day.yesterday().ok())?;
+    zone.to_timestamp(first.into()).ok()?.as_millisecond().try_into().ok()
+}
+
+/// All stages of the board.
+const STAGES: [board::Stage; 8] = [
+    board::Stage::Escalated,
+    board::Stage::Unconfirmed,
+    board::Stage::Review,
+    board::Stage::InProgress,
+    board::Stage::Ready,
+    board::Stage::Waiting,
+    board::Stage::Done,
+    board::Stage::Cancelled,
+];
+
+/// Returns what the tasks have cost that were worked on since a time.
+pub(crate) fn costs(state: &impl Read, from: u64) -> Result<Vec<UsageRow>, Fault> {
+    let mut rows = Vec::new();
+    for task in STAGES.into_iter().flat_map(|stage| board::in_stage(state, stage)) {
+        let tasks::Task { id, title, work, updated_at, .. } = task?;
+        let Some(work) = work.filter(|work| work.epoch > 0 && updated_at >= from) else { continue };
+        let (sum, duration_ms) =
+            (work.tokens(), Some(work.worked_ticks).filter(|ticks| *ticks > 0));
+        let cost = Cost { usage: None, sum, duration_ms, incomplete: sum.is_none() };
+        rows.push(UsageRow { name: id.to_string(), title: title.unwrap_or_default(), cost });
+    }
+    Ok(rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nexus_node_format::time;
+
+    #[test]
+    fn days_begin_at_the_machines_own_midnight() {
+        let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
+        let now = time::millis("2026-03-29T22:30:00Z").unwrap();
+        let first = |days| time::text(first_midnight(now, days, &zone).unwrap());
+        assert_eq!(first(1), "2026-03-29T22:00:00.000Z");
+        assert_eq!(first(2), "2026-03-28T23:00:00.000Z");
+    }
+
+    #[test]
+    fn conversations_without_a_row_still_count() {
+        let cost = Cost { duration_ms: Some(1), ..Cost::default() };
+        let mut rows = vec![UsageRow { cost, ..UsageRow::default() }; CONVERSATIONS_MAX + 3];
+        shorten(&mut rows);
+        assert_eq!(rows.len(), CONVERSATIONS_MAX + 1);
+        assert_eq!(rows[CONVERSATIONS_MAX].cost.duration_ms, Some(3));
+    }
+}

@@ -1,0 +1,229 @@
+//! An agent that is started for a task: one run for each assignment, in the task's worktree.
+//!
+//! The node hands in what the agent has left, so the diff is git's word and not the agent's, and
+//! the agent needs no tool of nexus.
+
+use std::path::Path;
+use std::time::Duration;
+
+use nexus_agents::worktrees::{Left, Worktree};
+use nexus_contract::agents::{Freedom, Run, RunStatus};
+use nexus_contract::coding::{AgentsView, CodingError, Followed, Reason, SendRequest, Stopped};
+use nexus_domain::board::{self, Started};
+use nexus_domain::command::board::{Evidence, Offer, Sighting};
+use nexus_domain::limits::team;
+use nexus_raft::ProposeError;
+use tokio::time::{Instant, sleep};
+
+use super::assignments::{Assignment, LOOK, Worker};
+use crate::Question;
+
+/// The pause before something is tried again that lacked a majority, or room for a run.
+pub(super) const PAUSE: Duration = Duration::from_secs(1);
+/// What an agent is told that has worked on the task before.
+const AGAIN: &str = "\n\nIf your last turn was cut off, that was for a restart or a move to \
+                     another machine: go on where you were, and do nothing twice.";
+
+impl Worker {
+    /// Has an agent do an assignment, and writes how that has ended.
+    pub(super) async fn run_agent(&self, of: &Assignment, started: &Started, trees: &Path) {
+        // After a sleep, this node may not know yet that somebody else has the task.
+        let fresh = self.context.read(|view| of.stands(view)).await;
+        if !fresh.is_ok_and(|fresh| fresh.value && fresh.stale.is_none()) {
+            return sleep(PAUSE).await;
+        }
+        let (mut end, tokens) = match self.attempt(of, started, trees).await {
+            Ok(Some(ended)) => ended,
+            Ok(None) => return,
+            Err(why) => (Sighting::Failed { why, was_stopped: false }, None),
+        };
+        self.count_day().await;
+        while self.stands(of) {
+            match self.tell(of, tokens, end.clone()).await {
+                Ok(()) | Err(ProposeError::Rejected(nexus_domain::Rejection::Conflict { .. })) => {}
+                Err(error @ (ProposeError::Rejected(_) | ProposeError::TooLarge { .. })) => {
+                    let why = format!("its result cannot be handed in: {error}");
+                    end = Sighting::Failed { why, was_stopped: true };
+                }
+                Err(error) => tracing::debug!(%error, "the end of a task waits"),
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Returns how the agent has ended, and what that has cost; `None` if the task was taken away
+    /// before.
+    async fn attempt(
+        &self,
+        of: &Assignment,
+        started: &Started,
+        trees: &Path,
+    ) -> Result<Option<(Sighting, Option<u64>)>, String> {
+        let workshop = self.workshop();
+        let offer =
+            workshop.offer_for(&started.project).ok_or("its machine starts agents no more")?;
+        let Some((tree, missing)) = self.workplace(of, offer, trees).await? else {
+            return Ok(None);
+        };
+        let own = tree.clone();
+        let gaps = self.with_git(move || own.gaps()).await?;
+        let mut order = self.order(of, offer, &tree, &missing)?;
+        gaps.iter().for_each(|gap| order.text.push_str(&format!("\n\n{gap:.1000}")));
+        let Some(run) = self
+            .work(of, (&workshop.by, &offer.agent), order)
+            .await
+            .map_err(|error| error.message)?
+        else {
+            return Ok(None);
+        };
+        let end = if run.status == RunStatus::Done {
+            let (tree, message) = (self.dated(tree), of.task.title.clone().unwrap_or_default());
+            let own = tree.clone();
+            let left = self.with_git(move || own.collect(&message, team::DIFF_BYTES_MAX)).await?;
+            ended(&run, left, &tree, self.has_moved(of))
+        } else if run.status == RunStatus::Stopped {
+            Sighting::Failed { why: "its agent was stopped".into(), was_stopped: true }
+        } else {
+            Sighting::Failed {
+                why: format!("its agent has failed: {}", run.error),
+                was_stopped: false,
+            }
+        };
+        Ok(Some((end, self.cost(of, &conversation(&run)).await)))
+    }
+
+    /// Returns what the agent is told; `missing` names the earlier results that its folder lacks.
+    fn order(
+        &self,
+        of: &Assignment,
+        offer: &Offer,
+        tree: &Worktree,
+        missing: &[String],
+    ) -> Result<SendRequest, String> {
+        let brief = self.context.cluster.read_local(|view| board::brief(view, &of.task, &of.work));
+        let brief = brief.map_err(|error| error.to_string())?;
+        let mut text = format!(
+            "{}\n\n{brief}\n\nThis folder is a git worktree for this task alone; look at what is \
+             done there already. When you end your turn, your changes are committed and handed in \
+             with your last answer: say there what you did and what the tests print.",
+            heading(of),
+        );
+        if !missing.is_empty() {
+            let missing = missing.join(", ");
+            text.push_str(&format!(
+                "\n\nIt builds on {missing:.500}, whose changes may be missing here."
+            ));
+        }
+        let owner = of.work.owner.as_ref().and_then(|owner| owner.split_once(':'));
+        if owner.is_some() {
+            text.push_str(AGAIN);
+        }
+        Ok(SendRequest {
+            agent: owner.map_or(offer.agent.as_str(), |(agent, _)| agent).to_owned(),
+            text,
+            session_id: owner.map(|(_, session)| session.to_owned()),
+            workspace: Some(tree.folder.display().to_string()),
+            freedom: if offer.is_free { Freedom::Full } else { Freedom::Edit },
+            ..SendRequest::default()
+        })
+    }
+
+    /// Returns the run of an assignment when it has ended, and renews the lease until then.
+    async fn work(
+        &self,
+        of: &Assignment,
+        (by, agent): (&str, &str),
+        order: SendRequest,
+    ) -> Result<Option<Run>, CodingError> {
+        let Some(mut run) = self.begin(of, (by, agent), order).await? else { return Ok(None) };
+        let (mut owner, mut told) = (of.work.owner.clone(), (0, Instant::now()));
+        while self.stands(of) {
+            let id = conversation(&run);
+            let is_new = !run.session_id.is_empty() && owner.as_ref() != Some(&id);
+            if is_new {
+                owner = self.tell(of, None, Sighting::Began(id.clone())).await.ok().map(|()| id);
+            } else if run.ended_at.is_some() {
+                return Ok(Some(run));
+            } else if run.seq != told.0 && told.1.elapsed() >= of.pace() {
+                let written = self.tell(of, self.cost(of, &id).await, Sighting::Progress).await;
+                told = (written.map_or(told.0, |()| run.seq), Instant::now());
+            }
+            sleep(LOOK).await;
+            let question = Question::Run { id: run.id, after: None };
+            run = self.agents.ask::<Followed>(by, None, question).await?.run;
+        }
+        self.agents.ask::<Stopped>(by, None, Question::Stop { run: run.id }).await.map(|_| None)
+    }
+
+    /// Begins the run of an assignment, unless one got to its end before this node started again.
+    async fn begin(
+        &self,
+        of: &Assignment,
+        (by, agent): (&str, &str),
+        mut order: SendRequest,
+    ) -> Result<Option<Run>, CodingError> {
+        let known: AgentsView =
+            self.agents.ask(by, None, Question::Overview { fresh: false }).await?;
+        let is_it = |run: &Run| {
+            run.status == RunStatus::Done
+                && run.text.starts_with(&heading(of))
+                && Some(&run.workspace) == order.workspace.as_ref()
+        };
+        if let Some(run) = known.runs.into_iter().find(is_it) {
+            return Ok(Some(run));
+        }
+        self.agents.task_authors.expect(&order.text, &of.task.created_by);
+        while self.stands(of) {
+            match self.agents.ask(by, None, Question::send(None, order.clone())).await {
+                Err(CodingError { code: Reason::Busy, .. }) => sleep(PAUSE).await,
+                // It died before it had written anything down.
+                Err(CodingError { code: Reason::NoSession, .. }) if order.session_id.is_some() => {
+                    // The offer's agent, not the program in which that runs: it may have an
+                    // endpoint of its own.
+                    (order.session_id, order.agent) = (None, agent.to_owned());
+                }
+                begun => return begun.map(Some),
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Returns the first line of what an agent is told, by which its run is found again.
+fn heading(of: &Assignment) -> String {
+    let title = of.task.title.as_deref().unwrap_or_default();
+    format!("Task {}, epoch {}: {title}", of.task.id, of.work.epoch)
+}
+
+fn conversation(run: &Run) -> String {
+    format!("{}:{}", run.agent.id(), run.session_id)
+}
+
+/// Returns what is handed in, cut to what an entry holds.
+fn ended(run: &Run, left: Left, tree: &Worktree, has_moved: bool) -> Sighting {
+    let folder = tree.folder.display();
+    let branch =
+        if has_moved { format!("{} in {folder}", tree.branch) } else { tree.branch.clone() };
+    let mut text = match left.diff {
+        _ if left.files.is_empty() => "No file was changed.".to_owned(),
+        Some(_) => format!("The changes are on the branch {branch}."),
+        None => format!("The diff does not fit here; it is on the branch {branch}."),
+    };
+    if !left.nested.is_empty() {
+        let nested = left.nested.join(", ");
+        text.push_str(&format!(
+            " What is in another repository ({nested:.200}) is not included; it stays in {folder}."
+        ));
+    }
+    left.notes.iter().for_each(|note| text.push_str(&format!(" {note}")));
+    let shown = |name: &String| {
+        name.split_at(name.floor_char_boundary(200)).0.replace(char::is_control, "?")
+    };
+    let before = run.output.chars().count().saturating_sub(team::OUTPUT_CHARS_MAX);
+    let evidence = Evidence {
+        files: left.files.iter().take(team::FILES_MAX).map(shown).collect(),
+        diff: left.diff.unwrap_or_default(),
+        output: run.output.chars().skip(before).collect(),
+    };
+    Sighting::Ended { text, evidence }
+}

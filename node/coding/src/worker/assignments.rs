@@ -1,0 +1,168 @@
+//! Follows the tasks that are worked on on this machine. The log says which those are, so nothing
+//! is kept here, and a node that starts again goes on with them.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use nexus_domain::board::{self, Stage, Work};
+use nexus_domain::command::BoardCommand;
+use nexus_domain::command::board::Sighting;
+use nexus_domain::conversations::caller_row;
+use nexus_domain::tasks::{self, Task};
+use nexus_domain::{Actor, Command, Event, Fault, Read, limits, people};
+use nexus_node_core::Context;
+use nexus_raft::{Hint, ProposeError, Request};
+use tokio::sync::broadcast::Receiver;
+use tokio::sync::broadcast::error::RecvError;
+use tokio_util::sync::CancellationToken;
+
+use super::progress::Progress;
+use crate::Agents;
+
+/// How often a run is looked at, and the board at most.
+pub(crate) const LOOK: Duration = Duration::from_millis(250);
+/// How often progress is written at least, in milliseconds.
+const TELL_MILLIS_MAX: u64 = 60_000;
+/// The same for a task with a limit, which is exceeded by what is spent meanwhile.
+const LIMITED_MILLIS_MAX: u64 = 5_000;
+
+/// A task as it was when one of its assignments was found here.
+pub(super) struct Assignment {
+    pub(super) task: Task,
+    pub(super) work: Work,
+}
+
+impl Assignment {
+    /// Returns how often its progress is written: a lease outlasts two that get lost.
+    pub(super) fn pace(&self) -> Duration {
+        let most =
+            if self.work.tokens_max.is_some() { LIMITED_MILLIS_MAX } else { TELL_MILLIS_MAX };
+        Duration::from_millis(most.min(self.work.lease_ticks / 4))
+    }
+
+    /// Returns whether it still stands.
+    pub(super) fn stands(&self, state: &impl Read) -> Result<bool, Fault> {
+        let now = tasks::task(state, self.task.id)?.and_then(|task| task.work);
+        Ok(now.is_some_and(|now| (now.stage, now.epoch) == (Stage::InProgress, self.work.epoch)))
+    }
+}
+
+/// Works on the tasks that are assigned to this machine.
+#[derive(Debug, Clone)]
+pub struct Worker {
+    pub(super) context: Context,
+    pub(super) agents: Arc<Agents>,
+    pub(super) progress: Arc<Progress>,
+}
+
+impl Worker {
+    /// Creates it for this node.
+    pub fn new(context: Context, agents: Arc<Agents>) -> Self {
+        Self { context, agents, progress: Arc::default() }
+    }
+
+    /// Does this machine's part for the board until the node stops.
+    pub async fn follow_board(self, data: PathBuf, stops: CancellationToken) {
+        let trees = data.join(board::WORKTREES);
+        let trees = std::path::absolute(&trees).unwrap_or(trees);
+        let all = async {
+            tokio::join!(
+                self.follow_assignments(&trees),
+                self.clear_worktrees(&trees),
+                self.follow_day()
+            )
+        };
+        Box::pin(stops.run_until_cancelled(all)).await;
+    }
+
+    async fn follow_assignments(&self, trees: &Path) {
+        let (mut known, mut followed) = (BTreeSet::new(), FuturesUnordered::new());
+        let mut hints = self.context.cluster.hints();
+        loop {
+            let here = self.context.cluster.read_local(|view| {
+                let all = board::in_stage(view, Stage::InProgress).take(limits::team::WALK_MAX);
+                all.map(|task| self.assignment(view, task?)).collect::<Result<Vec<_>, _>>()
+            });
+            for found in here.unwrap_or_default().into_iter().flatten() {
+                let key = (found.task.id, found.work.epoch);
+                if known.insert(key) {
+                    followed.push(async move {
+                        match &found.work.started {
+                            Some(started) => Box::pin(self.run_agent(&found, started, trees)).await,
+                            None => self.follow_progress(&found).await,
+                        }
+                        tokio::time::sleep(LOOK).await;
+                        key
+                    });
+                }
+            }
+            // An owner may have moved here.
+            let matters =
+                |event: &Event| matches!(event, Event::Task { .. } | Event::Conversation { .. });
+            tokio::select! {
+                Some(key) = followed.next() => drop(known.remove(&key)),
+                () = change(&mut hints, matters) => {}
+            }
+        }
+    }
+
+    /// Returns a task's assignment, if an agent works on it on this machine.
+    pub(super) fn assignment(
+        &self,
+        state: &impl Read,
+        task: Task,
+    ) -> Result<Option<Assignment>, Fault> {
+        let Some(work) = task.work.clone().filter(|work| work.stage == Stage::InProgress) else {
+            return Ok(None);
+        };
+        let node = match (&work.started, &work.owner) {
+            (Some(started), _) => Some(started.node),
+            (None, Some(owner)) if !people::is_person(owner) => {
+                caller_row(state, owner)?.map(|row| row.home)
+            }
+            (None, _) => None,
+        };
+        Ok((node == Some(self.context.cluster.node())).then_some(Assignment { task, work }))
+    }
+
+    /// Returns whether an assignment still stands, as far as this node knows.
+    pub(super) fn stands(&self, assignment: &Assignment) -> bool {
+        self.context.cluster.read_local(|view| assignment.stands(view)).unwrap_or(false)
+    }
+
+    /// Writes what was seen of an assignment. Writing it twice does no harm, since its epoch ends
+    /// with it.
+    pub(super) async fn tell(
+        &self,
+        of: &Assignment,
+        tokens: Option<u64>,
+        what: Sighting,
+    ) -> Result<(), ProposeError> {
+        self.as_node(BoardCommand::Saw { task: of.task.id, epoch: of.work.epoch, tokens, what })
+            .await
+    }
+
+    pub(super) async fn as_node(&self, command: BoardCommand) -> Result<(), ProposeError> {
+        let request = Request { actor: Actor::Node, id: None, command: Command::Board(command) };
+        self.context.cluster.propose(request).await.map(drop)
+    }
+}
+
+/// Waits until something has happened that matters, and a moment more: one look serves all that
+/// comes meanwhile.
+pub(crate) async fn change(hints: &mut Receiver<Hint>, matters: impl Fn(&Event) -> bool) {
+    loop {
+        match hints.recv().await {
+            Ok(Hint::Applied { events, .. }) if !events.iter().any(&matters) => {}
+            Ok(_) | Err(RecvError::Lagged(_)) => break,
+            // The node stops, which ends this.
+            Err(RecvError::Closed) => std::future::pending().await,
+        }
+    }
+    tokio::time::sleep(LOOK).await;
+    *hints = hints.resubscribe();
+}

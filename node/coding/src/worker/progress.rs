@@ -1,0 +1,65 @@
+//! Progress of conversations: each use of a tool that a hook reports renews the leases of its
+//! conversation.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use nexus_domain::command::board::Sighting;
+use nexus_domain::tasks;
+use nexus_node_core::hook::{Kind, ParsedHook};
+
+use super::assignments::{Assignment, Worker};
+
+/// The assignments that are followed, by owner, task and epoch: whether a tool was used since the
+/// last look.
+#[derive(Debug, Default)]
+pub(super) struct Progress(Mutex<BTreeMap<(String, u64, u64), bool>>);
+
+impl Worker {
+    /// Learns from a hook that a conversation is at work.
+    pub fn note_progress(&self, event: &ParsedHook) {
+        if matches!(event.kind(), Kind::BeforeTool | Kind::AfterTool | Kind::AfterTools) {
+            let id = self.context.presence.speaks_for(&event.id);
+            let own = (id.clone(), 0, 0)..=(id, u64::MAX, u64::MAX);
+            nexus_rt::lock(&self.progress.0).range_mut(own).for_each(|(_, used)| *used = true);
+        }
+    }
+
+    /// Renews the lease of an assignment while its owner uses tools, until it is over.
+    pub(super) async fn follow_progress(&self, of: &Assignment) {
+        let owner = of.work.owner.clone().unwrap_or_default();
+        let key = (owner.clone(), of.task.id, of.work.epoch);
+        let mut is_untold = false;
+        while self.stands(of) {
+            is_untold |= nexus_rt::lock(&self.progress.0).insert(key.clone(), false) == Some(true);
+            if is_untold {
+                let told = self.tell(of, self.cost(of, &owner).await, Sighting::Progress).await;
+                is_untold = told
+                    .is_err_and(|error| !matches!(error, nexus_raft::ProposeError::Rejected(_)));
+            }
+            tokio::time::sleep(of.pace()).await;
+        }
+        nexus_rt::lock(&self.progress.0).remove(&key);
+    }
+
+    /// Writes what a task has cost, before its owner lets go of it.
+    pub async fn tell_cost(&self, task: u64) {
+        let found = self.context.cluster.read_local(|view| {
+            tasks::task(view, task)?.map_or(Ok(None), |task| self.assignment(view, task))
+        });
+        let Ok(Some(of)) = found else { return };
+        let tokens = self.cost(&of, of.work.owner.as_deref().unwrap_or_default()).await;
+        // If it cannot be written, neither can what follows, which says why.
+        if tokens > of.work.latest_tokens {
+            self.tell(&of, tokens, Sighting::Cost).await.ok();
+        }
+        self.count_day().await;
+    }
+
+    /// Returns the tokens that a conversation's program has written down since an assignment began.
+    pub(super) async fn cost(&self, of: &Assignment, conversation: &str) -> Option<u64> {
+        // By ticks, since the cluster's clock and this machine's may differ.
+        let age = self.context.cluster.tick().saturating_sub(of.work.began_tick);
+        self.agents.spent(conversation, self.context.clock.wall_millis().saturating_sub(age)).await
+    }
+}

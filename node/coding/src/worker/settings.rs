@@ -1,0 +1,142 @@
+//! What this machine offers the board, and its limit for a day.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use nexus_contract::workshops::{Offer, Workshop, WorkshopList, WorkshopRequest};
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::command::{BoardCommand, board as command};
+use nexus_domain::{Command, Event, board, people};
+use nexus_node_core::caller::{CallerState, person_caller};
+use nexus_node_core::machines::Machines;
+use nexus_node_core::{Call, names};
+
+use super::assignments::{Worker, change};
+
+/// How often a machine with a limit counts its tokens; it also does whenever a task ends there.
+const COUNT: Duration = Duration::from_secs(60);
+
+impl Worker {
+    /// Returns what the machines do for the board.
+    ///
+    /// # Errors
+    /// If the local state cannot be read.
+    pub async fn workshops(&self) -> Result<WorkshopList, ApiError> {
+        let (all, machines) = self
+            .context
+            .read(|view| Ok((board::workshops(view)?, Machines::load(view)?)))
+            .await?
+            .value;
+        let offer = |it: command::Offer| Offer {
+            folder: it.folder,
+            agent: it.agent,
+            most: it.most,
+            free: it.is_free,
+        };
+        let shown = all.into_iter().map(|(node, row)| Workshop {
+            machine: machines.name(node),
+            offers: row.offers.into_iter().map(offer).collect(),
+            tokens_a_day: row.tokens_a_day,
+            rests: row.rests,
+        });
+        Ok(WorkshopList { machines: shown.collect() })
+    }
+
+    /// Changes what this one does.
+    ///
+    /// # Errors
+    /// If the settings are invalid, or the log refuses them.
+    pub async fn set_workshop(&self, request: WorkshopRequest) -> Result<WorkshopList, ApiError> {
+        if !people::is_person(&request.by) {
+            return Err(wrong("by: is no person; give person:NAME".into()));
+        }
+        let call = Call::new("nexus task", CallerState::Known(person_caller(&request.by)));
+        if let Some(offer) = request.offer {
+            let offer = self.checked(offer).await?;
+            self.context.propose(&call, Command::Board(BoardCommand::Offer(offer))).await?;
+        }
+        if let Some(tokens) = request.tokens_a_day {
+            let limit = BoardCommand::Limit(Some(tokens).filter(|tokens| *tokens > 0));
+            self.context.propose(&call, Command::Board(limit)).await?;
+            self.count_day().await;
+        }
+        self.workshops().await
+    }
+
+    /// Ends the offers of an agent that is gone, since each of their tasks would fail.
+    ///
+    /// # Errors
+    /// If the log refuses the command, or no quorum answers.
+    pub async fn end_offers(&self, agent: &str) -> Result<(), ApiError> {
+        let board::Workshop { by, offers, .. } = self.workshop();
+        let call = Call::new("nexus agents", CallerState::Known(person_caller(&by)));
+        for offer in offers.into_iter().filter(|offer| offer.agent.eq_ignore_ascii_case(agent)) {
+            let end = BoardCommand::Offer(command::Offer { most: 0, ..offer });
+            self.context.propose(&call, Command::Board(end)).await?;
+        }
+        Ok(())
+    }
+
+    async fn checked(&self, offer: Offer) -> Result<command::Offer, ApiError> {
+        let Offer { folder, agent, most, free } = offer;
+        let given = PathBuf::from(&folder);
+        let found = self.with_git(move || nexus_agents::worktrees::repository(&given)).await;
+        let root = match found.map_err(wrong)?.filter(|_| Path::new(&folder).is_absolute()) {
+            Some(root) => root,
+            // An offer can be ended after its folder is gone.
+            None if most == 0 => PathBuf::from(folder),
+            None => {
+                return Err(wrong(format!(
+                    "folder: {folder} is in no git repository with a commit; give one"
+                )));
+            }
+        };
+        if most > 0 {
+            self.agents.check_installed(&agent)?;
+        }
+        let project = names::composed(&root.file_name().unwrap_or_default().to_string_lossy());
+        Ok(command::Offer {
+            project,
+            folder: root.display().to_string(),
+            agent,
+            most,
+            is_free: free,
+        })
+    }
+
+    /// Returns what this machine does for the board.
+    pub(super) fn workshop(&self) -> board::Workshop {
+        let mut all =
+            self.context.cluster.read_local(|view| board::workshops(view)).unwrap_or_default();
+        all.remove(&self.context.cluster.node()).unwrap_or_default()
+    }
+
+    /// Counts the day's tokens now and then, while there is a limit.
+    pub(super) async fn follow_day(&self) {
+        let mut hints = self.context.cluster.hints();
+        loop {
+            if self.workshop().tokens_a_day.is_some() {
+                self.count_day().await;
+                tokio::time::sleep(COUNT).await;
+            } else {
+                change(&mut hints, |event| *event == Event::Team).await;
+            }
+        }
+    }
+
+    /// Writes whether the day's tokens are used up, if that has changed.
+    pub(super) async fn count_day(&self) {
+        let board::Workshop { tokens_a_day: Some(most), rests, .. } = self.workshop() else {
+            return;
+        };
+        let is_used_up = self.agents.spent_today().await >= most;
+        if is_used_up != rests {
+            // If it cannot be written, the next count does that.
+            self.as_node(BoardCommand::Rest(is_used_up)).await.ok();
+        }
+    }
+}
+
+fn wrong(text: String) -> ApiError {
+    ApiError::new(ErrorCode::InvalidArguments, text)
+}

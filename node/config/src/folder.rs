@@ -1,0 +1,355 @@
+//! The data folder: where it is, and the small files in it that do not belong to the log.
+
+use std::fs::{File, OpenOptions};
+use std::io::{ErrorKind, Read as _, Seek as _, Write as _};
+use std::path::{Path, PathBuf};
+
+use nexus_adapter::endpoint::{ENDPOINT_FILE, TOKEN_FILE, default_data};
+use nexus_contract::http::EndpointFile;
+use nexus_node_format::time::local_time;
+use serde::{Deserialize, Serialize};
+
+/// The file that a running node holds locked.
+const LOCK_FILE: &str = "lock";
+/// The folder in which a new cluster is made from another, until it is whole.
+pub const REFOUNDING: &str = "refounding";
+/// Bytes of the token: too many to guess.
+const TOKEN_BYTES: usize = 32;
+
+/// Why the data folder cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum FolderError {
+    /// The platform has no data folder.
+    #[error("this system has no known data folder: give --data DIR or set NEXUS_ROOT")]
+    Unknown,
+    /// The user has no home folder.
+    #[error("HOME is not set to a folder: set it to the home of the user whose clients are meant")]
+    NoHome,
+    /// A file operation failed.
+    #[error("{} cannot be {verb}{}", path.display(), advice(source))]
+    File {
+        /// The path of the file or folder.
+        path: PathBuf,
+        /// The operation that failed.
+        verb: &'static str,
+        /// The cause.
+        source: std::io::Error,
+    },
+    /// Another process has locked the folder.
+    #[error("data folder {} is in use by {holder}", path.display())]
+    Held {
+        /// The path of the file or folder.
+        path: PathBuf,
+        /// The process that holds the lock.
+        holder: Box<Holder>,
+    },
+    /// The token file is damaged.
+    #[error("token file {} is empty: delete it, and the next start makes a token", .0.display())]
+    Token(PathBuf),
+}
+
+/// Says what to do about a disk error, if there is something that the user can do.
+pub(super) fn advice(error: &std::io::Error) -> &'static str {
+    let kind = error.kind();
+    if kind == ErrorKind::StorageFull || kind == ErrorKind::QuotaExceeded {
+        ": the disk is full; free some space and start again"
+    } else if kind == ErrorKind::PermissionDenied {
+        ": permission denied: change the folder's owner or give another --data DIR"
+    } else if kind == ErrorKind::ReadOnlyFilesystem {
+        ": the file system is read-only; give another --data DIR"
+    } else if kind == ErrorKind::NotADirectory || kind == ErrorKind::AlreadyExists {
+        ": there is a file where a folder should be; give another --data DIR"
+    } else {
+        ""
+    }
+}
+
+/// Returns what makes a disk error one of this file or folder; `verb` says what was tried, such as
+/// `written`.
+pub fn failed(path: &Path, verb: &'static str) -> impl FnOnce(std::io::Error) -> FolderError {
+    move |source| FolderError::File { path: path.to_owned(), verb, source }
+}
+
+/// Who holds a data folder; the holder writes this into the lock file.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Holder {
+    /// Its process id.
+    pub pid: u32,
+    /// Since when, in milliseconds since 1970.
+    pub since: u64,
+    /// Where it serves, once it does.
+    #[serde(default)]
+    pub http: Option<String>,
+}
+
+impl std::fmt::Display for Holder {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if self.pid == 0 {
+            return out.write_str("another process");
+        }
+        write!(out, "the node with process id {}", self.pid)?;
+        if self.since > 0 {
+            write!(out, ", running since {}", local_time(self.since))?;
+        }
+        match &self.http {
+            Some(http) => write!(out, ", at {http}"),
+            None => out.write_str(", which is still starting"),
+        }
+    }
+}
+
+/// The data folder.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Folder(PathBuf);
+
+impl Folder {
+    /// Returns the folder given, or the platform's.
+    ///
+    /// # Errors
+    /// If no folder is given and the platform has no data folder.
+    pub fn find(given: Option<&Path>) -> Result<Self, FolderError> {
+        if let Some(given) = given.filter(|given| !given.as_os_str().is_empty()) {
+            let whole = std::path::absolute(given).map_err(failed(given, "found"))?;
+            return Ok(Self(whole));
+        }
+        default_data().ok_or(FolderError::Unknown).map(Self)
+    }
+
+    /// Returns the folder's path.
+    pub fn path(&self) -> &Path {
+        &self.0
+    }
+
+    /// Returns where the settings are.
+    pub fn settings(&self) -> PathBuf {
+        self.0.join("settings.json")
+    }
+
+    fn endpoint(&self) -> PathBuf {
+        self.0.join(ENDPOINT_FILE)
+    }
+
+    /// Makes the folder, for this user alone.
+    ///
+    /// # Errors
+    /// If the folder cannot be created.
+    pub fn make(&self) -> Result<(), FolderError> {
+        if self.0.is_dir() {
+            return Ok(());
+        }
+        let mut builder = std::fs::DirBuilder::new();
+        builder.recursive(true);
+        #[cfg(unix)]
+        std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+        builder.create(&self.0).map_err(failed(&self.0, "created"))
+    }
+
+    /// Takes the folder for this process, or says who has it.
+    ///
+    /// # Errors
+    /// If another process holds the lock, or the lock file cannot be written.
+    pub fn lock(&self, since: u64) -> Result<Lock, FolderError> {
+        let path = self.0.join(LOCK_FILE);
+        let mut file = OpenOptions::new()
+            .read(true)
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(&path)
+            .map_err(failed(&path, "opened"))?;
+        match file.try_lock() {
+            Ok(()) => {
+                let holder = Holder { pid: std::process::id(), since, http: None };
+                let mut lock = Lock { file, path, holder };
+                lock.write()?;
+                Ok(lock)
+            }
+            Err(std::fs::TryLockError::WouldBlock) => Err(FolderError::Held {
+                path: self.0.clone(),
+                holder: Box::new(read_holder(&mut file)),
+            }),
+            Err(std::fs::TryLockError::Error(source)) => {
+                Err(FolderError::File { path, verb: "locked", source })
+            }
+        }
+    }
+
+    /// Returns who holds the folder now, if anybody does. Creates nothing.
+    pub fn holder(&self) -> Option<Holder> {
+        let mut file = OpenOptions::new().read(true).open(self.0.join(LOCK_FILE)).ok()?;
+        match file.try_lock_shared() {
+            Err(std::fs::TryLockError::WouldBlock) => Some(read_holder(&mut file)),
+            // The lock ends with the file, which is closed here.
+            Ok(()) | Err(std::fs::TryLockError::Error(_)) => None,
+        }
+    }
+
+    /// Returns the endpoint file, if a node left one.
+    pub fn read_endpoint(&self) -> Option<EndpointFile> {
+        let text = std::fs::read(self.endpoint()).ok()?;
+        serde_json::from_slice(&text).ok()
+    }
+
+    /// Says where this node serves.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    pub fn write_endpoint(&self, endpoint: &EndpointFile) -> Result<(), FolderError> {
+        let path = self.endpoint();
+        let text = serde_json::to_vec(endpoint)
+            .map_err(|error| failed(&path, "written")(std::io::Error::other(error)))?;
+        write_whole(&path, &text, 0o644)
+    }
+
+    /// Removes the file that says where this node serves; if it is gone already, that is fine.
+    pub fn remove_endpoint(&self) {
+        let path = self.endpoint();
+        match std::fs::remove_file(&path) {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                tracing::warn!(path = %path.display(), %error, "file cannot be removed");
+            }
+            Ok(()) | Err(_) => {}
+        }
+    }
+
+    /// Returns this machine's token; the first start makes it.
+    ///
+    /// # Errors
+    /// If the token file cannot be read or created, or is damaged.
+    pub fn token(&self) -> Result<String, FolderError> {
+        let path = self.0.join(TOKEN_FILE);
+        match std::fs::read_to_string(&path) {
+            Ok(text) => {
+                let token = text.trim();
+                if token.is_empty() {
+                    return Err(FolderError::Token(path));
+                }
+                Ok(token.to_owned())
+            }
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                let bytes = nexus_rt::unique_bytes::<TOKEN_BYTES>();
+                let token = data_encoding::HEXLOWER.encode(&bytes);
+                write_whole(&path, format!("{token}\n").as_bytes(), 0o600)?;
+                Ok(token)
+            }
+            Err(source) => Err(FolderError::File { path, verb: "read", source }),
+        }
+    }
+
+    /// Moves the folder aside, unchanged, and begins a new one with the same settings and token.
+    /// Returns where the old one is. `verb` says why, in its name.
+    ///
+    /// # Errors
+    /// If the folder cannot be renamed.
+    pub fn set_aside(&self, verb: &str, stamp: &str) -> Result<PathBuf, FolderError> {
+        let mut name = self.0.as_os_str().to_owned();
+        name.push(format!(".before-{verb}-{stamp}"));
+        let aside = PathBuf::from(name);
+        std::fs::rename(&self.0, &aside).map_err(failed(&self.0, "moved aside"))?;
+        self.make()?;
+        for file in ["settings.json", TOKEN_FILE] {
+            let (from, to) = (aside.join(file), self.0.join(file));
+            match std::fs::copy(&from, &to) {
+                Err(error) if error.kind() != ErrorKind::NotFound => {
+                    return Err(failed(&to, "written")(error));
+                }
+                Ok(_) | Err(_) => {}
+            }
+        }
+        Ok(aside)
+    }
+
+    /// Puts back what [`Self::set_aside`] moved, and removes the folder that it began in its place,
+    /// which holds only copies.
+    ///
+    /// # Errors
+    /// If the folder cannot be renamed.
+    pub fn put_back(&self, aside: &Path) -> Result<(), FolderError> {
+        let mut name = aside.as_os_str().to_owned();
+        name.push(".refused");
+        let refused = PathBuf::from(name);
+        std::fs::rename(&self.0, &refused).map_err(failed(&self.0, "moved away"))?;
+        if let Err(error) = std::fs::rename(aside, &self.0) {
+            std::fs::rename(&refused, &self.0).ok();
+            return Err(failed(aside, "put back")(error));
+        }
+        for file in ["settings.json", TOKEN_FILE, LOCK_FILE] {
+            std::fs::remove_file(refused.join(file)).ok();
+        }
+        // If there is anything else in it, somebody put it there: then the folder stays.
+        if let Err(error) = std::fs::remove_dir(&refused) {
+            tracing::warn!(path = %refused.display(), %error, "folder cannot be removed");
+        }
+        Ok(())
+    }
+}
+
+/// A lock on the folder, which is free again when this is dropped or the process ends.
+#[derive(Debug)]
+pub struct Lock {
+    file: File,
+    path: PathBuf,
+    holder: Holder,
+}
+
+impl Lock {
+    /// Tells others where this node serves.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    pub fn serves_at(&mut self, http: &str) -> Result<(), FolderError> {
+        self.holder.http = Some(http.to_owned());
+        self.write()
+    }
+
+    /// Tells others that this node stops: its port is free before its folder is.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    pub fn serves_no_more(&mut self) -> Result<(), FolderError> {
+        self.holder.http = None;
+        self.write()
+    }
+
+    fn write(&mut self) -> Result<(), FolderError> {
+        let path = self.path.clone();
+        let text = serde_json::to_vec(&self.holder).map_err(std::io::Error::other);
+        let write = || {
+            let text = text?;
+            self.file.set_len(0)?;
+            self.file.rewind()?;
+            self.file.write_all(&text)?;
+            self.file.sync_data()
+        };
+        write().map_err(failed(&path, "written"))
+    }
+}
+
+fn read_holder(file: &mut File) -> Holder {
+    let mut text = Vec::new();
+    let read = file.take(4096).read_to_end(&mut text).ok();
+    let holder = read.and_then(|_| serde_json::from_slice(&text).ok());
+    // The holder may be a process that never wrote who it is.
+    holder.unwrap_or(Holder { pid: 0, since: 0, http: None })
+}
+
+/// Replaces a file as a whole: readers see either the old or the new one, even after a crash.
+///
+/// # Errors
+/// If the file cannot be written.
+pub fn write_whole(path: &Path, bytes: &[u8], mode: u32) -> Result<(), FolderError> {
+    nexus_rt::write_atomic(path, bytes, mode).map_err(failed(path, "written"))
+}
+
+/// The folder of the daily backups, in the data folder.
+pub const BACKUPS: &str = "backups";
+
+/// Returns the name of a backup: when it was made (UTC), and for a daily one, up to which entry it
+/// reaches.
+pub fn backup_name(wall_millis: u64, applied: Option<u64>) -> String {
+    let millis = i64::try_from(wall_millis).unwrap_or(i64::MAX);
+    let at = jiff::Timestamp::from_millisecond(millis).unwrap_or(jiff::Timestamp::MAX);
+    let applied = applied.map(|applied| format!("-{applied}")).unwrap_or_default();
+    format!("nexus-{}{applied}.tar", at.strftime("%Y%m%dT%H%M%SZ"))
+}

@@ -1,0 +1,68 @@
+//! The settings about coding agents.
+
+use std::path::{Component, Path};
+use std::time::Duration;
+
+use nexus_contract::http::Body as _;
+use nexus_contract::rights::{Access, RightsRequest, Terms};
+use serde_json::Value;
+
+use super::{Keys, SettingsError};
+use crate::AgentRules;
+
+/// How many minutes a run may be given: a week.
+const MINUTES_MAX: u32 = 10_080;
+
+impl Keys<'_> {
+    pub(super) fn agents(&self) -> Result<AgentRules, SettingsError> {
+        let minutes = |key| {
+            let right = format!("a whole number of minutes from 1 to {MINUTES_MAX}");
+            let given = self.number(key, 1..=MINUTES_MAX, &right)?;
+            Ok(given.map(|minutes| Duration::from_secs(u64::from(minutes) * 60)))
+        };
+        Ok(AgentRules {
+            rights: self.agent_rights()?,
+            confirms_orders: self.switch("confirmOrders")?.unwrap_or(false),
+            run_limit: minutes("runMinutes")?,
+            silence_limit: minutes("runSilenceMinutes")?,
+        })
+    }
+
+    fn agent_rights(&self) -> Result<Vec<(String, Terms)>, SettingsError> {
+        const KEY: &str = "agentRights";
+        let Some(value) = self.get(KEY) else { return Ok(Vec::new()) };
+        let right = format!("a list of such as {}", RightsRequest::EXAMPLE);
+        let all = value.as_array().ok_or_else(|| self.wrong(KEY, value, &right))?;
+        let read = |(at, one)| {
+            rights(one).map_err(|right| self.against(&format!("{KEY}[{at}]"), one, right))
+        };
+        all.iter().enumerate().map(read).collect()
+    }
+}
+
+/// Reads whom an entry names, and what they may do.
+fn rights(entry: &Value) -> Result<(String, Terms), String> {
+    let request = RightsRequest::read(entry.clone());
+    let request = request.map_err(|what| what.replace("body is invalid: ", ""))?;
+    let mut terms = request.terms();
+    terms.check()?;
+    let is_extra = request.seconds.is_some() || request.device.is_some() || request.by.is_some();
+    if is_extra || terms.rights.is_empty() {
+        return Err("give who and rights, and besides only agents and folders".to_owned());
+    }
+    if terms.has(Access::Steer) {
+        // Its answers to agents are checked by every node, and those read the log.
+        return Err("steer is given by `nexus agents allow`: give read, send, stop, full".into());
+    }
+    for folder in &mut terms.folders {
+        let path = Path::new(folder);
+        if !path.is_absolute() || path.components().any(|part| part == Component::ParentDir) {
+            return Err(format!("give {folder:?} as a whole path, without .."));
+        }
+        // One that is not there yet holds nothing until it is.
+        if let Ok(real) = path.canonicalize() {
+            *folder = real.display().to_string();
+        }
+    }
+    Ok((request.who.trim().to_lowercase(), terms))
+}

@@ -1,0 +1,303 @@
+//! Settings, flags and the data folder.
+
+use std::path::Path;
+
+use super::*;
+use crate::folder::write_whole;
+
+fn folder(settings: &str) -> (tempfile::TempDir, Folder) {
+    let place = tempfile::tempdir().unwrap();
+    let folder = Folder::find(Some(place.path())).unwrap();
+    std::fs::write(folder.settings(), settings).unwrap();
+    (place, folder)
+}
+
+fn refused(settings: &str) -> String {
+    let (_place, folder) = folder(settings);
+    nexus_rt::error_chain(&Config::load(folder, Flags::default()).unwrap_err())
+}
+
+#[test]
+fn without_anything_a_node_is_silent_on_loopback() {
+    let place = tempfile::tempdir().unwrap();
+    let folder = Folder::find(Some(&place.path().join("new"))).unwrap();
+    let config = Config::load(folder, Flags::default()).unwrap();
+    assert_eq!((config.http, config.place), (HTTP_DEFAULT, Place::Silent));
+    assert!(config.place.bind().ip().is_loopback() && !config.place.is_open());
+    assert_eq!((config.rate_limit, config.rate_burst, config.mdns), (20, 60, true));
+    assert_eq!((config.stance_reminder_minutes, config.max_auto_turns), (10, 0));
+    assert_eq!(config.local_trust, LocalTrust::Token);
+    assert!(!config.name.is_empty() && !config.name_given && !config.host.is_empty());
+    assert!(!place.path().join("new").exists(), "reading makes nothing");
+}
+
+#[test]
+fn every_setting_is_read_and_flags_win() {
+    let text = r#"{"http": "127.0.0.1:1", "cluster": "10.0.0.1:2", "name": "desk", "hostId": "h",
+        "advertise": ["10.0.0.1", "10.0.0.2:9"], "allowedHosts": ["desk.lan"],
+        "localTrust": "open", "lan": true, "clusterId": "c", "mdns": false, "timing": "wifi",
+        "rateLimit": 0, "rateBurst": 5, "stanceReminderMinutes": 43200, "maxAutoTurns": 7,
+        "tools": "core", "availability": "keep",
+        "seeds": ["10.0.0.3"]}"#;
+    let (_place, folder) = folder(text);
+    let config = Config::load(folder.clone(), Flags::default()).unwrap();
+    assert_eq!(config.http.to_string(), "127.0.0.1:1");
+    assert_eq!(config.place, Place::Given("10.0.0.1:2".parse().unwrap()));
+    assert_eq!((config.name.as_str(), config.host.as_str()), ("desk", "h"));
+    assert_eq!(config.advertise.len(), 2);
+    assert_eq!(config.allowed_hosts, ["desk.lan"]);
+    assert!(config.name_given);
+    assert_eq!(config.local_trust, LocalTrust::Open);
+    assert_eq!(config.expected.as_deref(), Some("c"));
+    assert_eq!((config.mdns, config.timing), (false, Some(Timing::Wifi)));
+    assert_eq!((config.rate_limit, config.rate_burst, config.seeds.len()), (0, 5, 1));
+    assert_eq!((config.stance_reminder_minutes, config.max_auto_turns), (43_200, 7));
+    assert_eq!(config.warnings, [""; 0]);
+    assert_eq!((config.tools, config.keeps_votes), (ToolSet::Core, true));
+    assert_eq!(config.seeds[0].field, "seeds[0] of the settings");
+    let flags = Flags {
+        name: Some("other".to_owned()),
+        http: Some("127.0.0.1:0".parse().unwrap()),
+        cluster: Some("127.0.0.1:0".parse().unwrap()),
+        ..Flags::default()
+    };
+    let config = Config::load(folder, flags).unwrap();
+    assert_eq!((config.name.as_str(), config.http.port()), ("other", 0));
+    assert_eq!(config.place, Place::Given("127.0.0.1:0".parse().unwrap()));
+    assert!(!config.place.is_open(), "loopback is heard by nobody");
+}
+
+#[test]
+fn the_settings_of_n2n_nexus_are_taken_over() {
+    for (settings, http, idle) in [
+        (r#"{"host": "0.0.0.0", "port": 7000}"#, "0.0.0.0:7000", ""),
+        (r#"{"host": "localhost"}"#, "127.0.0.1:5688", ""),
+        (r#"{"host": "::1", "discoveryPort": 5688}"#, "[::1]:5688", "discoveryPort"),
+        ("\u{feff}{\"port\": 7000,\r\n\"maxAutoTurns\": 3}\r\n", "127.0.0.1:7000", ""),
+        (r#"{"http": "127.0.0.1:1", "port": 2, "host": null}"#, "127.0.0.1:1", "port"),
+        (r#"{"http": "[::1]:1", "port": 2, "discoveryPort": 3}"#, "[::1]:1", "discoveryPort, port"),
+    ] {
+        let (_place, folder) = folder(settings);
+        let config = Config::load(folder, Flags::default()).unwrap();
+        assert_eq!(config.http.to_string(), http, "{settings}");
+        let named =
+            config.warnings.iter().filter(|text| text.contains(&format!(": {idle} of n2n")));
+        assert_eq!(named.count(), config.warnings.len(), "{:?}", config.warnings);
+        assert_eq!(config.warnings.len(), usize::from(!idle.is_empty()), "{settings}");
+    }
+}
+
+#[test]
+fn the_database_of_n2n_nexus_is_named() {
+    let (place, folder) = folder("{}");
+    std::fs::write(place.path().join("nexus.db"), "").unwrap();
+    let config = Config::load(folder, Flags::default()).unwrap();
+    let [warning] = config.warnings.as_slice() else { panic!("{:?}", config.warnings) };
+    for word in ["nexus.db", "n2n-nexus", "sync_project_assets", "sync_global_doc"] {
+        assert!(warning.contains(word), "{warning}");
+    }
+}
+
+#[test]
+fn an_opened_lan_stays_open() {
+    let (_place, folder) = folder(r#"{"lan": true}"#);
+    let config = Config::load(folder, Flags::default()).unwrap();
+    assert_eq!(config.place, Place::Lan);
+    assert!(config.place.bind().ip().is_unspecified());
+    assert_eq!(config.place.bind().port(), CLUSTER_PORT);
+}
+
+#[test]
+fn a_wrong_setting_is_named_with_what_is_right() {
+    for (settings, right) in [
+        (r#"{"htp": "127.0.0.1:1"}"#, "did you mean \"http\"?"),
+        (r#"{"rate_limit": 1}"#, "did you mean \"rateLimit\"?"),
+        (r#"{"zzz": 1}"#, "the settings are http, cluster,"),
+        (
+            r#"{"port": 5688, "zzz": 1, "htp": 2}"#,
+            "\"htp\" is not a setting: did you mean \"http\"?; \"zzz\"",
+        ),
+        (r#"{"port": 65536}"#, "port is 65536: give 0 to 65535, or use http instead, as in"),
+        (r#"{"host": "desk"}"#, "host is \"desk\": give an IP address, or use http instead, as in"),
+        (r#"{"maxAutoTurns": -1}"#, "maxAutoTurns is -1: give a whole number from 0 (no limit)"),
+        (r#"{"http": "localhost"}"#, "http is \"localhost\": give \"ADDRESS:PORT\""),
+        (r#"{"cluster": 5689}"#, "cluster is 5689: give \"ADDRESS:PORT\""),
+        (r#"{"timing": "fast"}"#, "give one of auto, wired, wifi, relaxed"),
+        (r#"{"localTrust": true}"#, "give \"open\" or \"token\""),
+        (r#"{"lan": "yes"}"#, "give true or false"),
+        (r#"{"rateBurst": 0}"#, "give a whole number from 1"),
+        (r#"{"availability": "high"}"#, "availability is \"high\": give \"prefer\" or \"keep\""),
+        (r#"{"tools": "some"}"#, "tools is \"some\": give \"all\" or \"core\""),
+        (r#"{"rateLimit": -1}"#, "give a whole number from 0"),
+        (
+            r#"{"stanceReminderMinutes": 43201}"#,
+            "stanceReminderMinutes is 43201: give a whole number of minutes from 0 (no reminders) \
+             to 43200",
+        ),
+        (r#"{"stanceReminderMinutes": "ten"}"#, "stanceReminderMinutes is \"ten\": give a whole"),
+        (r#"{"advertise": "desk"}"#, "advertise is \"desk\": give a list of \"ADDRESS\" or"),
+        (r#"{"advertise": ["::1", "desk"]}"#, "advertise[1] is \"desk\": give \"ADDRESS\" or"),
+        (r#"{"advertise": ["0.0.0.0"]}"#, "advertise[0] is \"0.0.0.0\": nobody can be reached"),
+        (r#"{"seeds": "a"}"#, "seeds is \"a\": give a list of \"HOST:PORT\""),
+        (r#"{"seeds": ["desk", "a:b:c"]}"#, "seeds[1] is \"a:b:c\": give \"HOST\", \"HOST:PORT\""),
+        (r#"{"seeds": [""]}"#, "seeds[0] is \"\": give \"HOST\""),
+        (r#"{"allowedHosts": ["*"]}"#, "allowedHosts[0] is \"*\": every name would be let in"),
+        (r#"{"allowedHosts": ["a", "*.lan"]}"#, "allowedHosts[1] is \"*.lan\": every name would"),
+        (r#"{"allowedHosts": ["desk:80"]}"#, "allowedHosts[0] is \"desk:80\": give a list of host"),
+        (r#"{"allowedHosts": ["http://desk"]}"#, "names without a port, such as [\"desk.lan\"]"),
+        (r#"{"allowedHosts": [""]}"#, "allowedHosts[0] is \"\": give a list of host names"),
+        (r#"{"cluster": "224.0.0.1:1"}"#, "cluster is \"224.0.0.1:1\": it is a multicast address"),
+        (r#"{"hostId": "a\nb"}"#, "give one line of text, at most 200 bytes"),
+        (r#"{"name": "a b"}"#, "name is \"a b\": give 1 to 48 characters from"),
+        (r#"{"name": ""}"#, "name is \"\": give a text"),
+        ("[]", "are not a JSON object"),
+        ("{", "settings.json is not JSON: EOF"),
+        (
+            r#"{"seeds": ["desk"], "lan": true, "seeds": []}"#,
+            "settings.json has the key \"seeds\" twice at line 1 column 40: give each key once",
+        ),
+    ] {
+        let text = refused(settings);
+        assert!(text.contains(right), "{settings}: {text}");
+    }
+}
+
+#[test]
+fn a_code_that_is_none_is_refused_before_anything() {
+    let (_place, folder) = folder("{}");
+    let flags = Flags { join: Some("nexus1.voter.abc".to_owned()), ..Flags::default() };
+    let error = Config::load(folder, flags).unwrap_err();
+    assert!(error.is_usage());
+    let text = nexus_rt::error_chain(&error);
+    assert!(
+        text.starts_with("invite code (--join) cannot be used: invite code is cut off"),
+        "{text}"
+    );
+}
+
+#[test]
+fn written_settings_keep_what_others_wrote() {
+    let (_place, folder) = folder(r#"{"http": "127.0.0.1:1", "clusterId": "old"}"#);
+    let path = folder.settings();
+    let changes = [("lan", true.into()), ("clusterId", "new".into())];
+    Settings::change(&path, &changes).unwrap();
+    let settings = Settings::read(&path).unwrap();
+    assert!(settings.lan && settings.http.is_some());
+    assert_eq!(settings.cluster_id.as_deref(), Some("new"));
+    Settings::change(&path, &[("lan", serde_json::Value::Null)]).unwrap();
+    assert!(!Settings::read(&path).unwrap().lan);
+}
+
+#[test]
+fn one_node_holds_a_folder_and_says_so() {
+    let (_place, folder) = folder("{}");
+    assert!(folder.holder().is_none());
+    let mut lock = folder.lock(1_700_000_000_000).unwrap();
+    let held = folder.lock(0).unwrap_err().to_string();
+    assert!(held.contains(&format!("process id {}", std::process::id())), "{held}");
+    assert!(held.contains("still starting"), "{held}");
+    lock.serves_at("http://127.0.0.1:7").unwrap();
+    let held = folder.lock(0).unwrap_err().to_string();
+    assert!(held.contains("at http://127.0.0.1:7"), "{held}");
+    assert_eq!(folder.holder().unwrap().pid, std::process::id());
+    drop(lock);
+    assert!(folder.holder().is_none());
+}
+
+#[test]
+fn the_token_is_made_once_and_for_this_user_alone() {
+    let (_place, folder) = folder("{}");
+    let token = folder.token().unwrap();
+    assert_eq!(token.len(), 64);
+    assert_eq!(folder.token().unwrap(), token);
+    #[cfg(unix)]
+    {
+        use std::os::unix::fs::PermissionsExt as _;
+        let path = folder.path().join(nexus_adapter::endpoint::TOKEN_FILE);
+        let mode = std::fs::metadata(path).unwrap().permissions().mode();
+        assert_eq!(mode & 0o777, 0o600);
+    }
+}
+
+#[test]
+fn a_folder_set_aside_is_whole_and_leaves_settings_and_token() {
+    let place = tempfile::tempdir().unwrap();
+    let folder = Folder::find(Some(&place.path().join("data"))).unwrap();
+    folder.make().unwrap();
+    let token = folder.token().unwrap();
+    std::fs::write(folder.settings(), "{}").unwrap();
+    std::fs::write(folder.path().join("member"), "x").unwrap();
+    let aside = folder.set_aside("join", "now").unwrap();
+    assert_eq!(aside.file_name().unwrap(), "data.before-join-now");
+    assert!(aside.join("member").exists() && !folder.path().join("member").exists());
+    assert_eq!(folder.token().unwrap(), token);
+    assert!(folder.settings().exists());
+}
+
+#[test]
+fn what_cannot_be_written_says_why() {
+    let place = tempfile::tempdir().unwrap();
+    let file = place.path().join("file");
+    std::fs::write(&file, "").unwrap();
+    let folder = Folder::find(Some(&file.join("below"))).unwrap();
+    let text = folder.make().unwrap_err().to_string();
+    assert!(text.contains("cannot be created: there is a file where a folder should be"), "{text}");
+    let text = write_whole(Path::new("/proc/nexus"), b"", 0o644).unwrap_err().to_string();
+    assert!(text.starts_with("/proc/nexus cannot be written"), "{text}");
+}
+
+#[test]
+fn a_code_is_found_in_what_was_copied_along() {
+    let code = "nexus1.voter.ab.cd.ef";
+    for text in [
+        code.to_owned(),
+        format!("<{code}>"),
+        format!("\"{code}\"."),
+        format!("nexus up --join {code} --seed 10.0.0.1:5689"),
+    ] {
+        assert_eq!(value::code(&text), code, "{text}");
+    }
+    // What is wrapped or wrong is for the one who reads it.
+    for text in ["nex us1.voter.ab.cd.ef", "nexus2.voter", "", "\u{e9}\u{e9}"] {
+        let rest = value::code(text);
+        assert!(text.starts_with(rest), "{text}: {rest}");
+    }
+}
+
+#[test]
+fn the_rules_for_agents_are_read_or_refused_with_the_remedy() {
+    let text = r#"{"runMinutes": 20, "runSilenceMinutes": 3, "confirmOrders": true,
+        "agentRights": [{"who": "Laptop", "rights": ["send"], "folders": ["/not/yet"]}]}"#;
+    let (_place, given) = folder(text);
+    let rules = Config::load(given, Flags::default()).unwrap().agents;
+    let limits = rules.limits();
+    assert_eq!((limits.whole.as_secs(), limits.silence.as_secs()), (1_200, 180));
+    let rights: Vec<_> = rules.rights.iter().map(|(who, may)| format!("{who}: {may}")).collect();
+    assert_eq!((rules.confirms_orders, rights), (true, vec!["laptop: send in /not/yet".into()]));
+    assert!(refused(r#"{"runMinutes": 0}"#).contains("minutes from 1"));
+    for (entry, remedy) in [
+        (r#""rights": ["steer"]"#, "nexus agents allow"),
+        (r#""rights": ["full"]"#, "give send"),
+        (r#""rights": []"#, "give who and rights"),
+        (r#""rights": ["read"], "seconds": 5"#, "besides only"),
+        (r#""rights": ["read"], "folder": "/srv""#, "is no field"),
+        (r#""rights": ["read"], "folders": ["/srv/../etc"]"#, "whole path"),
+    ] {
+        let said = refused(&format!(r#"{{"agentRights": [{{"who": "a", {entry}}}]}}"#));
+        assert!(said.contains("agentRights[0]") && said.contains(remedy), "{said}");
+    }
+}
+
+#[test]
+fn lengths_of_time_are_read_or_refused() {
+    for (text, right) in [("90s", 90), ("15m", 900), ("1h", 3_600), ("7d", 604_800)] {
+        assert_eq!(value::seconds(text), Ok(right));
+    }
+    for text in ["", "1", "h", "0h", "-1h", "1.5h", "1w", "99999999999999999999d", "1é"] {
+        assert!(value::seconds(text).is_err(), "{text}");
+    }
+    assert_eq!(value::seconds("30d"), Ok(nexus_domain::limits::INVITE_TICKS_MAX / 1_000));
+    for text in ["31d", "1000000d", "2592001s"] {
+        assert_eq!(value::seconds(text).unwrap_err(), "give 30d or less", "{text}");
+    }
+}

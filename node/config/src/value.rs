@@ -1,0 +1,164 @@
+//! What flags accept: each reader says what would be right, and names no types.
+//!
+//! What is refused here ends with the exit code of a wrong command line, before anything is asked
+//! or opened.
+
+use std::net::SocketAddr;
+
+use bytesize::ByteSize;
+use nexus_contract::browsers::PERSON;
+use nexus_contract::catalog::ToolSet;
+use nexus_contract::ids;
+use nexus_contract::validate::Violation;
+
+/// Reads a whole number from 0 up.
+///
+/// # Errors
+/// A message that says which values are valid.
+pub fn whole(text: &str) -> Result<u64, String> {
+    text.parse().map_err(|_not_one| "give a whole number, 0 or more".to_owned())
+}
+
+/// Reads a whole number from 0 up, as a count.
+///
+/// # Errors
+/// A message that says which values are valid.
+pub fn count(text: &str) -> Result<usize, String> {
+    text.parse().map_err(|_not_one| "give a whole number, 0 or more".to_owned())
+}
+
+/// Reads a duration such as `90s`, `15m`, `1h` or `7d`.
+///
+/// # Errors
+/// A message that says which values are valid.
+pub fn seconds(text: &str) -> Result<u64, String> {
+    const RIGHT: &str = "give a number followed by s, m, h or d, such as 1h";
+    let unit = text.chars().last().ok_or(RIGHT)?;
+    let factor = match unit {
+        's' => 1,
+        'm' => 60,
+        'h' => 3_600,
+        'd' => 86_400,
+        _ => return Err(RIGHT.to_owned()),
+    };
+    let number = text.strip_suffix(unit).and_then(|number| number.parse::<u64>().ok());
+    match number.and_then(|number| number.checked_mul(factor)).filter(|seconds| *seconds > 0) {
+        Some(seconds) if seconds > nexus_domain::limits::INVITE_TICKS_MAX / 1_000 => {
+            Err("give 30d or less".to_owned())
+        }
+        Some(seconds) => Ok(seconds),
+        None => Err(RIGHT.to_owned()),
+    }
+}
+
+/// Reads an amount of bytes.
+///
+/// # Errors
+/// A message that says which values are valid.
+pub fn size(text: &str) -> Result<ByteSize, String> {
+    text.parse().map_err(|_not_one| "give an amount of bytes, such as 2GiB or 500MB".to_owned())
+}
+
+/// Reads an address to serve HTTP on.
+pub(crate) fn http(text: &str) -> Result<SocketAddr, String> {
+    text.parse()
+        .map_err(|_not_one| "give ADDRESS:PORT in digits, such as 127.0.0.1:5688".to_owned())
+}
+
+/// Reads an address for the cluster's port.
+pub(crate) fn cluster(text: &str) -> Result<SocketAddr, String> {
+    let address = text
+        .parse()
+        .map_err(|_not_one| "give ADDRESS:PORT in digits, such as 192.168.1.5:5689".to_owned())?;
+    crate::check_cluster(address)?;
+    Ok(address)
+}
+
+/// Reads a node's name.
+///
+/// # Errors
+/// A message that says which values are valid.
+pub fn node_name(text: &str) -> Result<String, String> {
+    crate::check_name(text)?;
+    Ok(text.to_owned())
+}
+
+/// Reads a person's name, which is the same in any letter case.
+///
+/// # Errors
+/// A message that says which values are valid.
+pub fn person(text: &str) -> Result<String, String> {
+    let name = text.strip_prefix(PERSON).unwrap_or(text).to_lowercase();
+    crate::check_name(&name)?;
+    Ok(name)
+}
+
+/// Reads the name of a set of tools.
+///
+/// # Errors
+/// A message that says which values are valid.
+pub fn tools(text: &str) -> Result<ToolSet, String> {
+    ToolSet::from_name(&text.trim().to_ascii_lowercase())
+        .ok_or_else(|| format!("give one of {}", ToolSet::VARIANTS.map(ToolSet::as_str).join(", ")))
+}
+
+/// Reads the id of an instance.
+///
+/// # Errors
+/// A message that says which values are valid.
+pub fn some_instance(text: &str) -> Result<String, String> {
+    checked(text, ids::check_instance)
+}
+
+/// Reads the id of a call.
+///
+/// # Errors
+/// A message that says which values are valid.
+pub fn request(text: &str) -> Result<String, String> {
+    checked(text, ids::check_request)
+}
+
+/// Reads what names a member.
+///
+/// # Errors
+/// A message that says which values are valid.
+pub fn member(text: &str) -> Result<String, String> {
+    if text.trim().is_empty() {
+        return Err("give a member's name or id, as `nexus status` shows it".to_owned());
+    }
+    Ok(text.to_owned())
+}
+
+/// Reads a node's address; an empty one is the same as none, and so is what has the node found.
+///
+/// # Errors
+/// A message that says which values are valid.
+pub fn endpoint(text: &str) -> Result<String, String> {
+    if text.trim().is_empty() || crate::is_discover(text) {
+        return Ok(String::new());
+    }
+    nexus_adapter::endpoint::check_address(text).map_err(|error| error.to_string())?;
+    Ok(text.trim().to_owned())
+}
+
+fn checked(
+    id: &str,
+    check: impl Fn(&str, &str) -> Result<(), Violation>,
+) -> Result<String, String> {
+    // The parser of the command line names the flag.
+    check("", id).map_err(|violation| violation.message)?;
+    Ok(id.to_owned())
+}
+
+/// Returns an invite code without what people copy along with it: brackets, quotes, the end of a
+/// sentence, or the command in which it stood.
+pub(crate) fn code(text: &str) -> &str {
+    const BEGIN: &str = "nexus1.";
+    let starts = |at: &usize| {
+        text.get(*at..at + BEGIN.len()).is_some_and(|found| found.eq_ignore_ascii_case(BEGIN))
+    };
+    let begin = (0..text.len()).find(starts).unwrap_or(0);
+    let code = text.get(begin..).unwrap_or(text);
+    let code = code.split(" --").next().unwrap_or(code);
+    code.trim_end_matches(|letter: char| !letter.is_ascii_alphanumeric())
+}

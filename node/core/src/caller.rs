@@ -1,0 +1,533 @@
+//! Works out who makes a call.
+//!
+//! What a call says about itself is only a claim. Codex's client names the conversation with each
+//! call. Claude Code names only a use of a tool: its conversation is known if a hook on this
+//! machine reported that use within the last five minutes. Any other call counts as its instance's,
+//! unless that instance had a conversation a moment ago. That only matters for talk: other calls
+//! are signed by the instance in any case. Between machines, the node's certificate decides.
+
+use std::net::IpAddr;
+
+use nexus_contract::board::Somebody;
+use nexus_contract::chat::Identity;
+use nexus_contract::http::{self, ToolCall};
+use nexus_contract::ids;
+use nexus_contract::validate::Violation;
+use nexus_domain::chat::CLUSTER;
+use nexus_domain::command::Client;
+use nexus_domain::people::name_of;
+use nexus_domain::{Fault, NodeId, Read, limits};
+
+use crate::Context;
+use crate::presence::Presence;
+
+/// How many characters a rate limit key may have: as many as the longest valid id.
+const RATE_LIMIT_KEY_CHARS_MAX: usize = 200;
+
+/// A caller that is known: a conversation or an instance.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Caller {
+    /// `claude:…`, `codex:…`, or an instance's id.
+    pub id: String,
+    /// The program that it runs in.
+    pub client: Client,
+    /// A number that identifies the calling process, if the call names one.
+    pub incarnation: Option<u64>,
+    /// Its working directory; empty if unknown.
+    pub cwd: String,
+}
+
+impl Caller {
+    fn new(call: &ToolCall, id: String, client: Client) -> Self {
+        let incarnation = call.process.as_deref().map(process_number);
+        Self { id, client, incarnation, cwd: displayable_cwd(call.cwd.clone()) }
+    }
+
+    /// Returns whether the caller is a conversation or an instance.
+    pub fn identity(&self) -> Identity {
+        match self.client {
+            Client::Claude | Client::Codex | Client::Other => Identity::Session,
+            Client::Instance => Identity::Instance,
+        }
+    }
+}
+
+/// What is known about who makes a call.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CallerState {
+    /// A conversation or instance.
+    Known(Caller),
+    /// The call names no known conversation, but this instance, which had one a moment ago.
+    /// Treating it as the instance would give it another place in the messages.
+    LostSession(Caller),
+    /// The call names nobody.
+    Anonymous,
+}
+
+impl CallerState {
+    /// Returns the caller for a tool that does the same whoever calls it.
+    pub fn for_work(self) -> Self {
+        match self {
+            Self::LostSession(instance) => Self::Known(instance),
+            other @ (Self::Known(_) | Self::Anonymous) => other,
+        }
+    }
+}
+
+/// Gives a call that names no instance the one that stands for its address.
+pub fn sign(call: &mut ToolCall, from: IpAddr) {
+    if call.instance_id.is_none() {
+        let id = nexus_adapter::caller::http_instance_id(from, call.client_name.as_deref());
+        (call.instance_id, call.instance_given) = (Some(id), false);
+    }
+}
+
+/// Returns who makes a call.
+///
+/// # Errors
+/// Names the field with an invalid id, and what would be right.
+pub fn resolve(
+    call: &ToolCall,
+    node: NodeId,
+    conversations: &impl KnownConversations,
+) -> Result<CallerState, Violation> {
+    let instance = instance(call, node)?;
+    let conversation = match &call.caller {
+        Some(http::Caller::Codex { session_id }) => {
+            let id = conversation_id("caller.sessionId", Client::Codex, session_id)?;
+            Some((id, Client::Codex))
+        }
+        Some(http::Caller::Claude { tool_use_id }) => {
+            ids::check_request("caller.toolUseId", tool_use_id)?;
+            let process = call.client_process.as_deref();
+            let bound = conversations.conversation_of(tool_use_id, process);
+            let named = || named_by_client(call, conversations);
+            bound.or_else(named).map(|id| (id, Client::Claude))
+        }
+        None => match &call.conversation {
+            Some(named) if conversations.has_other_programs() => {
+                Some((other_conversation(named)?, Client::Other))
+            }
+            Some(_) | None => None,
+        },
+    };
+    Ok(match (conversation, instance) {
+        (Some((id, client)), instance) => {
+            // Codex names its conversation with each call, so a call without one is not from Codex,
+            // and its instance need not be noted.
+            if let (Some(instance), Client::Claude) = (instance, client) {
+                conversations.note_identified(&instance.id);
+            }
+            let mut caller = Caller::new(call, id, client);
+            caller.incarnation = caller.incarnation.or_else(|| conversations.run_id(&caller.id));
+            CallerState::Known(caller)
+        }
+        (None, Some(mut instance)) => {
+            instance.incarnation =
+                instance.incarnation.or_else(|| conversations.run_id(&instance.id));
+            // Clients that share an address share an instance, and some of them may never have a
+            // conversation. There, only a use of a tool that no hook reported shows that this
+            // caller should have one.
+            let expects_conversation = call.caller.is_some() || !is_shared_by_address(call);
+            if expects_conversation && conversations.was_identified(&instance.id) {
+                CallerState::LostSession(instance)
+            } else {
+                CallerState::Known(instance)
+            }
+        }
+        (None, None) => CallerState::Anonymous,
+    })
+}
+
+/// Returns the conversation that Claude Code says it runs, for a call whose use of a tool no hook
+/// reported. What hooks told of that process is newer than what its servers were started with.
+fn named_by_client(call: &ToolCall, conversations: &impl KnownConversations) -> Option<String> {
+    let told = call.client_process.as_deref().and_then(|process| conversations.run_by(process));
+    told.or_else(|| {
+        let session = call.client_session.as_deref()?;
+        let id = conversation_id("clientSession", Client::Claude, session).ok()?;
+        Some(conversations.speaks_for(&id))
+    })
+}
+
+/// Returns whether a call's instance stands for all clients of an address that chose no id.
+fn is_shared_by_address(call: &ToolCall) -> bool {
+    let id = call.instance_id.as_deref().unwrap_or_default();
+    !call.instance_given && nexus_adapter::caller::is_derived_from_address(id)
+}
+
+/// Returns the instance that a call names. It is the caller where a call cannot come from a
+/// conversation.
+///
+/// # Errors
+/// Same as [`resolve`].
+pub fn instance(call: &ToolCall, node: NodeId) -> Result<Option<Caller>, Violation> {
+    let Some(given) = &call.instance_id else { return Ok(None) };
+    ids::check_instance("instanceId", given)?;
+    // Two machines may share a host name, so an id that was made from it gets the node's id as
+    // well. An id that a user chose is kept.
+    let id = if call.instance_given || !given.starts_with("mcp-") {
+        given.clone()
+    } else {
+        format!("{given}-n{node}")
+    };
+    ids::check_instance("instanceId", &id)?;
+    if id == CLUSTER {
+        let what = format!("is {CLUSTER}, as which the cluster itself speaks; give another id");
+        return Err(Violation::new("instanceId", what));
+    }
+    Ok(Some(Caller::new(call, id, Client::Instance)))
+}
+
+/// Returns a working directory if it is short enough for the log and has no control characters,
+/// else an empty string. It only serves to make a name, and callers can do little about where they
+/// run.
+pub fn displayable_cwd(given: Option<String>) -> String {
+    let fits = |cwd: &String| cwd.len() <= limits::CWD_BYTES_MAX && !cwd.contains(char::is_control);
+    given.filter(fits).unwrap_or_default()
+}
+
+/// What hooks and earlier calls have told about conversations that a call does not name itself.
+pub trait KnownConversations {
+    /// Returns the conversation that a use of a tool belongs to.
+    fn conversation_of(&self, tool_use: &str, process: Option<&str>) -> Option<String>;
+    /// Returns the conversation that a process of a client runs now.
+    fn run_by(&self, process: &str) -> Option<String>;
+    /// Returns the conversation that a session of a client speaks for.
+    fn speaks_for(&self, session: &str) -> String;
+    /// Notes that a call of an instance's came from a conversation.
+    fn note_identified(&self, instance: &str);
+    /// Returns whether an instance had a conversation within the last 30 minutes.
+    fn was_identified(&self, instance: &str) -> bool;
+    /// Returns the id of a conversation's current run, if a hook reported its start.
+    fn run_id(&self, id: &str) -> Option<u64>;
+    /// Returns whether the log knows conversations of programs without hooks.
+    fn has_other_programs(&self) -> bool;
+}
+
+impl KnownConversations for Presence {
+    fn conversation_of(&self, tool_use: &str, process: Option<&str>) -> Option<String> {
+        Presence::conversation_of(self, tool_use, process)
+    }
+
+    fn run_by(&self, process: &str) -> Option<String> {
+        Presence::run_by(self, process)
+    }
+
+    fn speaks_for(&self, session: &str) -> String {
+        Presence::speaks_for(self, session)
+    }
+
+    fn note_identified(&self, instance: &str) {
+        Presence::note_identified(self, instance);
+    }
+
+    fn was_identified(&self, instance: &str) -> bool {
+        Presence::was_identified(self, instance)
+    }
+
+    fn run_id(&self, id: &str) -> Option<u64> {
+        Presence::run_id(self, id)
+    }
+
+    fn has_other_programs(&self) -> bool {
+        Presence::has_other_programs(self)
+    }
+}
+
+/// Returns the id of a conversation from the session id that its client uses.
+///
+/// # Errors
+/// Names the field if the id is invalid, and what would be right.
+pub fn conversation_id(field: &str, client: Client, given: &str) -> Result<String, Violation> {
+    ids::check_session(field, given)?;
+    let prefix = match client {
+        Client::Claude => "claude",
+        Client::Codex | Client::Instance | Client::Other => "codex",
+    };
+    let id = format!("{prefix}:{given}");
+    ids::check_session(field, &id)?;
+    Ok(id)
+}
+
+/// Checks the id of a conversation whose program has no hooks: nobody gets the place of another
+/// client's conversation with it.
+fn other_conversation(named: &str) -> Result<String, Violation> {
+    ids::check_session("conversation", named)?;
+    match named.split_once(':') {
+        Some((program, id)) if !["", "claude", "codex"].contains(&program) && !id.is_empty() => {
+            Ok(named.to_owned())
+        }
+        Some(_) | None => {
+            let what = format!("is {named}; give PROGRAM:ID, and not of Claude Code or Codex");
+            Err(Violation::new("conversation", what))
+        }
+    }
+}
+
+/// Returns the key under which a call is rate limited: its conversation, else its instance, else
+/// its address, which all callers share that name nobody. Instance ids have no colon, so the kinds
+/// cannot collide.
+pub fn rate_limit_key(
+    call: &ToolCall,
+    from: IpAddr,
+    conversations: &impl KnownConversations,
+) -> String {
+    let bound = match &call.caller {
+        Some(http::Caller::Claude { tool_use_id }) => {
+            conversations.conversation_of(tool_use_id, call.client_process.as_deref())
+        }
+        Some(http::Caller::Codex { session_id }) => Some(format!("codex:{session_id}")),
+        None => call.conversation.clone(),
+    };
+    let name = bound.or_else(|| call.instance_id.clone());
+    let name = name.unwrap_or_else(|| format!("address:{}", from.to_canonical()));
+    name.chars().take(RATE_LIMIT_KEY_CHARS_MAX).collect()
+}
+
+/// Hashes the id of a process with FNV-1a: the same id must give the same number in every version,
+/// and nobody gains from a collision.
+fn process_number(process: &str) -> u64 {
+    process.bytes().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
+        (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
+    })
+}
+
+/// Returns a person as the caller of a tool.
+pub fn person_caller(person: &str) -> Caller {
+    Caller { id: person.to_owned(), client: Client::Other, incarnation: None, cwd: String::new() }
+}
+
+/// Returns somebody with their present name.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn somebody(state: &impl Read, id: &str) -> Result<Somebody, Fault> {
+    Ok(Somebody { id: id.to_owned(), name: name_of(state, id)? })
+}
+
+/// Returns the name of a conversation or person, or else its id.
+pub fn display_name(context: &Context, id: &str) -> String {
+    context.cluster.read_local(|view| name_of(view, id)).unwrap_or_else(|_error| id.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Knows the conversation of one use of a tool, and instances that had a conversation.
+    #[derive(Debug, Default)]
+    struct FakeConversations(std::cell::RefCell<Vec<String>>);
+
+    impl KnownConversations for FakeConversations {
+        fn conversation_of(&self, tool_use: &str, _process: Option<&str>) -> Option<String> {
+            (tool_use == "toolu_1").then(|| "claude:c-1".to_owned())
+        }
+
+        fn run_by(&self, process: &str) -> Option<String> {
+            (process == "p/1/1").then(|| "claude:after-clear".to_owned())
+        }
+
+        fn speaks_for(&self, session: &str) -> String {
+            session.to_owned()
+        }
+
+        fn note_identified(&self, instance: &str) {
+            self.0.borrow_mut().push(instance.to_owned());
+        }
+
+        fn was_identified(&self, instance: &str) -> bool {
+            ["mcp-lost-n7", "mcp-http-client-n7"].contains(&instance)
+        }
+
+        fn run_id(&self, id: &str) -> Option<u64> {
+            (id == "claude:c-1").then_some(3)
+        }
+
+        fn has_other_programs(&self) -> bool {
+            true
+        }
+    }
+
+    fn call(instance: Option<&str>, given: bool, caller: Option<http::Caller>) -> ToolCall {
+        ToolCall {
+            instance_id: instance.map(str::to_owned),
+            instance_given: given,
+            caller,
+            process: Some("p".to_owned()),
+            ..ToolCall::default()
+        }
+    }
+
+    fn codex(session_id: &str) -> Option<http::Caller> {
+        Some(http::Caller::Codex { session_id: session_id.to_owned() })
+    }
+
+    fn claude(tool_use_id: &str) -> Option<http::Caller> {
+        Some(http::Caller::Claude { tool_use_id: tool_use_id.to_owned() })
+    }
+
+    fn known(call: &ToolCall) -> (String, Identity) {
+        match resolve(call, 7, &FakeConversations::default()).unwrap() {
+            CallerState::Known(caller) => (caller.id.clone(), caller.identity()),
+            other @ (CallerState::LostSession(_) | CallerState::Anonymous) => {
+                panic!("{call:?}: {other:?}")
+            }
+        }
+    }
+
+    #[test]
+    fn conversations_go_before_instances() {
+        let session = |id: &str| (id.to_owned(), Identity::Session);
+        let instance = |id: &str| (id.to_owned(), Identity::Instance);
+        let with = |caller| call(Some("mcp-a"), false, caller);
+        assert_eq!(known(&with(codex("s-1"))), session("codex:s-1"));
+        assert_eq!(known(&with(claude("toolu_1"))), session("claude:c-1"));
+        assert_eq!(known(&with(claude("toolu_2"))), instance("mcp-a-n7"));
+        assert_eq!(known(&call(None, false, claude("toolu_1"))), session("claude:c-1"));
+        let nobody = call(None, false, claude("toolu_2"));
+        assert_eq!(resolve(&nobody, 7, &FakeConversations::default()), Ok(CallerState::Anonymous));
+    }
+
+    #[test]
+    fn without_hooks_the_client_names_its_conversation_itself() {
+        let named = |session: &str, process: &str| {
+            let call = call(Some("mcp-a"), false, claude("toolu_2"));
+            let (process, session) = (Some(process.to_owned()), Some(session.to_owned()));
+            known(&ToolCall { client_process: process, client_session: session, ..call }).0
+        };
+        assert_eq!(named("c-2", "p/2/1"), "claude:c-2");
+        assert_eq!(named("c-2", "p/1/1"), "claude:after-clear", "a hook knows better");
+        assert_eq!(named("a/b", "p/2/1"), "mcp-a-n7", "that is no conversation");
+    }
+
+    #[test]
+    fn a_program_without_hooks_names_its_conversations_and_no_others() {
+        let named = |id: &str| ToolCall {
+            conversation: Some(id.to_owned()),
+            ..call(Some("mcp-a"), false, None)
+        };
+        assert_eq!(known(&named("opencode:ses_1")), ("opencode:ses_1".into(), Identity::Session));
+        for wrong in ["claude:c-1", "codex:s", "a", ":a", "a:", "a:b/c", ""] {
+            let refused = resolve(&named(wrong), 7, &FakeConversations::default());
+            assert!(refused.is_err_and(|what| what.to_string().starts_with("conversation: ")));
+        }
+        let both = ToolCall { caller: codex("s"), ..named("opencode:ses_1") };
+        assert_eq!(known(&both).0, "codex:s");
+    }
+
+    #[test]
+    fn an_instance_that_had_a_conversation_is_not_taken_for_itself() {
+        let with = |caller| call(Some("mcp-lost"), false, caller);
+        for unnamed in [with(None), with(claude("toolu_2"))] {
+            let state = resolve(&unnamed, 7, &FakeConversations::default()).unwrap();
+            assert!(matches!(state, CallerState::LostSession(_)), "{state:?}");
+            let CallerState::Known(signer) = state.for_work() else { panic!("{unnamed:?}") };
+            assert_eq!(signer.id, "mcp-lost-n7");
+        }
+        assert_eq!(known(&with(claude("toolu_1"))).0, "claude:c-1");
+        // Only a call whose use of a tool was reported marks its instance.
+        let memory = FakeConversations::default();
+        for caller in [claude("toolu_1"), codex("s-1"), claude("toolu_2"), None] {
+            resolve(&call(Some("mcp-a"), false, caller), 7, &memory).unwrap();
+        }
+        assert_eq!(*memory.0.borrow(), ["mcp-a-n7"]);
+    }
+
+    #[test]
+    fn a_conversation_locks_out_no_other_client_of_its_address() {
+        let with = |caller| call(Some("mcp-http-client"), false, caller);
+        assert_eq!(known(&with(None)).0, "mcp-http-client-n7");
+        let expects_one = resolve(&with(claude("toolu_2")), 7, &FakeConversations::default());
+        assert!(matches!(expects_one, Ok(CallerState::LostSession(_))), "{expects_one:?}");
+    }
+
+    #[test]
+    fn a_call_of_nobody_is_signed_by_where_it_came_from() {
+        let signed = |mut call: ToolCall, from: &str| {
+            sign(&mut call, from.parse().unwrap());
+            known(&call).0
+        };
+        assert_eq!(signed(call(None, true, None), "127.0.0.1"), "mcp-http-client-n7");
+        assert_eq!(signed(call(None, false, None), "10.0.0.9"), "http-10.0.0.9-client");
+        assert_eq!(signed(call(Some("mine"), true, None), "10.0.0.9"), "mine");
+        assert_eq!(signed(call(None, false, codex("s")), "10.0.0.9"), "codex:s");
+    }
+
+    #[test]
+    fn a_run_stands_for_a_process_that_is_not_named() {
+        let incarnation = |call: &ToolCall| match resolve(call, 7, &FakeConversations::default()) {
+            Ok(CallerState::Known(caller)) => caller.incarnation,
+            other => panic!("{other:?}"),
+        };
+        let named = call(None, false, claude("toolu_1"));
+        assert_eq!(incarnation(&named), Some(process_number("p")));
+        assert_eq!(incarnation(&ToolCall { process: None, ..named }), Some(3));
+        assert_eq!(incarnation(&ToolCall { process: None, ..call(None, false, codex("s")) }), None);
+    }
+
+    #[test]
+    fn everybody_has_a_bucket_of_its_own() {
+        let from = "::ffff:10.0.0.9".parse().unwrap();
+        let of = |instance, caller| {
+            rate_limit_key(&call(instance, true, caller), from, &FakeConversations::default())
+        };
+        assert_eq!(of(Some("a"), None), "a");
+        assert_eq!(of(Some("a"), codex("a")), "codex:a");
+        assert_eq!(of(Some("a"), claude("toolu_1")), "claude:c-1");
+        assert_eq!(of(Some("a"), claude("toolu_2")), "a");
+        assert_eq!(of(None, claude("toolu_2")), "address:10.0.0.9");
+        assert_eq!(of(None, None), "address:10.0.0.9");
+        assert_eq!(of(Some(&"x".repeat(999)), None).len(), RATE_LIMIT_KEY_CHARS_MAX);
+    }
+
+    #[test]
+    fn only_made_instance_ids_get_the_node() {
+        let id = |instance, given| known(&call(Some(instance), given, None)).0;
+        assert_eq!(id("mcp-a", false), "mcp-a-n7");
+        assert_eq!(id("mcp-a", true), "mcp-a");
+        assert_eq!(id("script", false), "script");
+    }
+
+    #[test]
+    fn no_instance_speaks_as_a_conversation() {
+        let refused = |call: &ToolCall| resolve(call, 7, &FakeConversations::default()).is_err();
+        for wrong in ["codex:s", "claude:s", "", "a b", "a/b", "ä", &"x".repeat(201)] {
+            assert!(refused(&call(Some(wrong), true, None)), "{wrong}");
+        }
+        for wrong in ["", "a b", &"x".repeat(201), &"x".repeat(195)] {
+            assert!(refused(&call(None, true, codex(wrong))), "{wrong}");
+        }
+        for wrong in ["", "a\nb", &"x".repeat(201)] {
+            assert!(refused(&call(Some("a"), true, claude(wrong))), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn nobody_speaks_as_the_cluster() {
+        for given in [true, false] {
+            let error =
+                resolve(&call(Some(CLUSTER), given, None), 7, &FakeConversations::default());
+            let text = error.unwrap_err().to_string();
+            assert!(text.starts_with("instanceId: is n2n-nexus, as which"), "{text}");
+            assert!(text.ends_with("; give another id"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_folder_that_cannot_be_shown_is_left_out() {
+        let of = |given: &str| displayable_cwd(Some(given.to_owned()));
+        assert_eq!(of("/home/ü/a b"), "/home/ü/a b");
+        for bad in ["/tmp/\u{1b}[31mred\u{7}", "/a\nb", "/a\0", "/\u{9b}31m", &"x".repeat(9_999)] {
+            assert_eq!(of(bad), "", "{bad:?}");
+        }
+        assert_eq!(displayable_cwd(None), "");
+    }
+
+    #[test]
+    fn a_process_has_one_number_for_ever() {
+        assert_eq!(process_number(""), 0xcbf2_9ce4_8422_2325);
+        assert_eq!(process_number("a"), 0xaf63_dc4c_8601_ec8c);
+        assert_ne!(process_number("a"), process_number("b"));
+    }
+}

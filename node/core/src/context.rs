@@ -1,0 +1,445 @@
+//! Reads and writes on behalf of a caller.
+//!
+//! A write goes to the log under the caller's request id, and is answered once it is committed. A
+//! read is linearizable, or is marked as stale.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_contract::browsers::PERSON;
+use nexus_contract::{ApiError, ErrorCode, ReadMarks};
+use nexus_domain::command::{Client, ConversationCommand};
+use nexus_domain::conversations::caller_row;
+use nexus_domain::{Actor, Command, Fault, Rejection, Reply, requests};
+use nexus_node_config::Config;
+use nexus_node_format::time;
+use nexus_raft::{Cluster, Committed, Fresh, ProposeError, Request, View};
+use nexus_rt::{Backoff, Clock, Jobs};
+use serde_json::{Map, Value};
+use tokio::time::Instant;
+
+use crate::caller::{Caller, CallerState};
+use crate::errors::{self, WriteError};
+use crate::outbox::Outbox;
+use crate::presence::Presence;
+use crate::recent_callers::RecentCallers;
+
+/// The node's handles that every handler needs, with reads and writes on behalf of a caller.
+/// Clones share the same state.
+#[derive(Debug, Clone)]
+pub struct Context {
+    /// The replicated log and its state.
+    pub cluster: Cluster,
+    /// The node's clock.
+    pub clock: Arc<dyn Clock>,
+    /// Runs work that outlives a call.
+    pub jobs: Jobs,
+    /// The data folder.
+    pub data: Arc<Path>,
+    /// The status of this machine's agents.
+    pub presence: Arc<Presence>,
+    /// The messages that wait for a quorum.
+    pub outbox: Outbox,
+    /// Recent writes and processes of each caller.
+    pub recent: Arc<RecentCallers>,
+    /// Minutes of silence in a meeting before a draft's approvers are reminded; 0 for never.
+    pub reminder_minutes: u32,
+}
+
+/// One call of a tool: who makes it, and under which request id.
+#[derive(Debug, Clone)]
+pub struct Call<'a> {
+    /// The tool's name.
+    pub tool: &'static str,
+    /// The caller, as far as it is known.
+    pub caller: CallerState,
+    /// The caller's request id.
+    pub request_id: Option<&'a str>,
+    /// Whether to make the call without the id if no more ids are kept for this caller.
+    pub id_is_optional: bool,
+    /// How many bytes the answer may have, if it is for a model.
+    pub bytes_max: Option<usize>,
+    /// The tick of the cluster after which nothing must be written any more.
+    pub last_tick: u64,
+}
+
+impl Call<'_> {
+    /// Creates a call without a request id.
+    pub fn new(tool: &'static str, caller: CallerState) -> Self {
+        Self {
+            tool,
+            caller,
+            request_id: None,
+            id_is_optional: false,
+            bytes_max: None,
+            last_tick: u64::MAX,
+        }
+    }
+
+    /// Returns how many messages a call for `count` of them may take, the largest number first. For
+    /// a model, it is as many as fit.
+    pub fn take_limits(&self, count: u32) -> impl Iterator<Item = u32> + use<> {
+        let least = if self.bytes_max.is_some() { 1 } else { count };
+        (least..=count).rev()
+    }
+
+    /// Returns the caller, if it is known.
+    pub fn known_caller(&self) -> Option<&Caller> {
+        match &self.caller {
+            CallerState::Known(caller) => Some(caller),
+            CallerState::LostSession(_) | CallerState::Anonymous => None,
+        }
+    }
+
+    /// Returns the caller, or an error if it is not known.
+    ///
+    /// # Errors
+    /// `unidentified` if the call names no caller.
+    pub fn require_caller(&self) -> Result<&Caller, ApiError> {
+        let text = match &self.caller {
+            CallerState::Known(caller) => return Ok(caller),
+            CallerState::LostSession(_) => SESSION_LOST.to_owned(),
+            CallerState::Anonymous => format!(
+                "{} needs to know who calls: give an instanceId in the call's body; it signs what \
+                 it does, and has a place of its own in the messages",
+                self.tool
+            ),
+        };
+        Err(ApiError::new(ErrorCode::Unidentified, text))
+    }
+}
+
+/// The error for a caller that had a conversation a moment ago. Taken for its instance, it would
+/// have another place in the messages and sign as somebody else.
+const SESSION_LOST: &str = "This call carries no agent session, though this client had one within \
+                            the last 30 minutes: its hook did not report the call in time; call \
+                            again";
+
+/// How often a caller that also calls through other nodes is brought back to this one.
+/// [`REHOME_LIMIT`] usually ends this earlier; the count only matters when refusals come quickly.
+const REHOME_ATTEMPTS_MAX: u32 = 32;
+/// How long that may take: half of what a write may take, since the last try needs time of its own.
+const REHOME_LIMIT: Duration = Duration::from_secs(5);
+/// The pause before a caller is brought back: about as long as two entries take, so that another
+/// node's call gets done in the meantime.
+const REHOME_PAUSE: Duration = Duration::from_millis(10);
+/// The longest such pause: a dozen or so calls of other nodes get done in it.
+const REHOME_PAUSE_MAX: Duration = Duration::from_millis(300);
+
+/// How long a conversation that nobody knows may take to become known: as long as a few entries.
+const NEWCOMER_LIMIT: Duration = Duration::from_millis(300);
+/// How often to look for it.
+const NEWCOMER_PAUSE: Duration = Duration::from_millis(10);
+
+/// The output of a tool, as a JSON object.
+pub type ToolOutput = Map<String, Value>;
+/// The result of a handler.
+pub type ToolResult = Result<ToolOutput, ApiError>;
+
+impl Context {
+    /// Creates the context of a node.
+    pub fn new(cluster: Cluster, clock: Arc<dyn Clock>, jobs: Jobs, config: &Config) -> Self {
+        let data = config.folder.path();
+        Self {
+            presence: Arc::new(Presence::open(cluster.clone(), Arc::clone(&clock), data)),
+            outbox: Outbox::open(data, jobs.clone(), config.outbox),
+            recent: Arc::default(),
+            data: data.into(),
+            reminder_minutes: config.stance_reminder_minutes,
+            cluster,
+            clock,
+            jobs,
+        }
+    }
+
+    /// Writes a command of the caller's to the log, after registering the caller here if necessary.
+    ///
+    /// # Errors
+    /// If the log refuses the command, or no quorum answers.
+    pub async fn propose(
+        &self,
+        call: &Call<'_>,
+        command: Command,
+    ) -> Result<Committed, WriteError> {
+        let id = call.request_id.map(str::to_owned);
+        let mut outcome = self.try_propose(call, id, &command).await?;
+        let no_ids_left = |error: &ProposeError| {
+            matches!(error, ProposeError::Rejected(Rejection::TooManyRequests { .. }))
+        };
+        if call.id_is_optional && outcome.as_ref().is_err_and(no_ids_left) {
+            outcome = self.try_propose(call, None, &command).await?;
+        }
+        outcome.map_err(|error| WriteError::new(call.tool, error))
+    }
+
+    /// Does the same as [`Self::propose`], under any request id, and returns the log's own error.
+    ///
+    /// # Errors
+    /// If the caller is unknown or cannot be registered.
+    pub async fn try_propose(
+        &self,
+        call: &Call<'_>,
+        id: Option<String>,
+        command: &Command,
+    ) -> Result<Result<Committed, ProposeError>, ApiError> {
+        let caller = call.require_caller()?;
+        self.ensure_registered(call, caller).await?;
+        let propose = || {
+            let actor = Actor::Caller(caller.id.clone());
+            let request = Request { actor, id: id.clone(), command: command.clone() };
+            self.cluster.propose_until(request, call.last_tick)
+        };
+        let mut outcome = propose().await;
+        // The caller's home moved to another node after it was checked, so nothing was done: bring
+        // the caller back within the same call. A caller that uses several nodes at once moves with
+        // each call, so the nodes pause to let each other finish, and the command is proposed right
+        // behind the registration.
+        let (since, mut pause) = (Instant::now(), Backoff::new(REHOME_PAUSE, REHOME_PAUSE_MAX));
+        for _ in 0..REHOME_ATTEMPTS_MAX {
+            if !is_homed_elsewhere(&outcome) || since.elapsed() >= REHOME_LIMIT {
+                break;
+            }
+            tokio::time::sleep(pause.next()).await;
+            let (registered, proposed) = tokio::join!(self.register(call, caller), propose());
+            outcome = proposed;
+            if is_homed_elsewhere(&outcome) {
+                registered?;
+            }
+        }
+        if let Ok(committed) = &outcome {
+            self.recent.note_write(&caller.id, committed.index);
+        }
+        Ok(outcome)
+    }
+
+    /// Waits a moment for a conversation to become known. Its hook is answered before the log has
+    /// it, and whoever learns of it there may write to it at once.
+    pub async fn await_newcomer(&self, id: &str) {
+        let is_known = || self.cluster.read_local(|view| Ok(caller_row(view, id)?.is_some()));
+        let arrival = async {
+            while matches!(is_known(), Ok(false)) {
+                tokio::time::sleep(NEWCOMER_PAUSE).await;
+            }
+        };
+        // If it does not come, the log says so.
+        tokio::time::timeout(NEWCOMER_LIMIT, arrival).await.ok();
+    }
+
+    /// Registers the caller, unless the local state has it at home here with the same process.
+    ///
+    /// # Errors
+    /// If the log refuses the command, or no quorum answers.
+    pub async fn ensure_registered(
+        &self,
+        call: &Call<'_>,
+        caller: &Caller,
+    ) -> Result<(), ApiError> {
+        let known = self
+            .cluster
+            .read_local(|view| caller_row(view, &caller.id))
+            .map_err(errors::read_failed)?;
+        let is_here = known.is_some_and(|known| {
+            let same_process = caller.incarnation.is_none_or(|incarnation| {
+                // Clients in one folder share an instance id, so each of their processes registers
+                // once, not each time they take turns. A conversation has one process at a time,
+                // and what an earlier process was given may not have arrived in this one.
+                let shares = caller.client == Client::Instance;
+                known.incarnation == incarnation
+                    || (shares && self.recent.has_process(&caller.id, incarnation))
+            });
+            known.home == self.cluster.node() && same_process
+        });
+        if is_here { Ok(()) } else { self.register(call, caller).await }
+    }
+
+    /// Registers the caller on this node.
+    ///
+    /// # Errors
+    /// If the log refuses the command, or no quorum answers.
+    pub async fn register(&self, call: &Call<'_>, caller: &Caller) -> Result<(), ApiError> {
+        let incarnation = caller.incarnation.unwrap_or(0);
+        let command = Command::Conversation(ConversationCommand::Register {
+            client: caller.client,
+            cwd: if caller.cwd.is_empty() {
+                self.presence.pending_cwd(&caller.id)
+            } else {
+                caller.cwd.clone()
+            },
+            incarnation,
+        });
+        let actor = Actor::Caller(caller.id.clone());
+        let outcome = self.cluster.propose(Request { actor, id: None, command }).await;
+        let committed = outcome
+            .map_err(|error| errors::registration_failed(call.tool, call.request_id, error))?;
+        self.recent.note_process(&caller.id, incarnation);
+        self.name_person(caller, &committed.reply).await;
+        Ok(())
+    }
+
+    /// Gives a person who has just registered their own name, unless somebody else has it.
+    pub(crate) async fn name_person(&self, caller: &Caller, registered: &Reply) {
+        let Some(own) = caller.id.strip_prefix(PERSON) else { return };
+        let Reply::Registered { name, .. } = registered else { return };
+        // Any other name was chosen.
+        if !name.starts_with(PERSON.trim_end_matches(':')) {
+            return;
+        }
+        let name = Some(own.to_owned());
+        let profile = ConversationCommand::SetProfile { name, note: None, title: None };
+        let command = Command::Conversation(profile);
+        let actor = Actor::Caller(caller.id.clone());
+        if let Err(error) = self.cluster.propose(Request { actor, id: None, command }).await {
+            tracing::debug!(%error, "a person keeps the name that they were given");
+        }
+    }
+
+    /// Returns whether the log already has an answer to this very call. A repeated read of unread
+    /// messages then returns them again, though they are no longer unread.
+    ///
+    /// # Errors
+    /// If the local state cannot be read.
+    pub fn is_repeated(
+        &self,
+        view: &View<'_>,
+        call: &Call<'_>,
+        caller: &Caller,
+    ) -> Result<bool, Fault> {
+        let Some(id) = call.request_id else { return Ok(false) };
+        let actor = Actor::Caller(caller.id.clone());
+        let id = nexus_raft::request_id(id);
+        requests::is_answered(view, &actor, self.cluster.node(), &id)
+    }
+
+    /// Returns which of these commands the call made the first time, if it is repeated. How many
+    /// messages it takes depends on what is unread, and the log knows a call by its command.
+    ///
+    /// # Errors
+    /// If the local state cannot be read.
+    pub fn first_command(
+        &self,
+        view: &View<'_>,
+        call: &Call<'_>,
+        caller: &Caller,
+        commands: impl Iterator<Item = Command>,
+    ) -> Result<Option<Command>, Fault> {
+        let Some(id) = call.request_id else { return Ok(None) };
+        let actor = Actor::Caller(caller.id.clone());
+        let id = nexus_raft::request_id(id);
+        requests::answered_command(view, &actor, self.cluster.node(), &id, commands)
+    }
+
+    /// Runs a query on the state: linearizable if a quorum answers, otherwise marked as stale.
+    ///
+    /// # Errors
+    /// If the local state cannot be read.
+    pub async fn read<T: Send>(
+        &self,
+        query: impl FnOnce(&View<'_>) -> Result<T, Fault> + Send,
+    ) -> Result<Fresh<T>, ApiError> {
+        self.cluster.read(query).await.map_err(errors::read_failed)
+    }
+
+    /// Runs a query on a state that includes a write, so that callers always see their own writes.
+    /// If this node does not get the write in time, the query runs on the state that it has.
+    ///
+    /// # Errors
+    /// If the local state cannot be read.
+    pub async fn read_after_write<T: Send>(
+        &self,
+        call: &Call<'_>,
+        committed: &Committed,
+        query: impl FnOnce(&View<'_>) -> Result<T, Fault> + Send,
+    ) -> Result<AfterWrite<T>, ApiError> {
+        let complete =
+            |value| AfterWrite { value, includes_write: true, marks: ReadMarks::default() };
+        if committed.applied_here {
+            return self.cluster.read_local(query).map(complete).map_err(errors::read_failed);
+        }
+        let fresh = self.read(query).await?;
+        if fresh.applied >= committed.index {
+            return Ok(complete(fresh.value));
+        }
+        let mut marks = self.marks(call, &fresh);
+        // The answer itself says what was written; only the rest of it is as old as the marks say.
+        marks.missing_your_write = None;
+        marks.applied_here = Some(false);
+        Ok(AfterWrite { value: fresh.value, includes_write: false, marks })
+    }
+
+    /// Answers a call that may write something first: with what a state says that has the write.
+    ///
+    /// # Errors
+    /// Any error of the write or of the query.
+    pub async fn write_and_read<T: serde::Serialize + Send>(
+        &self,
+        call: &Call<'_>,
+        command: Option<Command>,
+        query: impl FnOnce(&View<'_>, &Reply) -> Result<Result<T, ApiError>, Fault> + Send,
+    ) -> ToolResult {
+        let Some(command) = command else {
+            let fresh = self.read(|view| query(view, &Reply::Done)).await?;
+            return self.marks(call, &fresh).stamp(&fresh.value?);
+        };
+        let committed = self.propose(call, command).await.map_err(errors::explain_missing)?;
+        let look = |view: &View<'_>| query(view, &committed.reply);
+        let after = self.read_after_write(call, &committed, look).await?;
+        if !after.includes_write {
+            let text = "it is done, but this node is too far behind to show it: look later";
+            return Err(errors::done_but_not_visible(text, call.request_id));
+        }
+        after.marks.stamp(&after.value?)
+    }
+
+    /// Returns the marks that tell a reader how old an answer is.
+    pub fn marks<T>(&self, call: &Call<'_>, fresh: &Fresh<T>) -> ReadMarks {
+        let Some(stale) = &fresh.stale else { return ReadMarks::default() };
+        let as_of = as_of(&self.cluster, stale.as_of);
+        let own = call.known_caller().and_then(|caller| self.recent.last_write(&caller.id));
+        let missing = own.is_some_and(|index| fresh.applied < index);
+        ReadMarks {
+            stale: Some(true),
+            as_of: Some(as_of),
+            missing_your_write: missing.then_some(true),
+            ..ReadMarks::default()
+        }
+    }
+}
+
+/// Returns whether a write was refused because its caller is at home on another node.
+pub(crate) fn is_homed_elsewhere(outcome: &Result<Committed, ProposeError>) -> bool {
+    matches!(outcome, Err(ProposeError::Rejected(Rejection::NotHere { .. })))
+}
+
+/// The result of [`Context::read_after_write`].
+#[derive(Debug)]
+pub struct AfterWrite<T> {
+    /// The query's result.
+    pub value: T,
+    /// Whether the state that was read includes the write.
+    pub includes_write: bool,
+    /// How old the value is.
+    pub marks: ReadMarks,
+}
+
+/// Returns the marks for a write: whether this node has applied it yet.
+pub fn write_marks(committed: &Committed) -> ReadMarks {
+    ReadMarks { applied_here: (!committed.applied_here).then_some(false), ..ReadMarks::default() }
+}
+
+/// Returns the time up to which a stale answer is known to be complete, or says why there is none.
+pub fn as_of(cluster: &Cluster, known: Option<u64>) -> String {
+    let last = || cluster.read_local(|view| nexus_domain::clock::clock(view)).ok();
+    let last_entry = known.is_none().then(last).flatten().map(|clock| clock.at);
+    time::as_of(known, last_entry)
+}
+
+/// Adds what the caller should know about its arguments to the note of an answer.
+pub fn with_note(mut result: Map<String, Value>, note: Option<String>) -> Map<String, Value> {
+    if let Some(note) = note {
+        let own = result.get("note").and_then(Value::as_str);
+        let note = own.map_or(note.clone(), |own| format!("{own} {note}"));
+        result.insert("note".to_owned(), note.into());
+    }
+    result
+}

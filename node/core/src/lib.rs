@@ -1,0 +1,22 @@
+//! The base of a node's handlers: who calls, and how a call reads and writes the log.
+//!
+//! Start with [`Context`], which every handler receives, and [`Call`]. [`presence`] and [`outbox`]
+//! hold the local state that has not reached the log yet.
+//!
+//! Layers: context → hook, errors, machines, names, peer, `recent_callers` → caller → presence,
+//! outbox.
+
+pub mod caller;
+mod context;
+pub mod errors;
+pub mod hook;
+pub mod machines;
+pub mod names;
+pub mod outbox;
+pub mod peer;
+pub mod presence;
+mod recent_callers;
+
+pub use context::{
+    AfterWrite, Call, Context, ToolOutput, ToolResult, as_of, with_note, write_marks,
+};

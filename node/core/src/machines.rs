@@ -1,0 +1,71 @@
+//! The names and states of the cluster's machines.
+
+use std::collections::BTreeMap;
+
+use nexus_contract::conversations::Status;
+use nexus_domain::command::presence::NodeState;
+use nexus_domain::conversations::{self, CallerRow};
+use nexus_domain::{Fault, NodeId, Read, cluster, command};
+use nexus_raft::{MemberState, MemberStatus};
+
+/// The names and states of the machines, which are part of a conversation's profile.
+#[derive(Debug, Default)]
+pub struct Machines {
+    names: BTreeMap<NodeId, String>,
+    states: BTreeMap<NodeId, NodeState>,
+}
+
+impl Machines {
+    /// Creates the list from names and states.
+    pub fn new(names: BTreeMap<NodeId, String>, states: BTreeMap<NodeId, NodeState>) -> Self {
+        Self { names, states }
+    }
+
+    /// Loads them from the state: what the leader noted, which is the same on every node.
+    ///
+    /// # Errors
+    /// If the local state cannot be read.
+    pub fn load(view: &impl Read) -> Result<Self, Fault> {
+        let members = cluster::members(view)?.into_iter();
+        let names = members.map(|member| (member.id, member.name)).collect();
+        let noted = conversations::nodes(view)?.into_iter();
+        Ok(Self::new(names, noted.map(|noted| (noted.node, noted.state)).collect()))
+    }
+
+    /// Adds what this node sees for itself: without a majority, nobody can note that a member is
+    /// down.
+    pub fn mark_down(&mut self, members: &[MemberStatus]) {
+        for member in members.iter().filter(|member| member.state == MemberState::Down) {
+            let state = self.states.entry(member.id).or_default();
+            if *state == NodeState::Up {
+                *state = NodeState::Down;
+            }
+        }
+    }
+
+    /// Returns a machine's name.
+    pub fn name(&self, node: NodeId) -> String {
+        self.names.get(&node).cloned().unwrap_or_else(|| format!("node {node}"))
+    }
+
+    /// Returns the status of a conversation. If its machine is away, so is the conversation,
+    /// without an entry for each.
+    pub fn status(&self, row: &CallerRow) -> Status {
+        self.status_of(row.status, row.home)
+    }
+
+    /// Does the same with the status that the conversation reported, and its home.
+    pub fn status_of(&self, own: command::Status, home: NodeId) -> Status {
+        let own = match own {
+            command::Status::Working => Status::Working,
+            command::Status::Idle => Status::Idle,
+            command::Status::Listening => Status::Listening,
+            command::Status::Offline => Status::Offline,
+        };
+        match self.states.get(&home) {
+            Some(NodeState::Asleep) if own != Status::Offline => Status::Asleep,
+            Some(NodeState::Down) => Status::Offline,
+            Some(NodeState::Up | NodeState::Asleep) | None => own,
+        }
+    }
+}

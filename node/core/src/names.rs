@@ -1,0 +1,32 @@
+//! Names that people type, and by which something is found later.
+//!
+//! A letter with a mark, like é, has two forms in Unicode that look the same: keyboards compose it,
+//! and macOS takes it apart in file names. A name is stored and compared in the composed form
+//! (NFC), whatever it was typed on. What was stored in another form before is found by either.
+
+use unicode_normalization::UnicodeNormalization as _;
+
+/// Returns a name in the form in which it is stored.
+pub fn composed(name: &str) -> String {
+    name.nfc().collect()
+}
+
+/// Returns the forms under which a name may be stored, the usual one first.
+pub fn forms(name: &str) -> [String; 3] {
+    [composed(name), name.to_owned(), name.nfd().collect()]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_from_a_mac_is_the_same_name() {
+        let (keyboard, mac) = ("Übergröße é.txt", "U\u{308}bergro\u{308}ße e\u{301}.txt");
+        assert_eq!(composed(mac), keyboard);
+        assert_eq!(composed(keyboard), keyboard);
+        assert!(forms(keyboard).contains(&mac.to_owned()));
+        // Letters that only look alike stay apart.
+        assert_ne!(composed("ﬁ"), "fi");
+    }
+}

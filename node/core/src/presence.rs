@@ -1,0 +1,448 @@
+//! What this node knows about the conversations on its machine, and what it reports about them to
+//! the log.
+//!
+//! Hooks and tool calls show that a conversation is there and what it does. A hook may take only
+//! milliseconds, so nothing here waits for the log (decision 57): reports wait in a queue, and
+//! [`Presence::run`] writes them, at most one entry a second, leaving out what the state already
+//! says. A conversation that is silent for 30 minutes counts as gone, by this machine's clock,
+//! which keeps running while the machine sleeps. Only this node knows which use of a tool belongs
+//! to which conversation (decision 57).
+
+mod bindings;
+mod file;
+mod liveness;
+mod previews;
+mod queue;
+mod sessions;
+mod told;
+mod write;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use bindings::Bindings;
+use file::{PresenceFile, SavedReport, SavedState};
+use liveness::Liveness;
+use nexus_domain::command::{Client, Status};
+use nexus_domain::conversations::{CallerRow, caller_row, is_awaited};
+use nexus_domain::{SECOND_VERSION, mail, system};
+use nexus_raft::{Cluster, View};
+use nexus_rt::Clock;
+pub use previews::Position;
+use previews::Previews;
+pub use queue::Activity;
+use queue::{PendingReport, Queue};
+use sessions::{Past, Sessions, Spoken};
+use tokio::sync::Notify;
+pub use told::Marks;
+use told::ToldQueue;
+
+/// How many processes of clients are remembered. Beyond that, one is dropped, until its next
+/// prompt.
+const PROCESSES_MAX: usize = 4_096;
+
+/// What this node knows about its conversations.
+#[derive(Debug)]
+pub struct Presence {
+    cluster: Cluster,
+    clock: Arc<dyn Clock>,
+    file: PresenceFile,
+    inner: Mutex<Inner>,
+    /// Signals that reports were added.
+    reports_added: Notify,
+    /// Signals that a conversation was heard from that others do not know yet.
+    newcomer: Notify,
+    /// Signals that something is not in the file yet.
+    unsaved: Notify,
+    /// Signals that a binding or a preview must be saved without the usual pause.
+    save_now: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Inner {
+    queue: Queue,
+    told: ToldQueue,
+    liveness: Liveness,
+    bindings: Bindings,
+    /// Which conversation each process of a client runs now.
+    processes: BTreeMap<String, String>,
+    sessions: Sessions,
+    past: Past,
+    previews: Previews,
+}
+
+impl Inner {
+    /// Queues a report that may end a turn. `awaited` is [`Presence::awaited_status`].
+    fn add_status(&mut self, id: &str, report: PendingReport, awaited: Option<Status>) {
+        match awaited {
+            Some(logged) => self.queue.add_awaited(id, report, logged),
+            None => self.queue.add(id, report),
+        }
+    }
+
+    fn go_on(&mut self, session: &str, earlier: &str, now: u64) {
+        self.past.leave(&self.sessions, earlier, now);
+        self.sessions.go_on(session, earlier);
+    }
+}
+
+/// An event of a conversation that a hook reported.
+#[derive(Debug)]
+pub struct HookEvent {
+    /// The conversation.
+    pub id: String,
+    /// Its client.
+    pub client: Client,
+    /// Its working directory; empty if unknown.
+    pub cwd: String,
+    /// The title that its client shows; empty if unknown.
+    pub title: String,
+    /// What the event says about the conversation's activity.
+    pub activity: Activity,
+    /// Whether the client starts to run the conversation, for the first time or again.
+    pub starts_run: bool,
+}
+
+impl Presence {
+    /// Creates it with what was saved in the data folder.
+    pub fn open(cluster: Cluster, clock: Arc<dyn Clock>, data: &Path) -> Self {
+        let file = PresenceFile::at(data);
+        let saved = file.read();
+        let mut inner = Inner {
+            bindings: Bindings::restore(saved.bindings),
+            processes: saved.processes,
+            sessions: Sessions::restore(saved.sessions),
+            past: saved.past,
+            previews: saved.previews,
+            ..Inner::default()
+        };
+        for (id, pending) in saved.waiting.into_iter().map(SavedReport::into_pending) {
+            inner.queue.add(&id, pending);
+        }
+        let presence = Self {
+            cluster,
+            clock,
+            file,
+            inner: Mutex::new(inner),
+            reports_added: Notify::new(),
+            newcomer: Notify::new(),
+            unsaved: Notify::new(),
+            save_now: Notify::new(),
+        };
+        presence.reports_added.notify_one();
+        presence
+    }
+
+    /// Records an event of a conversation.
+    pub fn record_event(&self, event: HookEvent) {
+        let HookEvent { id, client, cwd, title, activity, starts_run } = event;
+        let now = self.clock.boot_millis();
+        // If the state cannot be read, whatever needs it more will report that.
+        let look =
+            |view: &View<'_>| Ok((mail::handed(view, &id)?, caller_row(view, &id)?.is_some()));
+        let (unconfirmed, is_known) = self.cluster.read_local(look).unwrap_or((None, true));
+        let awaited = self.awaited_status(&id);
+        let mut inner = self.lock();
+        inner.liveness.touch(&id, now);
+        if starts_run {
+            inner.liveness.start_run(&id, u64::from_le_bytes(nexus_rt::unique_bytes()));
+        }
+        // The end of a conversation does not show that its messages have arrived: they may be why
+        // it ended.
+        let confirmed = unconfirmed.filter(|handed| {
+            activity != Activity::Ended && inner.liveness.confirms_delivery(&id, handed.incarnation)
+        });
+        let arrived = confirmed.map_or(0, |handed| handed.upto);
+        if activity == Activity::Ended {
+            inner.liveness.forget(&id);
+        }
+        let report = PendingReport {
+            client: Some(client),
+            cwd,
+            title,
+            arrived,
+            // No process has called yet for one that nobody knows.
+            runs_anew: starts_run && is_known,
+            ..PendingReport::new(activity)
+        };
+        inner.add_status(&id, report, awaited);
+        drop(inner);
+        if !is_known {
+            self.newcomer.notify_one();
+        }
+        self.reports_added.notify_one();
+        self.unsaved.notify_one();
+    }
+
+    /// Records what a conversation does, as something else than its hooks shows it. One that has
+    /// ended does not come back because nobody waits for it any more.
+    pub fn record_status(&self, id: &str, status: Status) {
+        let now = self.clock.boot_millis();
+        let awaited = self.awaited_status(id);
+        let mut inner = self.lock();
+        if status == Status::Idle && !inner.liveness.is_watched(id) {
+            return;
+        }
+        inner.liveness.touch(id, now);
+        inner.add_status(id, PendingReport::new(Activity::Status(status)), awaited);
+        drop(inner);
+        self.reports_added.notify_one();
+    }
+
+    /// Returns a conversation's status in the state, if somebody waits for the end of its turn.
+    fn awaited_status(&self, id: &str) -> Option<Status> {
+        let look =
+            |view: &View<'_>| if is_awaited(view, id)? { caller_row(view, id) } else { Ok(None) };
+        self.cluster.read_local(look).ok().flatten().map(|row| row.status)
+    }
+
+    /// Records that the program of a conversation has gone without a word.
+    pub fn record_gone(&self, id: &str) {
+        let row = self.cluster.read_local(|view| caller_row(view, id)).ok().flatten();
+        self.lock().liveness.forget(id);
+        if let Some(row) = row {
+            self.report_silent(&row);
+        }
+    }
+
+    /// Reports a conversation as offline, unless it was active since. If it moved to another node,
+    /// that node decides.
+    fn report_silent(&self, row: &CallerRow) {
+        if row.home != self.cluster.node() || row.status == Status::Offline {
+            return;
+        }
+        let activity = Activity::Silent { since: row.last_active_tick };
+        self.lock().queue.add(&row.id, PendingReport::new(activity));
+        self.reports_added.notify_one();
+    }
+
+    /// Records whether a program waits for the news of a conversation, which is there as long.
+    pub fn record_wait(&self, id: &str, is_waited_for: bool) {
+        let now = self.clock.boot_millis();
+        self.lock().liveness.note_wait(id, is_waited_for, now);
+    }
+
+    /// Records up to where a conversation was told what is new.
+    pub fn record_told(&self, id: &str, marks: Marks) {
+        let Marks { mail, notices, meetings } = marks;
+        let report = PendingReport {
+            announced: mail,
+            noticed: notices,
+            ..PendingReport::new(Activity::Told)
+        };
+        let mut inner = self.lock();
+        inner.queue.add(id, report);
+        inner.told.add(id, meetings);
+        drop(inner);
+        self.reports_added.notify_one();
+        self.unsaved.notify_one();
+    }
+
+    /// Returns the newest message that was returned without a quorum, for a reader and source.
+    pub fn previewed(&self, key: &str) -> Option<Position> {
+        self.lock().previews.get(key)
+    }
+
+    /// Records that messages up to a position were returned without moving the cursor.
+    pub fn record_preview(&self, key: &str, newest: Position) {
+        self.lock().previews.record(key, newest);
+        self.unsaved.notify_one();
+        self.save_now.notify_one();
+    }
+
+    /// Notes which conversation a process of a client runs now, and returns the one before it.
+    pub fn note_process(&self, process: &str, id: &str) -> Option<String> {
+        let mut inner = self.lock();
+        if inner.processes.get(process).is_some_and(|known| known == id) {
+            return None;
+        }
+        if inner.processes.len() >= PROCESSES_MAX {
+            inner.processes.pop_first();
+        }
+        let before = inner.processes.insert(process.to_owned(), id.to_owned());
+        drop(inner);
+        self.unsaved.notify_one();
+        before
+    }
+
+    /// Returns the conversation that a session of a client speaks for, by the id that it would have
+    /// itself.
+    pub fn speaks_for(&self, session: &str) -> String {
+        self.lock().sessions.conversation(session).to_owned()
+    }
+
+    /// Returns the same for every time.
+    pub fn spoken_for(&self, session: &str) -> Spoken {
+        let inner = self.lock();
+        inner.past.of(&inner.sessions, session)
+    }
+
+    /// Returns the session that speaks for a conversation.
+    pub fn session_of(&self, conversation: &str) -> String {
+        self.lock().sessions.session(conversation).to_owned()
+    }
+
+    /// Has a session speak for a conversation, whoever did so far.
+    pub fn assign(&self, session: &str, conversation: &str) {
+        let earlier = self.session_of(conversation);
+        if earlier != session {
+            self.lock().go_on(session, &earlier, self.clock.wall_millis());
+            self.unsaved.notify_one();
+        }
+    }
+
+    /// Has a new session go on with the conversation of an earlier one, whose end may be told
+    /// later.
+    pub fn go_on(&self, session: &str, earlier: &str) {
+        let known = self.cluster.read_local(|view| caller_row(view, session));
+        let mut inner = self.lock();
+        let is_new = matches!(known, Ok(None)) && inner.sessions.conversation(session) == session;
+        if is_new {
+            inner.go_on(session, earlier, self.clock.wall_millis());
+            drop(inner);
+            self.unsaved.notify_one();
+        }
+    }
+
+    /// Returns the conversation that a process of a client runs now, if its hooks told so.
+    pub fn run_by(&self, process: &str) -> Option<String> {
+        self.lock().processes.get(process).cloned()
+    }
+
+    /// Notes that a tool has run.
+    pub(crate) fn finish_use(&self, tool_use: &str, process: Option<&str>) {
+        let now = self.clock.boot_millis();
+        self.lock().bindings.finish(tool_use, process, now);
+    }
+
+    /// Binds a use of a tool, by a process of a client, to a conversation.
+    pub fn bind(&self, tool_use: &str, process: Option<&str>, id: &str) {
+        let now = self.clock.boot_millis();
+        self.lock().bindings.bind(tool_use, process, id, now);
+        self.unsaved.notify_one();
+        self.save_now.notify_one();
+    }
+
+    /// Returns the conversation that a use of a tool belongs to.
+    pub fn conversation_of(&self, tool_use: &str, process: Option<&str>) -> Option<String> {
+        let now = self.clock.boot_millis();
+        self.lock().bindings.conversation_of(tool_use, process, now).map(str::to_owned)
+    }
+
+    /// Returns whether the log knows conversations of programs without hooks.
+    pub(crate) fn has_other_programs(&self) -> bool {
+        let version = self.cluster.read_local(|view| system::state_version(view));
+        version.is_ok_and(|version| version >= SECOND_VERSION)
+    }
+
+    /// Returns the id of a conversation's current run, if a hook reported its start.
+    pub fn run_id(&self, id: &str) -> Option<u64> {
+        self.lock().liveness.run_id(id)
+    }
+
+    /// Returns the working directory that a hook reported for a conversation that is not registered
+    /// yet; empty if there is none.
+    pub(crate) fn pending_cwd(&self, id: &str) -> String {
+        self.lock().queue.cwd(id).to_owned()
+    }
+
+    /// Notes that a call of an instance's came from a conversation.
+    pub(crate) fn note_identified(&self, instance: &str) {
+        let now = self.clock.boot_millis();
+        self.lock().bindings.note_identified(instance, now);
+        self.unsaved.notify_one();
+    }
+
+    /// Returns whether an instance had a conversation within the last 30 minutes.
+    pub(crate) fn was_identified(&self, instance: &str) -> bool {
+        let now = self.clock.boot_millis();
+        self.lock().bindings.was_identified(instance, now)
+    }
+
+    /// Returns whether a conversation or instance is watched: it was heard from, and has not ended.
+    pub fn is_watched(&self, id: &str) -> bool {
+        self.lock().liveness.is_watched(id)
+    }
+
+    /// Records a call of a conversation or instance, and which process made it. `was_watched` says
+    /// whether the caller was watched when the call arrived.
+    pub fn record_call(&self, id: &str, incarnation: u64, was_watched: bool) {
+        let now = self.clock.boot_millis();
+        let mut inner = self.lock();
+        if !inner.liveness.touch_if_watched(id, now) {
+            drop(inner);
+            // If it ended while its call was running, that call does not show that it is there.
+            if was_watched || !self.is_home_here(id) {
+                return;
+            }
+            inner = self.lock();
+            inner.liveness.touch(id, now);
+        }
+        inner.liveness.note_call(id, incarnation);
+        // A call that writes shows the state that the caller is there; one that only reads does
+        // not.
+        if inner.liveness.should_report_call(id, now) {
+            inner.queue.add(id, PendingReport::new(Activity::Seen));
+            drop(inner);
+            self.reports_added.notify_one();
+        }
+    }
+
+    /// Records that the latest result did not reach a conversation or instance. Like a process that
+    /// has just started, it is offered again what may not have arrived.
+    pub fn record_undelivered(&self, id: &str) {
+        let now = self.clock.boot_millis();
+        let mut inner = self.lock();
+        inner.liveness.watch(id, now);
+        inner.liveness.start_run(id, u64::from_le_bytes(nexus_rt::unique_bytes()));
+    }
+
+    /// Returns whether a conversation or instance is known and at home here, according to the local
+    /// state.
+    fn is_home_here(&self, id: &str) -> bool {
+        let row = self.cluster.read_local(|view| caller_row(view, id)).ok().flatten();
+        row.is_some_and(|row| row.home == self.cluster.node())
+    }
+
+    /// Reports conversations that have been silent for too long as offline.
+    fn expire_silent(&self) {
+        let now = self.clock.boot_millis();
+        let silent = self.lock().liveness.silent(now);
+        for id in silent {
+            let row = self.cluster.read_local(|view| caller_row(view, &id)).ok().flatten();
+            let mut inner = self.lock();
+            // It may have been heard from since, and silence must not hide that.
+            if !inner.liveness.is_silent(&id, now) {
+                continue;
+            }
+            inner.liveness.forget(&id);
+            drop(inner);
+            if let Some(row) = row {
+                self.report_silent(&row);
+            }
+        }
+    }
+
+    fn saved_state(inner: &Inner) -> SavedState {
+        let pending = inner.queue.pending();
+        let waiting = pending.iter().filter_map(|(id, _, report)| SavedReport::new(id, report));
+        let bindings = inner.bindings.to_saved(file::BINDINGS_SAVED_MAX);
+        SavedState {
+            waiting: waiting.collect(),
+            bindings,
+            processes: inner.processes.clone(),
+            sessions: inner.sessions.to_saved(),
+            past: inner.past.clone(),
+            previews: inner.previews.clone(),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Inner> {
+        // Nothing panics while it holds the lock, so the data is consistent.
+        nexus_rt::lock(&self.inner)
+    }
+}
+
+#[cfg(test)]
+mod tests;

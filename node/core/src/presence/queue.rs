@@ -1,0 +1,495 @@
+//! What is still to be reported to the log about conversations. Newer facts replace older ones
+//! until they are written.
+
+use std::collections::BTreeMap;
+
+use nexus_domain::command::presence::Report;
+use nexus_domain::command::{Client, Status};
+use nexus_domain::conversations::CallerRow;
+use nexus_domain::limits;
+
+/// How many conversations may have a pending report. One machine never has that many. Beyond that,
+/// new ones are dropped, and their next event reports the same again.
+const PENDING_MAX: usize = 4_096;
+/// The most reports that [`PendingReport::to_reports`] returns.
+pub(super) const REPORTS_PER_CONVERSATION_MAX: usize = 3;
+
+/// What is known about the activity of a conversation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Activity {
+    /// It was told something; that says nothing about what it does.
+    Told,
+    /// It is there; what it does is not known.
+    Seen,
+    /// It has this status.
+    Status(Status),
+    /// Its client reported its end.
+    Ended,
+    /// It has been silent for so long that it counts as gone, unless it was active after this tick.
+    Silent {
+        /// The tick of its last activity that the log knows of.
+        since: u64,
+    },
+}
+
+impl Activity {
+    /// Returns what is known once this follows `before`.
+    fn after(self, before: Self) -> Self {
+        match (before, self) {
+            (Self::Status(status), Self::Seen) => Self::Status(status),
+            (before, Self::Told) => before,
+            (_, later) => later,
+        }
+    }
+}
+
+/// What is to be reported about one conversation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct PendingReport {
+    /// What it does.
+    pub(crate) activity: Activity,
+    /// The program that it runs in, if a hook said so. Only then can it be registered here.
+    pub(crate) client: Option<Client>,
+    /// Its working directory; empty if unknown.
+    pub(crate) cwd: String,
+    /// The title that its client shows; empty if unknown.
+    pub(crate) title: String,
+    /// The number up to which the messages of its inbox have certainly arrived; 0 if unknown.
+    pub(crate) arrived: u64,
+    /// The number up to which its inbox was announced to it; 0 if unknown.
+    pub(crate) announced: u64,
+    /// The number up to which notices were shown to it; 0 if unknown.
+    pub(crate) noticed: u64,
+    /// Whether the client has started to run it again, in a process that has not called yet.
+    pub(crate) runs_anew: bool,
+    /// The queue's revision when a turn ended that somebody waits for. That end is written even if
+    /// later facts replace the status.
+    pub(crate) awaited_end: Option<u64>,
+    /// Whether all of this is from before the node's last start. The conversation may have moved to
+    /// another node since.
+    pub(crate) is_old: bool,
+}
+
+impl PendingReport {
+    /// Creates a report that says nothing but this.
+    pub(crate) fn new(activity: Activity) -> Self {
+        let (cwd, title) = (String::new(), String::new());
+        Self {
+            activity,
+            client: None,
+            cwd,
+            title,
+            arrived: 0,
+            announced: 0,
+            noticed: 0,
+            runs_anew: false,
+            awaited_end: None,
+            is_old: false,
+        }
+    }
+
+    fn merge(&mut self, later: Self) {
+        self.activity = later.activity.after(self.activity);
+        self.client = later.client.or(self.client);
+        if !later.cwd.is_empty() {
+            self.cwd = later.cwd;
+        }
+        if !later.title.is_empty() {
+            self.title = later.title;
+        }
+        self.arrived = self.arrived.max(later.arrived);
+        self.announced = self.announced.max(later.announced);
+        self.noticed = self.noticed.max(later.noticed);
+        self.runs_anew |= later.runs_anew;
+        self.is_old &= later.is_old;
+    }
+
+    /// Returns whether the report has the working directory that the state lacks. A conversation
+    /// that was registered by a call over HTTP has none.
+    pub(super) fn adds_cwd(&self, row: &CallerRow) -> bool {
+        row.cwd.is_empty() && !self.cwd.is_empty()
+    }
+
+    /// Returns the client and the working directory with which to register the conversation here,
+    /// or `None` if it should not be registered. If it ended or fell silent on another node, that
+    /// node reports it.
+    pub(super) fn registration(&self, is_elsewhere: bool) -> Option<(Client, &str)> {
+        match self.activity {
+            Activity::Seen | Activity::Status(_) if is_elsewhere && self.is_old => None,
+            Activity::Seen | Activity::Status(_) => {
+                self.client.map(|client| (client, self.cwd.as_str()))
+            }
+            Activity::Told | Activity::Ended | Activity::Silent { .. } => None,
+        }
+    }
+
+    /// Returns the statuses to write before this report, so that the log sees a turn end that
+    /// began or ended between two writes. `logged` is the status that the state has.
+    fn skipped_statuses(&self, logged: Status) -> &'static [Status] {
+        if self.awaited_end.is_none() {
+            return &[];
+        }
+        match self.activity {
+            Activity::Status(Status::Working) => &[Status::Working, Status::Idle],
+            Activity::Status(_) | Activity::Ended if logged != Status::Working => {
+                &[Status::Working]
+            }
+            Activity::Status(_)
+            | Activity::Ended
+            | Activity::Told
+            | Activity::Seen
+            | Activity::Silent { .. } => &[],
+        }
+    }
+
+    /// Returns the reports for the log, in order: skipped statuses, then [`Self::to_report`].
+    pub(super) fn to_reports(
+        &self,
+        row: &CallerRow,
+        is_stale: bool,
+        has_unconfirmed_mail: bool,
+    ) -> Vec<Report> {
+        let (mut row, mut reports) = (row.clone(), Vec::new());
+        for &status in self.skipped_statuses(row.status) {
+            reports.extend(Self::new(Activity::Status(status)).to_report(&row, false, false));
+            row.status = status;
+        }
+        reports.extend(self.to_report(&row, is_stale, has_unconfirmed_mail));
+        reports
+    }
+
+    /// Returns the report for the log about a conversation that is at home here, or `None` if the
+    /// state already says the same. `is_stale` says that its last activity was written long ago;
+    /// `has_unconfirmed_mail`, that it was given messages that the state does not know to have
+    /// arrived.
+    fn to_report(
+        &self,
+        row: &CallerRow,
+        is_stale: bool,
+        has_unconfirmed_mail: bool,
+    ) -> Option<Report> {
+        let (status, ended, silent_since) = match self.activity {
+            // Any sign of life brings it back. Nothing says what it does, so it counts as working.
+            Activity::Seen if row.status == Status::Offline => (Status::Working, false, 0),
+            Activity::Seen | Activity::Told => (row.status, false, 0),
+            Activity::Status(status) => (status, false, 0),
+            Activity::Ended => (Status::Offline, true, 0),
+            Activity::Silent { since } => (Status::Offline, false, since),
+        };
+        let title: String = self.title.chars().take(limits::TITLE_CHARS_MAX).collect();
+        let runs_anew = (self.runs_anew && row.incarnation != 0).then_some(true);
+        let is_new = status != row.status
+            || runs_anew.is_some()
+            || (!title.is_empty() && title != row.title)
+            || (self.arrived > 0 && has_unconfirmed_mail)
+            || self.announced > 0
+            || self.noticed > 0
+            || (ended && row.listens.is_some())
+            || (is_stale && status != Status::Offline);
+        is_new.then(|| Report {
+            id: row.id.clone(),
+            status,
+            title,
+            ended,
+            silent_since,
+            announced: self.announced,
+            noticed: self.noticed,
+            arrived: self.arrived,
+            runs_anew,
+        })
+    }
+}
+
+/// The pending reports.
+#[derive(Debug, Default)]
+pub(super) struct Queue {
+    /// Counts additions, so that a report that changed while it was written is not lost.
+    revision: u64,
+    reports: BTreeMap<String, (u64, PendingReport)>,
+}
+
+impl Queue {
+    /// Adds what is to be reported about a conversation.
+    pub(super) fn add(&mut self, id: &str, pending: PendingReport) {
+        self.revision = self.revision.saturating_add(1);
+        let revision = self.revision;
+        if let Some((stored, before)) = self.reports.get_mut(id) {
+            *stored = revision;
+            before.merge(pending);
+        } else if self.reports.len() < PENDING_MAX {
+            self.reports.insert(id.to_owned(), (revision, pending));
+        } else {
+            tracing::warn!(most = PENDING_MAX, "presence: too many conversations wait");
+        }
+    }
+
+    /// Adds a report, and keeps the end of a turn in it from being replaced. `logged` is the status
+    /// that the state has.
+    pub(super) fn add_awaited(&mut self, id: &str, pending: PendingReport, logged: Status) {
+        let queued = self.reports.get(id).map(|(_, before)| before.activity);
+        let was_working = if let Some(Activity::Status(status)) = queued {
+            status == Status::Working
+        } else {
+            logged == Status::Working
+        };
+        let rests = matches!(
+            pending.activity,
+            Activity::Status(Status::Idle | Status::Listening) | Activity::Ended
+        );
+        self.add(id, pending);
+        if let Some((revision, report)) = self.reports.get_mut(id).filter(|_| was_working && rests)
+        {
+            report.awaited_end = Some(*revision);
+        }
+    }
+
+    /// Returns the working directory in the pending report of a conversation; empty if there is
+    /// none.
+    pub(super) fn cwd(&self, id: &str) -> &str {
+        self.reports.get(id).map_or("", |(_, pending)| pending.cwd.as_str())
+    }
+
+    /// Returns the pending reports with their revisions, the oldest first.
+    pub(super) fn pending(&self) -> Vec<(String, u64, PendingReport)> {
+        let all = self.reports.iter();
+        let mut all: Vec<_> =
+            all.map(|(id, (revision, pending))| (id.clone(), *revision, pending.clone())).collect();
+        all.sort_by_key(|(_, revision, _)| *revision);
+        all
+    }
+
+    /// Removes a report that was written, unless something was added to it in the meantime.
+    pub(super) fn mark_written(&mut self, id: &str, revision: u64) {
+        if self.reports.get(id).is_some_and(|(stored, _)| *stored == revision) {
+            self.reports.remove(id);
+        } else if let Some((_, report)) = self.reports.get_mut(id) {
+            report.awaited_end.take_if(|ended| *ended <= revision);
+        }
+    }
+
+    /// Returns whether no report is pending.
+    #[cfg(test)]
+    pub(super) fn is_empty(&self) -> bool {
+        self.reports.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WORKING: Activity = Activity::Status(Status::Working);
+    const IDLE: Activity = Activity::Status(Status::Idle);
+    const SILENT: Activity = Activity::Silent { since: 7 };
+
+    pub(super) fn row(status: Status) -> CallerRow {
+        CallerRow {
+            id: "claude:a".into(),
+            client: Client::Claude,
+            name: "claude@app".into(),
+            title: "shown".into(),
+            own_title: None,
+            note: String::new(),
+            cwd: "/app".into(),
+            status,
+            home: 1,
+            incarnation: 0,
+            registered_at: 0,
+            last_active_at: 0,
+            last_active_tick: 7,
+            listens: None,
+        }
+    }
+
+    #[test]
+    fn the_last_word_wins_and_a_sign_of_life_is_no_word() {
+        for (before, later, expected) in [
+            (WORKING, IDLE, IDLE),
+            (IDLE, WORKING, WORKING),
+            (IDLE, Activity::Seen, IDLE),
+            (Activity::Seen, Activity::Seen, Activity::Seen),
+            (WORKING, Activity::Ended, Activity::Ended),
+            (Activity::Ended, Activity::Told, Activity::Ended),
+            (Activity::Told, IDLE, IDLE),
+            (WORKING, SILENT, SILENT),
+            (Activity::Ended, Activity::Seen, Activity::Seen),
+            (SILENT, Activity::Seen, Activity::Seen),
+            (Activity::Ended, WORKING, WORKING),
+        ] {
+            assert_eq!(later.after(before), expected, "{before:?}, then {later:?}");
+        }
+    }
+
+    #[test]
+    fn each_field_keeps_the_last_that_was_said_of_it() {
+        let mut pending = PendingReport {
+            client: Some(Client::Claude),
+            cwd: "/a".into(),
+            title: "one".into(),
+            arrived: 4,
+            ..PendingReport::new(WORKING)
+        };
+        pending.merge(PendingReport { arrived: 2, ..PendingReport::new(IDLE) });
+        let expected = PendingReport { activity: IDLE, ..pending.clone() };
+        assert_eq!((&pending, pending.arrived), (&expected, 4));
+        let later = PendingReport {
+            cwd: "/b".into(),
+            title: "two".into(),
+            ..PendingReport::new(Activity::Seen)
+        };
+        pending.merge(later);
+        assert_eq!((pending.cwd.as_str(), pending.title.as_str()), ("/b", "two"));
+        assert_eq!((pending.activity, pending.client), (IDLE, Some(Client::Claude)));
+    }
+
+    #[test]
+    fn a_hook_makes_its_conversation_known_here_unless_it_is_old_news() {
+        let told = |activity| PendingReport {
+            client: Some(Client::Claude),
+            cwd: "/a".into(),
+            ..PendingReport::new(activity)
+        };
+        for activity in [WORKING, IDLE, Activity::Seen] {
+            let pending = told(activity);
+            for is_elsewhere in [false, true] {
+                assert_eq!(pending.registration(is_elsewhere), Some((Client::Claude, "/a")));
+                assert_eq!(
+                    PendingReport::new(activity).registration(is_elsewhere),
+                    None,
+                    "no hook told"
+                );
+            }
+            let mut old = PendingReport { is_old: true, ..pending };
+            assert_eq!(old.registration(false), Some((Client::Claude, "/a")));
+            assert_eq!(old.registration(true), None, "it may have moved since");
+            let lost = CallerRow { cwd: String::new(), ..row(Status::Idle) };
+            assert!(old.adds_cwd(&lost) && !old.adds_cwd(&row(Status::Idle)));
+            assert!(!PendingReport::new(activity).adds_cwd(&lost));
+            old.merge(told(activity));
+            assert_eq!(old.registration(true), Some((Client::Claude, "/a")));
+        }
+        assert_eq!(
+            (told(Activity::Ended).registration(false), told(SILENT).registration(true)),
+            (None, None)
+        );
+    }
+
+    #[test]
+    fn what_the_state_says_already_is_not_written() {
+        let report = PendingReport::new;
+        let titled = |title: &str| PendingReport { title: title.into(), ..report(IDLE) };
+        let arrived = PendingReport { arrived: 3, ..report(IDLE) };
+        let announced = PendingReport { announced: 3, ..report(Activity::Told) };
+        let (idle, offline) = (row(Status::Idle), row(Status::Offline));
+        let listens = CallerRow { listens: Some(true), ..offline.clone() };
+        for (what, pending, row, stale, has_unconfirmed_mail, expected) in [
+            ("as it is", report(IDLE), &idle, false, false, None),
+            ("as it is, for long", report(IDLE), &idle, true, false, Some(Status::Idle)),
+            ("another status", report(WORKING), &idle, false, false, Some(Status::Working)),
+            ("there", report(Activity::Seen), &idle, false, false, None),
+            ("there, for long", report(Activity::Seen), &idle, true, false, Some(Status::Idle)),
+            ("back", report(Activity::Seen), &offline, false, false, Some(Status::Working)),
+            ("gone, and told", announced, &offline, false, false, Some(Status::Offline)),
+            ("its title", titled("shown"), &idle, false, false, None),
+            ("another title", titled("other"), &idle, false, false, Some(Status::Idle)),
+            ("what arrived", arrived.clone(), &idle, false, true, Some(Status::Idle)),
+            ("what was known to arrive", arrived, &idle, false, false, None),
+            ("the end", report(Activity::Ended), &idle, false, false, Some(Status::Offline)),
+            ("the end, again", report(Activity::Ended), &offline, true, false, None),
+            (
+                "the end of listening",
+                report(Activity::Ended),
+                &listens,
+                false,
+                false,
+                Some(Status::Offline),
+            ),
+            ("silence", report(SILENT), &idle, true, false, Some(Status::Offline)),
+            ("silence, again", report(SILENT), &offline, true, false, None),
+        ] {
+            let report = pending.to_report(row, stale, has_unconfirmed_mail);
+            assert_eq!(report.as_ref().map(|report| report.status), expected, "{what}");
+            let Some(report) = report else { continue };
+            assert_eq!(report.ended, pending.activity == Activity::Ended, "{what}");
+            assert_eq!(
+                report.silent_since,
+                if pending.activity == SILENT { 7 } else { 0 },
+                "{what}"
+            );
+        }
+        let long = titled(&"ü".repeat(200)).to_report(&idle, false, false).unwrap();
+        assert_eq!(long.title.chars().count(), limits::TITLE_CHARS_MAX);
+        assert_eq!(
+            titled(&long.title).to_report(
+                &CallerRow { title: long.title.clone(), ..idle },
+                false,
+                false
+            ),
+            None
+        );
+    }
+
+    #[test]
+    fn a_word_that_came_while_another_was_written_stays() {
+        let mut queue = Queue::default();
+        queue.add("b", PendingReport::new(WORKING));
+        queue.add("a", PendingReport { cwd: "/a".into(), ..PendingReport::new(WORKING) });
+        assert_eq!((queue.cwd("a"), queue.cwd("b"), queue.cwd("c")), ("/a", "", ""));
+        let written = queue.pending();
+        let ids: Vec<_> = written.iter().map(|(id, ..)| id.as_str()).collect();
+        assert_eq!(ids, ["b", "a"], "longest first");
+        queue.add("a", PendingReport::new(IDLE));
+        for (id, revision, _) in &written {
+            queue.mark_written(id, *revision);
+        }
+        let [(id, revision, pending)] = &queue.pending()[..] else { panic!("{queue:?}") };
+        assert_eq!((id.as_str(), pending.activity), ("a", IDLE));
+        queue.mark_written(id, *revision);
+        assert!(queue.is_empty());
+    }
+
+    #[test]
+    fn an_awaited_turn_end_is_written_once_however_short_the_turn() {
+        use Status::{Idle, Listening, Offline, Working};
+        let listening = Activity::Status(Listening);
+        for (logged, events, expected) in [
+            (Idle, &[WORKING, IDLE][..], &[Working, Idle][..]),
+            (Listening, &[WORKING, IDLE, listening], &[Working, Listening]),
+            (Working, &[IDLE], &[Idle]),
+            (Working, &[IDLE, WORKING], &[Idle, Working]),
+            (Idle, &[WORKING, IDLE, WORKING], &[Working, Idle, Working]),
+            (Offline, &[WORKING, Activity::Ended], &[Working, Offline]),
+            // Waking a listener is no turn end.
+            (Listening, &[IDLE, WORKING], &[Working]),
+        ] {
+            let mut queue = Queue::default();
+            for &activity in events {
+                queue.add_awaited("a", PendingReport::new(activity), logged);
+            }
+            let (_, revision, pending) = queue.pending().remove(0);
+            let reports = pending.to_reports(&row(logged), false, false);
+            let statuses: Vec<Status> = reports.iter().map(|report| report.status).collect();
+            assert_eq!(statuses, expected, "{logged:?}, then {events:?}");
+            queue.add("a", PendingReport::new(Activity::Told));
+            queue.mark_written("a", revision);
+            assert_eq!(queue.pending().remove(0).2.awaited_end, None);
+        }
+    }
+
+    #[test]
+    fn the_queue_is_bounded() {
+        let mut queue = Queue::default();
+        for number in 0..PENDING_MAX {
+            queue.add(&number.to_string(), PendingReport::new(WORKING));
+        }
+        queue.add("one more", PendingReport::new(WORKING));
+        queue.add("7", PendingReport::new(IDLE));
+        let waiting = queue.pending();
+        assert_eq!(waiting.len(), PENDING_MAX);
+        assert!(waiting.iter().all(|(id, ..)| id != "one more"));
+        assert_eq!(
+            waiting.last().map(|(id, _, pending)| (id.as_str(), pending.activity)),
+            Some(("7", IDLE))
+        );
+    }
+}

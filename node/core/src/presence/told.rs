@@ -1,0 +1,110 @@
+//! What conversations were told, until the log has it.
+
+use std::collections::BTreeMap;
+
+use nexus_domain::command::meetings::Told;
+use nexus_domain::limits;
+
+/// How many conversations may wait with what meetings told them. Beyond that it is dropped, and
+/// they are told again.
+const PENDING_MAX: usize = 4_096;
+
+/// Up to where a conversation was told of its mail, its notices and its meetings.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Marks {
+    /// The number of the newest announced message in its inbox.
+    pub mail: u64,
+    /// The number of the newest notice that was shown.
+    pub notices: u64,
+    /// What it was told about each meeting.
+    pub meetings: Vec<Told>,
+}
+
+impl Marks {
+    /// Adds what was told later.
+    pub fn raise(&mut self, later: &Self) {
+        self.mail = self.mail.max(later.mail);
+        self.notices = self.notices.max(later.notices);
+        for told in &later.meetings {
+            match self.meetings.iter_mut().find(|known| known.meeting == told.meeting) {
+                Some(known) => {
+                    known.messages = known.messages.max(told.messages);
+                    known.stances = known.stances.max(told.stances);
+                    known.reminder = known.reminder.max(told.reminder);
+                    known.ended = known.ended.max(told.ended);
+                    known.woke |= told.woke;
+                }
+                None => self.meetings.push(told.clone()),
+            }
+        }
+    }
+}
+
+/// What meetings told conversations, and what is to be written of it.
+#[derive(Debug, Default)]
+pub(super) struct ToldQueue(BTreeMap<String, Vec<Told>>);
+
+impl ToldQueue {
+    /// Adds what a conversation was told.
+    pub(super) fn add(&mut self, id: &str, told: Vec<Told>) {
+        if told.is_empty() || (self.0.len() >= PENDING_MAX && !self.0.contains_key(id)) {
+            return;
+        }
+        let waiting = self.0.entry(id.to_owned()).or_default();
+        let mut marks = Marks { meetings: std::mem::take(waiting), ..Marks::default() };
+        marks.raise(&Marks { meetings: told, ..Marks::default() });
+        *waiting = marks.meetings;
+    }
+
+    /// Takes as much as fits into one entry.
+    pub(super) fn take(&mut self) -> Vec<Told> {
+        let mut taken = Vec::new();
+        while let Some(first) = self.0.first_entry() {
+            if taken.len().saturating_add(first.get().len()) > limits::TOLD_MAX && !taken.is_empty()
+            {
+                break;
+            }
+            taken.extend(first.remove());
+        }
+        taken.truncate(limits::TOLD_MAX);
+        taken
+    }
+
+    /// Puts back what could not be written.
+    pub(super) fn put_back(&mut self, told: Vec<Told>) {
+        for told in told {
+            self.add(&told.conversation.clone(), vec![told]);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn told(conversation: &str, meeting: &str, messages: u64) -> Told {
+        Told {
+            meeting: meeting.into(),
+            conversation: conversation.into(),
+            messages,
+            stances: 0,
+            reminder: 0,
+            ended: 0,
+            woke: false,
+        }
+    }
+
+    #[test]
+    fn later_marks_replace_earlier_ones_and_entries_are_bounded() {
+        let mut queue = ToldQueue::default();
+        queue.add("a", vec![told("a", "m", 3)]);
+        queue.put_back(vec![told("a", "m", 2), told("a", "n", 1)]);
+        assert_eq!(queue.take(), [told("a", "m", 3), told("a", "n", 1)]);
+        for number in 0..limits::TOLD_MAX {
+            let id = format!("{number:04}");
+            queue.add(&id, vec![told(&id, "m", 1), told(&id, "n", 1)]);
+        }
+        let sizes: Vec<usize> = std::iter::repeat_with(|| queue.take().len()).take(3).collect();
+        assert_eq!(sizes, [limits::TOLD_MAX, limits::TOLD_MAX, 0]);
+    }
+}

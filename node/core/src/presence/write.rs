@@ -1,0 +1,260 @@
+//! Writes pending reports to the log: one entry a second at most.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_domain::command::presence::Report;
+use nexus_domain::command::{Client, ConversationCommand, MeetingCommand, Status};
+use nexus_domain::conversations::{self, CallerRow, caller_row};
+use nexus_domain::{Actor, Command, Fault, SECOND_VERSION, limits, mail, system};
+use nexus_raft::{ProposeError, Request, View};
+use nexus_rt::{Backoff, Jobs};
+use tokio_util::sync::CancellationToken;
+
+use super::Presence;
+use super::queue::{PendingReport, REPORTS_PER_CONVERSATION_MAX};
+
+/// The shortest time between two writes to the log, and between two to the file (decision 57): a
+/// use of a tool lasts only a moment.
+const WRITE_EVERY: Duration = Duration::from_secs(1);
+/// How often to look for silent conversations: half a minute more or less does not matter after 30.
+const EXPIRE_EVERY: Duration = Duration::from_secs(30);
+/// How often to search the state for conversations that are at home here but not watched.
+const WATCH_EVERY: Duration = Duration::from_secs(30 * 60);
+/// The longest pause after a failed try. Pending reports are safe in the file meanwhile.
+const FAILED_PAUSE_MAX: Duration = Duration::from_secs(30);
+/// How many conversations are registered in one round. Each takes an entry, but only once while its
+/// home is here.
+const REGISTERED_MAX: usize = 16;
+/// How long to wait for the first linearizable read before trying again.
+const READY_LIMIT: Duration = Duration::from_secs(5);
+/// How many conversations are read from the state at once.
+const PAGE_SIZE: usize = 1_000;
+
+/// What to do about a pending report.
+enum Step {
+    /// Nothing: the state already says the same, or the conversation is at home on another node.
+    Nothing,
+    /// Register the conversation here first: it is unknown, at home elsewhere, or has no working
+    /// directory.
+    Register { client: Client, cwd: String },
+    /// Write these reports, in order.
+    Report(Vec<Report>),
+}
+
+impl Presence {
+    /// Writes pending reports and expires silent conversations, until the node stops.
+    pub async fn run(self: Arc<Self>, jobs: Jobs, token: CancellationToken) {
+        let work = async { tokio::join!(self.watch_loop(), self.write_loop()) };
+        tokio::join!(token.run_until_cancelled(work), self.save_loop(&jobs, &token));
+    }
+
+    async fn write_loop(&self) {
+        let mut pause = Backoff::new(WRITE_EVERY, FAILED_PAUSE_MAX);
+        loop {
+            let _woken = tokio::time::timeout(EXPIRE_EVERY, self.reports_added.notified()).await;
+            self.expire_silent();
+            match self.write().await {
+                Ok(false) => {}
+                Ok(true) => {
+                    pause.reset();
+                    // Somebody may write to a conversation as soon as its hook was answered, so it
+                    // is made known at once, which happens once in its life.
+                    let newcomer = self.newcomer.notified();
+                    let _woken = tokio::time::timeout(WRITE_EVERY, newcomer).await;
+                    self.reports_added.notify_one();
+                }
+                // Usually there is no majority. If the proposal is written after all, reporting the
+                // same again does no harm.
+                Err(error) => {
+                    tracing::debug!("presence: not written: {error}");
+                    tokio::time::sleep(pause.next()).await;
+                    self.reports_added.notify_one();
+                }
+            }
+        }
+    }
+
+    /// Watches all conversations that are at home here and not offline, over and over. Some may
+    /// never be heard from again: those that were there when this node went down, and those that
+    /// were registered by a call that broke off.
+    async fn watch_loop(&self) {
+        while !self.cluster.ready(READY_LIMIT).await {
+            tokio::time::sleep(WRITE_EVERY).await;
+        }
+        loop {
+            self.watch_present().await;
+            tokio::time::sleep(WATCH_EVERY).await;
+        }
+    }
+
+    async fn watch_present(&self) {
+        let (node, now) = (self.cluster.node(), self.clock.boot_millis());
+        let mut after = String::new();
+        loop {
+            let found = match self
+                .cluster
+                .read_local(|view| conversations::walk(view, &after, PAGE_SIZE))
+            {
+                Ok(found) => found,
+                Err(error) => {
+                    tracing::error!(
+                        error = &error as &dyn std::error::Error,
+                        "presence: conversations cannot be read"
+                    );
+                    return;
+                }
+            };
+            let Some(last) = found.last() else { return };
+            after.clone_from(&last.id);
+            let here = |row: &&CallerRow| row.home == node && row.status != Status::Offline;
+            for row in found.iter().filter(here) {
+                self.lock().liveness.watch(&row.id, now);
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Writes the file whenever something is missing in it. This runs beside the writes to the log,
+    /// which may wait long for a majority.
+    async fn save_loop(&self, jobs: &Jobs, token: &CancellationToken) {
+        while token.run_until_cancelled(self.unsaved.notified()).await.is_some() {
+            let (file, state) = (self.file.clone(), Self::saved_state(&self.lock()));
+            // This is not cancelled, since two writers at the same time would mix their output.
+            if let Err(error) = jobs.blocking("save presence", move || file.write(&state)).await {
+                tracing::warn!(%error, "presence: not saved");
+            }
+            // A use of a tool is bound just before its call arrives, so bindings are saved at once.
+            // If the node was killed between the two, the call would otherwise count as somebody
+            // else's.
+            let pause = tokio::time::timeout(WRITE_EVERY, self.save_now.notified());
+            token.run_until_cancelled(pause).await;
+        }
+        // The latest reports are written to the log after the next start.
+        let state = Self::saved_state(&self.lock());
+        self.file.write(&state);
+    }
+
+    /// Writes what is pending. Returns whether anything was written.
+    async fn write(&self) -> Result<bool, ProposeError> {
+        let reported = self.write_reports().await?;
+        Ok(self.write_told().await? || reported)
+    }
+
+    /// Writes what meetings told conversations, as much as fits into one entry.
+    async fn write_told(&self) -> Result<bool, ProposeError> {
+        let told = self.lock().told.take();
+        if told.is_empty() {
+            return Ok(false);
+        }
+        let command = Command::Meeting(MeetingCommand::Told { told: told.clone() });
+        match self.cluster.propose(Request { actor: Actor::Node, id: None, command }).await {
+            Ok(_) => Ok(true),
+            // The log would refuse it again, and telling something twice does little harm.
+            Err(ProposeError::Rejected(rejection)) => {
+                tracing::error!("presence: {rejection}");
+                Ok(true)
+            }
+            Err(error) => {
+                self.lock().told.put_back(told);
+                Err(error)
+            }
+        }
+    }
+
+    /// Writes as many pending reports as fit into one entry. Returns whether anything was written.
+    async fn write_reports(&self) -> Result<bool, ProposeError> {
+        let pending_reports = self.lock().queue.pending();
+        let (mut reports, mut registered) = (Vec::new(), 0);
+        let mut written = Vec::new();
+        for (id, revision, pending) in pending_reports {
+            let is_full = reports.len() + REPORTS_PER_CONVERSATION_MAX > limits::REPORTS_MAX;
+            if is_full || registered >= REGISTERED_MAX {
+                break;
+            }
+            let mut step = self.step(&id, &pending)?;
+            if let Step::Register { client, cwd } = step {
+                let accepted = self.register(&id, client, cwd).await?;
+                registered += 1;
+                step = if accepted { self.step(&id, &pending)? } else { Step::Nothing };
+            }
+            match step {
+                Step::Nothing => self.lock().queue.mark_written(&id, revision),
+                // Another node took the conversation meanwhile, or this node is behind: try again
+                // in the next round.
+                Step::Register { .. } => {}
+                Step::Report(own) => {
+                    reports.extend(own);
+                    written.push((id, revision));
+                }
+            }
+        }
+        if reports.is_empty() {
+            return Ok(registered > 0);
+        }
+        let count = reports.len();
+        let command = Command::Conversation(ConversationCommand::Report { reports });
+        let request = Request { actor: Actor::Node, id: None, command };
+        match self.cluster.propose(request).await {
+            Ok(_) => {}
+            // The log would refuse it again. These reports are lost, but later ones are not.
+            Err(ProposeError::Rejected(rejection)) => {
+                tracing::error!("presence: {rejection}");
+            }
+            Err(error) => return Err(error),
+        }
+        tracing::debug!(count, "presence: written");
+        let mut inner = self.lock();
+        for (id, revision) in written {
+            inner.queue.mark_written(&id, revision);
+        }
+        drop(inner);
+        self.unsaved.notify_one();
+        Ok(true)
+    }
+
+    /// Returns what to do about a pending report, given the local state.
+    fn step(&self, id: &str, pending: &PendingReport) -> Result<Step, ProposeError> {
+        let (node, now) = (self.cluster.node(), self.clock.boot_millis());
+        let look = |view: &View<'_>| -> Result<Step, Fault> {
+            let row = caller_row(view, id)?;
+            let is_here = row.as_ref().is_some_and(|row| row.home == node);
+            if !is_here || row.as_ref().is_some_and(|row| pending.adds_cwd(row)) {
+                let registration = pending.registration(row.is_some() && !is_here);
+                if let Some((client, cwd)) = registration {
+                    return Ok(Step::Register { client, cwd: cwd.to_owned() });
+                }
+            }
+            let Some(row) = row.filter(|_| is_here) else { return Ok(Step::Nothing) };
+            let (is_stale, is_uncalled) = {
+                let liveness = &mut self.lock().liveness;
+                let is_stale = liveness.is_activity_stale(id, now, row.last_active_tick);
+                (is_stale, liveness.is_uncalled(id))
+            };
+            let mut pending = pending.clone();
+            pending.runs_anew &= is_uncalled && system::state_version(view)? >= SECOND_VERSION;
+            let has_unconfirmed_mail = mail::handed(view, id)?.is_some();
+            let reports = pending.to_reports(&row, is_stale, has_unconfirmed_mail);
+            Ok(if reports.is_empty() { Step::Nothing } else { Step::Report(reports) })
+        };
+        self.cluster
+            .read_local(look)
+            .map_err(|error| ProposeError::Fatal(nexus_rt::error_chain(&error)))
+    }
+
+    /// Registers a conversation here. Returns whether the log accepted it. Hooks do not run in the
+    /// client's process, so its incarnation is unknown.
+    async fn register(&self, id: &str, client: Client, cwd: String) -> Result<bool, ProposeError> {
+        let command = ConversationCommand::Register { client, cwd, incarnation: 0 };
+        let actor = Actor::Caller(id.to_owned());
+        let command = Command::Conversation(command);
+        match self.cluster.propose(Request { actor, id: None, command }).await {
+            Ok(_) => Ok(true),
+            Err(ProposeError::Rejected(rejection)) => {
+                tracing::warn!(id, "presence: not registered: {rejection}");
+                Ok(false)
+            }
+            Err(error) => Err(error),
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! What the node remembers about its callers between calls. A restart loses it, which does no harm.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Mutex, MutexGuard};
+
+/// How many callers are remembered. Beyond that, the one that has been quiet longest is forgotten.
+const CALLERS_MAX: usize = 4_096;
+/// How many processes of one caller are remembered.
+const PROCESSES_MAX: usize = 16;
+
+/// What is known about the most recent callers.
+#[derive(Debug, Default)]
+pub struct RecentCallers(Mutex<Inner>);
+
+#[derive(Debug, Default)]
+struct Inner {
+    /// How many updates there were: the clock of `last_used`.
+    updates: u64,
+    callers: BTreeMap<String, CallerRecord>,
+}
+
+#[derive(Debug, Default)]
+struct CallerRecord {
+    /// The value of [`Inner::updates`] when it was last heard from.
+    last_used: u64,
+    /// The log index of its newest acknowledged write; 0 if there was none.
+    last_write: u64,
+    /// Its processes that have registered, oldest first.
+    processes: VecDeque<u64>,
+}
+
+impl RecentCallers {
+    /// Notes that a write of the caller's was acknowledged.
+    pub(crate) fn note_write(&self, id: &str, index: u64) {
+        self.update(id, |caller| caller.last_write = caller.last_write.max(index));
+    }
+
+    /// Returns the log index of the caller's newest acknowledged write, if there was one.
+    pub(crate) fn last_write(&self, id: &str) -> Option<u64> {
+        let inner = self.lock();
+        inner.callers.get(id).map(|caller| caller.last_write).filter(|index| *index > 0)
+    }
+
+    /// Notes that a process of the caller has registered.
+    pub fn note_process(&self, id: &str, process: u64) {
+        self.update(id, |caller| {
+            if caller.processes.contains(&process) {
+                return;
+            }
+            if caller.processes.len() >= PROCESSES_MAX {
+                caller.processes.pop_front();
+            }
+            caller.processes.push_back(process);
+        });
+    }
+
+    /// Returns whether this process of the caller has registered before.
+    pub(crate) fn has_process(&self, id: &str, process: u64) -> bool {
+        self.lock().callers.get(id).is_some_and(|caller| caller.processes.contains(&process))
+    }
+
+    fn update(&self, id: &str, change: impl FnOnce(&mut CallerRecord)) {
+        let mut inner = self.lock();
+        inner.updates = inner.updates.saturating_add(1);
+        let now = inner.updates;
+        if !inner.callers.contains_key(id) && inner.callers.len() >= CALLERS_MAX {
+            let quietest = inner.callers.iter().min_by_key(|(_, caller)| caller.last_used);
+            if let Some(quietest) = quietest.map(|(id, _)| id.clone()) {
+                inner.callers.remove(&quietest);
+            }
+        }
+        let caller = inner.callers.entry(id.to_owned()).or_default();
+        caller.last_used = now;
+        change(caller);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Inner> {
+        // Nothing panics halfway through an update, so what a poisoned lock holds is still
+        // consistent.
+        nexus_rt::lock(&self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_newest_write_counts_and_processes_are_kept_apart() {
+        let recent = RecentCallers::default();
+        assert_eq!((recent.last_write("a"), recent.has_process("a", 1)), (None, false));
+        recent.note_write("a", 9);
+        recent.note_write("a", 5);
+        recent.note_process("a", 1);
+        assert_eq!(recent.last_write("a"), Some(9));
+        assert!(
+            recent.has_process("a", 1)
+                && !recent.has_process("a", 2)
+                && !recent.has_process("b", 1)
+        );
+    }
+
+    #[test]
+    fn the_quietest_are_forgotten_first() {
+        let recent = RecentCallers::default();
+        for number in 0..CALLERS_MAX {
+            recent.note_write(&number.to_string(), 1);
+        }
+        recent.note_write("0", 2);
+        recent.note_write("new", 1);
+        assert_eq!(recent.last_write("1"), None);
+        assert_eq!((recent.last_write("0"), recent.last_write("new")), (Some(2), Some(1)));
+        for process in 0..20 {
+            recent.note_process("0", process);
+        }
+        assert!(!recent.has_process("0", 0) && recent.has_process("0", 19));
+    }
+}

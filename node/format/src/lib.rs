@@ -1,0 +1,21 @@
+//! Text and times for people, shared by the CLI, the web UI and the tools.
+
+pub mod approval;
+pub mod health;
+pub mod time;
+pub mod versions;
+pub mod when;
+
+/// Joins names as in a sentence: `a`, `a and b`, `a, b and c`.
+pub fn join_names(names: &[&str], last: &str) -> String {
+    match names {
+        [] => "nobody".to_owned(),
+        [one] => (*one).to_owned(),
+        [first @ .., end] => format!("{} {last} {end}", first.join(", ")),
+    }
+}
+
+/// Converts a count to `u64`, saturating.
+pub fn to_u64(number: impl TryInto<u64>) -> u64 {
+    number.try_into().unwrap_or(u64::MAX)
+}

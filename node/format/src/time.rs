@@ -1,0 +1,112 @@
+//! Times as they appear in JSON: RFC 3339, UTC, milliseconds.
+
+/// Formats milliseconds since 1970.
+pub fn text(millis: u64) -> String {
+    let stamp = i64::try_from(millis).ok().and_then(|m| jiff::Timestamp::from_millisecond(m).ok());
+    format!("{:.3}", stamp.unwrap_or(jiff::Timestamp::MAX))
+}
+
+/// Returns the milliseconds of a time in seconds, as the records of coding agents have it.
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    clippy::as_conversions,
+    reason = "the conversion ends at the bounds"
+)]
+pub fn from_seconds(seconds: f64) -> u64 {
+    (seconds * 1_000.0) as u64
+}
+
+/// Parses what [`text`] has formatted.
+pub fn millis(text: &str) -> Option<u64> {
+    let stamp: jiff::Timestamp = text.parse().ok()?;
+    u64::try_from(stamp.as_millisecond()).ok()
+}
+
+/// Returns the time up to which a stale answer is known to be complete. If there is none, it says
+/// so, with the time of the node's last entry.
+pub fn as_of(known: Option<u64>, last_entry: Option<u64>) -> String {
+    if let Some(millis) = known {
+        return text(millis);
+    }
+    let last = last_entry.map_or_else(|| "unknown time".to_owned(), text);
+    format!("not known since this node's start; its last entry is of {last}")
+}
+
+/// Formats a time for use in a file name: UTC, without characters that file systems reject.
+pub fn file_timestamp(millis: u64) -> String {
+    text(millis).chars().filter(|letter| !matches!(letter, ':' | '.' | '-')).collect()
+}
+
+/// Writes a time in the user's time zone.
+pub fn local_time(millis: u64) -> String {
+    let stamp = i64::try_from(millis).ok().and_then(|m| jiff::Timestamp::from_millisecond(m).ok());
+    match stamp {
+        Some(stamp) => local(stamp),
+        None => "an unknown time".to_owned(),
+    }
+}
+
+/// Says how old a stale answer is: `as_of` is a time, or says why none is known.
+pub fn knew(as_of: Option<&str>) -> String {
+    let Some(as_of) = as_of else {
+        return "this is the last that this node knew, and its age is not known".to_owned();
+    };
+    let shown = as_of.split(' ').map(local_text).collect::<Vec<_>>().join(" ");
+    match as_of.parse::<jiff::Timestamp>() {
+        Ok(_) => format!("this is what this node knew at {shown}"),
+        Err(_words) => format!("this is the last that this node knew, and its age is {shown}"),
+    }
+}
+
+/// Writes the times in a sentence of the node in the user's time zone.
+pub fn local_times(text: &str) -> String {
+    let words = text.split(' ').map(|word| {
+        let bare = word.trim_end_matches([',', ';', '.', ':', ')']);
+        let rest = word.get(bare.len()..).unwrap_or_default();
+        local_text(bare) + rest
+    });
+    words.collect::<Vec<_>>().join(" ")
+}
+
+/// Writes a time that the node gave in UTC in the user's time zone; anything else as it is.
+pub fn local_text(utc: &str) -> String {
+    utc.parse::<jiff::Timestamp>().map_or_else(|_words| utc.to_owned(), local)
+}
+
+pub(crate) fn local(stamp: jiff::Timestamp) -> String {
+    stamp
+        .to_zoned_datetime(jiff::tz::TimeZone::system())
+        .strftime("%Y-%m-%d %H:%M:%S %Z")
+        .to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stale_answer_has_a_time_or_says_why_not() {
+        assert_eq!(as_of(Some(7), Some(9)), "1970-01-01T00:00:00.007Z");
+        let words = "not known since this node's start; its last entry is of ";
+        assert_eq!(as_of(None, Some(9)), format!("{words}1970-01-01T00:00:00.009Z"));
+        assert_eq!(as_of(None, None), format!("{words}unknown time"));
+    }
+
+    #[test]
+    fn times_have_milliseconds_and_a_zone() {
+        assert_eq!(text(0), "1970-01-01T00:00:00.000Z");
+        assert_eq!(text(1_764_561_600_007), "2025-12-01T04:00:00.007Z");
+        assert!(text(u64::MAX).ends_with('Z'));
+    }
+
+    #[test]
+    fn what_was_written_is_read() {
+        for number in [0, 1, 1_764_561_600_007] {
+            assert_eq!(millis(&text(number)), Some(number));
+        }
+        for wrong in ["", "2026-13-01T00:00:00.000Z", "1969-12-31T23:59:59.999Z", "yesterday"] {
+            assert_eq!(millis(wrong), None, "{wrong}");
+        }
+    }
+}

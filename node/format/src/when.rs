@@ -1,0 +1,114 @@
+//! Moments and lengths of time, as people and models write them.
+
+use jiff::civil::{Date, DateTime, Time};
+use jiff::tz::TimeZone;
+use jiff::{Span, SpanRelativeTo, Timestamp};
+use nexus_domain::command::board::When;
+
+/// Words before a time that say nothing.
+pub const FILLERS: [&str; 3] = ["in", "at", "on"];
+
+/// Returns whether a text is a moment.
+pub fn is_moment(text: &str) -> bool {
+    moment(text, 0, TimeZone::UTC).is_some()
+}
+
+/// Parses a duration such as `20m` into milliseconds.
+pub fn millis(text: &str) -> Option<u64> {
+    // With colons, it would be read as hours and minutes from now.
+    let span: Span = text.parse().ok().filter(|_| !text.contains(':'))?;
+    span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?.as_millis().try_into().ok()
+}
+
+/// Parses a time, or a duration from `now`.
+pub fn moment(given: &str, now: u64, zone: TimeZone) -> Option<When> {
+    let lower = given.to_lowercase();
+    let words = lower.split_whitespace().filter(|word| !FILLERS.contains(word));
+    let text = words.collect::<Vec<_>>().join(" ");
+    if let Some(millis) = millis(&text) {
+        return Some(When { millis, is_from_now: true });
+    }
+    let now = zone.to_datetime(Timestamp::from_millisecond(now.try_into().ok()?).ok()?);
+    let local = || zone.to_timestamp(text.parse().ok().or_else(|| next(&text, now))?).ok();
+    let at: Timestamp = text.parse().ok().or_else(local)?;
+    Some(When { millis: at.as_millisecond().try_into().ok()?, is_from_now: false })
+}
+
+/// Returns when a time of day comes next, or on the day that stands before or after it.
+fn next(text: &str, now: DateTime) -> Option<DateTime> {
+    let (first, last) = (text.split_once(' '), text.rsplit_once(' '));
+    let mut readings =
+        [Some(("", text)), first, last.map(|(clock, day)| (day, clock))].into_iter().flatten();
+    readings.find_map(|(day, clock)| {
+        let time = time_of_day(clock)?;
+        let week = now.date().series(Span::new().days(1)).take(8);
+        let mut week = week.map(|date| date.to_datetime(time));
+        let is_called = |at: &DateTime| at.strftime("%A").to_string().eq_ignore_ascii_case(day);
+        match day {
+            "today" => week.next(),
+            "tomorrow" => week.nth(1),
+            _ => week
+                .find(|at| *at > now && (day.is_empty() || is_called(at)))
+                .or_else(|| Some(day.parse::<Date>().ok()?.to_datetime(time))),
+        }
+    })
+}
+
+fn time_of_day(clock: &str) -> Option<Time> {
+    let clock = clock.replace(".m.", "m");
+    ["%H:%M", "%H:%M:%S", "%I:%M %p", "%I %p"]
+        .into_iter()
+        .find_map(|form| Time::strptime(form, &clock).ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::test_runner::{Config, RngSeed};
+
+    use super::*;
+    use crate::time;
+
+    fn read(given: &str) -> Option<String> {
+        let now = time::millis("2027-01-30T10:00:00Z").unwrap();
+        let when = moment(given, now, TimeZone::fixed(jiff::tz::offset(2)))?;
+        Some(time::text(when.millis + if when.is_from_now { now } else { 0 }))
+    }
+
+    #[test]
+    fn moments_are_read_as_people_mean_them() {
+        for (given, meant) in [
+            ("20m", "30T10:20"),
+            (" In 1 Hour 5 minutes\r\n", "30T11:05"),
+            ("1d", "31T10:00"),
+            ("at 15:30", "30T13:30"),
+            ("15:30:00", "30T13:30"),
+            ("9:00", "31T07:00"),
+            ("tomorrow at 15:30", "31T13:30"),
+            ("15:30 tomorrow", "31T13:30"),
+            ("3:30 pm", "30T13:30"),
+            ("today 3PM", "30T13:00"),
+            ("9 a.m. on Sunday", "31T07:00"),
+            ("2027-01-31 9:00", "31T07:00"),
+            ("2027-01-31 09:00", "31T07:00"),
+            ("2027-01-31T09:00:00Z", "31T09:00"),
+            ("2027-01-31T09:00+01:00", "31T08:00"),
+        ] {
+            assert_eq!(read(given), Some(format!("2027-01-{meant}:00.000Z")), "{given}");
+        }
+        for given in
+            ["", "soon", "20", "-5m", "5m ago", "25:00", "9:00 call", "2027-02-30", "1969-01-01"]
+        {
+            assert_eq!(read(given), None, "{given}");
+        }
+    }
+
+    proptest::proptest! {
+        #![proptest_config(Config { rng_seed: RngSeed::Fixed(13), ..Config::default() })]
+
+        #[test]
+        fn what_was_shown_is_read_again(millis in 0_u64..1 << 44) {
+            let shown = time::text(millis);
+            assert_eq!(read(&shown), Some(shown));
+        }
+    }
+}

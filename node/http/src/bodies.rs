@@ -1,0 +1,201 @@
+//! Bounds how much of the bodies of requests is in memory at once, and drains those that nobody
+//! wants.
+//!
+//! A client whose request is refused may still be sending its body. If the node closed the
+//! connection with unread bytes, the kernel would reset it, and the client would see a broken pipe
+//! instead of the error. So the rest of the body is read and discarded, up to a bound, while the
+//! answer is sent.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use axum::body::{Body, Bytes};
+use axum::http::HeaderMap;
+use axum::http::header::EXPECT;
+use http_body::{Body as HttpBody, Frame, SizeHint};
+use nexus_contract::limits::CALL_BYTES_MAX;
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_rt::Jobs;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+
+/// How many bytes of bodies are read and served at once. The text of a call is in memory about
+/// three times while it is parsed, so many long calls together stay below 100 MiB.
+const ROOM_BYTES: usize = 32 << 20;
+/// The smallest share of that which a body takes.
+const ROOM_STEP_BYTES: usize = 1 << 10;
+/// When to send a body again that found no room.
+const BUSY_SECONDS: u64 = 1;
+
+/// How many bytes are drained after a refusal: five times the length of the longest call. Whoever
+/// sends more is sending a file, and may find out from a broken connection.
+const DRAIN_BYTES_MAX: u64 = 32 << 20;
+
+/// How long a body is drained: enough for [`DRAIN_BYTES_MAX`] at 50 Mbit/s, and no longer than a
+/// stopping node waits for its connections.
+const DRAIN_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// How many bodies are drained at once. Each takes one frame of memory, and this bounds how much a
+/// crowd of misbehaving clients can make the node read.
+const DRAINS_MAX: usize = 64;
+
+/// The bounds on the bodies of all requests.
+#[derive(Debug)]
+pub struct Bodies {
+    jobs: Jobs,
+    room: Arc<Semaphore>,
+    drains: Arc<Semaphore>,
+}
+
+/// Receives the body if it was dropped before its end.
+#[derive(Debug)]
+pub struct Unread(oneshot::Receiver<Body>);
+
+impl Bodies {
+    /// Creates the bounds. Bodies are drained by jobs of `jobs`.
+    pub fn new(jobs: Jobs) -> Self {
+        let room = Arc::new(Semaphore::new(ROOM_BYTES / ROOM_STEP_BYTES));
+        Self { jobs, room, drains: Arc::new(Semaphore::new(DRAINS_MAX)) }
+    }
+
+    /// Reserves the memory that a body needs until its request is answered. A body of unknown
+    /// length may be as long as any call.
+    ///
+    /// # Errors
+    /// `busy`, if other bodies take up the room.
+    pub fn admit(&self, body: &Body) -> Result<OwnedSemaphorePermit, ApiError> {
+        let length = HttpBody::size_hint(body).exact();
+        let length = length.and_then(|length| usize::try_from(length).ok());
+        let length = length.unwrap_or(CALL_BYTES_MAX).min(CALL_BYTES_MAX);
+        let steps = u32::try_from(length.div_ceil(ROOM_STEP_BYTES)).unwrap_or(u32::MAX);
+        Arc::clone(&self.room).try_acquire_many_owned(steps).map_err(|_full| {
+            let text = "too many long requests are being read: send it again in a moment; nothing \
+                        was done";
+            ApiError::new(ErrorCode::Busy, text).with_retry_after(BUSY_SECONDS)
+        })
+    }
+
+    /// Returns the body with which to serve the request, and where to get the rest of it back.
+    ///
+    /// A client that waits for `100 Continue` has not sent anything yet, and must not be asked to.
+    /// So its body does not come back.
+    pub fn watch(&self, headers: &HeaderMap, body: Body) -> (Body, Option<Unread>) {
+        if headers.contains_key(EXPECT) || body.is_end_stream() {
+            return (body, None);
+        }
+        let (to, unread) = oneshot::channel();
+        (Body::new(Watched { body: Some(body), to: Some(to) }), Some(Unread(unread)))
+    }
+
+    /// Drains the rest of the body, if the request was answered without reading all of it.
+    pub fn drain_unread(&self, unread: Option<Unread>) {
+        let Some(body) = unread.and_then(|Unread(mut unread)| unread.try_recv().ok()) else {
+            return;
+        };
+        let Ok(permit) = Arc::clone(&self.drains).try_acquire_owned() else { return };
+        self.jobs.spawn("rest of body", async move {
+            // Clients that send slowly or too much, or disappear, are left alone.
+            drop(tokio::time::timeout(DRAIN_TIME_MAX, drain(body)).await);
+            drop(permit);
+        });
+    }
+}
+
+/// Reads and discards a body, at most [`DRAIN_BYTES_MAX`] of it. Returns how many bytes came.
+async fn drain(mut body: Body) -> u64 {
+    let mut bytes = 0;
+    while bytes < DRAIN_BYTES_MAX {
+        let frame = std::future::poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await;
+        let Some(Ok(frame)) = frame else { break };
+        bytes += frame.data_ref().map_or(0, |data| data.len() as u64);
+    }
+    bytes
+}
+
+/// A body that is handed back if it is dropped before its end.
+struct Watched {
+    /// `None` once it has ended.
+    body: Option<Body>,
+    to: Option<oneshot::Sender<Body>>,
+}
+
+impl Drop for Watched {
+    fn drop(&mut self) {
+        if let (Some(body), Some(to)) = (self.body.take(), self.to.take()) {
+            // If the whole request was dropped, nobody is waiting for it.
+            drop(to.send(body));
+        }
+    }
+}
+
+impl HttpBody for Watched {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        let Some(body) = &mut self.body else { return Poll::Ready(None) };
+        let frame = ready!(Pin::new(body).poll_frame(context));
+        if !matches!(frame, Some(Ok(_))) {
+            self.body = None;
+        }
+        Poll::Ready(frame)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.as_ref().is_none_or(HttpBody::is_end_stream)
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.as_ref().map_or_else(|| SizeHint::with_exact(0), HttpBody::size_hint)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn body() -> Body {
+        Body::from("some bytes")
+    }
+
+    #[tokio::test]
+    async fn what_was_not_read_comes_back() {
+        let bodies = Bodies::new(Jobs::new());
+        let (watched, unread) = bodies.watch(&HeaderMap::new(), body());
+        drop(watched);
+        let rest = unread.unwrap().0.try_recv().unwrap();
+        assert_eq!(drain(rest).await, 10);
+    }
+
+    #[tokio::test]
+    async fn what_was_read_or_is_not_sent_yet_does_not() {
+        let bodies = Bodies::new(Jobs::new());
+        let (watched, unread) = bodies.watch(&HeaderMap::new(), body());
+        assert_eq!(drain(watched).await, 10);
+        assert!(unread.unwrap().0.try_recv().is_err());
+        let mut headers = HeaderMap::new();
+        headers.insert(EXPECT, "100-continue".parse().unwrap());
+        assert!(bodies.watch(&headers, body()).1.is_none());
+        assert!(bodies.watch(&HeaderMap::new(), Body::empty()).1.is_none());
+    }
+
+    #[test]
+    fn long_bodies_wait_for_each_other_and_short_ones_go_on() {
+        let bodies = Bodies::new(Jobs::new());
+        let long = Body::from(vec![b'x'; CALL_BYTES_MAX]);
+        let mut held = Vec::new();
+        while let Ok(room) = bodies.admit(&long) {
+            held.push(room);
+        }
+        assert_eq!(held.len(), ROOM_BYTES / CALL_BYTES_MAX);
+        let refused = bodies.admit(&long).unwrap_err();
+        assert_eq!((refused.code, refused.retry_after), (ErrorCode::Busy, Some(BUSY_SECONDS)));
+        assert!(bodies.admit(&body()).is_ok() && bodies.admit(&Body::empty()).is_ok());
+        held.pop();
+        assert!(bodies.admit(&long).is_ok());
+    }
+}

@@ -1,0 +1,365 @@
+//! Hands this program to machines that are invited and have nothing: one pasted line fetches it,
+//! checks it against the hash that stands in the line, and joins.
+//!
+//! For machines with another processor it has what lies in `programs/` of the data folder: archives
+//! that `ops/package` has made.
+//!
+//! It listens on the LAN, at the number of the cluster's port, only while an invite is open, and
+//! answers with the program and the scripts that lead to it. None is a secret: the code stands in
+//! the line alone.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::{Body, Bytes};
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use axum::http::header::CONTENT_LENGTH;
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::get;
+use data_encoding::HEXLOWER;
+use futures::stream;
+use nexus_contract::http::NewInvite;
+use nexus_node_admin::binaries::{self, Packed};
+use nexus_node_admin::invites;
+use nexus_node_format::join_names;
+use nexus_raft::Cluster;
+use nexus_rt::Jobs;
+use sha2::{Digest as _, Sha256};
+use tokio::net::TcpListener;
+use tokio::sync::{OnceCell, Semaphore};
+use tokio_util::sync::CancellationToken;
+
+use crate::socket::HttpListener;
+
+/// What the other machine runs.
+const SCRIPT: &str = include_str!("../../handout/join.sh");
+/// The folder with programs for other systems.
+const PROGRAMS: &str = "programs";
+/// How often to look whether an invite is still open.
+const LOOK: Duration = Duration::from_secs(5);
+/// How many scripts are kept: one for each set of addresses that this machine had.
+const SCRIPTS_MAX: usize = 16;
+/// How many machines get the program at once: the LAN has other work.
+const ANSWERS_MAX: usize = 4;
+/// How much of the program is sent at a time.
+const PART_BYTES: usize = 64 * 1_024;
+
+/// Hands the program out while an invite is open.
+#[derive(Debug)]
+pub struct Handout {
+    programs: PathBuf,
+    cluster: Cluster,
+    jobs: Jobs,
+    open: Arc<tokio::sync::Mutex<Option<Arc<Open>>>>,
+}
+
+/// A handout that is going on.
+#[derive(Debug)]
+struct Open {
+    port: u16,
+    programs: Vec<Program>,
+    /// The scripts, by the beginning of their hash.
+    scripts: Mutex<BTreeMap<String, String>>,
+    answers: Arc<Semaphore>,
+    jobs: Jobs,
+}
+
+/// A program, and the system that runs it.
+#[derive(Debug)]
+struct Program {
+    /// As `uname -s` and `uname -m` say it.
+    system: String,
+    hash: String,
+    glibc: String,
+    source: Source,
+    /// Compressed when somebody asks for it.
+    compressed: OnceCell<Bytes>,
+}
+
+/// Where a program comes from.
+#[derive(Debug, Clone)]
+enum Source {
+    /// This one, packed.
+    Own(Arc<Vec<u8>>),
+    /// An archive for another system, which is packed anew when somebody asks.
+    Archive(PathBuf),
+}
+
+impl Program {
+    fn new(system: String, packed: &Packed, source: Source) -> Self {
+        let Packed { hash, glibc, .. } = packed;
+        let compressed = OnceCell::new();
+        Self { system, hash: hash.clone(), glibc: glibc.clone(), source, compressed }
+    }
+
+    /// Returns this program, and those in the folder.
+    fn all(folder: &std::path::Path) -> io::Result<Vec<Self>> {
+        let mut own = binaries::pack_own()?;
+        let tar = Arc::new(std::mem::take(&mut own.tar));
+        let mut all = vec![Self::new(system(), &own, Source::Own(tar))];
+        for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+            let (path, name) = (entry.path(), entry.file_name());
+            let Some(system) = system_of(&name.to_string_lossy()) else { continue };
+            if all.iter().any(|known| known.system == system) {
+                continue;
+            }
+            match binaries::pack_archive(&path) {
+                Ok(packed) => all.push(Self::new(system, &packed, Source::Archive(path))),
+                Err(error) => {
+                    let path = path.display();
+                    tracing::warn!(%path, %error, "this program is not handed out");
+                }
+            }
+        }
+        Ok(all)
+    }
+}
+
+impl Source {
+    fn compress(self) -> io::Result<Bytes> {
+        let tar = match self {
+            Self::Own(tar) => tar,
+            Self::Archive(path) => Arc::new(binaries::pack_archive(&path)?.tar),
+        };
+        binaries::compress(&tar).map(Bytes::from)
+    }
+}
+
+impl Handout {
+    /// Creates it; nothing is open yet.
+    pub fn new(data: &std::path::Path, cluster: Cluster, jobs: Jobs) -> Self {
+        Self { programs: data.join(PROGRAMS), cluster, jobs, open: Arc::default() }
+    }
+
+    /// Begins to hand the program out, and returns the line that fetches it and joins by an invite.
+    /// An invite works without it, too.
+    pub async fn line(&self, node: &str, invite: &NewInvite) -> Option<String> {
+        let addresses = invite.addresses.iter().filter_map(|address| address.parse().ok());
+        let addresses: Vec<SocketAddr> = addresses.collect();
+        let near = addresses.iter().find(|address| address.is_ipv4()).or(addresses.first())?;
+        let open = match self.open().await {
+            Ok(open) => open,
+            Err(error) => {
+                tracing::warn!(%error, "the program is not handed out");
+                return None;
+            }
+        };
+        let url = format!("http://{}", SocketAddr::new(near.ip(), open.port));
+        let seeds: Vec<String> = addresses.iter().map(|at| format!("--seed {at}")).collect();
+        let script = script(node, &url, &seeds.join(" "), &open.programs);
+        let hash = HEXLOWER.encode(&Sha256::digest(&script));
+        let name: String = hash.chars().take(8).collect();
+        let mut scripts = nexus_rt::lock(&open.scripts);
+        if scripts.len() >= SCRIPTS_MAX {
+            scripts.pop_first();
+        }
+        scripts.insert(name.clone(), script);
+        let code = &invite.code;
+        let silent = format!("{node} does not answer: has the invite ended?");
+        Some(format!(
+            "f=$(mktemp) && (curl -fsSo $f {url}/{name} || wget -qO $f {url}/{name} || \
+             ! echo '{silent}' >&2) && echo \"{hash}  $f\" | sha256sum -c - >/dev/null && \
+             sh $f {code}"
+        ))
+    }
+
+    /// Returns the handout that is going on, or begins one.
+    async fn open(&self) -> io::Result<Arc<Open>> {
+        let mut present = self.open.lock().await;
+        if let Some(open) = &*present {
+            return Ok(Arc::clone(open));
+        }
+        let folder = self.programs.clone();
+        let packing = self.jobs.blocking("pack program", move || Program::all(&folder));
+        let programs = packing.await.map_err(io::Error::other)??;
+        let mut address = self.cluster.address();
+        let listener = match TcpListener::bind(address).await {
+            Ok(listener) => listener,
+            Err(_taken) => {
+                address.set_port(0);
+                TcpListener::bind(address).await?
+            }
+        };
+        let open = Arc::new(Open {
+            port: listener.local_addr()?.port(),
+            programs,
+            scripts: Mutex::default(),
+            answers: Arc::new(Semaphore::new(ANSWERS_MAX)),
+            jobs: self.jobs.clone(),
+        });
+        *present = Some(Arc::clone(&open));
+        drop(present);
+        self.serve(listener, Arc::clone(&open));
+        Ok(open)
+    }
+
+    /// Serves until no invite is open any more.
+    fn serve(&self, listener: TcpListener, open: Arc<Open>) {
+        let routes = Router::new()
+            .route("/program/{at}", get(send_program))
+            .route("/{name}", get(send_script))
+            .with_state(open);
+        let ends = CancellationToken::new();
+        let (present, cluster, ended) =
+            (Arc::clone(&self.open), self.cluster.clone(), ends.clone());
+        let token = self.jobs.token();
+        self.jobs.spawn("handout", async move {
+            let closes = async move { ended.cancelled().await };
+            let served = axum::serve(HttpListener::new(listener), routes);
+            if let Err(error) = served.with_graceful_shutdown(closes).await {
+                tracing::warn!(%error, "the program is not handed out any more");
+            }
+        });
+        self.jobs.spawn("end of handout", async move {
+            let over = async {
+                loop {
+                    tokio::time::sleep(LOOK).await;
+                    let mut present = present.lock().await;
+                    if !invites::any_open(&cluster) {
+                        *present = None;
+                        return;
+                    }
+                }
+            };
+            token.run_until_cancelled(over).await;
+            ends.cancel();
+        });
+    }
+}
+
+/// Returns the script for a machine that reaches this one there.
+fn script(node: &str, url: &str, seeds: &str, programs: &[Program]) -> String {
+    let cases = programs.iter().enumerate().map(|(at, program)| {
+        let Program { system, hash, glibc, .. } = program;
+        format!("  \"{system}\") program={at} hash=\"{hash}\" glibc=\"{glibc}\" ;;")
+    });
+    let cases: Vec<String> = cases.collect();
+    let systems: Vec<&str> = programs.iter().map(|program| program.system.as_str()).collect();
+    SCRIPT
+        .replace("@NODE@", node)
+        .replace("@URL@", url)
+        .replace("@SEEDS@", seeds)
+        .replace("@PROGRAMS@", &cases.join("\n"))
+        .replace("@SYSTEMS@", &join_names(&systems, "and"))
+}
+
+/// Returns this system as `uname` says it.
+fn system() -> String {
+    match (std::env::consts::OS, std::env::consts::ARCH) {
+        ("macos", "aarch64") => "Darwin arm64".to_owned(),
+        ("macos", processor) => format!("Darwin {processor}"),
+        (_, processor) => format!("Linux {processor}"),
+    }
+}
+
+/// Returns for which system an archive is, which its name says.
+fn system_of(archive: &str) -> Option<String> {
+    let (_, rest) = archive.strip_suffix(".tar.gz")?.split_once("-linux-")?;
+    let processor = rest.split('-').next().filter(|name| !name.is_empty())?;
+    let is_plain = processor.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_');
+    is_plain.then(|| format!("Linux {processor}"))
+}
+
+/// `GET /{name}`: a script.
+async fn send_script(State(open): State<Arc<Open>>, Path(name): Path<String>) -> Response {
+    let found = nexus_rt::lock(&open.scripts).get(&name).cloned();
+    found.map_or_else(|| StatusCode::NOT_FOUND.into_response(), |script| script.into_response())
+}
+
+/// `GET /program/{at}`: the archive with a program.
+async fn send_program(State(open): State<Arc<Open>>, Path(at): Path<usize>) -> Response {
+    let Some(program) = open.programs.get(at) else {
+        return StatusCode::NOT_FOUND.into_response();
+    };
+    // A program of 20 MB takes a second or two.
+    let Ok(place) = Arc::clone(&open.answers).acquire_owned().await else {
+        return StatusCode::SERVICE_UNAVAILABLE.into_response();
+    };
+    let compress = || async {
+        let source = program.source.clone();
+        let packing = open.jobs.blocking("compress program", move || source.compress());
+        packing.await.map_err(io::Error::other)?
+    };
+    match program.compressed.get_or_try_init(compress).await {
+        Ok(program) => {
+            // The place is taken until the last part has gone out.
+            let parts = stream::unfold((program.clone(), place), |(mut rest, place)| async move {
+                let part = rest.split_to(rest.len().min(PART_BYTES));
+                (!part.is_empty()).then_some((Ok::<_, Infallible>(part), (rest, place)))
+            });
+            ([(CONTENT_LENGTH, program.len())], Body::from_stream(parts)).into_response()
+        }
+        Err(error) => {
+            tracing::warn!(%error, "the program cannot be compressed");
+            StatusCode::INTERNAL_SERVER_ERROR.into_response()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn packed(tar: Vec<u8>) -> Packed {
+        Packed { tar, hash: "abc".into(), glibc: "2.28".into() }
+    }
+
+    #[test]
+    fn the_script_has_no_gaps() {
+        let own = Program::new(system(), &packed(Vec::new()), Source::Own(Arc::default()));
+        let other = Source::Archive(PathBuf::new());
+        let other = Program::new("Linux riscv64".to_owned(), &packed(Vec::new()), other);
+        let script = script("desk", "http://10.0.0.1:5689", "--seed 10.0.0.1:5689", &[own, other]);
+        assert!(!script.contains('@'), "{script}");
+        let (first, second) = (format!("\"{}\") program=0", system()), "riscv64\") program=1");
+        for part in ["hash=\"abc\" glibc=\"2.28\"", "--seed 10.0.0.1:5689", &first, second] {
+            assert!(script.contains(part), "{part}");
+        }
+    }
+
+    #[test]
+    fn the_name_of_an_archive_says_for_whom_it_is() {
+        for (name, system) in [
+            ("nexus-0.2.0-linux-aarch64-glibc2.28.tar.gz", Some("Linux aarch64")),
+            ("nexus-0.2.0-linux-x86_64-glibc2.28.tar.gz", Some("Linux x86_64")),
+            ("nexus-0.2.0.tar.gz", None),
+            ("a-linux-$(reboot)-b.tar.gz", None),
+            ("a-linux-.tar.gz", None),
+        ] {
+            assert_eq!(system_of(name).as_deref(), system, "{name}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_machine_keeps_its_place_until_it_has_the_program() {
+        let tar: Vec<u8> = (0..200_000_u32).flat_map(u32::to_le_bytes).collect();
+        let source = Source::Own(Arc::new(tar.clone()));
+        let open = Arc::new(Open {
+            port: 0,
+            programs: vec![Program::new(system(), &packed(Vec::new()), source)],
+            scripts: Mutex::default(),
+            answers: Arc::new(Semaphore::new(ANSWERS_MAX)),
+            jobs: Jobs::new(),
+        });
+        let mut answers = Vec::new();
+        for _ in 0..ANSWERS_MAX {
+            answers.push(send_program(State(Arc::clone(&open)), Path(0)).await);
+        }
+        assert_eq!(open.answers.available_permits(), 0);
+        let answer = answers.remove(0);
+        let length = answer.headers()[CONTENT_LENGTH].to_str().unwrap().to_owned();
+        let sent = axum::body::to_bytes(answer.into_body(), usize::MAX).await.unwrap();
+        assert_eq!(sent.len().to_string(), length);
+        assert!(sent.len() > PART_BYTES && sent == binaries::compress(&tar).unwrap());
+        assert_eq!(open.answers.available_permits(), 1);
+        drop(answers);
+        assert_eq!(open.answers.available_permits(), ANSWERS_MAX);
+    }
+}

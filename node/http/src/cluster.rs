@@ -1,0 +1,104 @@
+//! The cluster: its members, its digests, and the removal of members.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::{Path, State};
+use nexus_contract::ApiError;
+use nexus_contract::http::{ClusterView, DigestView, Done};
+use nexus_node_admin::status;
+
+use crate::Shared;
+use crate::query::{self, Query};
+use crate::respond::ErrorResponse;
+
+/// How long one request waits for an index. Callers that want to wait longer ask again.
+const WAIT: Duration = Duration::from_secs(10);
+
+/// `GET /api/cluster`.
+pub(super) async fn view(State(shared): State<Arc<Shared>>) -> Json<ClusterView> {
+    Json(status::view(&shared.node.context).await)
+}
+
+/// The query of `GET /api/digest`.
+#[derive(Debug, Default)]
+pub(super) struct DigestQuery {
+    /// Answer once this index is applied.
+    index: Option<u64>,
+}
+
+impl query::QueryParams for DigestQuery {
+    const USAGE: &str = "give wait=INDEX, or nothing";
+
+    fn set(&mut self, name: &str, value: String) -> Option<Result<(), ApiError>> {
+        (name == "wait").then(|| {
+            let not_index = |_words| query::bad_query("wait is not an index: give a whole number");
+            self.index = Some(value.parse().map_err(not_index)?);
+            Ok(())
+        })
+    }
+}
+
+/// `GET /api/digest`.
+pub(super) async fn digest(
+    State(shared): State<Arc<Shared>>,
+    Query(query): Query<DigestQuery>,
+) -> Result<Json<DigestView>, ErrorResponse> {
+    let node = &shared.node;
+    if let Some(index) = query.index {
+        node.cluster.wait_applied(index, WAIT).await;
+    }
+    Ok(Json(status::digest(&node.cluster)?))
+}
+
+/// The query of `DELETE /api/members/{name}`.
+#[derive(Debug, Default)]
+pub(super) struct RemoveQuery {
+    /// Whether the first node may be removed too.
+    force: bool,
+}
+
+impl query::QueryParams for RemoveQuery {
+    const USAGE: &str = "give force=true, or nothing";
+
+    fn set(&mut self, name: &str, value: String) -> Option<Result<(), ApiError>> {
+        (name == "force").then(|| query::parse_bool(name, &value).map(|yes| self.force = yes))
+    }
+}
+
+/// `DELETE /api/members/{name}`, with `force=true` for the first one.
+pub(super) async fn remove(
+    State(shared): State<Arc<Shared>>,
+    name: Result<Path<String>, axum::extract::rejection::PathRejection>,
+    Query(query): Query<RemoveQuery>,
+) -> Result<Json<Done>, ErrorResponse> {
+    let name = crate::respond::path_segment(name, "member's name")?;
+    Ok(Json(status::remove(&shared.node.cluster, &name, query.force).await?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_query_of_digests_is_an_index_or_nothing() {
+        let wait = |query: &str| {
+            let uri = format!("/api/digest{query}").parse().unwrap();
+            query::parse::<DigestQuery>(&uri).map(|query| query.index)
+        };
+        assert_eq!(wait("").unwrap(), None);
+        assert_eq!(wait("?wait=7").unwrap(), Some(7));
+        for (query, named) in [
+            ("?index=7", "index is not a parameter here: give wait=INDEX"),
+            ("?Wait=7", "Wait is not a parameter here"),
+            ("?wait=zz", "wait is not an index"),
+            ("?wait=", "wait is not an index"),
+            ("?wait=-1", "wait is not an index"),
+            ("?wait=1&wait=2", "wait is given twice"),
+        ] {
+            let error = wait(query).unwrap_err();
+            assert!(error.message.contains(named), "{query}: {}", error.message);
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! The HTTP interface of 0xAgent's registry. It has a port of its own, since its paths, its token
+//! and the form of its errors are not ours.
+
+mod arrival;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arrival::{BusListener, Client};
+use axum::body::Body;
+use axum::extract::{ConnectInfo, Request, State};
+use axum::http::header::{CONNECTION, HOST, ORIGIN};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse as _, Response};
+use axum::{Json, Router};
+use nexus_node_config::Bus;
+use nexus_node_tools::messaging::bus::{Answer, Failure, Registry, text};
+use nexus_rt::Jobs;
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tower_http::catch_panic::CatchPanicLayer;
+
+use crate::guard::{constant_time_eq, host_of};
+use crate::socket::HttpListener;
+use crate::{Shared, query};
+
+/// How many connections are open, of the files that HTTP and the databases leave; further ones
+/// wait.
+const CONNECTIONS_MAX: usize = 128;
+/// How long a body is: the longest envelope fits with every character escaped.
+const BODY_BYTES_MAX: usize = 256 * 1_024;
+/// How long it may take to arrive.
+const BODY_LIMIT: Duration = Duration::from_secs(10);
+
+/// The port of the bus, bound and not served yet.
+#[derive(Debug)]
+pub struct BusPort {
+    listener: TcpListener,
+    settings: Bus,
+}
+
+impl BusPort {
+    /// Binds the port.
+    ///
+    /// # Errors
+    /// If the address is in use, or is not one of this machine.
+    pub async fn bind(settings: &Bus) -> std::io::Result<Self> {
+        let listener = TcpListener::bind(settings.address).await?;
+        let address = listener.local_addr()?;
+        Ok(Self { listener, settings: Bus { address, ..settings.clone() } })
+    }
+
+    /// Starts to answer. The receiver turns true when the node stops and the log knows what was
+    /// delivered.
+    pub fn serve(self, shared: Arc<Shared>, jobs: &Jobs) -> watch::Receiver<bool> {
+        let Self { listener, settings } = self;
+        tracing::info!("the bus is served at http://{}", settings.address);
+        let (ended, served) = watch::channel(false);
+        let stopping = shared.node.stopping.clone();
+        let registry = Registry::new(shared.node.context.clone());
+        let server = Arc::new(Server { shared, registry, settings, jobs: jobs.clone() });
+        let routes = Router::new().fallback(handle).layer(CatchPanicLayer::new());
+        let routes = routes.with_state(Arc::clone(&server));
+        let service = routes.into_make_service_with_connect_info::<Client>();
+        let serving =
+            axum::serve(BusListener(HttpListener::up_to(listener, CONNECTIONS_MAX)), service)
+                .with_graceful_shutdown(stopping.clone().cancelled_owned());
+        jobs.spawn_core("bus", async move {
+            let sweeping = stopping.run_until_cancelled(server.registry.sweep());
+            if let (Err(error), _) = tokio::join!(serving.into_future(), sweeping) {
+                tracing::error!(%error, "the bus broke off");
+            }
+            server.registry.settle().await;
+            ended.send_replace(true);
+        });
+        served
+    }
+}
+
+struct Server {
+    shared: Arc<Shared>,
+    registry: Registry,
+    settings: Bus,
+    jobs: Jobs,
+}
+
+async fn handle(
+    State(server): State<Arc<Server>>,
+    ConnectInfo(client): ConnectInfo<Client>,
+    request: Request,
+) -> Response {
+    let (parts, body) = request.into_parts();
+    let (body, unread) = server.shared.bodies.watch(&parts.headers, body);
+    let answer = server.answer(&client, &parts, body).await;
+    server.shared.bodies.drain_unread(unread);
+    match answer {
+        // `arrival` needs the close. Besides, the client of 0xAgent leaves the answer to a POST
+        // unread, and so never uses or closes that connection.
+        Ok(body) => ([(CONNECTION, "close")], Json(body)).into_response(),
+        Err(Failure { status, body }) => {
+            let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+            (status, Json(body)).into_response()
+        }
+    }
+}
+
+impl Server {
+    async fn answer(self: &Arc<Self>, client: &Client, parts: &Parts, body: Body) -> Answer {
+        self.check(&parts.headers)?;
+        let asked: Value = query::pairs(&parts.uri)?.into_iter().collect();
+        let (registry, given) = (&self.registry, self.read(client, body));
+        let no_uploads = || Err(Failure::new(405, "Uploads not enabled"));
+        match (parts.method.as_str(), parts.uri.path()) {
+            ("POST", "/register") => registry.register(&given.await?).await,
+            ("POST", "/unregister") => registry.unregister(&given.await?).await,
+            ("GET", "/agents") => registry.agents().await,
+            ("GET", "/resolve") => registry.resolve(&asked).await,
+            ("POST", "/channels/create") => registry.create(&given.await?).await,
+            ("POST", "/channels/join") => registry.join(&given.await?).await,
+            ("POST", "/channels/leave") => registry.leave(&given.await?).await,
+            ("POST", "/channels/delete") => registry.delete(&given.await?).await,
+            ("GET", "/channels") => registry.channels().await,
+            ("GET", "/channels/members") => registry.members(&asked).await,
+            ("POST", "/relay") => registry.relay(&given.await?).await,
+            ("POST", "/broadcast") => registry.broadcast(&given.await?).await,
+            ("GET", "/poll") => self.poll(client, &asked).await,
+            ("GET", "/metrics") => registry.metrics().await,
+            ("POST", "/llm-calls") | ("GET", "/llm-calls/stats") => {
+                Err(Failure::new(405, "Ledger not enabled"))
+            }
+            ("POST", "/upload") => no_uploads(),
+            ("GET", path) if path.starts_with("/files/") => no_uploads(),
+            _ => Err(Failure::new(404, "Not found")),
+        }
+    }
+
+    /// Checks the token, and keeps web pages out. A page can poll by a mere image, which has no
+    /// `Origin`; but to loopback, called by its own name, browsers always send `Sec-Fetch-Site`.
+    fn check(&self, headers: &HeaderMap) -> Result<(), Failure> {
+        if let Some(token) = &self.settings.token {
+            let given = headers.get("x-bus-token");
+            if !given.is_some_and(|given| constant_time_eq(given.as_bytes(), token.as_bytes())) {
+                return Err(Failure::new(401, "Unauthorized"));
+            }
+        } else {
+            let host =
+                host_of(headers.get(HOST).and_then(|it| it.to_str().ok()).unwrap_or_default());
+            if host != "localhost" && !host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback()) {
+                return Err(Failure::new(403, "Foreign host: call localhost, or set busToken"));
+            }
+        }
+        if headers.contains_key(ORIGIN) || headers.contains_key("sec-fetch-site") {
+            return Err(Failure::new(403, "Web pages may not call the bus"));
+        }
+        Ok(())
+    }
+
+    /// Reads a body, and counts it against the rate limit of its sender.
+    async fn read(&self, client: &Client, body: Body) -> Answer {
+        let _room = self.shared.bodies.admit(&body)?;
+        let bytes = tokio::time::timeout(BODY_LIMIT, axum::body::to_bytes(body, BODY_BYTES_MAX))
+            .await
+            .map_err(|_elapsed| Failure::new(408, "Body did not arrive"))?
+            .map_err(|_long| Failure::new(413, "Body too large: send at most 256 KiB"))?;
+        let given = serde_json::from_slice(&bytes).ok().filter(Value::is_object);
+        let given = given.ok_or_else(|| Failure::new(400, "Invalid JSON"))?;
+        let sender = format!("bus:{:.64}{:.64}", text(&given, "from"), text(&given, "agentId"));
+        self.shared.limiter.take(&sender, client.address.ip())?;
+        Ok(given)
+    }
+
+    async fn poll(self: &Arc<Self>, client: &Client, asked: &Value) -> Answer {
+        let (messages, handed) = self.registry.poll(asked).await?;
+        let body = json!({"messages": messages});
+        let Some(handed) = handed else { return Ok(body) };
+        let (server, arrival) = (Arc::clone(self), client.arrival());
+        self.jobs.spawn("bus poll", async move {
+            if arrival.await {
+                server.registry.acknowledge(handed).await;
+            }
+        });
+        Ok(body)
+    }
+}

@@ -1,0 +1,143 @@
+//! Whether an answer has arrived, for clients that acknowledge nothing.
+//!
+//! The answer is the last one of its connection. A client that has read it closes in order; one
+//! that closes before, or with bytes unread, resets the connection; over a broken link nothing
+//! comes.
+
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use axum::extract::connect_info::Connected;
+use axum::serve::{IncomingStream, Listener};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
+use tokio::sync::oneshot;
+
+use crate::socket::{Connection, HttpListener};
+
+/// How long a client has to read an answer and close; then the answer counts as lost.
+const ARRIVAL_LIMIT: Duration = Duration::from_secs(8);
+/// How long a reset is waited for after a close that has crossed the answer: a slow round trip.
+const RESET_LIMIT: Duration = Duration::from_millis(500);
+/// How often it is looked for.
+const RESET_PAUSE: Duration = Duration::from_millis(5);
+
+/// Who gets a connection once hyper has written everything and is done with it.
+type Heir = Arc<Mutex<Option<oneshot::Sender<Connection>>>>;
+
+/// The listener of the bus.
+pub(super) struct BusListener(pub(super) HttpListener);
+
+/// A connection of the bus.
+pub(super) struct BusConnection {
+    /// Gone after its first error, and after its shutdown.
+    connection: Option<Connection>,
+    heir: Heir,
+}
+
+/// What a handler knows about its client.
+#[derive(Clone)]
+pub(super) struct Client {
+    pub(super) address: SocketAddr,
+    heir: Heir,
+}
+
+impl Client {
+    /// Returns whether the client has read the answer, which has to say `Connection: close`.
+    pub(super) fn arrival(&self) -> impl Future<Output = bool> + use<> {
+        let (heir, written) = oneshot::channel();
+        *nexus_rt::lock(&self.heir) = Some(heir);
+        let closed = async {
+            let Ok(connection) = written.await else { return false };
+            is_closed_in_order(connection).await
+        };
+        async { tokio::time::timeout(ARRIVAL_LIMIT, closed).await.unwrap_or(false) }
+    }
+}
+
+async fn is_closed_in_order(mut connection: Connection) -> bool {
+    if !matches!(connection.read(&mut [0]).await, Ok(0)) {
+        return false;
+    }
+    // A socket has a peer until all that it sent is acknowledged or refused.
+    let ended = async {
+        while connection.stream().peer_addr().is_ok() {
+            tokio::time::sleep(RESET_PAUSE).await;
+        }
+    };
+    tokio::time::timeout(RESET_LIMIT, ended).await.ok();
+    matches!(connection.stream().take_error(), Ok(None))
+}
+
+impl Listener for BusListener {
+    type Io = BusConnection;
+    type Addr = SocketAddr;
+
+    async fn accept(&mut self) -> (BusConnection, SocketAddr) {
+        let (connection, address) = self.0.accept().await;
+        (BusConnection { connection: Some(connection), heir: Heir::default() }, address)
+    }
+
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.0.local_addr()
+    }
+}
+
+impl Connected<IncomingStream<'_, BusListener>> for Client {
+    fn connect_info(stream: IncomingStream<'_, BusListener>) -> Self {
+        Self { address: *stream.remote_addr(), heir: Arc::clone(&stream.io().heir) }
+    }
+}
+
+impl BusConnection {
+    /// Uses the connection. A socket tells of a reset only once, so none is kept after an error.
+    fn with<T>(
+        &mut self,
+        step: impl FnOnce(Pin<&mut Connection>) -> Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        let connection = self.connection.as_mut().ok_or(io::ErrorKind::NotConnected)?;
+        let outcome = step(Pin::new(connection));
+        if matches!(outcome, Poll::Ready(Err(_))) {
+            self.connection = None;
+        }
+        outcome
+    }
+}
+
+impl AsyncRead for BusConnection {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        self.with(|connection| connection.poll_read(context, buffer))
+    }
+}
+
+impl AsyncWrite for BusConnection {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.with(|connection| connection.poll_write(context, bytes))
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.with(|connection| connection.poll_flush(context))
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        std::task::ready!(self.with(|connection| connection.poll_shutdown(context)))?;
+        let heir = nexus_rt::lock(&self.heir).take();
+        let connection = self.connection.take();
+        if let Some((heir, connection)) = heir.zip(connection) {
+            // An heir that has gone has counted the answer as lost.
+            drop(heir.send(connection));
+        }
+        Poll::Ready(Ok(()))
+    }
+}

@@ -1,0 +1,492 @@
+//! Coding agents: the same records and paths as nanoMuse has, for programs and the command line.
+
+mod events;
+
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use axum::extract::rejection::{BytesRejection, PathRejection};
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{any, delete, get, post};
+use axum::{Json, Router};
+use nexus_contract::agents::{AgentKind, Changes, Run, Transcript};
+use nexus_contract::approvals::{
+    AnswerRequest, ApprovalList, AwayRequest, PATH_APPROVALS, PATH_AWAY,
+};
+use nexus_contract::audit::{Audit, PATH_AUDIT};
+use nexus_contract::browsers::PERSON;
+use nexus_contract::coding::{
+    AgentsView, CodingError, Followed, InterruptRequest, PATH_CODING, PATH_CODING_EVENTS,
+    PATH_INTERRUPT, PATH_RUNS, PATH_SEARCH, PATH_SEND, PATH_SESSIONS, PATH_SOCKET, PATH_STOP_RUN,
+    Reason, SearchResult, SendRequest, SessionList, StopRequest, Stopped,
+};
+use nexus_contract::endpoints::{EndpointView, PATH_ENDPOINTS};
+use nexus_contract::http::{Body, Done};
+use nexus_contract::moving::{CopyList, CopyRequest, MoveRequest, Moved, PATH_COPIES, PATH_MOVE};
+use nexus_contract::rights::{GrantList, GrantRequest, PATH_GRANTS, PATH_RIGHTS, RightsRequest};
+use nexus_contract::usage::{DAYS, PATH_SPENT, PATH_USAGE, Per, Spent, UsageReport};
+use nexus_contract::{ApiError, ErrorCode, json};
+use nexus_node_coding::{Question, RUNS, Step, Wanted};
+use nexus_node_format::time;
+use serde_json::Value;
+
+use crate::Shared;
+use crate::query::{Query, QueryParams, bad_query, parse_bool};
+use crate::respond::{ErrorResponse, parse_body};
+
+/// Asks all machines.
+const ALL: &str = "all";
+/// How many sessions a list has, if nobody says.
+const SESSIONS: usize = 30;
+/// How many notes of the audit are returned at most.
+const AUDIT_MAX: usize = 10_000;
+
+/// Returns the routes.
+pub(crate) fn routes() -> Router<Arc<Shared>> {
+    Router::new()
+        .route(PATH_CODING, get(overview))
+        .route(PATH_SESSIONS, get(sessions))
+        .route(&format!("{PATH_SESSIONS}/{{agent}}/{{id}}"), get(session))
+        .route(PATH_SEARCH, get(search))
+        .route(PATH_USAGE, get(usage))
+        .route(PATH_SPENT, get(spent))
+        .route(PATH_SEND, post(send))
+        .route(PATH_STOP_RUN, post(stop))
+        .route(PATH_INTERRUPT, post(interrupt))
+        .route(&format!("{PATH_SESSIONS}/{{agent}}/{{id}}/changes"), get(changes))
+        .route(PATH_MOVE, post(move_session))
+        .route(PATH_COPIES, get(copies).post(copy))
+        .route(&format!("{PATH_RUNS}/{{run}}"), get(run))
+        .route(PATH_CODING_EVENTS, get(events::stream))
+        .route(PATH_SOCKET, get(events::socket))
+        .route(PATH_AUDIT, get(audit))
+        .route(PATH_RIGHTS, post(rights))
+        .route(PATH_GRANTS, get(grants).post(grant))
+        .route(PATH_APPROVALS, get(approvals).post(answer))
+        .route(PATH_AWAY, post(away))
+        .route(PATH_ENDPOINTS, post(add_endpoint))
+        .route(&format!("{PATH_ENDPOINTS}/{{name}}"), delete(remove_endpoint))
+        .route(&format!("{PATH_CODING}/{{action}}"), any(unknown_action))
+}
+
+/// A refusal, with the codes of nanoMuse, or one that all paths have.
+pub(super) enum Refusal {
+    Coding(CodingError),
+    Other(ApiError),
+}
+
+impl From<CodingError> for Refusal {
+    fn from(error: CodingError) -> Self {
+        Self::Coding(error)
+    }
+}
+
+impl From<ApiError> for Refusal {
+    fn from(error: ApiError) -> Self {
+        Self::Other(error)
+    }
+}
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        match self {
+            Self::Coding(error) => {
+                let status = StatusCode::from_u16(error.code.status());
+                let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+                (status, Json(error.to_json())).into_response()
+            }
+            Self::Other(error) => ErrorResponse(error).into_response(),
+        }
+    }
+}
+
+/// What the queries of these paths have.
+#[derive(Debug, Default)]
+pub(super) struct Params {
+    agent: Option<String>,
+    workspace: Option<String>,
+    id: Option<String>,
+    limit: Option<usize>,
+    device: Option<String>,
+    fresh: bool,
+    elsewhere: bool,
+    before: Option<u32>,
+    since: Option<f64>,
+    after: Option<u64>,
+    words: String,
+    per: Per,
+    days: Option<u32>,
+    by: Option<String>,
+}
+
+impl QueryParams for Params {
+    const USAGE: &str = "give agent, workspace, id, limit, device, fresh, elsewhere, before, \
+                         since, after, words, per, days or by";
+
+    fn set(&mut self, name: &str, value: String) -> Option<Result<(), ApiError>> {
+        fn number<T: std::str::FromStr>(name: &str, value: &str) -> Result<Option<T>, ApiError> {
+            let wrong = |_words| bad_query(format!("{name} in the query is not a number"));
+            value.parse().map(Some).map_err(wrong)
+        }
+        let mut read = || {
+            match name {
+                "agent" => self.agent = given(value.clone()),
+                "workspace" => self.workspace = given(value.clone()),
+                "id" => self.id = given(value.clone()),
+                "limit" => self.limit = number(name, &value)?,
+                "device" => self.device = given(value.clone()),
+                "fresh" => self.fresh = value == "1" || parse_bool(name, &value)?,
+                "elsewhere" => self.elsewhere = value == "1" || parse_bool(name, &value)?,
+                "before" => self.before = number(name, &value)?,
+                "since" => self.since = number(name, &value)?,
+                "after" => self.after = number(name, &value)?,
+                "words" => self.words.clone_from(&value),
+                "per" => {
+                    self.per = value.parse().map_err(|how| bad_query(format!("per: {how}")))?;
+                }
+                "days" => self.days = number(name, &value)?,
+                "by" => self.by = given(value.clone()),
+                _ => return Ok(false),
+            }
+            Ok(true)
+        };
+        match read() {
+            Ok(true) => Some(Ok(())),
+            Ok(false) => None,
+            Err(error) => Some(Err(error)),
+        }
+    }
+}
+
+impl Params {
+    fn agent(&self) -> Result<Option<AgentKind>, CodingError> {
+        self.agent.as_deref().map(agent_kind).transpose()
+    }
+
+    fn limit(&self) -> usize {
+        self.limit.unwrap_or(SESSIONS).max(1)
+    }
+}
+
+fn agent_kind(name: &str) -> Result<AgentKind, CodingError> {
+    name.parse().map_err(|text: String| CodingError::new(Reason::UnknownAgent, text))
+}
+
+/// Parses a body of one of nanoMuse's paths, whose code for a wrong one is `usage`.
+fn parse_order<T: Body>(body: Result<Bytes, BytesRejection>) -> Result<T, Refusal> {
+    parse_body(body).map_err(|error| match error.code == ErrorCode::BadRequest {
+        true => CodingError::new(Reason::Usage, error.message).into(),
+        false => error.into(),
+    })
+}
+
+fn given(value: String) -> Option<String> {
+    Some(value).filter(|value| !value.is_empty())
+}
+
+/// Returns who asks: as they say, or else the person to whom this node belongs.
+fn asker(by: Option<String>) -> String {
+    by.filter(|by| !by.is_empty())
+        .unwrap_or_else(|| format!("{PERSON}{}", nexus_node_config::person()))
+}
+
+async fn overview(
+    State(shared): State<Arc<Shared>>,
+    Query(params): Query<Params>,
+) -> Result<Json<AgentsView>, Refusal> {
+    let question = Question::Overview { fresh: params.fresh };
+    let (by, device) = (asker(params.by), params.device);
+    let agents = &shared.node.agents;
+    let mut view: AgentsView = agents.ask(&by, device.as_deref(), question).await?;
+    if params.elsewhere && device.is_none() {
+        view.runs.extend(agents.sent_by(&by, RUNS).await);
+        view.runs.sort_by(|one, other| other.started_at.total_cmp(&one.started_at));
+        view.runs.truncate(RUNS);
+    }
+    view.device = device;
+    Ok(Json(view))
+}
+
+async fn sessions(
+    State(shared): State<Arc<Shared>>,
+    Query(params): Query<Params>,
+) -> Result<Json<SessionList>, Refusal> {
+    let agents = &shared.node.agents;
+    let (agent, limit, by) = (params.agent()?, params.limit(), asker(params.by));
+    let wanted = Wanted { agent, workspace: params.workspace, id: params.id, limit, skip: None };
+    if params.device.as_deref() == Some(ALL) {
+        return Ok(Json(agents.everywhere(&by, &wanted).await));
+    }
+    let device = params.device.as_deref();
+    let mut list = agents.sessions_of((&by, device, true), &wanted).await?;
+    for session in &mut list.sessions {
+        session.device = params.device.clone();
+    }
+    Ok(Json(list))
+}
+
+async fn session(
+    State(shared): State<Arc<Shared>>,
+    path: Result<Path<(String, String)>, PathRejection>,
+    Query(params): Query<Params>,
+) -> Result<Json<Transcript>, Refusal> {
+    let (agent, id) = named(path)?;
+    let question = Question::Session {
+        agent,
+        id,
+        before: params.before,
+        limit: params.limit,
+        since: params.since,
+    };
+    let (by, device) = (asker(params.by), params.device);
+    let mut found: Transcript = shared.node.agents.ask(&by, device.as_deref(), question).await?;
+    found.session.device = device;
+    Ok(Json(found))
+}
+
+/// Returns the session that a path names.
+fn named(
+    path: Result<Path<(String, String)>, PathRejection>,
+) -> Result<(AgentKind, String), CodingError> {
+    let no_text = |_words| CodingError::new(Reason::NoSession, "the path is not UTF-8");
+    let Path((agent, id)) = path.map_err(no_text)?;
+    Ok((agent_kind(&agent)?, id))
+}
+
+async fn search(
+    State(shared): State<Arc<Shared>>,
+    Query(params): Query<Params>,
+) -> Result<Json<SearchResult>, Refusal> {
+    if params.words.trim().is_empty() {
+        let text = "words are missing: give words=TEXT";
+        return Err(CodingError::new(Reason::Usage, text).into());
+    }
+    let (agent, limit, by) = (params.agent()?, params.limit(), asker(params.by));
+    let agents = &shared.node.agents;
+    Ok(Json(agents.search(&by, &params.words, agent, limit).await))
+}
+
+async fn usage(
+    State(shared): State<Arc<Shared>>,
+    Query(params): Query<Params>,
+) -> Result<Json<UsageReport>, Refusal> {
+    let (by, days) = (asker(params.by), params.days.unwrap_or(DAYS));
+    let device = params.device.as_deref().filter(|device| *device != ALL);
+    Ok(Json(shared.node.agents.usage(&by, device, params.per, days).await?))
+}
+
+async fn spent(State(shared): State<Arc<Shared>>, Query(params): Query<Params>) -> Json<Spent> {
+    let agents = &shared.node.agents;
+    let conversation = match &params.id {
+        Some(id) => agents.spent(id, params.since.map_or(0, time::from_seconds)).await,
+        None => None,
+    };
+    Json(Spent { today: agents.spent_today().await, conversation })
+}
+
+async fn send(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<Run>, Refusal> {
+    let mut request: SendRequest = parse_order(body)?;
+    request.check_lengths()?;
+    let (by, device) = (asker(request.by.take()), request.device.take());
+    let agents = &shared.node.agents;
+    let waits = std::mem::take(&mut request.wait);
+    let order = Question::send(None, request);
+    let mut run: Run = agents.ask(&by, device.as_deref(), order).await?;
+    while waits && run.ended_at.is_none() {
+        let news = Question::Run { id: run.id, after: Some(run.seq) };
+        run = agents.ask::<Followed>(&by, device.as_deref(), news).await?.run;
+    }
+    run.device = device;
+    Ok(Json(run))
+}
+
+async fn stop(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<Stopped>, Refusal> {
+    let StopRequest { run, device, by } = parse_order(body)?;
+    if run.trim().is_empty() {
+        return Err(CodingError::new(Reason::Usage, "run is empty: give the id of one").into());
+    }
+    let agents = &shared.node.agents;
+    Ok(Json(agents.ask(&asker(by), device.as_deref(), Question::Stop { run }).await?))
+}
+
+async fn interrupt(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<Stopped>, Refusal> {
+    let InterruptRequest { agent, session_id: id, close, device, by } = parse_body(body)?;
+    let question = Question::Interrupt { agent, id, close };
+    Ok(Json(shared.node.agents.ask(&asker(by), device.as_deref(), question).await?))
+}
+
+async fn changes(
+    State(shared): State<Arc<Shared>>,
+    path: Result<Path<(String, String)>, PathRejection>,
+    Query(params): Query<Params>,
+) -> Result<Json<Changes>, Refusal> {
+    let (agent, id) = named(path)?;
+    let (by, device) = (asker(params.by), params.device);
+    let question = Question::Changes { agent, id };
+    Ok(Json(shared.node.agents.ask(&by, device.as_deref(), question).await?))
+}
+
+async fn move_session(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<Moved>, Refusal> {
+    let mut request: MoveRequest = parse_body(body)?;
+    let by = asker(request.by.take());
+    Ok(Json(shared.node.mover.move_session(&by, request).await?))
+}
+
+async fn copies(
+    State(shared): State<Arc<Shared>>,
+    Query(params): Query<Params>,
+) -> Result<Json<CopyList>, Refusal> {
+    let (by, device) = (asker(params.by), params.device);
+    let question = Question::Move(Step::Copies);
+    Ok(Json(shared.node.agents.ask(&by, device.as_deref(), question).await?))
+}
+
+async fn copy(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<CopyList>, Refusal> {
+    let CopyRequest { agent, session_id: id, device, on, by } = parse_body(body)?;
+    let (by, agents) = (asker(by), &shared.node.agents);
+    let copy = Question::Move(Step::Copy { agent, id, on });
+    agents.ask::<Value>(&by, device.as_deref(), copy).await?;
+    Ok(Json(agents.ask(&by, device.as_deref(), Question::Move(Step::Copies)).await?))
+}
+
+async fn run(
+    State(shared): State<Arc<Shared>>,
+    path: Result<Path<String>, PathRejection>,
+    Query(params): Query<Params>,
+) -> Result<Json<Followed>, Refusal> {
+    let id = crate::respond::path_segment(path, "run")?;
+    let question = Question::Run { id, after: params.after };
+    let (by, device) = (asker(params.by), params.device);
+    let mut found: Followed = shared.node.agents.ask(&by, device.as_deref(), question).await?;
+    found.run.device = device;
+    Ok(Json(found))
+}
+
+async fn audit(
+    State(shared): State<Arc<Shared>>,
+    Query(params): Query<Params>,
+) -> Result<Json<Audit>, Refusal> {
+    if params.device.is_some() {
+        let text = "device: each machine keeps its own notes; ask there";
+        return Err(CodingError::new(Reason::Usage, text).into());
+    }
+    let limit = params.limit.unwrap_or(SESSIONS).min(AUDIT_MAX);
+    Ok(Json(Audit { entries: shared.node.agents.audit(limit).await? }))
+}
+
+async fn unknown_action() -> Refusal {
+    let text = "nothing of this name is done with coding agents: there are sessions, search, send, \
+                stop, interrupt, move, events, rights, approvals and audit";
+    CodingError::new(Reason::UnknownAction, text).into()
+}
+
+async fn grants(State(shared): State<Arc<Shared>>) -> Result<Json<GrantList>, Refusal> {
+    Ok(Json(shared.node.grants.grants()?))
+}
+
+async fn grant(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<GrantList>, Refusal> {
+    // Unknown fields are passed over here, but a limit must never be.
+    let fields = body.as_ref().ok().and_then(|body| json::parse(&json::decode(body)).ok());
+    let has = |name: &&&str| fields.as_ref().is_some_and(|fields| fields.get(**name).is_some());
+    if let Some(name) = ["rights", "agents", "folders", "seconds"].iter().find(has) {
+        let text = format!("{name} is no field here, and nothing was changed: POST {PATH_RIGHTS}");
+        return Err(CodingError::new(Reason::Usage, text).into());
+    }
+    let mut request = RightsRequest::from(parse_body::<GrantRequest>(body)?);
+    let by = asker(request.by.take());
+    Ok(Json(shared.node.grants.grant(&by, request, None).await?))
+}
+
+async fn rights(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<GrantList>, Refusal> {
+    let mut request: RightsRequest = parse_body(body)?;
+    let by = asker(request.by.take());
+    Ok(Json(shared.node.grants.grant(&by, request, None).await?))
+}
+
+async fn approvals(
+    State(shared): State<Arc<Shared>>,
+    Query(params): Query<Params>,
+) -> Result<Json<ApprovalList>, Refusal> {
+    let (approver, by) = (&shared.node.approver, asker(params.by));
+    let waiting = approver.approvals(&by)?;
+    Ok(Json(ApprovalList { approvals: approver.with_contents(&by, waiting).await }))
+}
+
+async fn answer(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<Done>, Refusal> {
+    let mut request: AnswerRequest = parse_body(body)?;
+    let by = asker(request.by.take());
+    let answered = shared.node.approver.answer(&by, request, None).await?;
+    let text = format!("{} on {} has your answer", answered.agent, answered.device);
+    Ok(Json(Done::new(text)))
+}
+
+async fn away(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<Done>, Refusal> {
+    let AwayRequest { away } = parse_body(body)?;
+    shared.node.agents.approvals.set_away(away);
+    Ok(Json(Done::new(match away {
+        true => "Codex asks on the pages first, until `nexus agents back`; a key shows its dialog",
+        false => "Codex asks at its keyboard, unless no key was pressed there for five minutes",
+    })))
+}
+
+async fn add_endpoint(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<EndpointView>, Refusal> {
+    Ok(Json(shared.node.agents.add_endpoint(parse_body(body)?).await?))
+}
+
+async fn remove_endpoint(
+    State(shared): State<Arc<Shared>>,
+    path: Result<Path<String>, PathRejection>,
+) -> Result<Json<Done>, Refusal> {
+    let name = crate::respond::path_segment(path, "name")?;
+    shared.node.agents.remove_endpoint(&name)?;
+    shared.node.worker.end_offers(&name).await?;
+    Ok(Json(Done::new(format!("{name} is removed; its sessions can still be read"))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_is_as_long_as_requested() {
+        let mut params = Params::default();
+        assert_eq!(params.limit(), 30);
+        for (given, limit) in [("0", 1), ("1", 1), ("200", 200), ("99999", 99_999)] {
+            params.set("limit", given.to_owned()).unwrap().unwrap();
+            assert_eq!(params.limit(), limit, "{given}");
+        }
+        assert!(params.set("limit", "many".to_owned()).unwrap().is_err());
+    }
+}

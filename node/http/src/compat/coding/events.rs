@@ -1,0 +1,136 @@
+//! What happens in runs, as server-sent events or over `WebSocket`: the same messages in both.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::{IntoResponse as _, Response};
+use futures::{SinkExt as _, Stream, StreamExt as _, stream};
+use hyper::upgrade::Upgraded;
+use hyper_util::rt::TokioIo;
+use nexus_contract::{ApiError, ErrorCode};
+use serde_json::{Value, json};
+use tokio::time::{Instant, interval_at, timeout};
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::tungstenite::handshake::server::create_response_with_body;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
+use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
+
+use crate::Shared;
+use crate::node::Node;
+use crate::respond::ErrorResponse;
+
+/// How often a silent stream is used, so that nobody takes it for a dead one.
+const ALIVE: Duration = Duration::from_secs(20);
+/// When a reader whose stream has ended comes back.
+const RETRY: Duration = Duration::from_secs(2);
+/// How long a socket may take to give the token, and to take a message.
+const SOCKET_LIMIT: Duration = Duration::from_secs(10);
+/// How long a message of a reader may be: it has nothing to say but the token.
+const MESSAGE_BYTES_MAX: usize = 4_096;
+
+type Socket = WebSocketStream<TokioIo<Upgraded>>;
+
+/// `GET /api/coding/events`
+pub(super) async fn stream(State(shared): State<Arc<Shared>>) -> Response {
+    as_events(messages(Arc::clone(&shared.node)))
+}
+
+/// `GET /ws`. The guard has not asked for the token: browsers cannot give a socket a header.
+pub(super) async fn socket(
+    State(shared): State<Arc<Shared>>,
+    mut request: Request,
+) -> Result<Response, ErrorResponse> {
+    let response = create_response_with_body(&request, Body::empty).map_err(|error| {
+        let text = format!("this is a WebSocket ({error}); /api/coding/events is plain HTTP");
+        ApiError::new(ErrorCode::BadRequest, text)
+    })?;
+    let (upgrade, jobs) = (hyper::upgrade::on(&mut request), shared.jobs.clone());
+    jobs.spawn("coding socket", async move {
+        let serve = async {
+            let connection = TokioIo::new(timeout(SOCKET_LIMIT, upgrade).await.ok()?.ok()?);
+            let most = Some(MESSAGE_BYTES_MAX);
+            let config = WebSocketConfig::default().max_message_size(most).max_frame_size(most);
+            let socket = Socket::from_raw_socket(connection, Role::Server, Some(config)).await;
+            Box::pin(serve(&shared, socket)).await
+        };
+        shared.jobs.token().run_until_cancelled(serve).await;
+    });
+    Ok(response)
+}
+
+/// Returns the messages from now on, until the node stops.
+fn messages(node: Arc<Node>) -> impl Stream<Item = Value> + Send + 'static {
+    let messages = node.agents.events();
+    stream::unfold((node, messages), |(node, mut messages)| async move {
+        let message = tokio::select! {
+            message = messages.recv() => message?,
+            () = node.stops() => return None,
+        };
+        Some((message, (node, messages)))
+    })
+}
+
+fn as_events(messages: impl Stream<Item = Value> + Send + 'static) -> Response {
+    let events = messages.map(|message| Event::default().data(message.to_string()));
+    let events = stream::iter([Event::default().retry(RETRY)]).chain(events);
+    let events = Sse::new(events.map(Ok::<_, Infallible>));
+    events.keep_alive(KeepAlive::new().interval(ALIVE)).into_response()
+}
+
+/// Serves a socket; `None` if its reader goes, or does not read.
+async fn serve(shared: &Shared, mut socket: Socket) -> Option<()> {
+    let first = timeout(SOCKET_LIMIT, socket.next()).await.ok().flatten().and_then(Result::ok);
+    let first = first.and_then(|it| serde_json::from_slice::<Value>(&it.into_data()).ok());
+    let token = first.as_ref().filter(|it| it.get("kind") == Some(&json!("auth")));
+    let token = token.and_then(|it| it.get("token")?.as_str());
+    if !token.is_some_and(|token| shared.guard.knows(token)) {
+        let reason = "begin with {\"kind\": \"auth\", \"token\": the file token of the node}";
+        return close(socket, CloseCode::Policy, reason).await;
+    }
+    let mut messages = Box::pin(messages(Arc::clone(&shared.node)));
+    let mut alive = interval_at(Instant::now() + ALIVE, ALIVE);
+    // From this one on, nothing is missed.
+    let mut next = Message::text(json!({"kind": "ready"}).to_string());
+    loop {
+        timeout(SOCKET_LIMIT, socket.send(next)).await.ok()?.ok()?;
+        next = loop {
+            tokio::select! {
+                message = messages.next() => match message {
+                    Some(message) => break Message::text(message.to_string()),
+                    None => return close(socket, CloseCode::Away, "the node stops").await,
+                },
+                _ = alive.tick() => break Message::Ping(bytes::Bytes::new()),
+                // Reading answers pings and a close.
+                said = socket.next() => drop(said?.ok()?),
+            }
+        };
+    }
+}
+
+async fn close(mut socket: Socket, code: CloseCode, reason: &'static str) -> Option<()> {
+    let frame = CloseFrame { code, reason: reason.into() };
+    timeout(SOCKET_LIMIT, socket.close(Some(frame))).await.ok()?.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_stream_has_a_comment_every_twenty_seconds() {
+        let messages = stream::iter([json!({"kind": "coding"})]).chain(stream::pending());
+        let mut body = as_events(messages).into_body().into_data_stream();
+        let begun = Instant::now();
+        for (text, seconds) in
+            [("retry:2000", 0), (r#"data:{"kind":"coding"}"#, 0), (":", 20), (":", 40)]
+        {
+            let part = String::from_utf8(body.next().await.unwrap().unwrap().to_vec()).unwrap();
+            assert_eq!((part.replace(' ', "").trim(), begun.elapsed().as_secs()), (text, seconds));
+        }
+    }
+}

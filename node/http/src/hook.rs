@@ -1,0 +1,80 @@
+//! Hooks: a client reports what its conversation does, and is answered at once; or it waits for
+//! news.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::body::Bytes;
+use axum::extract::rejection::BytesRejection;
+use axum::extract::{ConnectInfo, State};
+use axum::http::HeaderMap;
+use nexus_contract::approvals::{AskAnswer, AskCall};
+use nexus_contract::hook::{HookAnswer, HookCall, HookStatus, WaitAnswer, WaitCall, WaitKind};
+use nexus_node_core::hook;
+use tokio::time::Instant;
+
+use crate::respond::{ErrorResponse, parse_body};
+use crate::{Shared, tokenless};
+
+/// `POST /api/hook`.
+pub(super) async fn receive(
+    State(shared): State<Arc<Shared>>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    headers: HeaderMap,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<HookAnswer>, ErrorResponse> {
+    let since = Instant::now();
+    let call: HookCall = parse_body(body)?;
+    let event = hook::parse(&call)?;
+    shared.hook_limiter.take(&event.id, peer.ip())?;
+    let name = event.name();
+    let agents = &shared.node.agents;
+    // Without the token, a hook must not end an approval or name a process that gets signals.
+    let has_token = tokenless::has_token(&headers);
+    if has_token {
+        agents.hear(&event);
+    }
+    shared.node.worker.note_progress(&event);
+    let remark = has_token.then(|| agents.approvals.take_untold(&event)).flatten();
+    let mut answer = match agents.gate(&event) {
+        Some(answer) => answer,
+        None => shared.node.delivery.handle_hook(event),
+    };
+    // One that listens prints later, and may print only once.
+    if let Some(line) = remark.filter(|_| answer.wait != Some(WaitKind::Listen)) {
+        answer.output = Some(nexus_adapter::hook::with_remark(answer.output, line));
+    }
+    metrics::histogram!("nexus_hook_seconds", "event" => name).record(since.elapsed());
+    Ok(Json(answer))
+}
+
+/// `GET /api/hook`.
+pub(super) async fn status(State(shared): State<Arc<Shared>>) -> Json<HookStatus> {
+    Json(shared.node.delivery.status())
+}
+
+/// `POST /api/ask`.
+pub(super) async fn ask(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<AskAnswer>, ErrorResponse> {
+    let call: AskCall = parse_body(body)?;
+    tokio::select! {
+        answer = shared.node.agents.hold(call) => Ok(Json(answer)),
+        () = shared.node.stops() => Ok(Json(AskAnswer::default())),
+    }
+}
+
+/// `POST /api/wait`.
+pub(super) async fn wait(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<WaitAnswer>, ErrorResponse> {
+    let call: WaitCall = parse_body(body)?;
+    // A stopping node lets nobody wait for it.
+    tokio::select! {
+        answer = shared.node.delivery.wait(call) => Ok(Json(answer?)),
+        () = shared.node.stops() => Ok(Json(WaitAnswer::default())),
+    }
+}

@@ -1,0 +1,58 @@
+//! Invites, and the LAN that they open.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::body::Bytes;
+use axum::extract::rejection::{BytesRejection, PathRejection};
+use axum::extract::{Path, State};
+use nexus_contract::ApiError;
+use nexus_contract::http::{Done, InviteList, InviteRequest, NewInvite};
+use nexus_node_admin::invites;
+
+use crate::Shared;
+use crate::respond::{ErrorResponse, parse_body, path_segment};
+
+/// `POST /api/invites`.
+pub(super) async fn make(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<NewInvite>, ErrorResponse> {
+    let request: InviteRequest = parse_body(body)?;
+    Ok(Json(shared.invite(&request).await?))
+}
+
+impl Shared {
+    /// Makes an invite, and hands the program out to whoever it is for.
+    ///
+    /// # Errors
+    /// If the cluster's port cannot be opened, or the log refuses the invite.
+    pub async fn invite(&self, request: &InviteRequest) -> Result<NewInvite, ApiError> {
+        let made = invites::make(&self.node.cluster, &self.node.lan, request).await?;
+        let line = self.handout.line(&self.node.name(), &made).await;
+        Ok(NewInvite { line, ..made })
+    }
+}
+
+/// `GET /api/invites`.
+pub(super) async fn list(
+    State(shared): State<Arc<Shared>>,
+) -> Result<Json<InviteList>, ErrorResponse> {
+    Ok(Json(invites::list(&shared.node.cluster).await?))
+}
+
+/// `DELETE /api/invites/{id}`.
+pub(super) async fn withdraw(
+    State(shared): State<Arc<Shared>>,
+    id: Result<Path<String>, PathRejection>,
+) -> Result<Json<Done>, ErrorResponse> {
+    let id = path_segment(id, "invite's id")?;
+    Ok(Json(invites::withdraw(&shared.node.cluster, &id).await?))
+}
+
+/// `DELETE /api/lan`.
+pub(super) async fn close_lan(
+    State(shared): State<Arc<Shared>>,
+) -> Result<Json<Done>, ErrorResponse> {
+    Ok(Json(invites::close_lan(&shared.node.cluster, &shared.node.lan).await?))
+}

@@ -1,0 +1,261 @@
+//! The running node, as its HTTP handlers see it.
+
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use metrics_exporter_prometheus::PrometheusHandle;
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_node_admin::lan::{Lan, own_name};
+use nexus_node_coding::Agents;
+use nexus_node_coding::access::grants::Grants;
+use nexus_node_coding::approvals::approver::Approver;
+use nexus_node_coding::transfer::mover::Mover;
+use nexus_node_coding::worker::assignments::Worker;
+use nexus_node_config::Config;
+use nexus_node_core::Context;
+use nexus_node_core::presence::Presence;
+use nexus_node_format::to_u64;
+use nexus_node_tools::dispatch::Tools;
+use nexus_node_tools::messaging::delivery::Delivery;
+use nexus_node_tools::messaging::gates;
+use nexus_node_tools::visitors::Visitors;
+use nexus_raft::{Cluster, ReadError};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+/// How long to wait for the first linearizable read before trying again.
+const FIRST_READ: Duration = Duration::from_secs(5);
+/// The pause between two attempts.
+const PAUSE: Duration = Duration::from_millis(100);
+/// How often to check whether a leader answers again, while somebody asks.
+const LOOK_AGAIN: Duration = Duration::from_millis(500);
+/// How long a start waits for this node's name: a new cluster takes a moment to record it.
+const NAME_LIMIT: Duration = Duration::from_secs(3);
+
+/// Everything that serves calls.
+pub struct Node {
+    /// The log and the state.
+    pub cluster: Cluster,
+    /// The handles that every handler needs.
+    pub context: Context,
+    /// Serves tool calls.
+    pub tools: Tools,
+    /// The coding agents.
+    pub agents: Arc<Agents>,
+    /// The permissions for them.
+    pub grants: Grants,
+    /// Their approvals.
+    pub approver: Approver,
+    /// Moves their sessions.
+    pub mover: Mover,
+    /// Starts them for tasks.
+    pub worker: Worker,
+    /// The people who have the web UI open.
+    pub visitors: Visitors,
+    /// What it knows about its conversations.
+    pub presence: Arc<Presence>,
+    /// What it tells them.
+    pub delivery: Arc<Delivery>,
+    /// This node on the LAN.
+    pub lan: Arc<Lan>,
+    /// The metrics.
+    pub metrics: PrometheusHandle,
+    /// This node's name in the cluster.
+    name: Mutex<String>,
+    /// A linearizable read has succeeded since the start.
+    pub ready: AtomicBool,
+    /// When it was last checked whether a leader answers again.
+    looked: Mutex<Option<Instant>>,
+    /// Somebody asked the node to stop.
+    pub stop: CancellationToken,
+    /// It is to start again after that.
+    pub again: AtomicBool,
+    /// The stop has begun.
+    pub stopping: CancellationToken,
+}
+
+impl std::fmt::Debug for Node {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.debug_struct("Node").field("name", &self.name()).finish_non_exhaustive()
+    }
+}
+
+impl Node {
+    /// Assembles the parts of a node. Cancelling `stop` asks it to stop.
+    pub fn new(
+        context: Context,
+        config: &Config,
+        (name, lan): (String, Arc<Lan>),
+        metrics: PrometheusHandle,
+        stop: CancellationToken,
+    ) -> Self {
+        let agents = Agents::new(&context, &config.agents);
+        let worker = Worker::new(context.clone(), Arc::clone(&agents));
+        Self {
+            tools: Tools::new(context.clone(), Arc::clone(&agents), worker.clone()),
+            grants: Grants::new(context.clone(), Arc::clone(&agents)),
+            approver: Approver::new(context.clone(), Arc::clone(&agents)),
+            mover: Mover::new(context.clone(), Arc::clone(&agents)),
+            visitors: Visitors::new(context.clone()),
+            delivery: Arc::new(Delivery::new(
+                context.cluster.clone(),
+                Arc::clone(&context.presence),
+                context.outbox.clone(),
+                Arc::clone(&context.clock),
+                config.max_auto_turns,
+            )),
+            cluster: context.cluster.clone(),
+            presence: Arc::clone(&context.presence),
+            context,
+            agents,
+            worker,
+            lan,
+            metrics,
+            name: Mutex::new(name),
+            ready: AtomicBool::new(false),
+            looked: Mutex::default(),
+            stop,
+            again: AtomicBool::new(false),
+            stopping: CancellationToken::new(),
+        }
+    }
+
+    /// Returns this node's name in the cluster.
+    pub fn name(&self) -> String {
+        nexus_rt::lock(&self.name).clone()
+    }
+
+    /// Returns why calls had better go to another node, as `/ready` says it; `None` if this one
+    /// reads and writes.
+    pub fn unready(&self) -> Option<ApiError> {
+        if !self.ready.load(Ordering::Acquire) {
+            let text = "no linearizable read has succeeded since the start: still waiting for a \
+                        leader; reads answer from what this node knows";
+            return Some(ApiError::new(ErrorCode::Starting, text).with_retry_after(1));
+        }
+        let reason = self.cluster.unavailable_reason()?;
+        self.look_again();
+        let text = format!(
+            "no majority of the voters answers: {reason}; reads answer from what this node knows, \
+             messages wait, and nothing else can be written"
+        );
+        Some(ApiError::new(ErrorCode::NoQuorum, text).with_retry_after(1))
+    }
+
+    /// Checks whether the trouble is over: there may be no calls from which this node learns it.
+    fn look_again(&self) {
+        let mut looked = nexus_rt::lock(&self.looked);
+        // Anybody on this machine may ask, as often as they like.
+        if looked.is_none_or(|at| at.elapsed() >= LOOK_AGAIN) {
+            *looked = Some(Instant::now());
+            self.cluster.look_for_leader();
+        }
+    }
+
+    /// Returns whether the stop has begun.
+    pub fn is_stopping(&self) -> bool {
+        self.stopping.is_cancelled()
+    }
+
+    /// Waits until the stop begins.
+    pub async fn stops(&self) {
+        self.stopping.cancelled().await;
+    }
+
+    /// Asks the node to stop.
+    pub(crate) fn ask_to_stop(&self) {
+        self.stop.cancel();
+    }
+
+    /// Asks the node to stop, and its process to start it again.
+    pub(crate) fn ask_to_restart(&self) {
+        self.again.store(true, Ordering::Release);
+        self.stop.cancel();
+    }
+
+    /// Returns the metrics in Prometheus' text form, gauges as of now.
+    pub(crate) fn metrics_text(&self) -> String {
+        let status = self.cluster.local_status();
+        metrics::gauge!("nexus_applied_index").set(number(status.applied));
+        metrics::gauge!("nexus_tolerance").set(number(to_u64(status.tolerance)));
+        let storage = self.cluster.storage();
+        metrics::gauge!("nexus_log_last_index").set(number(storage.last));
+        metrics::gauge!("nexus_log_purged_index").set(number(storage.purged));
+        metrics::gauge!("nexus_log_bytes").set(number(storage.log_bytes));
+        metrics::gauge!("nexus_snapshot_index").set(number(storage.snapshot));
+        metrics::gauge!("nexus_snapshot_bytes").set(number(storage.snapshot_bytes));
+        for (what, count) in gates::tally(&self.context) {
+            metrics::counter!("nexus_team_total", "what" => what).absolute(count);
+        }
+        self.metrics.render()
+    }
+
+    /// Makes one linearizable read succeed, so that `/ready` tells the truth before the first call.
+    pub async fn first_read(self: Arc<Self>, token: CancellationToken) {
+        let work = async {
+            while !self.cluster.ready(FIRST_READ).await {
+                tokio::time::sleep(PAUSE).await;
+            }
+            self.ready.store(true, Ordering::Release);
+        };
+        token.run_until_cancelled(work).await;
+    }
+
+    /// Keeps this node's name the same as in the cluster.
+    pub async fn follow_name(self: Arc<Self>, token: CancellationToken) {
+        let mut members = self.cluster.members_changed();
+        let work = async {
+            loop {
+                members.mark_unchanged();
+                match own_name(&self.cluster) {
+                    Ok(Some(name)) => {
+                        *nexus_rt::lock(&self.name) = name;
+                    }
+                    Ok(None) => {}
+                    Err(error) => tracing::warn!(
+                        error = &error as &dyn std::error::Error,
+                        "this node's own name cannot be read"
+                    ),
+                }
+                if members.changed().await.is_err() {
+                    return;
+                }
+            }
+        };
+        token.run_until_cancelled(work).await;
+    }
+}
+
+/// Returns this node's name: from the state, or from the folder as long as the state has none.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub async fn first_name(handle: &Cluster, data: &Path) -> Result<String, ReadError> {
+    let mut members = handle.members_changed();
+    let from_state = async {
+        loop {
+            if let Some(name) = own_name(handle)? {
+                return Ok(Some(name));
+            }
+            if members.changed().await.is_err() {
+                return Ok(None);
+            }
+        }
+    };
+    match tokio::time::timeout(NAME_LIMIT, from_state).await {
+        Ok(Ok(Some(name))) => Ok(name),
+        Ok(Err(error)) => Err(error),
+        Ok(Ok(None)) | Err(_) => Ok(match nexus_raft::inspect(data) {
+            Ok(nexus_raft::Folder::Member { name, .. }) => name,
+            Ok(_) | Err(_) => format!("node-{}", handle.node()),
+        }),
+    }
+}
+
+/// Prometheus counts in floating point; above 2^53 the last digits are lost, which does no harm.
+#[expect(clippy::cast_precision_loss, clippy::as_conversions, reason = "gauges are floats")]
+fn number(value: u64) -> f64 {
+    value as f64
+}

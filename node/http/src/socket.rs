@@ -1,0 +1,234 @@
+//! The HTTP connections, which know which responses have been written.
+//!
+//! A response counts as written once hyper has flushed the connection past its last byte; nobody
+//! knows what the kernel does with it after that. If a connection closes before, the responses that
+//! are still under way are lost.
+
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use axum::extract::connect_info::Connected;
+use axum::serve::{IncomingStream, Listener};
+use nexus_adapter::streamable::DeliveryGuard;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, Sleep};
+
+/// How many connections may be open at once; further ones wait in the kernel. By default a process
+/// may have 1,024 open files, and a node that cannot open the files of its databases stops.
+const CONNECTIONS_MAX: usize = 512;
+/// A connection on which nothing moves for this long is closed, unless a request is being served.
+/// Otherwise clients that only connect could keep everybody else out.
+const IDLE_MAX: Duration = Duration::from_secs(120);
+
+/// The HTTP listener.
+#[derive(Debug)]
+pub struct HttpListener {
+    listener: TcpListener,
+    permits: Arc<Semaphore>,
+}
+
+impl HttpListener {
+    /// Wraps a bound listener.
+    pub fn new(listener: TcpListener) -> Self {
+        Self::up_to(listener, CONNECTIONS_MAX)
+    }
+
+    /// Wraps one that may have only so many connections.
+    pub(super) fn up_to(listener: TcpListener, connections_max: usize) -> Self {
+        Self { listener, permits: Arc::new(Semaphore::new(connections_max)) }
+    }
+}
+
+impl Listener for HttpListener {
+    type Io = Connection;
+    type Addr = SocketAddr;
+
+    async fn accept(&mut self) -> (Connection, SocketAddr) {
+        // The semaphore is never closed.
+        let permit = Arc::clone(&self.permits).acquire_owned().await.ok();
+        let (stream, address) = Listener::accept(&mut self.listener).await;
+        if let Err(error) = stream.set_nodelay(true) {
+            tracing::debug!(%error, "TCP_NODELAY cannot be set");
+        }
+        (Connection::new(stream, permit), address)
+    }
+
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.listener.local_addr()
+    }
+}
+
+/// An HTTP connection.
+#[derive(Debug)]
+pub struct Connection {
+    stream: TcpStream,
+    unwritten: UnwrittenResponses,
+    active: ActiveRequests,
+    /// Fires when the connection has been idle for too long.
+    idle_timer: Pin<Box<Sleep>>,
+    _permit: Option<OwnedSemaphorePermit>,
+}
+
+impl Connection {
+    fn new(stream: TcpStream, permit: Option<OwnedSemaphorePermit>) -> Self {
+        let idle_timer = Box::pin(tokio::time::sleep(IDLE_MAX));
+        Self {
+            stream,
+            unwritten: UnwrittenResponses::default(),
+            active: ActiveRequests::default(),
+            idle_timer,
+            _permit: permit,
+        }
+    }
+
+    /// Returns its socket.
+    pub fn stream(&self) -> &TcpStream {
+        &self.stream
+    }
+
+    /// Returns what handlers know about it.
+    pub fn client(&self, address: SocketAddr, is_phone: bool) -> ClientConnection {
+        let (unwritten, active) = (self.unwritten.clone(), self.active.clone());
+        ClientConnection { address, unwritten, active, is_phone }
+    }
+
+    /// Passes on the outcome of a read or write. While it is pending, it fails once the connection
+    /// has been idle for too long.
+    fn check_idle<T>(
+        &mut self,
+        context: &mut Context<'_>,
+        outcome: Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        if outcome.is_ready() {
+            self.idle_timer.as_mut().reset(Instant::now() + IDLE_MAX);
+            return outcome;
+        }
+        while self.idle_timer.as_mut().poll(context).is_ready() {
+            if !self.active.any() {
+                return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+            }
+            self.idle_timer.as_mut().reset(Instant::now() + IDLE_MAX);
+        }
+        Poll::Pending
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        // Others may still hold the list, but with the connection its responses are lost.
+        drop(self.unwritten.take());
+    }
+}
+
+/// The responses of one connection that hyper has but has not written yet.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct UnwrittenResponses(Arc<Mutex<Vec<DeliveryGuard>>>);
+
+impl UnwrittenResponses {
+    /// Adds a response whose last byte hyper has received.
+    pub(crate) fn add(&self, delivery: DeliveryGuard) {
+        nexus_rt::lock(&self.0).push(delivery);
+    }
+
+    fn take(&self) -> Vec<DeliveryGuard> {
+        std::mem::take(&mut *nexus_rt::lock(&self.0))
+    }
+}
+
+/// How many requests of one connection are being served.
+#[derive(Debug, Clone, Default)]
+pub struct ActiveRequests(Arc<AtomicUsize>);
+
+/// A request that is being served, until this is dropped.
+#[derive(Debug)]
+pub struct ActiveRequest(ActiveRequests);
+
+impl ActiveRequests {
+    /// Counts a request in.
+    pub fn begin(&self) -> ActiveRequest {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        ActiveRequest(self.clone())
+    }
+
+    fn any(&self) -> bool {
+        self.0.load(Ordering::Relaxed) > 0
+    }
+}
+
+impl Drop for ActiveRequest {
+    fn drop(&mut self) {
+        self.0.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// What handlers know about the connection of a client.
+#[derive(Debug, Clone)]
+pub struct ClientConnection {
+    /// The client's address.
+    pub address: SocketAddr,
+    /// The responses to the client that are not written yet.
+    pub(crate) unwritten: UnwrittenResponses,
+    /// Its requests that are being served.
+    pub active: ActiveRequests,
+    /// Whether it came over TLS: then it is a phone, and sees the pages alone.
+    pub is_phone: bool,
+}
+
+impl Connected<IncomingStream<'_, HttpListener>> for ClientConnection {
+    fn connect_info(stream: IncomingStream<'_, HttpListener>) -> Self {
+        stream.io().client(*stream.remote_addr(), false)
+    }
+}
+
+impl AsyncRead for Connection {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let outcome = Pin::new(&mut self.stream).poll_read(context, buffer);
+        self.check_idle(context, outcome)
+    }
+}
+
+impl AsyncWrite for Connection {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let outcome = Pin::new(&mut self.stream).poll_write(context, bytes);
+        self.check_idle(context, outcome)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        parts: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let outcome = Pin::new(&mut self.stream).poll_write_vectored(context, parts);
+        self.check_idle(context, outcome)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(Pin::new(&mut self.stream).poll_flush(context))?;
+        // hyper flushes the connection when it has written all that it holds.
+        self.unwritten.take().into_iter().for_each(DeliveryGuard::written);
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}

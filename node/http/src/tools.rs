@@ -1,0 +1,105 @@
+//! The tools: their list, and calls.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use axum::Json;
+use axum::body::Bytes;
+use axum::extract::rejection::BytesRejection;
+use axum::extract::{ConnectInfo, State};
+use axum::http::HeaderMap;
+use nexus_contract::http::{ToolAnswer, ToolCall, ToolList};
+use nexus_contract::{ApiError, catalog};
+use nexus_node_core::caller;
+use serde_json::{Map, Value};
+use tokio::time::Instant;
+
+use crate::query::{self, Query};
+use crate::respond::{ErrorResponse, parse_body};
+use crate::{Shared, tokenless};
+
+/// `GET /api/tools`.
+pub(super) async fn list() -> Json<ToolList> {
+    Json(ToolList::own())
+}
+
+/// `POST /api/tools/call`.
+pub(super) async fn call(
+    State(shared): State<Arc<Shared>>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    headers: HeaderMap,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<ToolAnswer>, ErrorResponse> {
+    let call: ToolCall = parse_body(body)?;
+    if !tokenless::has_token(&headers) {
+        tokenless::check(&call)?;
+    }
+    Ok(Json(ToolAnswer::new(shared.call(call, peer.ip()).await?)))
+}
+
+impl Shared {
+    /// Serves a call from any transport, unless its caller calls too often.
+    ///
+    /// # Errors
+    /// `rate_limited`, or any error of the tool.
+    pub async fn call(
+        &self,
+        mut call: ToolCall,
+        from: IpAddr,
+    ) -> Result<Map<String, Value>, ApiError> {
+        let key = caller::rate_limit_key(&call, from, &*self.node.presence);
+        self.limiter.take(&key, from)?;
+        if !catalog::is_talk(&call.tool) {
+            caller::sign(&mut call, from);
+        }
+        let tool = catalog::find(&call.tool).map_or("unknown", |spec| spec.name);
+        let started = Instant::now();
+        // A program without hooks is told what is new with the answers that it gets.
+        let told = call.conversation.clone().filter(|_| call.caller.is_none());
+        let outcome = self.node.tools.call(call).await;
+        record_metrics(tool, started, &outcome);
+        let Some(conversation) = told else { return outcome };
+        outcome.map(|result| self.node.delivery.add_news(&conversation, result))
+    }
+}
+
+/// The query of `GET /api/peers`.
+#[derive(Debug, Default)]
+pub(super) struct PeersQuery {
+    include_offline: bool,
+}
+
+impl query::QueryParams for PeersQuery {
+    const USAGE: &str = "give includeOffline=true, or nothing";
+
+    fn set(&mut self, name: &str, value: String) -> Option<Result<(), ApiError>> {
+        (name == "includeOffline")
+            .then(|| query::parse_bool(name, &value).map(|yes| self.include_offline = yes))
+    }
+}
+
+/// `GET /api/peers`: the list for people. It is not called by a conversation, so it needs none.
+pub(super) async fn peers(
+    State(shared): State<Arc<Shared>>,
+    Query(query): Query<PeersQuery>,
+) -> Result<Json<Map<String, Value>>, ErrorResponse> {
+    Ok(Json(
+        nexus_node_tools::messaging::conversations::list_for_people(
+            &shared.node.context,
+            query.include_offline,
+        )
+        .await?,
+    ))
+}
+
+fn record_metrics<T>(tool: &'static str, started: Instant, outcome: &Result<T, ApiError>) {
+    let label = match outcome {
+        Ok(_) => "ok",
+        Err(error) => error.code.as_str(),
+    };
+    metrics::counter!("nexus_tool_calls_total", "tool" => tool, "outcome" => label).increment(1);
+    metrics::histogram!("nexus_tool_call_seconds", "tool" => tool).record(started.elapsed());
+    if let Err(error) = outcome {
+        tracing::debug!(tool, code = error.code.as_str(), "call refused");
+    }
+}

@@ -1,0 +1,59 @@
+//! The program: a newer one of another machine, and the node's own restart.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::header::CONTENT_LENGTH;
+use axum::response::{IntoResponse as _, Response};
+use nexus_contract::ApiError;
+use nexus_contract::http::Done;
+use nexus_contract::upgrade::ProgramView;
+use nexus_node_admin::upgrade;
+
+use crate::Shared;
+use crate::query::{Query, QueryParams, bad_query};
+use crate::respond::ErrorResponse;
+
+/// Whose program is meant.
+#[derive(Default)]
+pub(super) struct From {
+    from: Option<String>,
+}
+
+impl QueryParams for From {
+    const USAGE: &str = "give from=NAME";
+
+    fn set(&mut self, name: &str, value: String) -> Option<Result<(), ApiError>> {
+        (name == "from").then(|| {
+            self.from = Some(value);
+            Ok(())
+        })
+    }
+}
+
+/// `GET /api/program`.
+pub(super) async fn view(
+    State(shared): State<Arc<Shared>>,
+    Query(From { from }): Query<From>,
+) -> Result<Json<ProgramView>, ErrorResponse> {
+    Ok(Json(upgrade::program(&shared.node.context, from.as_deref()).await?))
+}
+
+/// `GET /api/program/archive`.
+pub(super) async fn archive(
+    State(shared): State<Arc<Shared>>,
+    Query(From { from }): Query<From>,
+) -> Result<Response, ErrorResponse> {
+    let from = from.ok_or_else(|| bad_query("from is missing: give from=NAME".to_owned()))?;
+    let (bytes, parts) = upgrade::archive(&shared.node.context, &from).await?;
+    Ok(([(CONTENT_LENGTH, bytes)], Body::from_stream(parts)).into_response())
+}
+
+/// `POST /api/node/restart`.
+pub(super) async fn restart(State(shared): State<Arc<Shared>>) -> Json<Done> {
+    tracing::info!("asked to start again");
+    shared.node.ask_to_restart();
+    Json(Done::new("the node stops, and starts again as the program that is on the disk"))
+}

@@ -1,0 +1,27 @@
+//! What machines do for the board.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::extract::rejection::BytesRejection;
+use nexus_contract::workshops::WorkshopList;
+
+use crate::Shared;
+use crate::respond::{ErrorResponse, parse_body};
+
+/// `GET /api/workshops`.
+pub(super) async fn list(
+    State(shared): State<Arc<Shared>>,
+) -> Result<Json<WorkshopList>, ErrorResponse> {
+    Ok(Json(shared.node.worker.workshops().await?))
+}
+
+/// `POST /api/workshops`.
+pub(super) async fn set(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<WorkshopList>, ErrorResponse> {
+    Ok(Json(shared.node.worker.set_workshop(parse_body(body)?).await?))
+}

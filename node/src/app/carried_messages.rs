@@ -1,0 +1,65 @@
+//! Messages that waited for a majority in a cluster that this machine has left.
+
+use std::path::Path;
+use std::time::Duration;
+
+use nexus_domain::events;
+use nexus_node_cli::out::Out;
+use nexus_node_core::outbox;
+use nexus_raft::Cluster;
+
+/// How long to wait until the new cluster's history is here.
+const LOOK_LIMIT: Duration = Duration::from_secs(10);
+/// How many recoveries are looked through.
+const RECOVERIES_MAX: usize = 64;
+
+/// Takes them along if the new cluster goes on from the old one: they were meant for it. In any
+/// other, they may be nobody's business, so they stay, and the user is told where.
+pub(super) async fn take_along(
+    cluster: &Cluster,
+    before: &str,
+    aside: &Path,
+    data: &Path,
+    out: &mut Out,
+) {
+    let left = outbox::left_in(aside);
+    if left.is_empty() {
+        return;
+    }
+    let count = left.iter().filter(|message| message.waits()).count();
+    if goes_on_from(cluster, before).await {
+        // With those that have ended: their senders may not have been told yet.
+        match outbox::copy(aside, data) {
+            Ok(()) if count == 0 => {}
+            Ok(()) => out.note("Messages that waited on this machine are sent now."),
+            Err(error) => {
+                out.warning(&format!("messages that waited stay in the old data: {error}"));
+            }
+        }
+        return;
+    }
+    if count == 0 {
+        return;
+    }
+    out.warning(&format!(
+        "{count} messages that waited on this machine were meant for the old cluster, and are not \
+         sent; their texts are in {}",
+        outbox::folder(aside).display()
+    ));
+}
+
+/// Returns whether a cluster is the one with this id, or was founded with its data.
+async fn goes_on_from(cluster: &Cluster, before: &str) -> bool {
+    if cluster.cluster_id() == before {
+        return true;
+    }
+    cluster.ready(LOOK_LIMIT).await;
+    let from = format!("from cluster {before} with ");
+    let founded = cluster.read(|view| {
+        let recovered = events::list(view, Some("cluster.recover"), RECOVERIES_MAX)?;
+        let restored = events::list(view, Some("cluster.restore"), RECOVERIES_MAX)?;
+        let mut details = recovered.iter().chain(&restored).filter_map(|row| row.detail.as_ref());
+        Ok(details.any(|detail| detail.starts_with(&from)))
+    });
+    founded.await.is_ok_and(|found| found.value)
+}

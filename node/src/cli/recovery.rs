@@ -1,0 +1,392 @@
+//! `nexus restore` and `nexus recover`: a new cluster with what is left of another, while no node
+//! runs in the folder.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use nexus_node_cli::out::Out;
+use nexus_node_cli::{Exit, Failure, progress};
+use nexus_node_config::folder::{Lock, REFOUNDING};
+use nexus_node_config::{Config, Flags, Folder, FolderError, Settings, value};
+use nexus_node_core::outbox;
+use nexus_node_format::time::{self, file_timestamp, local_time};
+use nexus_raft::{Beginning, Folder as Held, Recovered, RefoundError, Refounded, Survey};
+use nexus_rt::{Clock as _, Jobs, SystemClock};
+use serde::Serialize;
+use serde_json::Value;
+use tokio::sync::watch;
+
+/// The list of entries that may never have been answered.
+const TAIL: &str = "recovered-tail.txt";
+
+/// Where the folder is, and how to answer.
+#[derive(Debug, clap::Args)]
+struct Here {
+    /// The data folder [default: n2n-nexus in the platform's data folder]
+    #[arg(long, value_name = "DIR", env = "NEXUS_ROOT")]
+    data: Option<PathBuf>,
+    /// The node's name [default: the host's]
+    #[arg(long, value_name = "NAME", value_parser = value::node_name)]
+    name: Option<String>,
+    /// Print the answer as JSON
+    #[arg(long)]
+    json: bool,
+}
+
+const RESTORE_HELP: &str = "\
+No cluster may be in the data folder yet. The new one has everything that the backup holds, and this
+machine as its only member; start it with `nexus up`, and invite the others with `nexus invite`. A
+machine of the old cluster joins with `nexus up --join CODE --discard`.";
+
+/// Arguments of `nexus restore`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = RESTORE_HELP)]
+pub(crate) struct RestoreArgs {
+    /// The file that `nexus backup` wrote
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+    #[command(flatten)]
+    here: Here,
+}
+
+const RECOVER_HELP: &str = "\
+For when so many machines are lost for good that the others no longer decide anything. If enough of
+them can be started again, start them instead: then nothing is lost.
+
+The new cluster goes on with everything that this machine has, and this machine is its only member.
+The old data folder is kept next to the new one. The other machines cannot take part as they are:
+each joins with `nexus up --join CODE --discard`.";
+
+/// Arguments of `nexus recover`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = RECOVER_HELP)]
+pub(crate) struct RecoverArgs {
+    /// Do it; without this, it only says what would happen
+    #[arg(long)]
+    yes: bool,
+    /// Leave out what this machine never heard to be agreed on; it may have been answered
+    #[arg(long)]
+    drop_tail: bool,
+    #[command(flatten)]
+    here: Here,
+}
+
+impl RestoreArgs {
+    /// Returns whether the answer is JSON.
+    pub(crate) fn json(&self) -> bool {
+        self.here.json
+    }
+}
+
+impl RecoverArgs {
+    /// Returns whether the answer is JSON.
+    pub(crate) fn json(&self) -> bool {
+        self.here.json
+    }
+}
+
+/// The new cluster.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Made {
+    cluster: String,
+    from_cluster: String,
+    /// When its last entry was written.
+    up_to: String,
+    /// Whether nothing that was answered can be missing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    complete: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    complete_until: Option<String>,
+    /// How many entries may never have been answered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unconfirmed: Option<usize>,
+    /// Where the old folder is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    kept: Option<PathBuf>,
+}
+
+impl Made {
+    fn new(made: &Refounded) -> Self {
+        Self {
+            cluster: made.cluster.clone(),
+            from_cluster: made.before.clone(),
+            up_to: time::text(made.at_millis),
+            complete: None,
+            complete_until: None,
+            unconfirmed: None,
+            kept: None,
+        }
+    }
+}
+
+/// What recovering would start from.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Preview<'a> {
+    done: bool,
+    cluster: &'a str,
+    members: &'a [String],
+    voters: &'a [String],
+    /// When this machine's last entry was written.
+    up_to: String,
+}
+
+/// The folder, held for this command.
+struct Site {
+    folder: Folder,
+    lock: Lock,
+    name: String,
+    name_given: bool,
+    host: String,
+}
+
+impl Site {
+    /// Takes the folder; `running` says what to do if a node runs there.
+    fn open(here: &Here, running: &str) -> Result<Self, Failure> {
+        let folder = Folder::find(here.data.as_deref())?;
+        folder.make()?;
+        let lock = folder.lock(SystemClock.wall_millis()).map_err(|error| {
+            if matches!(error, FolderError::Held { .. }) {
+                return Failure::Usage(format!("{error}: {running}"));
+            }
+            error.into()
+        })?;
+        let flags = Flags { name: here.name.clone(), ..Flags::default() };
+        let config = Config::load(folder.clone(), flags).context("the settings cannot be used")?;
+        let name_given = config.name_given;
+        Ok(Self { folder, lock, name: config.name, name_given, host: config.host })
+    }
+
+    /// Returns where to begin, in a new folder inside this one.
+    fn beginning(&self) -> Result<Beginning, Failure> {
+        let data = self.folder.path().join(REFOUNDING);
+        self.clear()?;
+        std::fs::create_dir(&data).with_context(|| format!("{} cannot be made", data.display()))?;
+        Ok(Beginning {
+            data,
+            name: self.name.clone(),
+            host: self.host.clone(),
+            wall_millis: SystemClock.wall_millis(),
+            jobs: Jobs::new(),
+        })
+    }
+
+    /// Deletes what an attempt has left.
+    fn clear(&self) -> Result<(), Failure> {
+        let data = self.folder.path().join(REFOUNDING);
+        match std::fs::remove_dir_all(&data) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                let text = format!("{} cannot be deleted", data.display());
+                Err(anyhow::Error::new(error).context(text).into())
+            }
+            Ok(()) | Err(_) => Ok(()),
+        }
+    }
+
+    /// Runs the work that begins there, and leaves nothing of it if it fails or is interrupted.
+    async fn make<T>(
+        &self,
+        out: &mut Out,
+        what: &str,
+        seen: &watch::Receiver<progress::Bytes>,
+        work: impl Future<Output = Result<T, RefoundError>>,
+    ) -> Result<T, Failure> {
+        let made = match progress::follow(out, what, seen, work).await {
+            Ok(made) => made.map_err(|error| anyhow::Error::new(error).into()),
+            Err(interrupted) => Err(interrupted),
+        };
+        if made.is_err() {
+            self.clear()?;
+        }
+        made
+    }
+
+    /// Moves in what was made, and has the settings expect it.
+    fn adopt(&self, made: &Path, cluster: &str) -> Result<(), Failure> {
+        nexus_raft::move_in(made, self.folder.path()).map_err(anyhow::Error::new)?;
+        let expected = [("clusterId", Value::from(cluster))];
+        Settings::change(&self.folder.settings(), &expected).map_err(anyhow::Error::new)?;
+        Ok(())
+    }
+
+    /// Returns how to start a node in this folder.
+    fn up(&self, here: &Here) -> String {
+        match &here.data {
+            Some(_) => format!("nexus up --data '{}'", self.folder.path().display()),
+            None => "nexus up".to_owned(),
+        }
+    }
+}
+
+/// Runs `nexus restore`.
+pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Failure> {
+    // Before anything is made: a name that was mistyped needs no folder.
+    std::fs::metadata(&args.file)
+        .with_context(|| format!("{} cannot be read", args.file.display()))?;
+    let running = "a backup becomes a cluster of its own: give another --data DIR";
+    let site = Site::open(&args.here, running)?;
+    let path = site.folder.path();
+    let held = nexus_raft::inspect(path).map_err(anyhow::Error::new)?;
+    if held != Held::Empty {
+        let path = path.display();
+        return Err(Failure::Usage(format!(
+            "data folder {path} is in use by a cluster, and a backup becomes one of its own: give \
+             another --data DIR, or move the folder away"
+        )));
+    }
+    let beginning = site.beginning()?;
+    let (sender, seen) = watch::channel((0, 0));
+    let tell = move |done, total| {
+        sender.send_replace((done, total));
+    };
+    let work = nexus_raft::restore(&beginning, &args.file, tell);
+    let made = site.make(out, "restore", &seen, work).await?;
+    site.adopt(&beginning.data, &made.cluster)?;
+    site.clear()?;
+    let up = site.up(&args.here);
+    drop(site.lock);
+    if out.is_json() {
+        out.value(&Made::new(&made));
+        return Ok(Exit::Done);
+    }
+    out.line(&format!(
+        "cluster {} has everything that cluster {} had on {}",
+        made.cluster,
+        made.before,
+        local_time(made.at_millis)
+    ));
+    say_next(out, &up, &made.members);
+    Ok(Exit::Done)
+}
+
+/// Runs `nexus recover`.
+pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let mut site = Site::open(&args.here, "stop it first, with nexus down")?;
+    let survey = nexus_raft::survey(site.folder.path()).await.map_err(anyhow::Error::new)?;
+    let up = site.up(&args.here);
+    if survey.decides_alone() {
+        return Err(Failure::Usage(format!(
+            "this machine alone decides in cluster {}, so there is nothing to recover: start it \
+             with {up}; machines that are gone are removed with nexus node remove NAME",
+            survey.cluster
+        )));
+    }
+    if !args.yes {
+        if out.is_json() {
+            out.value(&Preview {
+                done: false,
+                cluster: &survey.cluster,
+                members: &survey.members,
+                voters: &survey.voters,
+                up_to: time::text(survey.at_millis),
+            });
+        } else {
+            out.line(&plan(&survey));
+        }
+        return Ok(Exit::Done);
+    }
+    if !site.name_given {
+        site.name.clone_from(&survey.name);
+    }
+    let beginning = site.beginning()?;
+    let (_sender, seen) = watch::channel((0, 0));
+    let work = nexus_raft::recover(&beginning, site.folder.path(), args.drop_tail);
+    let recovered = site.make(out, "recover", &seen, work).await?;
+    write_tail(&beginning.data.join(TAIL), &recovered)?;
+    // What waited for the lost machines is sent in the new cluster.
+    outbox::copy(site.folder.path(), &beginning.data).context("queued messages are not kept")?;
+    let stamp = file_timestamp(SystemClock.wall_millis());
+    let aside = site.folder.set_aside("recover", &stamp)?;
+    let made = &recovered.cluster;
+    site.adopt(&aside.join(REFOUNDING), &made.cluster)?;
+    if out.is_json() {
+        out.value(&Made {
+            complete: Some(recovered.is_complete),
+            complete_until: recovered.complete_until.map(time::text),
+            unconfirmed: Some(recovered.unconfirmed.len()),
+            kept: Some(aside),
+            ..Made::new(made)
+        });
+        return Ok(Exit::Done);
+    }
+    say_what_was_saved(out, &recovered, (!args.drop_tail).then_some(site.folder.path()));
+    out.line(&format!("the old folder is kept: {}", aside.display()));
+    let others = made.members.iter().filter(|name| **name != survey.name);
+    say_next(out, &up, &others.cloned().collect::<Vec<_>>());
+    Ok(Exit::Done)
+}
+
+/// Says how much of the old cluster is there. In `folder` is the list of entries that may never
+/// have been answered.
+fn say_what_was_saved(out: &mut Out, recovered: &Recovered, folder: Option<&Path>) {
+    let made = &recovered.cluster;
+    out.line(&format!(
+        "cluster {} goes on with everything that this machine had of cluster {}, up to {}",
+        made.cluster,
+        made.before,
+        local_time(made.at_millis)
+    ));
+    if !recovered.is_complete {
+        out.line(&match recovered.complete_until {
+            Some(until) => format!(
+                "complete up to {}; what the others answered after that without this machine is \
+                 missing",
+                local_time(until)
+            ),
+            None => "what the others answered without this machine is missing".to_owned(),
+        });
+    }
+    let count = recovered.unconfirmed.len();
+    if let Some(folder) = folder.filter(|_| count > 0) {
+        let tail = folder.join(TAIL);
+        out.line(&format!(
+            "{count} of the last entries may never have been answered, and count now: {}",
+            tail.display()
+        ));
+    }
+}
+
+/// Says what recovering would do.
+fn plan(survey: &Survey) -> String {
+    let Survey { cluster, voters, .. } = survey;
+    let others = survey.others().join(", ");
+    let until = match survey.complete_until {
+        Some(until) => format!("complete up to {}", local_time(until)),
+        None => format!("the last of it from {}", local_time(survey.at_millis)),
+    };
+    let decide = if voters.len() > 1 { "decide together" } else { "decides alone" };
+    format!(
+        "Nothing was done yet.\n\
+         In cluster {cluster}, {} {decide}. If enough of them can be started, start them instead: \
+         then nothing is lost.\n\
+         If they are gone for good, add --yes: this machine goes on in a new cluster with \
+         everything that it has, {until}. The old folder is kept, and the others \
+         ({others}) can only join again.",
+        voters.join(", ")
+    )
+}
+
+fn write_tail(path: &Path, recovered: &Recovered) -> Result<(), Failure> {
+    if recovered.unconfirmed.is_empty() {
+        return Ok(());
+    }
+    let lines = recovered
+        .unconfirmed
+        .iter()
+        .map(|entry| format!("{} {} {}\n", entry.index, time::text(entry.at_millis), entry.kind));
+    std::fs::write(path, lines.collect::<String>())
+        .with_context(|| format!("{} cannot be written", path.display()))?;
+    Ok(())
+}
+
+fn say_next(out: &mut Out, up: &str, others: &[String]) {
+    out.hint(&format!("start it with: {up}"));
+    if !others.is_empty() {
+        out.hint(&format!(
+            "then let the others ({}) in: `nexus invite` here, and on each of them `nexus up \
+             --join CODE --discard`",
+            others.join(", ")
+        ));
+    }
+}

@@ -1,0 +1,335 @@
+//! Stores and returns the assets of projects: files, byte for byte.
+//!
+//! A short file is one entry of the log, a longer one an upload. Files are read from this node's
+//! own state, part by part, so that neither memory nor a view of the state is held for long.
+
+use data_encoding::{BASE64, HEXLOWER};
+use nexus_contract::documents::Replaced;
+use nexus_contract::http::{Done, StoredAsset};
+use nexus_contract::projects::{
+    UploadProjectAssetInput, UploadProjectAssetOutput, check_file_name,
+};
+use nexus_contract::{ApiError, ErrorCode, ReadMarks, ids};
+use nexus_domain::command::ProjectCommand;
+use nexus_domain::command::projects::UploadTarget;
+use nexus_domain::command::revisions::{Expected, Revision};
+use nexus_domain::rejection::Thing;
+use nexus_domain::{Fault, Reply, bodies, limits, projects};
+use nexus_node_core::caller::{Caller, CallerState};
+use nexus_node_core::{Call, Context, ToolResult, errors, names, write_marks};
+use nexus_node_format::to_u64;
+use nexus_raft::{Committed, ProposeError, View};
+
+use super::revisions;
+use super::uploads::{self, Payload, Source, Timeouts};
+
+/// How many bytes of an asset are read at once.
+const PART_BYTES: u64 = 256 * 1024;
+/// What to do if an asset does not exist.
+const REMEDY: &str = "get_project lists a project's assets";
+
+/// Names a file of a project.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AssetPath {
+    /// The project's id.
+    pub project: String,
+    /// The file's name.
+    pub name: String,
+}
+
+impl AssetPath {
+    /// Checks that both are well-formed.
+    ///
+    /// # Errors
+    /// If the project id or the file name is invalid.
+    pub fn check(&self, tool: &str) -> Result<(), ApiError> {
+        ids::check_project("projectId", &self.project)
+            .and_then(|()| check_file_name("fileName", &self.name))
+            .map_err(|violation| ApiError::invalid_arguments(tool, violation))
+    }
+
+    fn project_not_found(&self, marks: &ReadMarks) -> ApiError {
+        let what = format!("project {}", self.project);
+        errors::not_found_as_of(marks, "projectId", &what, super::projects::REMEDY)
+    }
+}
+
+/// A file that is to become an asset.
+#[derive(Debug)]
+pub struct AssetFile {
+    /// Its size in bytes.
+    pub size: u64,
+    /// Its SHA-256.
+    pub sha256: [u8; 32],
+    /// Where its bytes are.
+    pub source: Source,
+}
+
+/// An asset that was found.
+#[derive(Debug)]
+pub struct FoundAsset {
+    /// Its record in the state.
+    pub asset: projects::Asset,
+    /// How old the answer is.
+    pub marks: ReadMarks,
+}
+
+/// `upload_project_asset`.
+pub(crate) async fn upload_project_asset(
+    context: &Context,
+    call: &Call<'_>,
+    input: UploadProjectAssetInput,
+) -> ToolResult {
+    let UploadProjectAssetInput { project_id, file_name, base64_content, expected_updated_at } =
+        input;
+    let expected = revisions::expected(call, expected_updated_at.as_deref())?;
+    let bytes = BASE64.decode(base64_content.as_bytes()).map_err(|_words| {
+        let what = "base64Content: its last characters do not make a whole byte; give base64 with \
+                    padding, as in RFC 4648";
+        ApiError::invalid_arguments(call.tool, what)
+    })?;
+    drop(base64_content);
+    let path = AssetPath { project: project_id, name: file_name };
+    let size = to_u64(bytes.len());
+    let file = AssetFile { size, sha256: uploads::digest(&bytes), source: Source::Memory(bytes) };
+    let generated =
+        if size > limits::CHUNK_BYTES { uploads::generate_request_id(call) } else { None };
+    let call = Call { request_id: call.request_id.or(generated.as_deref()), ..call.clone() };
+    let way = Way { field: "base64Content", timeouts: Timeouts::FOR_CALL };
+    let stored = store(context, &call, &path, file, expected.as_ref(), way).await?;
+    write_marks(&stored.committed).stamp(&UploadProjectAssetOutput {
+        ok: true,
+        project_id: path.project,
+        file_name: stored.name,
+        replaced: stored.replaced,
+    })
+}
+
+/// A file that was stored.
+struct Stored {
+    committed: Committed,
+    /// The name under which it is kept.
+    name: String,
+    replaced: Option<Replaced>,
+}
+
+/// How a file came: the callers' name for its bytes, and how long they wait.
+struct Way {
+    field: &'static str,
+    timeouts: Timeouts,
+}
+
+/// Stores a file. If something is expected, it replaces nothing else.
+async fn store(
+    context: &Context,
+    call: &Call<'_>,
+    path: &AssetPath,
+    mut file: AssetFile,
+    expected: Option<&Expected>,
+    Way { field, timeouts }: Way,
+) -> Result<Stored, ApiError> {
+    let AssetPath { project, name } = known_form(context, path)?;
+    if expected.is_none() {
+        check_same_file(context, call, (&project, &name)).await?;
+    }
+    let outcome = if file.size <= limits::CHUNK_BYTES {
+        let bytes = file.source.read(0, file.size).await?;
+        let put = ProjectCommand::PutAsset { project, name: name.clone(), bytes };
+        let command = revisions::command(expected, Revision::Project(put));
+        context.propose(call, command).await.map_err(ApiError::from)
+    } else {
+        let target = UploadTarget::Asset { project, name: name.clone() };
+        let payload = Payload::new(field, target, file.size, file.sha256, file.source);
+        let commit = |upload| {
+            let commit = ProjectCommand::CommitAsset { upload };
+            revisions::command(expected, Revision::Project(commit))
+        };
+        uploads::upload(context, call, payload, timeouts, &commit).await
+    };
+    let committed = outcome.map_err(|error| {
+        if error.code == ErrorCode::NotFound {
+            path.project_not_found(&ReadMarks::default())
+        } else {
+            error
+        }
+    })?;
+    let name = if let Reply::Named { name } = &committed.reply {
+        Some(name.clone())
+    } else if matches!(committed.reply, Reply::Replaced { .. }) {
+        // The log has cleaned the name in the same way.
+        projects::clean_name(&name)
+    } else {
+        None
+    };
+    let name = name.ok_or_else(|| errors::unexpected_reply(call.tool))?;
+    let replaced = revisions::replaced(expected, &committed);
+    Ok(Stored { committed, name, replaced })
+}
+
+/// Refuses to replace a file that was uploaded under another name, such as `x|y.csv` by `x_y.csv`.
+///
+/// The log checks this too from state version 8. This check covers older clusters, and fails before
+/// a large file is replicated.
+async fn check_same_file(
+    context: &Context,
+    call: &Call<'_>,
+    (project, name): (&str, &str),
+) -> Result<(), ApiError> {
+    if !projects::clean_name(name).is_some_and(|clean| clean.contains('_')) {
+        return Ok(());
+    }
+    let collision = context.read(|view| projects::name_collision(view, project, name)).await?.value;
+    collision.map_or(Ok(()), |it| Err(errors::write_failed(call.tool, ProposeError::Rejected(it))))
+}
+
+/// A request to change an asset.
+#[derive(Debug)]
+pub struct AssetRequest {
+    /// What it does, for error messages.
+    pub operation: &'static str,
+    /// Who makes it.
+    pub caller: Caller,
+    /// Its request id, if one was given.
+    pub request_id: Option<String>,
+    /// What it may replace or delete; anything if this is not given.
+    pub expected: Option<Expected>,
+}
+
+impl AssetRequest {
+    fn call(&self) -> Call<'_> {
+        let request_id = self.request_id.as_deref();
+        Call { request_id, ..Call::new(self.operation, CallerState::Known(self.caller.clone())) }
+    }
+}
+
+/// Checks that the project exists, before a long file is sent for nothing.
+///
+/// # Errors
+/// If it does not exist, or no majority answers.
+pub async fn check_project_exists(context: &Context, path: &AssetPath) -> Result<(), ApiError> {
+    let fresh = context.read(|view| project_exists(view, &path.project)).await?;
+    if fresh.stale.is_some() {
+        let text = "no majority of the voters answers, so no file is taken: nexus status shows \
+                    who is missing; nothing was stored";
+        return Err(ApiError::new(ErrorCode::NoQuorum, text).with_retry_after(2));
+    }
+    if fresh.value { Ok(()) } else { Err(path.project_not_found(&ReadMarks::default())) }
+}
+
+/// Stores a file.
+///
+/// # Errors
+/// Any error of the log. Nothing was stored then, except perhaps with `unknown_outcome`.
+pub async fn put_asset(
+    context: &Context,
+    request: &AssetRequest,
+    path: &AssetPath,
+    file: AssetFile,
+) -> ToolResult {
+    let (size, sha256) = (file.size, hex(&file.sha256));
+    let way = Way { field: "body", timeouts: Timeouts::FOR_FILE };
+    let expected = request.expected.as_ref();
+    let stored = store(context, &request.call(), path, file, expected, way).await?;
+    write_marks(&stored.committed).stamp(&StoredAsset {
+        ok: true,
+        project_id: path.project.clone(),
+        file_name: stored.name,
+        size,
+        sha256,
+        replaced: stored.replaced,
+    })
+}
+
+/// Deletes a file.
+///
+/// # Errors
+/// Any error of the log.
+pub async fn delete_asset(
+    context: &Context,
+    request: &AssetRequest,
+    path: &AssetPath,
+) -> ToolResult {
+    let AssetPath { project, name } = known_form(context, path)?;
+    let kept = projects::clean_name(&name).unwrap_or_default();
+    let delete = ProjectCommand::DeleteAsset { project, name };
+    let command = revisions::command(request.expected.as_ref(), Revision::Project(delete));
+    let committed = context.propose(&request.call(), command).await.map_err(|error| {
+        if error.missing() == Some(Thing::Project) {
+            return path.project_not_found(&ReadMarks::default());
+        }
+        let what = format!("asset {} of project {}", path.name, path.project);
+        errors::explain_not_found(error, "fileName", &what, REMEDY)
+    })?;
+    let done = format!("{kept} of project {} is deleted", path.project);
+    write_marks(&committed).stamp(&Done::new(done))
+}
+
+/// Finds a file.
+///
+/// # Errors
+/// If there is no such file.
+pub async fn asset(context: &Context, path: &AssetPath) -> Result<FoundAsset, ApiError> {
+    let AssetPath { project, name } = path;
+    let fresh = context
+        .read(|view| {
+            let found = find(view, project, name)?.map(|(asset, _)| asset);
+            Ok((found, project_exists(view, project)?))
+        })
+        .await?;
+    let call = Call::new("", CallerState::Anonymous);
+    let marks = context.marks(&call, &fresh);
+    match fresh.value {
+        (Some(asset), _) => Ok(FoundAsset { asset, marks }),
+        (None, true) => {
+            let what = format!("asset {name} of project {project}");
+            Err(errors::not_found_as_of(&marks, "fileName", &what, REMEDY))
+        }
+        (None, false) => Err(path.project_not_found(&marks)),
+    }
+}
+
+/// Returns the path with its name in the form under which the file is stored, if it is.
+fn known_form(context: &Context, path: &AssetPath) -> Result<AssetPath, ApiError> {
+    let AssetPath { project, name } = path;
+    let found = context.cluster.read_local(|view| find(view, project, name));
+    let found = found.map_err(errors::read_failed)?;
+    let name = found.map_or_else(|| names::composed(name), |(_, form)| form);
+    Ok(AssetPath { project: project.clone(), name })
+}
+
+/// Reads the next part of a file from this node's state. Returns `None` if the file was
+/// replaced or deleted since it was found.
+///
+/// # Errors
+/// If the state cannot be read.
+pub fn asset_part(
+    context: &Context,
+    body: bodies::Body,
+    from: u64,
+) -> Result<Option<Vec<u8>>, ApiError> {
+    let part = context.cluster.read_local(|view| bodies::read(view, body, from, PART_BYTES));
+    part.map_err(errors::read_failed)
+}
+
+/// Finds a file by any form of its name, and returns that form as well.
+fn find(
+    view: &View<'_>,
+    project: &str,
+    name: &str,
+) -> Result<Option<(projects::Asset, String)>, Fault> {
+    for form in names::forms(name) {
+        if let Some(asset) = projects::asset(view, project, &form)? {
+            return Ok(Some((asset, form)));
+        }
+    }
+    Ok(None)
+}
+
+fn project_exists(view: &View<'_>, project: &str) -> Result<bool, Fault> {
+    Ok(projects::project(view, project)?.is_some())
+}
+
+/// Formats bytes in hex.
+pub fn hex(bytes: &[u8]) -> String {
+    HEXLOWER.encode(bytes)
+}

@@ -1,0 +1,150 @@
+//! Documents of the whole cluster, and the strategy: the one document that everybody shares.
+
+use nexus_contract::documents::{
+    DocumentEntry, GetGlobalDocInput, GetGlobalDocOutput, GetGlobalStrategyInput,
+    GetGlobalStrategyOutput, ListGlobalDocsInput, ListGlobalDocsOutput, SyncGlobalDocInput,
+    SyncGlobalDocOutput, UpdateGlobalStrategyInput, UpdateGlobalStrategyOutput,
+};
+use nexus_contract::{ApiError, ReadMarks};
+use nexus_domain::command::revisions::Revision;
+use nexus_domain::documents::{self, Document};
+use nexus_domain::{DocumentCommand, Reply, limits};
+use nexus_node_core::{Call, Context, ToolResult, errors, write_marks};
+use nexus_node_format::time;
+use nexus_raft::Committed;
+
+use super::{revisions, uploads};
+
+/// What to do if a document does not exist.
+const REMEDY: &str = "list_global_docs shows the existing documents";
+
+/// `sync_global_doc`.
+pub(crate) async fn sync_global_doc(
+    context: &Context,
+    call: &Call<'_>,
+    input: SyncGlobalDocInput,
+) -> ToolResult {
+    let SyncGlobalDocInput { doc_id, title, content, expected_updated_at } = input;
+    let expected = revisions::expected(call, expected_updated_at.as_deref())?;
+    let sync = |content| {
+        let (id, title) = (doc_id.clone(), title.clone());
+        let sync = DocumentCommand::Sync { id, title, content };
+        revisions::command(expected.as_ref(), Revision::Document(sync))
+    };
+    let committed = uploads::propose_text(context, call, "content", content, &sync).await?;
+    expect_written(call, &committed)?;
+    let replaced = revisions::replaced(expected.as_ref(), &committed);
+    write_marks(&committed).stamp(&SyncGlobalDocOutput { ok: true, doc_id, replaced })
+}
+
+/// `update_global_strategy`.
+pub(crate) async fn update_global_strategy(
+    context: &Context,
+    call: &Call<'_>,
+    input: UpdateGlobalStrategyInput,
+) -> ToolResult {
+    let expected = revisions::expected(call, input.expected_updated_at.as_deref())?;
+    let set = |content| {
+        let set = DocumentCommand::SetStrategy { content };
+        revisions::command(expected.as_ref(), Revision::Document(set))
+    };
+    let committed = uploads::propose_text(context, call, "content", input.content, &set).await?;
+    expect_written(call, &committed)?;
+    let replaced = revisions::replaced(expected.as_ref(), &committed);
+    write_marks(&committed).stamp(&UpdateGlobalStrategyOutput { ok: true, replaced })
+}
+
+/// `get_global_doc`: a read.
+pub(crate) async fn get_global_doc(
+    context: &Context,
+    call: &Call<'_>,
+    input: GetGlobalDocInput,
+) -> ToolResult {
+    let fresh = context
+        .read(|view| {
+            // The text is read from the same state as its entry, since it is deleted together with
+            // it.
+            let Some(found) = documents::document(view, &input.doc_id)? else { return Ok(None) };
+            let content = documents::content(view, found.body)?;
+            Ok(Some(GetGlobalDocOutput { entry: entry(&found), content }))
+        })
+        .await?;
+    let marks = context.marks(call, &fresh);
+    let found = fresh.value.ok_or_else(|| document_not_found(&marks, "docId", &input.doc_id))?;
+    marks.stamp(&found)
+}
+
+/// `get_global_strategy`: a read.
+pub(crate) async fn get_global_strategy(
+    context: &Context,
+    call: &Call<'_>,
+    _input: GetGlobalStrategyInput,
+) -> ToolResult {
+    let fresh = context
+        .read(|view| {
+            let Some(found) = documents::strategy(view)? else { return Ok(None) };
+            let content = documents::content(view, found.body)?;
+            Ok(Some(GetGlobalStrategyOutput {
+                content,
+                last_updated: Some(time::text(found.updated_at)),
+                updated_by: Some(found.updated_by),
+            }))
+        })
+        .await?;
+    let empty =
+        GetGlobalStrategyOutput { content: String::new(), last_updated: None, updated_by: None };
+    context.marks(call, &fresh).stamp(fresh.value.as_ref().unwrap_or(&empty))
+}
+
+/// `list_global_docs`: a read.
+pub(crate) async fn list_global_docs(
+    context: &Context,
+    call: &Call<'_>,
+    input: ListGlobalDocsInput,
+) -> ToolResult {
+    let fresh = context
+        .read(|view| {
+            let before = match &input.before {
+                None => None,
+                Some(id) => match documents::document(view, id)? {
+                    Some(last) => Some(last.order),
+                    None => return Ok(None),
+                },
+            };
+            let page = documents::list(view, before, limits::DOCUMENTS_LIST_MAX)?;
+            let last = page.last().map_or(0, |last| last.order);
+            let more = !documents::list(view, Some(last), 1)?.is_empty();
+            Ok(Some((page, more)))
+        })
+        .await?;
+    let marks = context.marks(call, &fresh);
+    let not_found =
+        || document_not_found(&marks, "before", input.before.as_deref().unwrap_or_default());
+    let (page, more) = fresh.value.ok_or_else(not_found)?;
+    let docs: Vec<DocumentEntry> = page.iter().map(entry).collect();
+    let count = u32::try_from(docs.len()).unwrap_or(u32::MAX);
+    marks.stamp(&ListGlobalDocsOutput { count, docs, more })
+}
+
+/// Converts a document for a list.
+pub fn entry(document: &Document) -> DocumentEntry {
+    DocumentEntry {
+        doc_id: document.id.clone(),
+        title: document.title.clone(),
+        last_updated: time::text(document.updated_at),
+        updated_by: document.updated_by.clone(),
+    }
+}
+
+fn document_not_found(marks: &ReadMarks, field: &str, id: &str) -> ApiError {
+    errors::not_found_as_of(marks, field, &format!("document {id}"), REMEDY)
+}
+
+/// Checks that the log has answered that a text was written.
+pub(crate) fn expect_written(call: &Call<'_>, committed: &Committed) -> Result<(), ApiError> {
+    if matches!(committed.reply, Reply::Done | Reply::Replaced { .. }) {
+        Ok(())
+    } else {
+        Err(errors::unexpected_reply(call.tool))
+    }
+}

@@ -1,0 +1,197 @@
+//! Projects: their manifests, their relations, and search. Their files are in [`super::assets`].
+//!
+//! The answer to a change is made from its input, not read back, so it is the same on a node that
+//! does not have the change yet.
+
+pub mod manifest;
+mod topology;
+
+use nexus_contract::ApiError;
+use nexus_contract::projects::{
+    AssetEntry, GetProjectInput, GetProjectOutput, HostDeleteProjectInput, ProjectChangedOutput,
+    ProjectFound, RenameProjectInput, RenameProjectOutput, SearchProjectsInput,
+    SearchProjectsOutput, SyncProjectAssetsInput, UpdateProjectInput,
+};
+use nexus_domain::command::projects::Content;
+use nexus_domain::command::revisions::Revision;
+use nexus_domain::command::{Command, ProjectCommand};
+use nexus_domain::projects;
+use nexus_node_core::{Call, Context, ToolResult, errors, names, write_marks};
+use nexus_node_format::time;
+use nexus_raft::Committed;
+pub(crate) use topology::get_global_topology;
+
+use super::documents::expect_written;
+use super::{assets, revisions, uploads};
+
+/// What to do if a project does not exist.
+pub(crate) const REMEDY: &str = "search_projects finds the existing projects";
+
+/// `sync_project_assets`.
+pub(crate) async fn sync_project_assets(
+    context: &Context,
+    call: &Call<'_>,
+    input: SyncProjectAssetsInput,
+) -> ToolResult {
+    let note = prefix_note(&input.manifest.id);
+    let project_id = input.manifest.id.clone();
+    let expected = revisions::expected(call, input.expected_updated_at.as_deref())?;
+    let manifest = Box::new(manifest::into_command(input.manifest));
+    let sync = |docs: Content| {
+        let sync = ProjectCommand::Sync { manifest: manifest.clone(), docs };
+        revisions::command(expected.as_ref(), Revision::Project(sync))
+    };
+    let committed =
+        uploads::propose_text(context, call, "internalDocs", input.internal_docs, &sync).await?;
+    let replaced = revisions::replaced(expected.as_ref(), &committed);
+    answer_change(call, &committed, ProjectChangedOutput { ok: true, project_id, note, replaced })
+}
+
+/// `update_project`.
+pub(crate) async fn update_project(
+    context: &Context,
+    call: &Call<'_>,
+    input: UpdateProjectInput,
+) -> ToolResult {
+    let UpdateProjectInput { project_id, patch, expected_updated_at } = input;
+    let expected = revisions::expected(call, expected_updated_at.as_deref())?;
+    let patch = Box::new(manifest::into_patch(patch));
+    let update = ProjectCommand::Update { id: project_id.clone(), patch };
+    let command = revisions::command(expected.as_ref(), Revision::Project(update));
+    let committed = propose(context, call, command, "projectId", &project_id).await?;
+    let changed = ProjectChangedOutput { ok: true, project_id, note: None, replaced: None };
+    answer_change(call, &committed, changed)
+}
+
+/// `rename_project`.
+pub(crate) async fn rename_project(
+    context: &Context,
+    call: &Call<'_>,
+    input: RenameProjectInput,
+) -> ToolResult {
+    let RenameProjectInput { old_id, new_id } = input;
+    let rename = ProjectCommand::Rename { from: old_id.clone(), to: new_id.clone() };
+    let committed = propose(context, call, Command::Project(rename), "oldId", &old_id).await?;
+    let note = prefix_note(&new_id);
+    answer_change(call, &committed, RenameProjectOutput { ok: true, old_id, new_id, note })
+}
+
+/// `host_delete_project`.
+pub(crate) async fn host_delete_project(
+    context: &Context,
+    call: &Call<'_>,
+    input: HostDeleteProjectInput,
+) -> ToolResult {
+    let HostDeleteProjectInput { project_id } = input;
+    let delete = Command::Project(ProjectCommand::Delete { id: project_id.clone() });
+    let committed = propose(context, call, delete, "projectId", &project_id).await?;
+    let changed = ProjectChangedOutput { ok: true, project_id, note: None, replaced: None };
+    answer_change(call, &committed, changed)
+}
+
+/// `search_projects`: a read.
+pub(crate) async fn search_projects(
+    context: &Context,
+    call: &Call<'_>,
+    input: SearchProjectsInput,
+) -> ToolResult {
+    let SearchProjectsInput { query, limit } = input;
+    let query = names::composed(&query);
+    let limit = usize::try_from(limit).unwrap_or(usize::MAX);
+    let fresh = context.read(|view| projects::search(view, &query, limit)).await?;
+    let marks = context.marks(call, &fresh);
+    let shown = |found: projects::Found| ProjectFound {
+        id: found.id,
+        name: found.name,
+        description: found.description,
+    };
+    let results: Vec<_> = fresh.value.into_iter().map(shown).collect();
+    let count = u32::try_from(results.len()).unwrap_or(u32::MAX);
+    marks.stamp(&SearchProjectsOutput { query, count, results })
+}
+
+/// `get_project`: a read. The state itself bounds the manifest to 56 KiB, the notes to 1 MiB and
+/// the assets to 1,000.
+pub(crate) async fn get_project(
+    context: &Context,
+    call: &Call<'_>,
+    input: GetProjectInput,
+) -> ToolResult {
+    let id = &input.project_id;
+    let fresh = context
+        .read(|view| {
+            let Some(project) = projects::project(view, id)? else { return Ok(None) };
+            let docs = if input.include_docs { projects::internal_docs(view, id)? } else { None };
+            Ok(Some((project, docs, projects::assets(view, id)?)))
+        })
+        .await?;
+    let marks = context.marks(call, &fresh);
+    let Some((project, internal_docs, assets)) = fresh.value else {
+        return Err(errors::not_found_as_of(&marks, "projectId", &format!("project {id}"), REMEDY));
+    };
+    marks.stamp(&GetProjectOutput {
+        last_updated: time::text(project.updated_at),
+        updated_by: project.updated_by,
+        manifest: manifest::from_command(project.manifest),
+        internal_docs,
+        assets: assets.into_iter().flatten().map(asset_entry).collect(),
+    })
+}
+
+/// Converts a file for a list.
+pub fn asset_entry(asset: projects::Asset) -> AssetEntry {
+    AssetEntry {
+        file_name: asset.name,
+        size: asset.body.size,
+        sha256: assets::hex(&asset.sha256),
+        last_updated: time::text(asset.updated_at),
+        updated_by: asset.updated_by,
+    }
+}
+
+/// Proposes a command for an existing project; `field` is the field that names it.
+async fn propose(
+    context: &Context,
+    call: &Call<'_>,
+    command: Command,
+    field: &str,
+    id: &str,
+) -> Result<Committed, ApiError> {
+    let outcome = context.propose(call, command).await;
+    outcome
+        .map_err(|error| errors::explain_not_found(error, field, &format!("project {id}"), REMEDY))
+}
+
+fn answer_change<T: serde::Serialize>(
+    call: &Call<'_>,
+    committed: &Committed,
+    output: T,
+) -> ToolResult {
+    expect_written(call, committed)?;
+    write_marks(committed).stamp(&output)
+}
+
+/// Returns a note about a new id that has no known prefix.
+fn prefix_note(id: &str) -> Option<String> {
+    (!projects::has_known_prefix(id)).then(|| {
+        format!(
+            "{id} has no known prefix; by convention an id is PREFIX_NAME with one of {}.",
+            projects::PREFIXES.join(", ")
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_without_a_known_prefix_is_taken_with_a_note() {
+        assert_eq!(prefix_note("web_shop"), None);
+        for id in ["shop", "web_", "web-shop", "Web_shop", "tool_x"] {
+            let note = prefix_note(id).unwrap();
+            let begin = format!("{id} has no known prefix; by convention");
+            assert!(note.starts_with(&begin) && note.contains("one of web, api,"), "{note}");
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! An upload that is open in the log.
+
+use nexus_domain::command::{Command, ProjectCommand};
+use nexus_node_core::caller::CallerState;
+use nexus_node_core::{Call, Context};
+
+/// An open upload. If it is dropped before it was used, as happens when the caller hangs up, it is
+/// abandoned, so that it takes neither a slot nor space from others.
+#[derive(Debug)]
+pub(super) struct OpenUpload {
+    number: u64,
+    context: Context,
+    tool: &'static str,
+    caller: CallerState,
+    /// Whether there is nothing to abandon, because the upload was used or is gone.
+    is_settled: bool,
+}
+
+impl OpenUpload {
+    /// Takes charge of an upload that this caller has begun.
+    pub(super) fn new(context: &Context, call: &Call<'_>, number: u64) -> Self {
+        let (context, caller) = (context.clone(), call.caller.clone());
+        Self { number, context, tool: call.tool, caller, is_settled: false }
+    }
+
+    /// Returns the upload's number.
+    pub(super) fn number(&self) -> u64 {
+        self.number
+    }
+
+    /// Notes that there is nothing to abandon: the upload was used, or is gone.
+    pub(super) fn mark_settled(&mut self) {
+        self.is_settled = true;
+    }
+}
+
+impl Drop for OpenUpload {
+    fn drop(&mut self) {
+        if self.is_settled {
+            return;
+        }
+        let (upload, context) = (self.number, self.context.clone());
+        let call = Call::new(self.tool, self.caller.clone());
+        self.context.jobs.spawn("abandon upload", async move {
+            let command = Command::Project(ProjectCommand::AbandonUpload { upload });
+            // If this fails, the upload expires an hour after it began.
+            if let Err(failed) = context.propose(&call, command).await {
+                let error = &failed.error;
+                tracing::debug!(upload, %error, "an abandoned upload stays open until it expires");
+            }
+        });
+    }
+}

@@ -1,0 +1,211 @@
+//! The table of tools and the functions that serve them: the one place where the contract meets the
+//! services.
+
+use std::sync::Arc;
+
+use nexus_contract::board::Board;
+use nexus_contract::chat::{ReadMessages, SendMessage};
+use nexus_contract::conversations::{Listen, Peers, SetProfile};
+use nexus_contract::decisions::Decide;
+use nexus_contract::documents::{
+    GetGlobalDoc, GetGlobalStrategy, ListGlobalDocs, SyncGlobalDoc, UpdateGlobalStrategy,
+};
+use nexus_contract::events::ListEvents;
+use nexus_contract::http::ToolCall;
+use nexus_contract::mail::{Read, Reply, Send};
+use nexus_contract::maintenance::HostMaintenance;
+use nexus_contract::meetings::{
+    ArchiveMeeting, EndMeeting, JoinMeeting, LeaveMeeting, ListMeetings, ReopenMeeting, Stance,
+    StartMeeting,
+};
+use nexus_contract::principles::Principles;
+use nexus_contract::projects::{
+    GetGlobalTopology, GetProject, HostDeleteProject, RenameProject, SearchProjects,
+    SyncProjectAssets, UpdateProject, UploadProjectAsset,
+};
+use nexus_contract::receipts::Receipts;
+use nexus_contract::reminders::Remind;
+use nexus_contract::rooms::Rooms;
+use nexus_contract::steering::CodingAgents;
+use nexus_contract::tasks::{CancelTask, CreateTask, GetTask, ListTasks, UpdateTask};
+use nexus_contract::tool::Tool;
+use nexus_contract::validate::{self, Checked};
+use nexus_contract::{ApiError, catalog, ids};
+use nexus_node_coding::Agents;
+use nexus_node_coding::worker::assignments::Worker;
+use nexus_node_core::caller::{self, CallerState};
+use nexus_node_core::{Call, Context, ToolResult, with_note};
+use serde_json::{Map, Value};
+
+use crate::content::{assets, documents, projects};
+use crate::messaging::{chat, conversations, mail, maintenance, meetings, receipts, rooms};
+use crate::work::{board, decisions, principles, reminders, tasks};
+use crate::{events, pagination};
+
+/// Serves tool calls.
+#[derive(Debug, Clone)]
+pub struct Tools {
+    context: Context,
+    agents: Arc<Agents>,
+    worker: Worker,
+}
+
+impl Tools {
+    /// Creates the dispatcher.
+    pub fn new(context: Context, agents: Arc<Agents>, worker: Worker) -> Self {
+        Self { context, agents, worker }
+    }
+
+    /// Serves one call.
+    ///
+    /// # Errors
+    /// Any error of the contract. Nothing was changed then, except perhaps with `unknown_outcome`.
+    pub async fn call(&self, request: ToolCall) -> ToolResult {
+        let Some(spec) = catalog::find(&request.tool) else {
+            return Err(ApiError::unknown_tool(&request.tool));
+        };
+        if request.undelivered {
+            self.note_undelivered(&request);
+            return Ok(Map::new());
+        }
+        let invalid = |what| ApiError::invalid_arguments(spec.name, what);
+        if let Some(id) = &request.request_id {
+            ids::check_request("requestId", id).map_err(invalid)?;
+        }
+        let (node, presence) = (self.context.cluster.node(), &*self.context.presence);
+        let caller = caller::resolve(&request, node, presence).map_err(invalid)?;
+        let caller = if catalog::is_talk(spec.name) { caller } else { caller.for_work() };
+        let request_id = request.request_id.as_deref();
+        let id_is_optional = request.request_id_is_optional;
+        let bytes_max = request.result_bytes_max.and_then(|max| usize::try_from(max).ok());
+        let call = Call { request_id, id_is_optional, bytes_max, ..Call::new(spec.name, caller) };
+        let offset = pagination::offset(&request.args);
+        let was_watched =
+            call.known_caller().is_some_and(|caller| self.context.presence.is_watched(&caller.id));
+        let result = run(self, &call, request.args).await;
+        // This comes after the call, which may have registered its caller. A refused call is a sign
+        // of life too.
+        if let Some(caller) = call.known_caller() {
+            self.context.presence.record_call(
+                &caller.id,
+                caller.incarnation.unwrap_or(0),
+                was_watched,
+            );
+        }
+        result.map(|result| pagination::part(spec, result, offset, bytes_max))
+    }
+
+    /// Notes that the messages that a call was given did not reach their reader.
+    pub fn note_undelivered(&self, call: &ToolCall) {
+        if let Ok(CallerState::Known(caller)) =
+            caller::resolve(call, self.context.cluster.node(), &*self.context.presence)
+        {
+            self.context.presence.record_undelivered(&caller.id);
+        }
+    }
+}
+
+/// Generates `run` from a table. A handler takes the context, the field of [`Tools`] that the table
+/// names in brackets (if any), the call, and the validated input.
+macro_rules! dispatch {
+    ($($tool:ty => $handler:path $([$field:ident])?,)*) => {
+        /// Validates the arguments of a call and serves it.
+        async fn run(tools: &Tools, call: &Call<'_>, args: Value) -> ToolResult {
+            match call.tool {
+                $(<$tool as Tool>::NAME => {
+                    let Checked { input, note } = validate::input::<$tool>(args)?;
+                    let output = $handler(&tools.context, $(&tools.$field,)? call, input).await?;
+                    Ok(with_note(output, note))
+                })*
+                other => Err(ApiError::internal(format!("tool {other} has no handler"))),
+            }
+        }
+
+        #[cfg(test)]
+        const SERVED: &[&str] = &[$(<$tool as Tool>::NAME),*];
+    };
+}
+
+dispatch! {
+    Peers => conversations::peers,
+    SetProfile => conversations::set_profile,
+    Listen => conversations::listen,
+    Send => mail::send,
+    Read => mail::read,
+    Reply => mail::reply,
+    SendMessage => chat::send_message,
+    ReadMessages => chat::read_messages,
+    ListMeetings => meetings::list_meetings,
+    StartMeeting => meetings::start_meeting,
+    EndMeeting => meetings::end_meeting,
+    ArchiveMeeting => meetings::archive_meeting,
+    ReopenMeeting => meetings::reopen_meeting,
+    JoinMeeting => meetings::join_meeting,
+    LeaveMeeting => meetings::leave_meeting,
+    Stance => meetings::stances::stance,
+    CreateTask => tasks::create_task,
+    GetTask => tasks::get_task,
+    ListTasks => tasks::list_tasks,
+    UpdateTask => tasks::update_task,
+    CancelTask => tasks::cancel_task,
+    SyncProjectAssets => projects::sync_project_assets,
+    UploadProjectAsset => assets::upload_project_asset,
+    UpdateProject => projects::update_project,
+    RenameProject => projects::rename_project,
+    SearchProjects => projects::search_projects,
+    GetGlobalTopology => projects::get_global_topology,
+    GetProject => projects::get_project,
+    HostDeleteProject => projects::host_delete_project,
+    SyncGlobalDoc => documents::sync_global_doc,
+    GetGlobalDoc => documents::get_global_doc,
+    ListGlobalDocs => documents::list_global_docs,
+    UpdateGlobalStrategy => documents::update_global_strategy,
+    GetGlobalStrategy => documents::get_global_strategy,
+    ListEvents => events::list_events,
+    HostMaintenance => maintenance::host_maintenance,
+    Receipts => receipts::receipts,
+    CodingAgents => nexus_node_coding::tool::coding_agents [agents],
+    Board => board::board [worker],
+    Rooms => rooms::room,
+    Decide => decisions::decide,
+    Remind => reminders::remind,
+    Principles => principles::principles,
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use serde_json::{Value, json};
+
+    use super::SERVED;
+    use nexus_node_core::with_note;
+
+    #[test]
+    fn an_answer_keeps_its_own_note() {
+        let with = |result: Value, note: Option<&str>| {
+            let result = result.as_object().unwrap().clone();
+            Value::Object(with_note(result, note.map(str::to_owned)))
+        };
+        assert_eq!(with(json!({"ok": true}), None), json!({"ok": true}));
+        assert_eq!(with(json!({"ok": true}), Some("B.")), json!({"ok": true, "note": "B."}));
+        assert_eq!(with(json!({"note": "A."}), Some("B.")), json!({"note": "A. B."}));
+        assert_eq!(with(json!({"note": null}), Some("B.")), json!({"note": "B."}));
+    }
+
+    /// Otherwise it would be overwritten.
+    #[test]
+    fn the_note_of_every_answer_is_a_text() {
+        for tool in nexus_contract::catalog::all() {
+            let note = tool.output_schema["properties"].get("note");
+            let is_text = note.is_none_or(|note| note["type"].to_string().contains("string"));
+            assert!(is_text, "{}: {note:?}", tool.name);
+        }
+    }
+
+    #[test]
+    fn every_tool_of_the_catalogue_has_a_handler() {
+        let listed = nexus_contract::catalog::all().iter().map(|tool| tool.name);
+        assert_eq!(listed.collect::<BTreeSet<_>>(), SERVED.iter().copied().collect());
+    }
+}

@@ -1,0 +1,30 @@
+//! The items that wait for a person, apart from direct messages. The web UI and `nexus inbox` both
+//! show this list.
+
+use nexus_contract::ApiError;
+use nexus_contract::inbox::Pending;
+use nexus_node_coding::approvals::approver::Approver;
+use nexus_node_core::Context;
+
+use crate::people;
+use crate::work::decisions;
+
+/// Returns the items that wait for a person. Approvals come without their contents, which
+/// [`Approver::with_contents`] fetches from their machines.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub async fn pending(
+    context: &Context,
+    approver: &Approver,
+    person: &str,
+) -> Result<Pending, ApiError> {
+    let (drafts, tasks) = people::waits_for(context, person).await?;
+    Ok(Pending {
+        approvals: approver.approvals(person)?,
+        access_requests: approver.access_requests(),
+        drafts,
+        tasks,
+        decisions: decisions::decisions_for(context, person),
+    })
+}

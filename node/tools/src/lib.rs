@@ -1,0 +1,17 @@
+//! The handlers of the tools.
+//!
+//! A handler turns a tool's input into a command or a query, and the result into its output. To add
+//! one, define the tool in `nexus_contract`, write the handler in the module of its family, and
+//! list it in the table in [`dispatch`].
+//!
+//! Layers: inbox → dispatch, people → work → messaging, content, events, visitors → pagination.
+
+pub mod content;
+pub mod dispatch;
+mod events;
+pub mod inbox;
+pub mod messaging;
+mod pagination;
+pub mod people;
+pub mod visitors;
+pub mod work;

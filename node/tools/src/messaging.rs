@@ -1,0 +1,14 @@
+//! Direct messages, chat, rooms and meetings, and their delivery to agents.
+
+pub mod bus;
+pub mod chat;
+pub mod conversations;
+pub mod delivery;
+pub mod gates;
+pub(crate) mod mail;
+pub(crate) mod maintenance;
+pub mod meetings;
+pub mod posting;
+pub mod receipts;
+pub(crate) mod rooms;
+mod unread;

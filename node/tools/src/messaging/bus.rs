@@ -1,0 +1,369 @@
+//! The registry of 0xAgent, on conversations, rooms and mail (`ops/docs/bus.md`).
+//!
+//! Here are the directory and the channels; `sending` has what agents say, `polling` how they get
+//! what is for them, `envelopes` what that looks like, and `names` what things are called there.
+//! Whatever the state says already is not written again, so a heartbeat costs no entry.
+
+mod envelopes;
+mod names;
+mod polling;
+mod sending;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use names::{DEFAULT, GATEWAY};
+use nexus_contract::ApiError;
+use nexus_domain::bus::{self, Agent};
+use nexus_domain::command::presence::NodeState;
+use nexus_domain::command::{BusCommand, Client, Status};
+use nexus_domain::conversations::{caller_row, node_state};
+use nexus_domain::meetings::{self, Phase};
+use nexus_domain::rooms::gates::Gate;
+use nexus_domain::{Command, Fault, MeetingCommand, Reply, rooms, tally};
+use nexus_node_core::caller::{Caller, CallerState, display_name};
+use nexus_node_core::{Call, Context};
+use nexus_raft::{ProposeError, View};
+use polling::Seat;
+use serde_json::{Value, json};
+
+/// The registry.
+#[derive(Debug)]
+pub struct Registry {
+    context: Context,
+    /// What only this node knows of the agents in the directory.
+    seats: Mutex<BTreeMap<String, Arc<Seat>>>,
+}
+
+/// An answer that is no success.
+#[derive(Debug)]
+pub struct Failure {
+    /// Its HTTP status.
+    pub status: u16,
+    /// Its body.
+    pub body: Value,
+}
+
+/// What a request gets.
+pub type Answer = Result<Value, Failure>;
+
+impl Failure {
+    /// Creates an error in the form of 0xAgent.
+    pub fn new(status: u16, error: &str) -> Self {
+        Self { status, body: json!({"error": error}) }
+    }
+
+    /// Returns whether trying again is of no use.
+    fn is_final(&self) -> bool {
+        self.status < 500
+    }
+}
+
+impl From<ApiError> for Failure {
+    fn from(error: ApiError) -> Self {
+        Self::new(error.status(), &error.message)
+    }
+}
+
+impl From<ProposeError> for Failure {
+    fn from(error: ProposeError) -> Self {
+        let status = match &error {
+            ProposeError::Rejected(refusal) => match refusal.code() {
+                "invalid_arguments" => 400,
+                "forbidden" => 403,
+                "not_found" => 404,
+                "conflict" | "full" => 409,
+                _ => 503,
+            },
+            ProposeError::TooLarge { .. } => 413,
+            ProposeError::Unknown { .. } => {
+                return Self::new(503, "Outcome unknown: send it again with the same id");
+            }
+            ProposeError::NoQuorum { .. }
+            | ProposeError::Busy { .. }
+            | ProposeError::Stopping
+            | ProposeError::DiskFull { .. }
+            | ProposeError::Fatal(_) => 503,
+        };
+        Self::new(status, &error.to_string())
+    }
+}
+
+impl Registry {
+    /// Creates the registry.
+    pub fn new(context: Context) -> Self {
+        Self { context, seats: Mutex::default() }
+    }
+
+    /// `POST /register`.
+    ///
+    /// # Errors
+    /// A failure in the registry's format.
+    pub async fn register(&self, given: &Value) -> Answer {
+        let id = names::conversation(text(given, "agentId"))?;
+        let card = given.get("card").filter(|card| !card.is_null()).map(Value::to_string);
+        let (known, is_settled) = self.look_up(&id).await?;
+        let (url, card) = (text(given, "url"), card.or_else(|| known.as_ref()?.card.clone()));
+        if !is_settled || known.is_none_or(|known| known.url != url || known.card != card) {
+            self.arrive(&id, url.to_owned(), card).await?;
+        }
+        self.enter(&id, DEFAULT).await?;
+        Ok(json!({"ok": true}))
+    }
+
+    /// `POST /unregister`.
+    ///
+    /// # Errors
+    /// A failure in the registry's format.
+    pub async fn unregister(&self, given: &Value) -> Answer {
+        let id = names::conversation(text(given, "agentId"))?;
+        if self.look_up(&id).await?.0.is_some() {
+            let _turn = self.turn(&id).await?;
+            self.write(&id, Command::Bus(BusCommand::Depart { is_evicted: false })).await?;
+        }
+        Ok(json!({"ok": true}))
+    }
+
+    /// `GET /agents`.
+    ///
+    /// # Errors
+    /// A failure in the registry's format.
+    pub async fn agents(&self) -> Answer {
+        self.read(|view| {
+            let mut agents = Vec::new();
+            for (id, agent) in bus::agents(view)? {
+                let Some(row) = caller_row(view, &id)? else { continue };
+                if row.status == Status::Offline || node_state(view, row.home)? == NodeState::Down {
+                    continue;
+                }
+                let seen = self.heard_at(&id).max(row.last_active_at);
+                let mut shown =
+                    json!({"agentId": names::agent(&id), "url": agent.url, "lastSeen": seen});
+                if let Some(card) = agent.card.and_then(|card| serde_json::from_str(&card).ok()) {
+                    shown = with(shown, "card", card);
+                }
+                agents.push(shown);
+            }
+            Ok(json!({"agents": agents}))
+        })
+        .await
+    }
+
+    /// `GET /resolve`.
+    ///
+    /// # Errors
+    /// A failure in the registry's format.
+    pub async fn resolve(&self, given: &Value) -> Answer {
+        let id = names::conversation(text(given, "agentId")).unwrap_or_default();
+        let agent = self.read(|view| bus::agent(view, &id)).await?;
+        agent.map(|it| json!({"url": it.url})).ok_or_else(|| Failure::new(404, "Agent not found"))
+    }
+
+    /// `POST /channels/create`.
+    ///
+    /// # Errors
+    /// A failure in the registry's format.
+    pub async fn create(&self, given: &Value) -> Answer {
+        let (channel, agent) = (text(given, "channel"), text(given, "agentId"));
+        names::check_channel(channel)?;
+        let is_new = self.read(|view| members(view, channel)).await?.is_none();
+        if !agent.is_empty() {
+            self.enter(&names::conversation(agent)?, channel).await?;
+        } else if is_new {
+            self.write(GATEWAY, opening(channel)).await?;
+        }
+        Ok(json!({"ok": true, "created": is_new}))
+    }
+
+    /// `POST /channels/join`.
+    ///
+    /// # Errors
+    /// A failure in the registry's format.
+    pub async fn join(&self, given: &Value) -> Answer {
+        let channel = text(given, "channel");
+        self.members_of(channel).await?;
+        self.enter(&names::conversation(text(given, "agentId"))?, channel).await?;
+        Ok(json!({"ok": true}))
+    }
+
+    /// `POST /channels/leave`.
+    ///
+    /// # Errors
+    /// A failure in the registry's format.
+    pub async fn leave(&self, given: &Value) -> Answer {
+        let id = names::conversation(text(given, "agentId"))?;
+        let meeting = names::room(text(given, "channel"));
+        if self.read(|view| bus::rooms_of(view, &id)).await?.contains(&meeting) {
+            self.write(&id, Command::Meeting(MeetingCommand::Leave { meeting })).await?;
+        }
+        Ok(json!({"ok": true}))
+    }
+
+    /// `POST /channels/delete`.
+    ///
+    /// # Errors
+    /// A failure in the registry's format.
+    pub async fn delete(&self, given: &Value) -> Answer {
+        let channel = channel_in(given);
+        if channel == DEFAULT {
+            return Err(Failure::new(400, "Cannot delete default channel"));
+        }
+        let is_there = self.read(|view| members(view, channel)).await?.is_some();
+        if is_there {
+            self.write(GATEWAY, Command::Bus(BusCommand::Close(names::room(channel)))).await?;
+        }
+        Ok(json!({"ok": true, "deleted": is_there}))
+    }
+
+    /// `GET /channels`.
+    ///
+    /// # Errors
+    /// A failure in the registry's format.
+    pub async fn channels(&self) -> Answer {
+        self.read(|view| {
+            let open = rooms::list(view)?;
+            let others = open.iter().map(names::channel).filter(|name| *name != DEFAULT);
+            let mut channels = Vec::new();
+            for name in [DEFAULT].into_iter().chain(others) {
+                let count = members(view, name)?.unwrap_or_default().len();
+                channels.push(json!({"name": name, "members": count}));
+            }
+            Ok(json!({"channels": channels}))
+        })
+        .await
+    }
+
+    /// `GET /channels/members`.
+    ///
+    /// # Errors
+    /// A failure in the registry's format.
+    pub async fn members(&self, given: &Value) -> Answer {
+        let channel = channel_in(given);
+        let ids = self.members_of(channel).await?;
+        let members: Vec<_> = ids.iter().map(|id| self.name_of(id)).collect();
+        Ok(json!({"channel": channel, "members": members}))
+    }
+
+    /// `GET /metrics`.
+    ///
+    /// # Errors
+    /// A failure in the registry's format.
+    pub async fn metrics(&self) -> Answer {
+        let all = self.read(|view| tally::all(view)).await?;
+        let count = |name: &str| all.get(name).copied().unwrap_or_default();
+        let of_gate = |gate: Gate| Some((names::reason(gate).1, all.get(gate.counter())?));
+        let held: BTreeMap<_, _> = Gate::ALL.into_iter().filter_map(of_gate).collect();
+        Ok(json!({
+            "broadcasts": count("bus_broadcasts"),
+            "relays": count("bus_relays"),
+            "evicted": count("bus_evicted"),
+            "llmCalls": 0,
+            "held": held,
+        }))
+    }
+
+    /// Returns what agents call a conversation.
+    fn name_of(&self, id: &str) -> String {
+        names::agent(id).unwrap_or_else(|| display_name(&self.context, id))
+    }
+
+    async fn members_of(&self, channel: &str) -> Result<Vec<String>, Failure> {
+        let found = self.read(|view| members(view, channel)).await?;
+        found.ok_or_else(|| Failure::new(404, "Channel not found"))
+    }
+
+    /// Notes a sign of life. Returns the agent, and whether the state has it listening here.
+    async fn look_up(&self, id: &str) -> Result<(Option<Agent>, bool), Failure> {
+        self.hear(id);
+        let (agent, row) =
+            self.read(|view| Ok((bus::agent(view, id)?, caller_row(view, id)?))).await?;
+        let node = self.context.cluster.node();
+        Ok((agent, row.is_some_and(|row| row.home == node && row.status == Status::Listening)))
+    }
+
+    /// Brings an agent to this node if it was elsewhere. Returns whether it is in the directory.
+    async fn attend(&self, id: &str) -> Result<bool, Failure> {
+        let (Some(agent), is_settled) = self.look_up(id).await? else { return Ok(false) };
+        if !is_settled {
+            self.arrive(id, agent.url, agent.card).await?;
+        }
+        Ok(true)
+    }
+
+    async fn arrive(&self, id: &str, url: String, card: Option<String>) -> Result<(), Failure> {
+        let name = nexus_domain::names::clean(&self.name_of(id));
+        self.write(id, Command::Bus(BusCommand::Arrive { name, url, card })).await.map(drop)
+    }
+
+    /// Makes an agent a member. One that has not registered does so by this, or it would never be
+    /// evicted.
+    async fn enter(&self, id: &str, channel: &str) -> Result<(), Failure> {
+        if !self.attend(id).await? {
+            self.arrive(id, String::new(), None).await?;
+        }
+        let members = self.read(|view| members(view, channel)).await?.unwrap_or_default();
+        if !members.iter().any(|member| member == id) {
+            self.write(id, opening(channel)).await?;
+        }
+        Ok(())
+    }
+
+    /// Reads the state. These answers have no field that could say that they are stale.
+    async fn read<T: Send>(
+        &self,
+        query: impl FnOnce(&View<'_>) -> Result<T, Fault> + Send,
+    ) -> Result<T, Failure> {
+        let fresh = self.context.read(query).await?;
+        if fresh.stale.is_some() {
+            return Err(Failure::new(503, "No majority of the cluster answers: try again"));
+        }
+        Ok(fresh.value)
+    }
+
+    async fn write(&self, id: &str, command: Command) -> Result<Reply, Failure> {
+        let client = if id == GATEWAY { Client::Instance } else { Client::Other };
+        let caller = Caller { id: id.to_owned(), client, incarnation: None, cwd: String::new() };
+        let call = Call::new("bus", CallerState::Known(caller));
+        Ok(Box::pin(self.context.try_propose(&call, None, &command)).await??.reply)
+    }
+}
+
+/// Returns a field that is a text; anything else counts as empty.
+pub fn text<'a>(object: &'a Value, field: &str) -> &'a str {
+    object.get(field).and_then(Value::as_str).unwrap_or_default()
+}
+
+/// Sets a field of an object.
+fn with(mut object: Value, field: &str, value: Value) -> Value {
+    if let Some(fields) = object.as_object_mut() {
+        fields.insert(field.to_owned(), value);
+    }
+    object
+}
+
+/// Cuts a text to so many characters, the last of which then says so.
+fn cut(text: &str, chars_max: usize) -> String {
+    let kept = chars_max.saturating_sub(1);
+    if text.chars().nth(chars_max).is_none() {
+        text.to_owned()
+    } else {
+        format!("{text:.kept$}…")
+    }
+}
+
+fn channel_in(given: &Value) -> &str {
+    Some(text(given, "channel")).filter(|name| !name.is_empty()).unwrap_or(DEFAULT)
+}
+
+fn opening(channel: &str) -> Command {
+    Command::Bus(BusCommand::Open { room: names::room(channel), channel: channel.to_owned() })
+}
+
+/// Returns the conversations in a channel, if there is such a one.
+fn members(view: &View<'_>, channel: &str) -> Result<Option<Vec<String>>, Fault> {
+    let room = names::room(channel);
+    if meetings::meeting(view, &room)?.is_some_and(|it| it.phase == Phase::Active) {
+        return rooms::members(view, &room).map(Some);
+    }
+    Ok((channel == DEFAULT).then(Vec::new))
+}

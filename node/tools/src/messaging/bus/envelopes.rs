@@ -1,0 +1,271 @@
+//! What waits for an agent, as envelopes. Those of other agents come as they were sent; everything
+//! else comes from the gateway, under an id that is the same each time.
+
+use nexus_domain::board::{self, Did, Stage, Standing};
+use nexus_domain::command::Room;
+use nexus_domain::command::bus::Marks;
+use nexus_domain::mail::{self, Subject};
+use nexus_domain::meetings::{self, Phase};
+use nexus_domain::reply::IdRange;
+use nexus_domain::{Fault, bus, chat, decisions, limits, people, rooms, tasks};
+use nexus_node_format::{time, to_u64};
+use nexus_raft::View;
+use serde_json::{Value, json};
+
+use super::names::{self, DEFAULT, GATEWAY, LETTER};
+use super::{cut, with};
+
+/// How many messages of one room a poll or a hold shows.
+const LINES_MAX: u32 = 50;
+/// With so many envelopes, a poll leaves further rooms to the next one.
+const ENVELOPES_ENOUGH: usize = 100;
+/// How long a line is in a context or a hold.
+const LINE_CHARS_MAX: usize = 500;
+/// How long a context is: the 3,000 tokens of 0xAgent.
+const CONTEXT_CHARS_MAX: usize = 6_000;
+
+/// Returns what waits for an agent, oldest first, and how far that reaches.
+pub(super) fn waiting(view: &View<'_>, id: &str) -> Result<(Vec<Value>, Marks), Fault> {
+    let mut open = Vec::new();
+    for room in bus::rooms_of(view, id)? {
+        open.extend(meetings::meeting(view, &room)?.filter(|it| it.phase == Phase::Active));
+    }
+    let home = open.iter().map(names::channel).find(|name| *name != DEFAULT).unwrap_or(DEFAULT);
+    let reader = Reader { view, id, home };
+    let (mut found, mut marks) = (Vec::new(), Marks::default());
+    let offer = mail::next(view, id, limits::MAIL_READ_MAX)?;
+    let range = IdRange { after: offer.again.after, upto: offer.fresh.upto };
+    for letter in mail::load(view, id, range, usize::MAX)? {
+        marks.mail = letter.number;
+        found.extend(reader.letter(&letter)?.map(|envelope| (letter.envelope.at, envelope)));
+    }
+    let is_in_focus = board::is_in_focus(view, id)?;
+    for meeting in &open {
+        if is_in_focus || found.len() >= ENVELOPES_ENOUGH {
+            break;
+        }
+        let room = meeting.room();
+        let range = chat::next(view, &room, id, LINES_MAX)?;
+        if range.upto > range.after {
+            marks.rooms.push((meeting.id.clone(), range.upto));
+        }
+        for line in chat::load(view, &room, range, id, usize::MAX)? {
+            // Of these it has letters, and it would answer twice.
+            if line.from != chat::CLUSTER && !bus::is_mentioned(view, &line.text, id)? {
+                found.push((line.at, reader.line(&room, &line)?));
+            }
+        }
+    }
+    found.sort_by_key(|(at, _)| *at);
+    Ok((found.into_iter().map(|(_, envelope)| envelope).collect(), marks))
+}
+
+/// Returns the newest lines of a range, as a hold shows them.
+pub(super) fn unseen(
+    view: &View<'_>,
+    room: &Room,
+    range: IdRange,
+    id: &str,
+) -> Result<Value, Fault> {
+    let after = range.after.max(range.upto.saturating_sub(LINES_MAX.into()));
+    let lines = chat::load(view, room, IdRange { after, ..range }, id, usize::MAX)?;
+    let shown = |line: &chat::Message| {
+        let text = cut(&line.text, LINE_CHARS_MAX);
+        json!({"seq": line.id, "from": speaker(line), "text": text})
+    };
+    Ok(lines.iter().map(shown).collect())
+}
+
+/// Turns an envelope into a request or a response.
+pub(super) fn correlated(envelope: Value, kind: &str, request: &str) -> Value {
+    with(with(envelope, "type", kind.into()), "correlationId", request.into())
+}
+
+/// Returns an event of the gateway for a conversation.
+pub(super) fn event(id: &str, to: &str, channel: &str, at: u64, payload: &Value) -> Value {
+    json!({
+        "id": id,
+        "type": "event",
+        "from": GATEWAY,
+        "to": names::agent(to),
+        "payload": payload,
+        "timestamp": at,
+        "channel": channel,
+    })
+}
+
+/// An agent that polls.
+struct Reader<'a> {
+    view: &'a View<'a>,
+    id: &'a str,
+    /// The channel of whatever belongs to no room.
+    home: &'a str,
+}
+
+impl Reader<'_> {
+    /// Returns the envelope of a message in a room.
+    fn line(&self, room: &Room, line: &chat::Message) -> Result<Value, Fault> {
+        let sent = bus::envelope(self.view, room, line)?.as_deref().and_then(parsed);
+        let envelope = if let Some(sent) = sent {
+            sent
+        } else {
+            let channel = self.channel(rooms::id_of(room))?;
+            let payload = talk(&channel, &line.from, &speaker(line), &line.text);
+            let payload = with(payload, "context", self.context(room, line.id)?.into());
+            let id = format!("{GATEWAY}-line-{}-{}", rooms::id_of(room), line.id);
+            event(&id, self.id, &channel, line.at, &payload)
+        };
+        Ok(with(envelope, "seq", line.id.into()))
+    }
+
+    /// Returns the envelope of a letter, unless what it asks for is over.
+    fn letter(&self, letter: &mail::Message) -> Result<Option<Value>, Fault> {
+        let mail::Message { envelope: head, text, .. } = letter;
+        let id = format!("{LETTER}{}", head.id);
+        let wrap = |payload: Value| {
+            let channel = payload.get("room").and_then(Value::as_str).unwrap_or(self.home);
+            event(&id, self.id, channel, head.at, &payload)
+        };
+        let ask = |payload| correlated(wrap(payload), "request", &id);
+        Ok(match &head.subject {
+            Some(Subject::Envelope) => parsed(text),
+            Some(Subject::Work(task, epoch)) => self.work(*task, *epoch)?.map(ask),
+            Some(Subject::Vote(decision, round)) => self.vote(*decision, *round)?.map(ask),
+            Some(Subject::Promise(task)) => self.promise(*task)?.map(ask),
+            Some(Subject::Reminder(_)) => Some(ask(talk(self.home, &head.from, "reminder", text))),
+            Some(Subject::Mention(room, number)) => {
+                let found = chat::after(self.view, room, number.saturating_sub(1), 1)?.pop();
+                let Some(line) = found.filter(|it| it.id == *number) else { return Ok(None) };
+                let said = self.line(room, &line)?;
+                if super::text(&said, "from") != GATEWAY {
+                    Some(said)
+                } else if head.wake {
+                    said.get("payload").cloned().map(ask)
+                } else {
+                    Some(wrap(json!({"kind": "notice", "text": text})))
+                }
+            }
+            Some(Subject::Review(_) | Subject::Task(_) | Subject::Decided(_)) => {
+                Some(wrap(json!({"kind": "notice", "text": text})))
+            }
+            None => {
+                if let Some(relayed) = names::agent(&head.from).and_then(|_| parsed(text)) {
+                    return Ok(Some(relayed));
+                }
+                let payload = talk(self.home, &head.from, &head.from_name, text);
+                Some(match self.request_behind(head)? {
+                    Some(request) => {
+                        let response = correlated(wrap(payload), "response", &request);
+                        with(response, "from", head.from_name.as_str().into())
+                    }
+                    // To an event it would answer in the room.
+                    None => ask(payload),
+                })
+            }
+        })
+    }
+
+    /// Returns the id of the agent's request to which a letter is the first reply.
+    fn request_behind(&self, reply: &mail::Envelope) -> Result<Option<String>, Fault> {
+        let Some(asked) = reply.reply_to else { return Ok(None) };
+        let question = mail::message(self.view, &reply.from, asked)?.map(|it| it.envelope);
+        if !question.is_some_and(|it| it.expects_reply && it.answered_by == Some(reply.id)) {
+            return Ok(None);
+        }
+        Ok(bus::agent(self.view, self.id)?.and_then(|it| it.envelope_of(asked).map(str::to_owned)))
+    }
+
+    fn work(&self, id: u64, epoch: u64) -> Result<Option<Value>, Fault> {
+        let Some(task) = tasks::task(self.view, id)? else { return Ok(None) };
+        let current = task.work.filter(|it| it.epoch == epoch && it.stage == Stage::InProgress);
+        let Some(work) = current else { return Ok(None) };
+        // The request has no field for the text.
+        let title: Vec<_> = task.title.into_iter().chain(tasks::text(self.view, id)?).collect();
+        let room = task.source_meeting.map(|room| self.channel(&room)).transpose()?;
+        let payload = json!({
+            "kind": "task",
+            "action": "assign",
+            "taskId": format!("task-{id:08x}"),
+            "room": room.as_deref().unwrap_or(self.home),
+            "title": title.join("\n\n"),
+            "acceptance": work.criteria,
+        });
+        for step in board::steps(self.view, id) {
+            let step = step?;
+            if matches!(step.did, Did::Returned | Did::Reopened | Did::Refused) {
+                let payload = with(payload, "action", "rework".into());
+                return Ok(Some(with(payload, "note", step.text.into())));
+            }
+        }
+        Ok(Some(payload))
+    }
+
+    fn vote(&self, id: u64, round: u32) -> Result<Option<Value>, Fault> {
+        let open = decisions::decision(self.view, id)?.filter(|it| {
+            it.round == round && !matches!(it.phase, decisions::Phase::Decided { .. })
+        });
+        Ok(open.map(|decision| {
+            json!({
+                "kind": "decision",
+                "action": "vote",
+                "decisionId": format!("dec-{id:08x}"),
+                "question": decision.motion.question,
+                "options": decision.motion.options,
+                "criterion": decision.motion.criterion,
+            })
+        }))
+    }
+
+    fn promise(&self, id: u64) -> Result<Option<Value>, Fault> {
+        Ok(tasks::task(self.view, id)?.and_then(|task| {
+            let work = task.work?;
+            let asked =
+                work.promise.filter(|it| it.standing == Standing::Asked && it.by == self.id)?;
+            Some(json!({
+                "kind": "promise",
+                "action": "confirm",
+                "promiseId": format!("promise-{id:08x}"),
+                "taskTitle": task.title,
+                "acceptance": work.criteria,
+                "dueAt": time::text(asked.at),
+            }))
+        }))
+    }
+
+    fn channel(&self, room: &str) -> Result<String, Fault> {
+        Ok(meetings::meeting(self.view, room)?.as_ref().map_or(room, names::channel).to_owned())
+    }
+
+    /// Returns the newest lines up to a message that fit, after the number of those that do not.
+    fn context(&self, room: &Room, upto: u64) -> Result<Vec<String>, Fault> {
+        let range = IdRange { after: upto.saturating_sub(LINES_MAX.into()), upto };
+        let (mut lines, mut chars) = (Vec::new(), 0);
+        for line in chat::load(self.view, room, range, "", usize::MAX)?.iter().rev() {
+            let line = format!("{}: {}", speaker(line), cut(&line.text, LINE_CHARS_MAX));
+            chars += line.chars().count();
+            if chars > CONTEXT_CHARS_MAX {
+                break;
+            }
+            lines.push(line);
+        }
+        let omitted = upto.saturating_sub(to_u64(lines.len()));
+        lines.extend((omitted > 0).then(|| format!("({omitted} earlier messages omitted)")));
+        lines.reverse();
+        Ok(lines)
+    }
+}
+
+/// Returns the payload of what the conversation `id` says.
+fn talk(room: &str, id: &str, from: &str, text: &str) -> Value {
+    let human = people::is_person(id);
+    json!({"kind": "chat", "room": room, "from": from, "human": human, "text": text, "context": []})
+}
+
+fn speaker(line: &chat::Message) -> String {
+    let name = names::agent(&line.from).or_else(|| line.sender_name.clone());
+    name.unwrap_or_else(|| line.from.clone())
+}
+
+fn parsed(envelope: &str) -> Option<Value> {
+    serde_json::from_str(envelope).ok().filter(Value::is_object)
+}

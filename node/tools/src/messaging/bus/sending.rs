@@ -1,0 +1,303 @@
+//! What agents send: broadcasts, relays, and what they tell the gateway.
+//!
+//! A response to the gateway names a letter in the agent's own inbox. Task and epoch, or decision
+//! and round, are taken from that letter, so a late one changes nothing.
+
+use nexus_contract::text::remove_terminal_codes;
+use nexus_domain::command::board::{Evidence, Move, When};
+use nexus_domain::command::bus::Deed;
+use nexus_domain::command::{BusCommand, DecisionCommand, ReminderCommand, Room};
+use nexus_domain::limits::{self, team};
+use nexus_domain::mail::{self, Subject};
+use nexus_domain::rooms::gates::Gate;
+use nexus_domain::{Command, MailCommand, Reply, bus};
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+
+use super::names::{self, EVERYBODY, GATEWAY, LETTER};
+use super::{Answer, Failure, Registry, channel_in, cut, envelopes, text, with};
+
+/// Shown in place of an answer without text.
+const EMPTY_ANSWER: &str = "(empty answer)";
+/// Ends a text that was too long.
+const CUT_MARK: &str = "… [cut: nexus keeps at most 32,000 characters of a message]";
+
+/// An envelope from a member of its channel.
+struct Sent<'a> {
+    envelope: &'a Value,
+    /// The envelope's payload without terminal codes.
+    payload: Value,
+    /// The sender's conversation.
+    from: String,
+    /// The conversations in the channel.
+    members: Vec<String>,
+}
+
+impl Registry {
+    /// `POST /broadcast`.
+    ///
+    /// # Errors
+    /// A failure in the registry's format.
+    pub async fn broadcast(&self, envelope: &Value) -> Answer {
+        let sent = self.admit(envelope).await?;
+        if is_true(&sent.payload, "online") && sent.payload.get("text").is_none() {
+            // The greeting of an agent that starts would use up its turn in the round.
+            return Ok(json!({"queued": 0}));
+        }
+        let deed =
+            Deed::Say { room: sent.room(), text: sent.words(), envelope: Some(sent.kept()?) };
+        drop(self.turn(&sent.from).await?);
+        let reply = self.act(&sent, deed).await?;
+        self.check_passed(&sent, reply).await?;
+        Ok(json!({"queued": sent.members.len().saturating_sub(1)}))
+    }
+
+    /// `POST /relay`.
+    ///
+    /// # Errors
+    /// A failure in the registry's format.
+    pub async fn relay(&self, envelope: &Value) -> Answer {
+        let to = text(envelope, "to");
+        if to.is_empty() || to == EVERYBODY {
+            return Err(Failure::new(400, "Invalid target"));
+        }
+        let sent = self.admit(envelope).await?;
+        match (to, text(envelope, "type"), text(&sent.payload, "kind")) {
+            (GATEWAY, "response", _) => self.respond(&sent).await?,
+            (GATEWAY, "request", "reminder") => self.remind(&sent).await?,
+            (GATEWAY, "event", "chat") => self.say(&sent, sent.room()).await?,
+            // The gateway of 0xAgent ignores these, too.
+            (GATEWAY, ..) => {}
+            _ => self.mail(&sent, to).await?,
+        }
+        Ok(json!({"queued": true}))
+    }
+
+    async fn admit<'a>(&self, envelope: &'a Value) -> Result<Sent<'a>, Failure> {
+        let members = self.members_of(channel_in(envelope)).await?;
+        let from = names::conversation(text(envelope, "from")).unwrap_or_default();
+        if !members.contains(&from) || !self.attend(&from).await? {
+            return Err(Failure::new(403, "Sender not in channel"));
+        }
+        let mut payload = envelope.get("payload").cloned().unwrap_or_default();
+        remove_control_characters(&mut payload);
+        if is_true(&payload, "human") {
+            return Err(Failure::new(403, "An agent is not human: people speak through nexus"));
+        }
+        Ok(Sent { envelope, payload, from, members })
+    }
+
+    async fn mail(&self, sent: &Sent<'_>, to: &str) -> Result<(), Failure> {
+        let agent = names::conversation(to).ok().filter(|id| sent.members.contains(id));
+        let named = || sent.members.iter().find(|id| *id == to || self.name_of(id) == to).cloned();
+        let to = agent.or_else(named).ok_or_else(|| Failure::new(403, "Target not in channel"))?;
+        let expects_reply = text(sent.envelope, "type") == "request";
+        let text = if to.starts_with(bus::PREFIX) { sent.kept()? } else { sent.words() };
+        let send =
+            MailCommand::Send { to, text, expects_reply, wake: true, notify_when_idle: false };
+        self.act(sent, Deed::Mail(send)).await.map(drop)
+    }
+
+    async fn respond(&self, sent: &Sent<'_>) -> Result<(), Failure> {
+        let named = text(sent.envelope, "correlationId").strip_prefix(LETTER);
+        let message = named.and_then(|id| id.parse().ok()).unwrap_or_default();
+        let letter = self.read(|view| mail::message(view, &sent.from, message)).await?;
+        let unknown = || Failure::new(404, "Request not found");
+        let (letter, payload) = (letter.ok_or_else(unknown)?.envelope, &sent.payload);
+        let deed = match letter.subject {
+            Some(Subject::Mention(room, _)) => return self.say(sent, room).await,
+            Some(Subject::Reminder(_)) => return self.say(sent, sent.room()).await,
+            Some(Subject::Work(task, epoch)) => delivery(task, epoch, payload)?,
+            Some(Subject::Promise(task)) => {
+                let yes = Move::Promise { by: None, at: None };
+                let what = if is_true(payload, "confirm") { yes } else { Move::Decline };
+                let text = cut(text(payload, "note"), team::NOTE_CHARS_MAX);
+                Deed::Move { task, epoch: None, text, what }
+            }
+            // It abstains.
+            Some(Subject::Vote(..)) if text(payload, "option").is_empty() => return Ok(()),
+            Some(Subject::Vote(decision, round)) => {
+                let option = text(payload, "option").to_owned();
+                let why = cut(text(payload, "rationale"), team::LINE_CHARS_MAX);
+                Deed::Decide(DecisionCommand::Vote { decision, round, option, why })
+            }
+            Some(
+                Subject::Review(_) | Subject::Task(_) | Subject::Decided(_) | Subject::Envelope,
+            ) => {
+                return Err(unknown());
+            }
+            None => {
+                // An agent answers everything, even thanks for its answer.
+                let wake = letter.expects_reply || letter.reply_to.is_none();
+                Deed::Mail(MailCommand::Reply {
+                    message,
+                    text: sent.words(),
+                    expects_reply: false,
+                    wake,
+                })
+            }
+        };
+        self.act(sent, deed).await.map(drop)
+    }
+
+    /// Posts an answer. No agent sends that again, so it is not held for what came meanwhile.
+    async fn say(&self, sent: &Sent<'_>, room: Room) -> Result<(), Failure> {
+        let deed = Deed::Say { room, text: sent.words(), envelope: None };
+        drop(self.turn(&sent.from).await?);
+        let mut reply = self.act(sent, deed.clone()).await?;
+        // Each of these means that another one has spoken, of which a round has only so many.
+        for _ in 0..team::ROUND_MAX {
+            if !matches!(reply, Reply::Held { gate: Gate::Unread, .. }) {
+                break;
+            }
+            reply = self.act(sent, deed.clone()).await?;
+        }
+        self.check_passed(sent, reply).await
+    }
+
+    async fn remind(&self, sent: &Sent<'_>) -> Result<(), Failure> {
+        let now = self.context.clock.wall_millis();
+        let payload = match self.set_reminder(sent, now).await {
+            Ok(reminder) => json!({"ok": true, "reminder": reminder}),
+            Err(failure) if failure.is_final() => with(failure.body, "ok", false.into()),
+            Err(failure) => return Err(failure),
+        };
+        let id = format!("{GATEWAY}-answer-{}", text(sent.envelope, "id"));
+        let answer = envelopes::event(&id, &sent.from, channel_in(sent.envelope), now, &payload);
+        let answer =
+            envelopes::correlated(answer, "response", text(sent.envelope, "correlationId"));
+        let send =
+            BusCommand::Send { id, hash: sent.hash(), deed: Deed::Answer(answer.to_string()) };
+        self.write(&sent.from, Command::Bus(send)).await.map(drop)
+    }
+
+    async fn set_reminder(&self, sent: &Sent<'_>, now: u64) -> Answer {
+        let (agent, prompt) = (text(&sent.payload, "agent"), text(&sent.payload, "prompt"));
+        let millis = sent.payload.get("at").and_then(Value::as_u64);
+        let millis =
+            millis.ok_or_else(|| Failure::new(400, "at: must be milliseconds since 1970"))?;
+        let (to, at) = (Some(names::conversation(agent)?), When { millis, is_from_now: false });
+        let set = ReminderCommand::Set { to, text: prompt.to_owned(), at };
+        let Reply::Numbered { id } = self.act(sent, Deed::Remind(set)).await? else {
+            return Err(Failure::new(409, "id: was used for another envelope"));
+        };
+        Ok(json!({
+            "id": format!("rem-{id:08x}"),
+            "room": text(&sent.payload, "room"),
+            "agentId": agent,
+            "prompt": prompt,
+            "scheduledFor": millis,
+            "status": "pending",
+            "createdAt": now,
+        }))
+    }
+
+    async fn act(&self, sent: &Sent<'_>, deed: Deed) -> Result<Reply, Failure> {
+        let id = text(sent.envelope, "id").to_owned();
+        self.write(&sent.from, Command::Bus(BusCommand::Send { id, hash: sent.hash(), deed })).await
+    }
+
+    async fn check_passed(&self, sent: &Sent<'_>, reply: Reply) -> Result<(), Failure> {
+        let Reply::Held { gate, room, unread } = reply else { return Ok(()) };
+        let (status, reason) = names::reason(gate);
+        let mut body = json!({"held": true, "reason": reason});
+        if gate == Gate::Unread {
+            let unseen =
+                self.read(|view| envelopes::unseen(view, &room, unread, &sent.from)).await?;
+            // What was shown counts as seen, so nobody looks at the token.
+            let token = format!("shown-{}", unread.upto);
+            body = with(with(body, "unseen", unseen), "token", token.into());
+        }
+        Err(Failure { status, body })
+    }
+}
+
+impl Sent<'_> {
+    fn room(&self) -> Room {
+        Room::Meeting(names::room(channel_in(self.envelope)))
+    }
+
+    /// Returns what conversations and people read.
+    fn words(&self) -> String {
+        let said = self.payload.as_str().or_else(|| self.payload.get("text")?.as_str());
+        let error = text(&self.payload, "error");
+        let words = match said {
+            Some(said) if !said.trim().is_empty() => said.to_owned(),
+            _ if !error.is_empty() => format!("Error: {error}"),
+            None if !self.payload.is_null() => self.payload.to_string(),
+            Some(_) | None => EMPTY_ANSWER.to_owned(),
+        };
+        shorten(&words, excess(&words))
+    }
+
+    /// Returns what other agents get. A response that is too long is cut, because no agent sends it
+    /// again.
+    fn kept(&self) -> Result<String, Failure> {
+        let mut kept = with(self.envelope.clone(), "channel", channel_in(self.envelope).into());
+        if text(self.envelope, "type") == "response" {
+            let over = excess(&kept.to_string());
+            let pointer = if self.payload.is_string() { "/payload" } else { "/payload/text" };
+            if let Some(Value::String(said)) = kept.pointer_mut(pointer) {
+                *said = shorten(said, over);
+            }
+        }
+        let kept = kept.to_string();
+        if excess(&kept) > 0 {
+            return Err(Failure::new(413, "Message too large: send at most 32,000 characters"));
+        }
+        Ok(kept)
+    }
+
+    /// Returns a hash of what stays the same in a retry.
+    fn hash(&self) -> u64 {
+        let same =
+            ["type", "to", "channel", "correlationId", "payload"].map(|it| self.envelope.get(it));
+        let hash = Sha256::digest(json!(same).to_string());
+        u64::from_be_bytes(hash.first_chunk().copied().unwrap_or_default())
+    }
+}
+
+/// Returns what the response to a task means.
+fn delivery(task: u64, epoch: u64, payload: &Value) -> Result<Deed, Failure> {
+    let what = match text(payload, "action") {
+        "submit" => {
+            let output = cut(text(payload, "evidence"), team::OUTPUT_CHARS_MAX);
+            Move::HandIn(Evidence { output, ..Evidence::default() })
+        }
+        "failed" => Move::Release,
+        _ => return Err(Failure::new(400, "Invalid action: give submit or failed")),
+    };
+    let text = cut(text(payload, "error"), team::NOTE_CHARS_MAX);
+    Ok(Deed::Move { task, epoch: Some(epoch), text, what })
+}
+
+/// Returns the number of characters by which a text exceeds the limit of a message.
+fn excess(text: &str) -> usize {
+    text.chars().count().saturating_sub(limits::TEXT_CHARS_MAX)
+}
+
+/// Makes a text `excess` characters shorter, including the mark that says so.
+fn shorten(text: &str, excess: usize) -> String {
+    if excess == 0 {
+        return text.to_owned();
+    }
+    let kept = text.chars().count().saturating_sub(excess + CUT_MARK.chars().count());
+    text.chars().take(kept).chain(CUT_MARK.chars()).collect()
+}
+
+/// Removes terminal codes, and control characters other than white space, from all strings.
+fn remove_control_characters(value: &mut Value) {
+    match value {
+        Value::String(text) => {
+            remove_terminal_codes(text);
+            text.retain(|letter| !letter.is_control() || letter.is_ascii_whitespace());
+        }
+        Value::Array(items) => items.iter_mut().for_each(remove_control_characters),
+        Value::Object(fields) => fields.values_mut().for_each(remove_control_characters),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}
+
+fn is_true(object: &Value, field: &str) -> bool {
+    object.get(field) == Some(&Value::Bool(true))
+}

@@ -1,0 +1,496 @@
+//! The global chat and the messages of meetings. Posting is a write. Reading unread messages moves
+//! the reader's cursor, so it is a write too, but only when there is something to read.
+
+mod history;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use nexus_contract::chat::{
+    Category, GLOBAL, Identity, Message, ReadMessagesInput, ReadMessagesOutput, ReadMode, Room,
+    SendMessageInput, SendMessageOutput,
+};
+use nexus_contract::mail::Receipt;
+use nexus_contract::{ApiError, ErrorCode, ReadMarks};
+use nexus_domain::command::{self, ChatCommand};
+use nexus_domain::conversations::{self, caller_row};
+use nexus_domain::reply::IdRange;
+use nexus_domain::{Command, Fault, MeetingCommand, Reply, SECOND_VERSION, chat, meetings, system};
+use nexus_node_core::caller::Caller;
+use nexus_node_core::outbox::{Address, Post, QueuedMessage};
+use nexus_node_core::{Call, Context, ToolOutput, ToolResult, errors, write_marks};
+use nexus_node_format::time;
+use nexus_raft::{Committed, View};
+
+use super::meetings::{REMEDY, explain_error, reasons};
+use super::posting::{self, Posted, when_sent};
+use super::{gates, rooms, unread};
+use crate::pagination;
+
+/// How long a node that is behind waits for messages that were just taken.
+pub(crate) const APPLY_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// `send_message`: posts to the given meeting, else to the newest one that the caller has joined,
+/// else to the global chat.
+pub(crate) async fn send_message(
+    context: &Context,
+    call: &Call<'_>,
+    input: SendMessageInput,
+) -> ToolResult {
+    let identity = call.require_caller()?.identity();
+    let SendMessageInput { message: text, category, meeting_id, draft } = input;
+    let meeting_id = meeting_id.as_deref().map(rooms::spelled);
+    let is_draft = draft == Some(true);
+    if is_draft && meeting_id.as_deref() == Some(GLOBAL) {
+        let what = "meetingId: is global, and a draft needs a meeting; give the id of one";
+        return Err(ApiError::invalid_arguments(call.tool, what));
+    }
+    let with_mentions = text.contains('@').then(|| text.clone());
+    let posted = if is_draft {
+        let draft = MeetingCommand::Draft {
+            meeting: meeting_id.clone().unwrap_or_default(),
+            text,
+            reminder_minutes: context.reminder_minutes,
+        };
+        context.propose(call, Command::Meeting(draft)).await.map(Posted::Sent)
+    } else {
+        let to = meeting_id.as_deref().map_or(Address::Default, address_of);
+        posting::post(context, call, Post::to_room(to, text, category)).await
+    };
+    let posted =
+        posted.map_err(|error| explain_error(error, meeting_id.as_deref().unwrap_or_default()))?;
+    let committed = match posted {
+        Posted::Sent(committed) => committed,
+        Posted::Queued(queued) => return queued_output(&queued, identity),
+    };
+    gates::check_passed(context, &call.require_caller()?.id, &committed).await?;
+    let (meeting, id) = if let Reply::PostedIn { meeting, id } = &committed.reply {
+        (meeting.clone(), *id)
+    } else if let Reply::Posted { id } = &committed.reply {
+        (meeting_id.clone().filter(|id| id != GLOBAL).unwrap_or_default(), *id)
+    } else {
+        return Err(errors::unexpected_reply(call.tool));
+    };
+    let mut message = describe_posted(context, id, &meeting, meeting_id.is_none(), is_draft)?;
+    message.extend(with_mentions.and_then(|text| rooms::unheard(context, &committed, &text)));
+    let undecided = if is_draft {
+        let found = context.cluster.read_local(|view| meetings::approvals(view, &meeting, id));
+        found.map_err(errors::read_failed)?.and_then(|found| reasons::undecidable(&found))
+    } else {
+        None
+    };
+    let meeting_id = (!meeting.is_empty()).then_some(meeting);
+    write_marks(&committed).stamp(&SendMessageOutput {
+        ok: true,
+        sent_to: if meeting_id.is_some() { Room::Meeting } else { Room::Global },
+        meeting_id,
+        message_id: Some(id),
+        state: None,
+        identity,
+        current_proposal_id: is_draft.then_some(id),
+        undecided,
+        message,
+    })
+}
+
+/// Returns the output for a message that waits on this machine.
+fn queued_output(queued: &QueuedMessage, identity: Identity) -> ToolResult {
+    let meeting_id = match &queued.to {
+        Address::Meeting(id) => Some(id.clone()),
+        Address::Conversation(_) | Address::Answer(_) | Address::Global | Address::Default => None,
+    };
+    let room =
+        meeting_id.as_ref().map_or("the global chat".to_owned(), |id| format!("meeting {id}"));
+    ReadMarks::default().stamp(&SendMessageOutput {
+        ok: true,
+        sent_to: if meeting_id.is_some() { Room::Meeting } else { Room::Global },
+        meeting_id,
+        message_id: None,
+        state: Some(Receipt::Queued),
+        identity,
+        current_proposal_id: None,
+        undecided: None,
+        message: format!("The message to {room} is posted {}.", when_sent(queued)),
+    })
+}
+
+/// Says where a message has gone; `meeting` is empty for the global chat.
+fn describe_posted(
+    context: &Context,
+    id: u64,
+    meeting: &str,
+    is_default: bool,
+    is_draft: bool,
+) -> Result<String, ApiError> {
+    Ok(match meeting {
+        "" if is_default => {
+            format!("Message {id} is posted to the global chat.{}", meeting_beside(context,)?)
+        }
+        "" => format!("Message {id} is posted to the global chat."),
+        room if nexus_domain::rooms::is_named(room) => {
+            format!("Message {id} is posted to room {room}.")
+        }
+        meeting if is_draft => format!(
+            "Message {id} is the current draft of meeting {meeting}: each required approver, \
+             including you if you are one, now takes a stance on it (stance)."
+        ),
+        meeting if is_default => {
+            format!(
+                "Message {id} is posted to meeting {meeting}, your default while it is active; \
+                 meetingId {GLOBAL} is the chat of all."
+            )
+        }
+        meeting => format!("Message {id} is posted to meeting {meeting}."),
+    })
+}
+
+/// Returns a hint for those who have posted to the global chat while a meeting is active: it
+/// was the default of everybody once.
+fn meeting_beside(context: &Context) -> Result<String, ApiError> {
+    let active = context.cluster.read_local(|view| meetings::default_meeting(view));
+    let active = active.map_err(errors::read_failed)?;
+    let hint = |id| {
+        format!(" Meeting {id} is active: to speak there, join it (join_meeting) or give its id.")
+    };
+    Ok(active.map(hint).unwrap_or_default())
+}
+
+/// Returns what a reader is told, once, whose unread messages were removed.
+fn gap_note(context: &Context, pruned: u64) -> Result<String, ApiError> {
+    let look = |view: &View<'_>| {
+        let Some(last) = chat::last_pruning(view)? else { return Ok(None) };
+        let name = caller_row(view, &last.by)?.map(|row| row.name);
+        Ok(Some((last, name.filter(|name| !name.is_empty()))))
+    };
+    let last = context.cluster.read_local(look).map_err(errors::read_failed)?;
+    let by = last.map(|(last, name)| {
+        let who = name.map_or_else(|| last.by.clone(), |name| format!("{name} ({})", last.by));
+        format!(" by {who} at {}", time::text(last.at))
+    });
+    let by = by.unwrap_or_default();
+    Ok(format!("{pruned} messages since you last read here were removed (host_maintenance){by}."))
+}
+
+/// Returns where a message with this id of a meeting goes.
+fn address_of(id: &str) -> Address {
+    if id == GLOBAL { Address::Global } else { Address::Meeting(id.to_owned()) }
+}
+
+/// Returns the room that an id names.
+pub(crate) fn room_of(id: &str) -> command::Room {
+    let id = rooms::spelled(id);
+    if id == GLOBAL { command::Room::Global } else { command::Room::Meeting(id) }
+}
+
+/// `read_messages`: returns unread messages or history, from where `send_message` would post.
+pub(crate) async fn read_messages(
+    context: &Context,
+    call: &Call<'_>,
+    input: ReadMessagesInput,
+) -> ToolResult {
+    let source = ReadSource::find(context, call, &input).await?;
+    match input.mode() {
+        ReadMode::History => history::read(context, call, &source, &input).await,
+        ReadMode::Unread => read_unread(context, call, &source, &input).await,
+    }
+}
+
+/// What is read: the global chat or a meeting.
+struct ReadSource {
+    room: command::Room,
+}
+
+impl ReadSource {
+    async fn find(
+        context: &Context,
+        call: &Call<'_>,
+        input: &ReadMessagesInput,
+    ) -> Result<Self, ApiError> {
+        if let Some(id) = &input.meeting_id {
+            return Ok(Self { room: room_of(id) });
+        }
+        let Some(caller) = call.known_caller() else {
+            return Ok(Self { room: command::Room::Global });
+        };
+        let own = context.read(|view| {
+            // Before, everybody reads the chat and speaks in the default meeting.
+            let is_new = system::state_version(view)? >= SECOND_VERSION;
+            if is_new { meetings::own_meeting(view, &caller.id) } else { Ok(None) }
+        });
+        let own = own.await?.value;
+        Ok(Self { room: own.map_or(command::Room::Global, command::Room::Meeting) })
+    }
+
+    /// Returns the meeting's id; `None` for the global chat.
+    fn meeting_id(&self) -> Option<&str> {
+        match &self.room {
+            command::Room::Global => None,
+            command::Room::Meeting(id) => Some(id),
+        }
+    }
+
+    /// Returns whether a state has this chat or meeting.
+    fn exists_in(&self, view: &View<'_>) -> Result<bool, Fault> {
+        match self.meeting_id() {
+            None => Ok(true),
+            Some(id) => Ok(meetings::meeting(view, id)?.is_some()),
+        }
+    }
+
+    /// Returns the error for a meeting that is not in the state that was read.
+    fn not_found(&self, marks: &ReadMarks) -> ApiError {
+        let what = format!("meeting {}", self.meeting_id().unwrap_or_default());
+        errors::not_found_as_of(marks, "meetingId", &what, REMEDY)
+    }
+
+    fn output(
+        &self,
+        mode: ReadMode,
+        identity: Option<Identity>,
+        messages: Vec<Message>,
+        note: Option<String>,
+    ) -> ReadMessagesOutput {
+        let count = u32::try_from(messages.len()).unwrap_or(u32::MAX);
+        let meeting_id = self.meeting_id().map(str::to_owned);
+        let source = if meeting_id.is_some() { Room::Meeting } else { Room::Global };
+        ReadMessagesOutput { source, mode, identity, meeting_id, messages, count, note }
+    }
+}
+
+async fn read_unread(
+    context: &Context,
+    call: &Call<'_>,
+    source: &ReadSource,
+    input: &ReadMessagesInput,
+) -> ToolResult {
+    let look = peek(context, call, source, input);
+    let key = (call.require_caller()?.id.as_str(), source.meeting_id().unwrap_or(GLOBAL));
+    unread::read_unread(context, key, || take(context, call, source, input), look).await
+}
+
+/// Returns the unread messages and moves the reader's cursor; `None` if no majority answers.
+async fn take(
+    context: &Context,
+    call: &Call<'_>,
+    source: &ReadSource,
+    input: &ReadMessagesInput,
+) -> Result<Option<ToolOutput>, ApiError> {
+    let caller = call.require_caller()?;
+    match context.ensure_registered(call, caller).await {
+        Ok(()) => {}
+        Err(error) if error.code == ErrorCode::NoQuorum => return Ok(None),
+        Err(error) => return Err(error),
+    }
+    let room = &source.room;
+    let take = |limit| Command::Chat(ChatCommand::Take { room: room.clone(), limit });
+    let fresh = context
+        .read(|view| {
+            if !source.exists_in(view)? {
+                return Ok(None);
+            }
+            let candidates = call.take_limits(input.count).map(take);
+            if let Some(first) = context.first_command(view, call, caller, candidates)? {
+                return Ok(Some(Some(first)));
+            }
+            // What was delivered but not confirmed may have to be delivered again.
+            let cursor = chat::cursor(view, room, &caller.id)?;
+            let has_unconfirmed = cursor.is_some_and(|cursor| cursor.seen < cursor.taken);
+            let must_take = has_unconfirmed || context.is_repeated(view, call, caller)?;
+            if !must_take && !chat::unread(view, room, &caller.id)? {
+                return Ok(Some(None));
+            }
+            Ok(Some(Some(take(take_limit(view, call, room, caller, input.count)?))))
+        })
+        .await?;
+    if fresh.stale.is_some() {
+        return Ok(None);
+    }
+    let identity = Some(caller.identity());
+    let Some(take) = fresh.value.ok_or_else(|| source.not_found(&ReadMarks::default()))? else {
+        let output = source.output(ReadMode::Unread, identity, Vec::new(), None);
+        return ReadMarks::default().stamp(&output).map(Some);
+    };
+    let committed = match context.propose(call, take).await {
+        Ok(committed) => committed,
+        Err(error) if error.code() == ErrorCode::NoQuorum => return Ok(None),
+        Err(error) => return Err(explain_error(error, source.meeting_id().unwrap_or_default())),
+    };
+    let (again, fresh, first, pruned) =
+        if let Reply::Taken { again, fresh, first } = committed.reply {
+            (again, fresh, first, 0)
+        } else if let Reply::TakenWithGap { again, fresh, pruned } = committed.reply {
+            (again, fresh, false, pruned)
+        } else {
+            return Err(errors::unexpected_reply(call.tool));
+        };
+    let (messages, more) = load_taken(context, call, source, &committed, again, fresh).await?;
+    let note = if first {
+        Some(
+            "You read here for the first time, so you start at the newest message; use latest or \
+             afterId for older ones.",
+        )
+    } else {
+        // A reader that got as many as it asked for knows that there may be more.
+        let few = messages.len() < usize::try_from(input.count).unwrap_or(usize::MAX);
+        (few && more).then_some(
+            "There are more unread messages than fit in one answer: call again for the rest.",
+        )
+    };
+    let gap = if pruned > 0 { Some(gap_note(context, pruned)?) } else { None };
+    let notes: Vec<String> = gap.into_iter().chain(note.map(str::to_owned)).collect();
+    let note = (!notes.is_empty()).then(|| notes.join(" "));
+    let output = source.output(ReadMode::Unread, identity, messages, note);
+    ReadMarks::default().stamp(&output).map(Some)
+}
+
+/// Returns how many messages a call takes: no more than fit its answer.
+fn take_limit(
+    view: &View<'_>,
+    call: &Call<'_>,
+    room: &command::Room,
+    caller: &Caller,
+    count: u32,
+) -> Result<u32, Fault> {
+    let Some(bytes_max) = call.bytes_max else { return Ok(count) };
+    let range = chat::next(view, room, &caller.id, count)?;
+    let waiting = chat::load(view, room, range, &caller.id, usize::MAX)?;
+    Ok(pagination::fitting(&to_messages(view, waiting, false)?, bytes_max).unwrap_or(count))
+}
+
+/// Loads the messages that were taken, from a state that has them. Also returns whether more are
+/// unread there.
+async fn load_taken(
+    context: &Context,
+    call: &Call<'_>,
+    source: &ReadSource,
+    committed: &Committed,
+    again: IdRange,
+    fresh: IdRange,
+) -> Result<(Vec<Message>, bool), ApiError> {
+    let caller = call.require_caller()?;
+    if !committed.applied_here
+        && !context.cluster.wait_applied(committed.index, APPLY_WAIT_MAX).await
+    {
+        return Err(errors::messages_not_visible(call.request_id));
+    }
+    let load = |view: &View<'_>, range: IdRange, is_again: bool| {
+        if range.after == range.upto {
+            return Ok(Vec::new());
+        }
+        to_messages(view, chat::load(view, &source.room, range, &caller.id, usize::MAX)?, is_again)
+    };
+    let found = context.cluster.read_local(|view| {
+        let mut messages = load(view, again, true)?;
+        messages.append(&mut load(view, fresh, false)?);
+        Ok((messages, chat::unread(view, &source.room, &caller.id)?))
+    });
+    found.map_err(errors::read_failed)
+}
+
+/// Returns the unread messages that this node knows of, without moving the reader's cursor, and
+/// whether they are stale.
+async fn peek(
+    context: &Context,
+    call: &Call<'_>,
+    source: &ReadSource,
+    input: &ReadMessagesInput,
+) -> Result<(ToolOutput, bool), ApiError> {
+    let caller = call.require_caller()?;
+    let room = &source.room;
+    let fresh = context
+        .read(|view| {
+            if !source.exists_in(view)? {
+                return Ok(None);
+            }
+            let after = match (chat::cursor(view, room, &caller.id)?, room) {
+                (Some(cursor), _) => cursor.taken,
+                // A new reader of a meeting starts at its first message.
+                (None, command::Room::Meeting(_)) => 0,
+                (None, command::Room::Global) => return Ok(Some(None)),
+            };
+            let upto = chat::last_id(view, room)?;
+            let range = IdRange { after, upto: upto.max(after) };
+            let count = take_limit(view, call, room, caller, input.count)?;
+            let count = usize::try_from(count).unwrap_or(usize::MAX);
+            let found = chat::load(view, room, range, &caller.id, count)?;
+            to_messages(view, found, false).map(|messages| Some(Some(messages)))
+        })
+        .await?;
+    let (mut marks, is_stale) = (context.marks(call, &fresh), fresh.stale.is_some());
+    let messages = fresh.value.ok_or_else(|| source.not_found(&marks))?;
+    let note = match &messages {
+        Some(_) => {
+            "No majority of the voters answers: these are the messages that this node has, and \
+             they will be shown again."
+        }
+        None => {
+            "No majority of the voters answers, and this reader is not known here: older \
+             messages can be read with latest or afterId."
+        }
+    };
+    marks.cursor_moved = Some(false);
+    let (identity, messages) = (Some(caller.identity()), messages.unwrap_or_default());
+    let output = source.output(ReadMode::Unread, identity, messages, Some(note.to_owned()));
+    Ok((marks.stamp(&output)?, is_stale))
+}
+
+/// Converts messages for their reader, with the current names of their authors, since those are
+/// what `send` accepts.
+fn to_messages(
+    view: &View<'_>,
+    found: Vec<chat::Message>,
+    again: bool,
+) -> Result<Vec<Message>, Fault> {
+    let mut names: BTreeMap<String, String> = BTreeMap::new();
+    let mut messages = Vec::with_capacity(found.len());
+    for message in found {
+        if let Some(old_name) = message.sender_name.clone()
+            && !names.contains_key(&message.from)
+        {
+            names.insert(message.from.clone(), author_address(view, &message.from, old_name)?);
+        }
+        messages.push(Message {
+            id: message.id,
+            sender_name: message
+                .sender_name
+                .and_then(|_old_name| names.get(&message.from).cloned()),
+            from: message.from,
+            text: message.text,
+            category: from_command(message.category),
+            timestamp: time::text(message.at),
+            again,
+        });
+    }
+    Ok(messages)
+}
+
+/// Returns an address for the author of a message that `send` accepts: the current name, or the id
+/// if somebody else has that name now.
+fn author_address(view: &View<'_>, author: &str, old_name: String) -> Result<String, Fault> {
+    let name = caller_row(view, author)?.map_or(old_name, |known| known.name);
+    let holder = conversations::by_name(view, &name)?;
+    let is_taken = holder.is_some_and(|holder| holder.id != author);
+    Ok(if is_taken { author.to_owned() } else { name })
+}
+
+pub(crate) fn into_command(category: Category) -> command::Category {
+    match category {
+        Category::Proposal => command::Category::Proposal,
+        Category::Decision => command::Category::Decision,
+        Category::Update => command::Category::Update,
+        Category::Chat => command::Category::Chat,
+        Category::MeetingStart => command::Category::MeetingStart,
+    }
+}
+
+/// Converts a message's category.
+pub fn from_command(category: command::Category) -> Option<Category> {
+    match category {
+        command::Category::None => None,
+        command::Category::Proposal => Some(Category::Proposal),
+        command::Category::Decision => Some(Category::Decision),
+        command::Category::Update => Some(Category::Update),
+        command::Category::Chat => Some(Category::Chat),
+        command::Category::MeetingStart => Some(Category::MeetingStart),
+    }
+}

@@ -1,0 +1,328 @@
+//! Conversations: who is there on all machines, and the profile that each one sets for itself.
+
+use nexus_contract::conversations::{
+    ListenInput, ListenOutput, Peers, PeersInput, PeersOutput, Profile, Program, SetProfileInput,
+    SetProfileOutput, Status,
+};
+use nexus_contract::tool::Tool as _;
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::command::{self, Client, ConversationCommand};
+use nexus_domain::conversations::{self, CallerRow};
+use nexus_domain::{Command, Fault, Reply, clock, limits, mail};
+use nexus_node_core::caller::{Caller, CallerState};
+use nexus_node_core::machines::Machines;
+use nexus_node_core::{AfterWrite, Call, Context, ToolResult, errors, with_note, write_marks};
+use nexus_node_format::time;
+use nexus_raft::View;
+
+/// How long conversations that went offline are still listed, in milliseconds of the cluster's
+/// clock.
+const OFFLINE_LISTED_MILLIS: u64 = 24 * 60 * 60 * 1_000;
+
+/// How many bytes of text one list of conversations may have, so that clients can still read it, as
+/// for tasks. The list says if anything was left out.
+const PEERS_BYTES_MAX: usize = 1024 * 1024;
+
+/// The note of `peers` for a client that names no session.
+const NO_SESSION_NOTE: &str = "This client has no agent session, so it is not listed and has no \
+                               direct messages. Use send_message and read_messages.";
+
+/// `peers`: a read, open to every client.
+pub(crate) async fn peers(context: &Context, call: &Call<'_>, input: PeersInput) -> ToolResult {
+    let caller = match require_conversation(call) {
+        Ok(caller) => caller,
+        // An agent whose hook was late must not conclude that it has no session.
+        Err(error) if matches!(call.caller, CallerState::LostSession(_)) => return Err(error),
+        Err(_no_session) => {
+            let list = list_peers(context, call, None, &input).await?;
+            return Ok(with_note(list, Some(NO_SESSION_NOTE.to_owned())));
+        }
+    };
+    // A conversation that only looks is there too, and others should see it. Without a quorum it
+    // still gets its answer.
+    match context.ensure_registered(call, caller).await {
+        Ok(()) => {}
+        Err(error) if error.code == ErrorCode::NoQuorum => {}
+        Err(error) => return Err(error),
+    }
+    list_peers(context, call, Some(&caller.id), &input).await
+}
+
+/// The same list for `nexus peers`, which is not called by a conversation.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub async fn list_for_people(context: &Context, include_offline: bool) -> ToolResult {
+    let input = &PeersInput { include_offline };
+    let call = Call::new(Peers::NAME, CallerState::Anonymous);
+    list_peers(context, &call, None, input).await
+}
+
+async fn list_peers(
+    context: &Context,
+    call: &Call<'_>,
+    own: Option<&str>,
+    input: &PeersInput,
+) -> ToolResult {
+    let fresh = context
+        .read(|view| {
+            let since = clock::clock(view)?.at.saturating_sub(OFFLINE_LISTED_MILLIS);
+            let since = input.include_offline.then_some(since);
+            let all = conversations::peers(view, since, usize::MAX)?;
+            let own = own.map(|id| OwnConversation::load(view, id)).transpose()?;
+            Ok((all, own.flatten(), Machines::load(view)?, since))
+        })
+        .await?;
+    let marks = context.marks(call, &fresh);
+    let is_stale = fresh.stale.is_some();
+    let (all, own_row, mut machines, since) = fresh.value;
+    if is_stale {
+        machines.mark_down(&context.cluster.local_status().members);
+    }
+    let mut list = PeerList::new(all.len());
+    for row in all.iter().filter(|row| Some(row.id.as_str()) != own) {
+        let Some(profile) = profile(row, &machines) else { continue };
+        // A conversation that is offline only because its machine is gets listed like any other
+        // offline one.
+        let is_recent = since.is_some_and(|since| row.last_active_at >= since);
+        if (profile.status != Status::Offline || is_recent) && !list.add(profile) {
+            break;
+        }
+    }
+    let own = own_row.and_then(|own| own.profile(&machines));
+    marks.stamp(&PeersOutput { own, peers: list.peers, more: list.more })
+}
+
+/// A list of conversations with a bounded length.
+struct PeerList {
+    peers: Vec<Profile>,
+    bytes: usize,
+    more: bool,
+}
+
+impl PeerList {
+    /// Creates the list for this many rows; the state returns at most a thousand.
+    fn new(rows: usize) -> Self {
+        let more = rows >= limits::CONVERSATIONS_LIST_MAX;
+        Self { peers: Vec::new(), bytes: 0, more }
+    }
+
+    /// Adds a conversation. Returns whether there was room for it.
+    fn add(&mut self, profile: Profile) -> bool {
+        let texts = [
+            &profile.id,
+            &profile.name,
+            &profile.title,
+            &profile.node,
+            &profile.cwd,
+            &profile.note,
+            &profile.last_active_at,
+        ];
+        let bytes = texts.iter().map(|text| text.len()).fold(self.bytes, usize::saturating_add);
+        if bytes > PEERS_BYTES_MAX {
+            self.more = true;
+            return false;
+        }
+        self.bytes = bytes;
+        self.peers.push(profile);
+        true
+    }
+}
+
+/// A conversation as it sees itself.
+struct OwnConversation {
+    row: CallerRow,
+    unread: u64,
+}
+
+impl OwnConversation {
+    fn load(view: &View<'_>, id: &str) -> Result<Option<Self>, Fault> {
+        let Some(row) = conversations::caller_row(view, id)? else { return Ok(None) };
+        Ok(Some(Self { row, unread: mail::unread(view, id)? }))
+    }
+
+    fn profile(&self, machines: &Machines) -> Option<Profile> {
+        let mut profile = profile(&self.row, machines)?;
+        profile.unread = Some(self.unread);
+        profile.listening = Some(self.row.listens == Some(true));
+        Some(profile)
+    }
+}
+
+/// `set_profile`.
+pub(crate) async fn set_profile(
+    context: &Context,
+    call: &Call<'_>,
+    input: SetProfileInput,
+) -> ToolResult {
+    let caller = require_conversation(call)?;
+    let SetProfileInput { name, note, title } = input;
+    let change = ConversationCommand::SetProfile { name, note, title };
+    let committed = context.propose(call, Command::Conversation(change.clone())).await?;
+    let Reply::Named { name } = &committed.reply else {
+        return Err(errors::unexpected_reply(call.tool));
+    };
+    let look =
+        |view: &View<'_>| Ok((OwnConversation::load(view, &caller.id)?, Machines::load(view)?));
+    let AfterWrite { value: (own, machines), includes_write, marks } =
+        context.read_after_write(call, &committed, look).await?;
+    let mut own = own.ok_or_else(|| {
+        let text = format!(
+            "the profile is set, and the name is {name}; this node is too far behind to show the \
+             rest: call again with the same request id, or call peers later"
+        );
+        errors::done_but_not_visible(&text, call.request_id)
+    })?;
+    if !includes_write {
+        apply_change(&mut own.row, name, &change);
+    }
+    let profile = own.profile(&machines).ok_or_else(|| errors::unexpected_reply(call.tool))?;
+    marks.stamp(&SetProfileOutput { profile })
+}
+
+/// Applies a profile change to a conversation as this node knew it before.
+fn apply_change(row: &mut CallerRow, named: &str, change: &ConversationCommand) {
+    let ConversationCommand::SetProfile { note, title, .. } = change else { return };
+    named.clone_into(&mut row.name);
+    if let Some(note) = note {
+        row.note.clone_from(note);
+    }
+    if let Some(title) = title {
+        row.own_title = Some(title.clone()).filter(|title| !title.is_empty());
+    }
+    if row.status == command::Status::Offline {
+        row.status = command::Status::Working;
+    }
+}
+
+/// `listen`: sets the flag on which hooks act.
+pub(crate) async fn listen(context: &Context, call: &Call<'_>, input: ListenInput) -> ToolResult {
+    require_conversation(call)?;
+    let command = ConversationCommand::Listen { on: input.on };
+    let committed = context.propose(call, Command::Conversation(command)).await?;
+    write_marks(&committed).stamp(&ListenOutput { listening: input.on })
+}
+
+/// Returns the calling conversation, or an error if an instance calls.
+pub(crate) fn require_conversation<'a>(call: &'a Call<'_>) -> Result<&'a Caller, ApiError> {
+    if matches!(call.caller, CallerState::LostSession(_)) {
+        return call.require_caller();
+    }
+    call.known_caller().filter(|caller| caller.client != Client::Instance).ok_or_else(|| {
+        let text = format!(
+            "This call carries no agent session, and {} needs one. Claude Code and Codex have one \
+             once `nexus install` has connected them, in conversations that began after that. \
+             Other clients have none: they can use peers, send_message and read_messages, and \
+             people see who is there with `nexus peers`",
+            call.tool
+        );
+        ApiError::new(ErrorCode::Unidentified, text)
+    })
+}
+
+/// Returns the profile of a conversation; `None` for an instance, which has none.
+pub fn profile(row: &CallerRow, machines: &Machines) -> Option<Profile> {
+    if row.client == Client::Instance {
+        return None;
+    }
+    let (client, status) = (Program::of(&row.id), machines.status(row));
+    // Whether a person works, nobody can tell.
+    let is_unknown = client == Program::Person && status == Status::Working;
+    Some(Profile {
+        id: row.id.clone(),
+        name: row.name.clone(),
+        title: row.shown_title().to_owned(),
+        client,
+        node: machines.name(row.home),
+        cwd: row.cwd.clone(),
+        note: row.note.clone(),
+        status: if is_unknown { Status::Idle } else { status },
+        last_active_at: time::text(row.last_active_at),
+        unread: None,
+        listening: None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use nexus_domain::command::presence::NodeState;
+
+    fn known() -> CallerRow {
+        CallerRow {
+            id: "codex:a".into(),
+            client: Client::Codex,
+            name: "codex@app".into(),
+            title: "from the client".into(),
+            own_title: Some("own".into()),
+            note: "before".into(),
+            cwd: "/app".into(),
+            status: command::Status::Offline,
+            home: 2,
+            incarnation: 1,
+            registered_at: 0,
+            last_active_at: 1_000,
+            last_active_tick: 0,
+            listens: Some(true),
+        }
+    }
+
+    fn change(note: Option<&str>, title: Option<&str>) -> ConversationCommand {
+        let (note, title) = (note.map(str::to_owned), title.map(str::to_owned));
+        ConversationCommand::SetProfile { name: None, note, title }
+    }
+
+    #[test]
+    fn a_profile_that_is_not_here_yet_is_put_on_what_is_known() {
+        let states = BTreeMap::from([(2, NodeState::Up)]);
+        let machines = Machines::new(BTreeMap::from([(2, "desk".into())]), states);
+        let mut own = OwnConversation { row: known(), unread: 3 };
+        apply_change(&mut own.row, "codex@app#2", &change(Some("after"), Some("")));
+        let shown = serde_json::to_value(own.profile(&machines).unwrap()).unwrap();
+        let expected = serde_json::json!({
+            "id": "codex:a", "name": "codex@app#2", "title": "from the client", "client": "codex",
+            "node": "desk", "cwd": "/app", "note": "after", "status": "working",
+            "lastActiveAt": "1970-01-01T00:00:01.000Z", "unread": 3, "listening": true,
+        });
+        assert_eq!(shown, expected);
+        apply_change(&mut own.row, "codex@app#2", &change(None, Some("new")));
+        assert_eq!((own.row.shown_title(), own.row.note.as_str()), ("new", "after"));
+    }
+
+    #[test]
+    fn a_machine_that_is_away_takes_its_conversations_along() {
+        use command::Status as Own;
+        for (own, state, shown) in [
+            (Own::Working, NodeState::Up, Status::Working),
+            (Own::Listening, NodeState::Up, Status::Listening),
+            (Own::Idle, NodeState::Asleep, Status::Asleep),
+            (Own::Offline, NodeState::Asleep, Status::Offline),
+            (Own::Working, NodeState::Down, Status::Offline),
+            (Own::Offline, NodeState::Up, Status::Offline),
+        ] {
+            let states = BTreeMap::from([(2, state)]);
+            let machines = Machines::new(BTreeMap::new(), states);
+            let row = CallerRow { status: own, ..known() };
+            assert_eq!(machines.status(&row), shown, "{own:?} on one that is {state:?}");
+            assert_eq!(machines.name(2), "node 2");
+        }
+    }
+
+    #[test]
+    fn a_list_ends_before_it_is_too_long_and_says_so() {
+        let machines = Machines::default();
+        let row = CallerRow { cwd: "x".repeat(4_000), ..known() };
+        let mut list = PeerList::new(5);
+        let mut added = 0;
+        while list.add(profile(&row, &machines).unwrap()) {
+            added += 1;
+            assert!(added < 1_000 && !list.more);
+        }
+        assert!(list.more && list.peers.len() == added);
+        let whole = serde_json::to_vec(&list.peers).unwrap().len();
+        assert!((900_000..1_200_000).contains(&whole), "{whole}");
+        assert!(PeerList::new(limits::CONVERSATIONS_LIST_MAX).more);
+    }
+}

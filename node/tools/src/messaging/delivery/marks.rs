@@ -1,0 +1,352 @@
+//! What a conversation was told, and who waits for news of it: what its home node remembers until
+//! the log has it, or for as long as the client runs.
+
+use nexus_contract::hook::WaitKind;
+use nexus_node_core::presence::Marks;
+
+/// How long news that was handed to a waiting program counts as told before the program has said
+/// so.
+const OFFER_MILLIS: u64 = 30 * 1_000;
+/// How long what a monitor printed is offered to the next one, if no turn follows: a client that is
+/// about to go to the background shows nothing any more.
+const SHOWN_MILLIS: u64 = 10 * 1_000;
+/// How long a waiting program may take between two of its requests.
+const BETWEEN_MILLIS: u64 = 5 * 1_000;
+/// How long after a wake a prompt counts as its consequence, if the client does not tell who wrote
+/// it (n2n-nexus §5.5).
+const WOKEN_MILLIS: u64 = 60 * 1_000;
+/// How many programs are remembered that were told to end. They ask once more at most.
+const DISMISSED_MAX: usize = 8;
+
+/// News that is on its way to the model through a waiting program.
+#[derive(Debug, Clone)]
+struct Offer {
+    number: u64,
+    /// The program that was given it.
+    waiter: Option<String>,
+    marks: Marks,
+    at: u64,
+    counts: bool,
+    /// When a monitor had printed it.
+    shown_at: Option<u64>,
+}
+
+/// A program that waits for news.
+#[derive(Debug, Clone)]
+struct Waiter {
+    id: String,
+    kind: WaitKind,
+    /// Whether a request of its is being held.
+    is_open: bool,
+    heard: u64,
+}
+
+/// What is remembered of one conversation. Times are in milliseconds since the machine booted.
+#[derive(Debug, Default)]
+pub(super) struct Memory {
+    told: Marks,
+    offer: Option<Offer>,
+    waiter: Option<Waiter>,
+    /// Programs that need not wait any more, but may not know it yet.
+    dismissed: Vec<String>,
+    working: bool,
+    /// Turns that nexus began since the user's last input.
+    turns: u32,
+    woken_at: Option<u64>,
+    /// Counts changes, so that news is worked out without a lock and told only if nobody else told
+    /// something meanwhile.
+    revision: u64,
+}
+
+impl Memory {
+    /// Returns what counts as told, and a number that changes with it.
+    pub(super) fn told(&mut self, now: u64) -> (Marks, u64) {
+        self.drop_old_offer(now);
+        let mut told = self.told.clone();
+        if let Some(offer) = &self.offer {
+            told.raise(&offer.marks);
+        }
+        (told, self.revision)
+    }
+
+    fn drop_old_offer(&mut self, now: u64) {
+        let is_lost =
+            |offer: &Offer| offer.shown_at.is_none() && now.saturating_sub(offer.at) > OFFER_MILLIS;
+        if self.offer.as_ref().is_some_and(is_lost) {
+            self.take_back();
+        }
+    }
+
+    fn take_back(&mut self) {
+        if let Some(offer) = self.offer.take() {
+            self.revision = self.revision.saturating_add(1);
+            self.turns = self.turns.saturating_sub(u32::from(offer.counts));
+        }
+    }
+
+    /// Notes that something is told right now; `false` if somebody else was faster.
+    pub(super) fn tell(&mut self, marks: &Marks, revision: u64) -> bool {
+        if self.revision != revision {
+            return false;
+        }
+        self.revision = self.revision.saturating_add(1);
+        self.told.raise(marks);
+        true
+    }
+
+    /// Notes that a waiting program was given news under this number; `false` if somebody else was
+    /// faster. `counts` says whether this is a turn that the user's limit is about.
+    pub(super) fn offer(
+        &mut self,
+        mut marks: Marks,
+        revision: u64,
+        (number, counts): (u64, bool),
+        now: u64,
+    ) -> bool {
+        if self.revision != revision {
+            return false;
+        }
+        self.revision = self.revision.saturating_add(1);
+        if let Some(earlier) = self.offer.take() {
+            self.told.raise(&earlier.marks);
+            marks.raise(&earlier.marks);
+        }
+        let waiter = self.waiter.as_ref().map(|waiter| waiter.id.clone());
+        self.offer = Some(Offer { number, waiter, marks, at: now, counts, shown_at: None });
+        self.note_turn(counts, now);
+        true
+    }
+
+    /// Counts a turn that nexus begins or goes on with.
+    pub(super) fn note_turn(&mut self, counts: bool, now: u64) {
+        self.woken_at = Some(now);
+        self.turns = self.turns.saturating_add(u32::from(counts));
+    }
+
+    /// Notes that the model was given the news with this number, and returns what to tell the log.
+    pub(super) fn confirm(&mut self, number: Option<u64>) -> Option<Marks> {
+        let is_it = |offer: &mut Offer| number.is_none_or(|number| offer.number == number);
+        let offer = self.offer.take_if(is_it)?;
+        self.told.raise(&offer.marks);
+        Some(offer.marks)
+    }
+
+    /// Notes that a monitor has printed the news with this number. The model has it once a turn
+    /// begins, or [`Self::settle`] says so.
+    pub(super) fn show(&mut self, number: u64, now: u64) {
+        if let Some(offer) = self.offer.as_mut().filter(|offer| offer.number == number) {
+            offer.shown_at.get_or_insert(now);
+        }
+    }
+
+    /// Counts what a monitor printed a while ago as told, and returns what to tell the log.
+    pub(super) fn settle(&mut self, now: u64) -> Option<Marks> {
+        let is_old = |at: u64| now.saturating_sub(at) >= SHOWN_MILLIS;
+        let number = self.offer.as_ref().filter(|offer| offer.shown_at.is_some_and(is_old))?.number;
+        self.confirm(Some(number))
+    }
+
+    /// Notes that the model could not be given the news with this number.
+    pub(super) fn fail(&mut self, number: u64) {
+        if self.offer.as_ref().is_some_and(|offer| offer.number == number) {
+            self.take_back();
+        }
+    }
+
+    /// Returns how many turns nexus began since the user's last input.
+    pub(super) fn turns(&self) -> u32 {
+        self.turns
+    }
+
+    /// Returns whether a turn is going on.
+    pub(super) fn is_working(&self) -> bool {
+        self.working
+    }
+
+    /// Notes whether a turn is going on.
+    pub(super) fn set_working(&mut self, working: bool) {
+        self.working = working;
+    }
+
+    /// Notes a prompt. `automatic` says whether a program wrote it, if the client tells.
+    pub(super) fn note_prompt(&mut self, automatic: Option<bool>, now: u64) -> bool {
+        self.working = true;
+        let is_woken = || self.woken_at.is_some_and(|at| now.saturating_sub(at) < WOKEN_MILLIS);
+        let is_users = !automatic.unwrap_or_else(is_woken);
+        if is_users {
+            self.turns = 0;
+            self.woken_at = None;
+        }
+        // Whoever waited for this conversation to have time has waited long enough.
+        if self.waiter.as_ref().is_some_and(|waiter| waiter.kind != WaitKind::Monitor) {
+            self.dismiss();
+        }
+        is_users
+    }
+
+    /// Has whoever waits end.
+    pub(super) fn dismiss(&mut self) {
+        let Some(waiter) = self.waiter.take() else { return };
+        if self.dismissed.len() >= DISMISSED_MAX {
+            self.dismissed.remove(0);
+        }
+        self.dismissed.push(waiter.id);
+    }
+
+    /// Begins or goes on with a wait, perhaps one that this node does not know since it was started
+    /// anew. Returns whether it may wait: a new one ends the old one, but beside a monitor nobody
+    /// else needs to wait.
+    pub(super) fn attach(&mut self, id: &str, kind: WaitKind, now: u64) -> bool {
+        if self.dismissed.iter().any(|dismissed| dismissed == id) {
+            return false;
+        }
+        if !self.is_waiting(id) {
+            if kind != WaitKind::Monitor && self.has_monitor(now) {
+                return false;
+            }
+            // With a new monitor, another process of the client runs the conversation.
+            let is_others = |offer: &Offer| offer.waiter.as_deref() != Some(id);
+            if kind == WaitKind::Monitor && self.offer.as_ref().is_some_and(is_others) {
+                self.take_back();
+            }
+            self.dismiss();
+        }
+        self.waiter = Some(Waiter { id: id.to_owned(), kind, is_open: true, heard: now });
+        true
+    }
+
+    /// Notes that a request of a waiting program was answered, or broke off. Returns whether that
+    /// of another one is held.
+    pub(super) fn pause(&mut self, id: &str, now: u64) -> bool {
+        if let Some(waiter) = self.waiter.as_mut().filter(|waiter| waiter.id == id) {
+            waiter.is_open = false;
+            waiter.heard = now;
+        }
+        self.waiter.as_ref().is_some_and(|waiter| waiter.is_open)
+    }
+
+    /// Ends a wait. Returns whether it was still the one that counts.
+    pub(super) fn detach(&mut self, id: &str) -> bool {
+        self.waiter.take_if(|waiter| waiter.id == id).is_some()
+    }
+
+    /// Returns whether this program still is the one that waits.
+    pub(super) fn is_waiting(&self, id: &str) -> bool {
+        self.waiter.as_ref().is_some_and(|waiter| waiter.id == id)
+    }
+
+    /// Returns whether anybody waits, so that news reaches the conversation at once.
+    pub(super) fn has_waiter(&self, now: u64) -> bool {
+        self.waiter.as_ref().is_some_and(|waiter| {
+            waiter.is_open || now.saturating_sub(waiter.heard) < BETWEEN_MILLIS
+        })
+    }
+
+    /// Returns whether a monitor prints the news of this conversation.
+    pub(super) fn has_monitor(&self, now: u64) -> bool {
+        let is_monitor = |waiter: &Waiter| waiter.kind == WaitKind::Monitor;
+        self.waiter.as_ref().is_some_and(is_monitor) && self.has_waiter(now)
+    }
+
+    /// Returns what kind of program waits.
+    pub(super) fn waits(&self, now: u64) -> Option<WaitKind> {
+        self.waiter.as_ref().filter(|_| self.has_waiter(now)).map(|waiter| waiter.kind)
+    }
+
+    /// Forgets a program that was not heard from any more. Returns whether there was one.
+    pub(super) fn drop_lost_waiter(&mut self, now: u64) -> bool {
+        let is_lost = self.waiter.is_some() && !self.has_waiter(now);
+        if is_lost {
+            self.waiter = None;
+        }
+        is_lost
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn mail(upto: u64) -> Marks {
+        Marks { mail: upto, ..Marks::default() }
+    }
+
+    #[test]
+    fn one_of_two_tells() {
+        let mut memory = Memory::default();
+        let (_, revision) = memory.told(0);
+        assert!(memory.tell(&mail(3), revision), "the first hook");
+        assert!(!memory.tell(&mail(3), revision), "one at the same time");
+        let (told, revision) = memory.told(0);
+        assert_eq!(told.mail, 3);
+        assert!(memory.offer(mail(5), revision, (9, true), 0));
+        assert_eq!((memory.told(0).0.mail, memory.turns()), (5, 1), "it is on its way");
+        assert_eq!(memory.confirm(Some(8)), None);
+        assert_eq!(memory.confirm(Some(9)), Some(mail(5)));
+        assert_eq!(memory.confirm(Some(9)), None, "it is told once");
+    }
+
+    #[test]
+    fn what_did_not_arrive_is_told_again() {
+        let mut memory = Memory::default();
+        for is_lost in [false, true] {
+            let (_, revision) = memory.told(0);
+            assert!(memory.offer(mail(5), revision, (9, true), 0));
+            if !is_lost {
+                memory.fail(9);
+            }
+            let later = OFFER_MILLIS + u64::from(is_lost);
+            assert_eq!((memory.told(later).0.mail, memory.turns()), (0, 0), "{is_lost}");
+        }
+    }
+
+    #[test]
+    fn what_a_monitor_printed_last_is_told_to_the_next_one() {
+        for (pause, told_later) in [(SHOWN_MILLIS - 1, 3), (SHOWN_MILLIS, 5)] {
+            let mut memory = Memory::default();
+            assert!(memory.attach("a", WaitKind::Monitor, 0));
+            for (number, upto) in [(8, 3), (9, 5)] {
+                let (_, revision) = memory.told(0);
+                assert!(memory.offer(mail(upto), revision, (number, true), 0));
+                memory.show(number, 0);
+            }
+            let settled = memory.settle(pause);
+            assert_eq!(settled, (told_later == 5).then(|| mail(5)));
+            assert!(memory.attach("b", WaitKind::Monitor, pause));
+            assert_eq!(memory.told(pause).0.mail, told_later, "after {pause} ms");
+        }
+    }
+
+    #[test]
+    fn the_users_word_begins_the_count_anew() {
+        let mut memory = Memory::default();
+        for (automatic, wait, is_users) in [
+            (None, 0, false),
+            (None, WOKEN_MILLIS, true),
+            (Some(true), WOKEN_MILLIS, false),
+            (Some(false), 0, true),
+        ] {
+            memory.note_turn(true, 7);
+            assert_eq!(memory.note_prompt(automatic, 7 + wait), is_users, "{automatic:?} {wait}");
+            assert_eq!(memory.turns() == 0, is_users);
+            memory.turns = 0;
+        }
+    }
+
+    #[test]
+    fn a_conversation_has_one_wait_and_beside_a_monitor_none() {
+        use WaitKind::{Idle, Listen, Monitor};
+        let mut memory = Memory::default();
+        assert!(memory.attach("a", Idle, 0) && memory.attach("a", Idle, 1));
+        assert!(memory.attach("b", Listen, 2), "a new one ends the old one");
+        assert!(!memory.attach("a", Idle, 3) && memory.is_waiting("b"));
+        memory.note_prompt(Some(false), 4);
+        assert!(!memory.attach("b", Listen, 5), "it had its turn");
+        assert!(memory.attach("m", Monitor, 6) && !memory.attach("c", Idle, 7));
+        memory.note_prompt(Some(false), 8);
+        assert!(memory.has_monitor(9), "it goes on during a turn");
+        memory.pause("m", 10);
+        assert!(memory.has_monitor(10 + BETWEEN_MILLIS - 1));
+        assert!(memory.drop_lost_waiter(10 + BETWEEN_MILLIS) && memory.attach("c", Idle, 99_999));
+    }
+}

@@ -1,0 +1,255 @@
+//! Programs that wait for news of a conversation. A request is held until there is something to
+//! tell, and whoever waits asks again; so a wait survives the restart of its node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_contract::hook::{WAIT_SECONDS, WaitAnswer, WaitCall, WaitKind};
+use nexus_contract::{ApiError, ErrorCode, ids};
+use nexus_domain::Event;
+use nexus_domain::command::{Room, Status};
+use nexus_node_core::{caller, hook};
+use nexus_raft::Hint;
+use tokio::sync::Notify;
+use tokio::sync::broadcast::error::RecvError;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::{Delivery, text};
+
+/// How often to look for waiting programs that are gone.
+const SWEEP_EVERY: Duration = Duration::from_secs(5);
+
+/// The end of a request that was held: the program asks again, or it is gone.
+struct Held<'a> {
+    delivery: &'a Delivery,
+    id: String,
+    waiter: &'a str,
+    is_answered: bool,
+}
+
+impl Drop for Held<'_> {
+    fn drop(&mut self) {
+        let now = self.delivery.clock.boot_millis();
+        let is_held = self.delivery.remember(&self.id, |memory| memory.pause(self.waiter, now));
+        self.delivery.presence.record_wait(&self.id, is_held);
+        if !self.is_answered {
+            // The connection broke, and with it the program that waited.
+            self.delivery.end_wait(&self.id, self.waiter);
+        }
+    }
+}
+
+impl Delivery {
+    /// Waits for news of a conversation, for as long as a request may be held.
+    ///
+    /// # Errors
+    /// Names the invalid field.
+    pub async fn wait(&self, call: WaitCall) -> Result<WaitAnswer, ApiError> {
+        let client = hook::domain_client(call.client);
+        let given = caller::conversation_id("sessionId", client, &call.session_id)
+            .and_then(|id| ids::check_request("waiter", &call.waiter).map(|()| id))
+            .map_err(|what| {
+                ApiError::new(ErrorCode::BadRequest, format!("body is invalid: {what}"))
+            })?;
+        let until = Instant::now() + Duration::from_secs(WAIT_SECONDS);
+        let given = self.presence.speaks_for(&given);
+        let mut id = self.conversation_of(&call, &given);
+        self.settle(&id, &call);
+        // Whoever could not show something has a reason to pause before the next attempt.
+        if call.failed.is_some() {
+            return Ok(WaitAnswer::default());
+        }
+        if call.shown.is_some() && call.kind != WaitKind::Monitor {
+            self.end_wait(&id, &call.waiter);
+            return Ok(ended("its news was shown"));
+        }
+        loop {
+            // After `/clear` the same monitor speaks to another conversation.
+            let current = self.conversation_of(&call, &given);
+            if current != id {
+                self.end_wait(&id, &call.waiter);
+                id = current;
+            }
+            if !self.attach(&id, &call) {
+                return Ok(ended(
+                    "a turn has begun, or something else waits for this conversation",
+                ));
+            }
+            let news = self.news_of(&id);
+            let mut arrival = std::pin::pin!(news.notified());
+            // From here on, nothing that arrives is missed.
+            arrival.as_mut().enable();
+            let mut held =
+                Held { delivery: self, id: id.clone(), waiter: &call.waiter, is_answered: false };
+            let answer = match self.offer(&id, call.kind) {
+                Some(answer) => Some(answer),
+                None => match tokio::time::timeout_at(until, arrival).await {
+                    Ok(()) => None,
+                    Err(_elapsed) => Some(WaitAnswer::default()),
+                },
+            };
+            held.is_answered = true;
+            drop(held);
+            if let Some(answer) = answer {
+                return Ok(answer);
+            }
+        }
+    }
+
+    /// Returns the conversation for which a program waits now.
+    fn conversation_of(&self, call: &WaitCall, given: &str) -> String {
+        let process = call.process.as_ref().filter(|_| call.kind == WaitKind::Monitor);
+        let current = process.and_then(|process| self.presence.run_by(process));
+        current.unwrap_or_else(|| given.to_owned())
+    }
+
+    /// Notes what became of the last news.
+    fn settle(&self, id: &str, call: &WaitCall) {
+        if let Some(failed) = call.failed {
+            self.remember(id, |memory| memory.fail(failed));
+        }
+        let Some(shown) = call.shown else { return };
+        let now = self.clock.boot_millis();
+        let told = self.remember(id, |memory| {
+            if call.kind == WaitKind::Monitor {
+                memory.show(shown, now);
+                return None;
+            }
+            memory.confirm(Some(shown))
+        });
+        if let Some(marks) = told {
+            self.presence.record_told(id, marks);
+        }
+    }
+
+    /// Begins or goes on with a wait; `false` if nobody needs it any more.
+    fn attach(&self, id: &str, call: &WaitCall) -> bool {
+        let now = self.clock.boot_millis();
+        let (may_wait, begins, is_working) = self.remember(id, |memory| {
+            let had = memory.has_waiter(now);
+            let may_wait = memory.attach(&call.waiter, call.kind, now);
+            (may_wait, !had, memory.is_working())
+        });
+        if may_wait && begins && !is_working {
+            self.presence.record_status(id, Status::Listening);
+        }
+        if may_wait {
+            self.presence.record_wait(id, true);
+        }
+        may_wait
+    }
+
+    /// Notes that a program waits no more. If it was the last one, the conversation is only idle.
+    fn end_wait(&self, id: &str, waiter: &str) {
+        let is_idle = self.remember(id, |memory| memory.detach(waiter) && !memory.is_working());
+        if is_idle {
+            self.presence.record_status(id, Status::Idle);
+        }
+    }
+
+    fn news_of(&self, id: &str) -> Arc<Notify> {
+        Arc::clone(&self.lock().conversations.entry(id.to_owned()).or_default().news)
+    }
+
+    /// Returns the news that a waiting program may tell now, if there is any.
+    fn offer(&self, id: &str, kind: WaitKind) -> Option<WaitAnswer> {
+        for _ in 0..super::ATTEMPTS_MAX {
+            let is_working = self.remember(id, |memory| memory.is_working());
+            // Until its turn has ended, the hooks of the conversation speak.
+            if is_working && kind != WaitKind::Monitor {
+                return None;
+            }
+            let (news, revision, turns) = self.look_for_turn(id)?;
+            // What a monitor prints during a turn begins none.
+            let counts = news.counts() && !is_working;
+            let number = u64::from(u32::from_le_bytes(nexus_rt::unique_bytes()));
+            let (marks, now) = (news.marks(!is_working), self.clock.boot_millis());
+            let is_offered =
+                self.remember(id, |memory| memory.offer(marks, revision, (number, counts), now));
+            if is_offered {
+                let text = text::news(&news, self.frame(turns, counts));
+                return Some(WaitAnswer { text: Some(text), number: Some(number), ended: None });
+            }
+        }
+        None
+    }
+
+    /// Wakes those who wait when something changes for them, until the node stops.
+    pub async fn run(self: Arc<Self>, token: CancellationToken) {
+        let mut hints = self.cluster.hints();
+        let mut sweep = tokio::time::interval(SWEEP_EVERY);
+        let work = async {
+            loop {
+                tokio::select! {
+                    hint = hints.recv() => match hint {
+                        Ok(Hint::Applied { events, .. }) => self.follow(&events),
+                        Ok(Hint::Reset) | Err(RecvError::Lagged(_)) => self.wake_all(),
+                        Err(RecvError::Closed) => return,
+                    },
+                    () = self.program_started.notified() => self.look_after_clients().await,
+                    _ = sweep.tick() => {
+                        self.sweep();
+                        self.look_after_clients().await;
+                    }
+                }
+            }
+        };
+        token.run_until_cancelled(work).await;
+    }
+
+    /// Wakes those whom these changes may concern.
+    fn follow(&self, events: &[Event]) {
+        for event in events {
+            match event {
+                Event::Inbox { conversation } => self.wake(conversation),
+                // Which members a meeting has to tell something is worked out by each of them.
+                Event::Meeting { .. } | Event::Posted { room: Room::Meeting(_), .. } => {
+                    return self.wake_all();
+                }
+                Event::Posted { room: Room::Global, .. }
+                | Event::Conversation { .. }
+                | Event::Members { .. }
+                | Event::Due
+                | Event::Timing
+                | Event::Version
+                | Event::Project { .. }
+                | Event::Document { .. }
+                | Event::Strategy
+                | Event::Team
+                | Event::Task { .. }
+                | Event::Agents { .. } => {}
+            }
+        }
+    }
+
+    fn wake_all(&self) {
+        for conversation in self.lock().conversations.values() {
+            conversation.news.notify_waiters();
+        }
+    }
+
+    /// Notes which waiting programs did not come back, and what has been shown for a while.
+    fn sweep(&self) {
+        let now = self.clock.boot_millis();
+        let (mut idle, mut told) = (Vec::new(), Vec::new());
+        for (id, conversation) in &mut self.lock().conversations {
+            if let Some(marks) = conversation.memory.settle(now) {
+                told.push((id.clone(), marks));
+            }
+            if conversation.memory.drop_lost_waiter(now) && !conversation.memory.is_working() {
+                idle.push(id.clone());
+            }
+        }
+        for (id, marks) in told {
+            self.presence.record_told(&id, marks);
+        }
+        for id in idle {
+            self.presence.record_status(&id, Status::Idle);
+        }
+    }
+}
+
+fn ended(why: &str) -> WaitAnswer {
+    WaitAnswer { ended: Some(why.to_owned()), ..WaitAnswer::default() }
+}

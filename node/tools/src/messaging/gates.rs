@@ -1,0 +1,88 @@
+//! What the sender of a held message is told, and what people see of the gates.
+
+use std::collections::BTreeMap;
+
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::reply::IdRange;
+use nexus_domain::rooms::gates::{self, Gate, Held};
+use nexus_domain::{Reply, chat, tally};
+use nexus_node_core::{Context, errors};
+use nexus_raft::Committed;
+
+use super::chat::{APPLY_WAIT_MAX, room_of};
+
+/// How many unread messages an answer or a digest quotes, the newest.
+pub(crate) const QUOTED_MAX: u64 = 50;
+/// How much of each.
+const QUOTED_CHARS_MAX: usize = 500;
+/// How many held messages a page shows.
+const HELD_MAX: usize = 20;
+
+/// The gates of a room.
+#[derive(Debug)]
+pub struct Gates {
+    /// Whether they are on.
+    pub are_on: bool,
+    /// What they hold, newest first, with its senders.
+    pub held: Vec<(String, Held)>,
+}
+
+/// Says why a gate holds a message, and what to do.
+pub(crate) fn advice(gate: Gate) -> String {
+    let why = match gate {
+        Gate::Rate => "you have tried more than 30 here within a minute; wait a minute",
+        Gate::Repeated => "it says what you, or the room, said last; say something new, or nothing",
+        Gate::Unread => "others have spoken since you last read; if it still holds, send it again",
+        Gate::Lapping | Gate::Cap => {
+            "agents have said as much here as the room bears until a person speaks; do not send \
+             it again: go on with your work, write a task (create_task), or open a vote (decide)"
+        }
+    };
+    format!("message: is held ({}), not posted: {why}", gate.word())
+}
+
+/// Returns a message on one line.
+pub(crate) fn quote(message: &chat::Message, chars_max: usize) -> String {
+    let text = message.text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let more = if text.chars().nth(chars_max).is_some() { "…" } else { "" };
+    let from = message.sender_name.as_ref().unwrap_or(&message.from);
+    format!("#{} {from}: {text:.chars_max$}{more}", message.id)
+}
+
+/// Returns the error for a message that a gate has held, with what its sender had not read.
+pub(crate) async fn check_passed(
+    context: &Context,
+    from: &str,
+    sent: &Committed,
+) -> Result<(), ApiError> {
+    let Reply::Held { gate, room, unread } = &sent.reply else { return Ok(()) };
+    let mut lines = vec![advice(*gate)];
+    context.cluster.wait_applied(sent.index, APPLY_WAIT_MAX).await;
+    let after = unread.after.max(unread.upto.saturating_sub(QUOTED_MAX));
+    if after > unread.after {
+        lines.push(format!("({} earlier ones: read_messages)", after - unread.after));
+    }
+    let range = IdRange { after, upto: unread.upto };
+    let found = context.cluster.read_local(|view| chat::load(view, room, range, from, usize::MAX));
+    lines.extend(found.map_err(errors::read_failed)?.iter().map(|it| quote(it, QUOTED_CHARS_MAX)));
+    Err(ApiError::new(ErrorCode::Conflict, lines.join("\n")))
+}
+
+/// Returns the gates of a room, as this node knows them.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn gates(context: &Context, room: &str) -> Result<Gates, ApiError> {
+    let room = room_of(room);
+    let found = context.cluster.read_local(|view| {
+        Ok(Gates { are_on: gates::is_on(view, &room)?, held: gates::held(view, &room, HELD_MAX)? })
+    });
+    found.map_err(errors::read_failed)
+}
+
+/// Returns the counters of the whole cluster, as this node knows them; those of gates also
+/// while they are zero.
+pub fn tally(context: &Context) -> BTreeMap<String, u64> {
+    let counted = context.cluster.read_local(|view| tally::all(view)).unwrap_or_default();
+    Gate::ALL.iter().map(|gate| (gate.counter().to_owned(), 0)).chain(counted).collect()
+}

@@ -1,0 +1,505 @@
+//! Direct messages: sending, reading and replying.
+//!
+//! The id of a message is a number from the log, formatted so that ids sort as strings. Reading
+//! moves the reader's cursor, so it is a write, but only when there is something to read. What was
+//! delivered counts as seen only once the same process is heard from again (decision 106).
+
+use std::time::Duration;
+
+use nexus_contract::browsers::PERSON;
+use nexus_contract::conversations::Status;
+use nexus_contract::mail::{
+    DirectMessage, ReadInput, ReadOutput, Receipt, Recipient, ReplyInput, SendInput, Sender,
+    SentOutput,
+};
+use nexus_contract::{ApiError, ErrorCode, ReadMarks};
+use nexus_domain::command::mail::MailCommand;
+use nexus_domain::command::{self, Client};
+use nexus_domain::conversations::{self, CallerRow, caller_row};
+use nexus_domain::rejection::Thing;
+use nexus_domain::{Command, Fault, Reply, mail};
+use nexus_node_core::caller::Caller;
+use nexus_node_core::machines::Machines;
+use nexus_node_core::outbox::{Address, Post, QueuedMessage};
+use nexus_node_core::{Call, Context, ToolOutput, ToolResult, errors};
+use nexus_node_format::time;
+use nexus_raft::{Committed, View};
+
+use super::conversations::require_conversation;
+use super::posting::{self, Posted, when_sent};
+use super::receipts::{self, from_state};
+use super::unread;
+use crate::pagination;
+
+/// The prefix of message ids, so that nobody takes one for the number of a chat message.
+const ID_PREFIX: &str = "dm-";
+/// The minimum number of digits in an id, so that ids sort as strings: enough for more messages
+/// than anybody sends.
+const ID_DIGITS: usize = 12;
+/// How long a node that is behind waits for messages that were just taken.
+const APPLY_WAIT_MAX: Duration = Duration::from_secs(5);
+/// How many offline conversations are suggested to somebody who wrote to a name that nobody has
+/// now.
+const NAMESAKES_MAX: usize = 5;
+
+/// `send`.
+pub(crate) async fn send(context: &Context, call: &Call<'_>, input: SendInput) -> ToolResult {
+    require_conversation(call)?;
+    let SendInput { to, text, notify_when_idle, expects_reply, wake } = input;
+    if to.contains(':') {
+        context.await_newcomer(&to).await;
+    }
+    let meant = context.cluster.read_local(|view| meant(view, &to)).ok().flatten();
+    let to = meant.unwrap_or(to);
+    let address = Address::Conversation(to.clone());
+    let post = Post { to: address, text, category: None, expects_reply, wake, notify_when_idle };
+    match posting::post(context, call, post).await {
+        Ok(posted) => posted_output(context, call, posted, wake).await,
+        Err(error) if error.code() == ErrorCode::NotFound => {
+            Err(recipient_not_found(context, &to).await?)
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// `reply`: answers the sender of a message to the caller.
+pub(crate) async fn reply(context: &Context, call: &Call<'_>, input: ReplyInput) -> ToolResult {
+    require_conversation(call)?;
+    let ReplyInput { message_id, text, expects_reply, wake } = input;
+    let unknown = || errors::not_found("messageId", &message_to_caller(&message_id), REMEDY);
+    let message = parse_message_id(&message_id).ok_or_else(unknown)?;
+    let to = Address::Answer(message);
+    let post = Post { to, text, category: None, expects_reply, wake, notify_when_idle: false };
+    let posted = posting::post(context, call, post).await.map_err(|error| {
+        // The log uses this code for two things: the message, and its sender.
+        if error.missing() == Some(Thing::Sender) {
+            let text = format!(
+                "messageId: the sender of {message_id} is gone for good; peers shows who is there"
+            );
+            ApiError::new(ErrorCode::NotFound, text)
+        } else {
+            errors::explain_not_found(error, "messageId", &message_to_caller(&message_id), REMEDY)
+        }
+    })?;
+    posted_output(context, call, posted, wake).await
+}
+
+/// What to do if a message does not exist.
+const REMEDY: &str = "read returns the ids of messages sent to you";
+
+fn message_to_caller(id: &str) -> String {
+    format!("message {id} to this conversation")
+}
+
+/// `read`.
+pub(crate) async fn read(context: &Context, call: &Call<'_>, input: ReadInput) -> ToolResult {
+    let caller = require_conversation(call)?;
+    if let Some(id) = &input.message_id {
+        return read_again(context, call, caller, id).await;
+    }
+    let look = peek(context, call, caller, &input);
+    unread::read_unread(context, (&caller.id, ""), || take(context, call, caller, &input), look)
+        .await
+}
+
+/// Returns the unread messages and moves the reader's cursor; `None` if no majority answers.
+async fn take(
+    context: &Context,
+    call: &Call<'_>,
+    caller: &Caller,
+    input: &ReadInput,
+) -> Result<Option<ToolOutput>, ApiError> {
+    match context.ensure_registered(call, caller).await {
+        Ok(()) => {}
+        Err(error) if error.code == ErrorCode::NoQuorum => return Ok(None),
+        Err(error) => return Err(error),
+    }
+    let take = |limit| Command::Mail(MailCommand::Take { limit });
+    let look = |view: &View<'_>| {
+        let candidates = call.take_limits(input.count).map(take);
+        if let Some(first) = context.first_command(view, call, caller, candidates)? {
+            return Ok(Some(first));
+        }
+        // What was delivered but not confirmed may have to be delivered again.
+        let must_take =
+            mail::is_open(view, &caller.id)? || context.is_repeated(view, call, caller)?;
+        if !must_take && mail::unread(view, &caller.id)? == 0 {
+            return Ok(None);
+        }
+        Ok(Some(take(take_limit(view, call, caller, input.count)?)))
+    };
+    let fresh = context.read(look).await?;
+    if fresh.stale.is_some() {
+        return Ok(None);
+    }
+    let Some(take) = fresh.value else {
+        let empty = ReadOutput { messages: Vec::new(), remaining: 0 };
+        return ReadMarks::default().stamp(&empty).map(Some);
+    };
+    let committed = match context.propose(call, take).await {
+        Ok(committed) => committed,
+        Err(error) if error.code() == ErrorCode::NoQuorum => return Ok(None),
+        Err(error) => return Err(error.into()),
+    };
+    let Reply::Taken { again, fresh, .. } = committed.reply else {
+        return Err(errors::unexpected_reply(call.tool));
+    };
+    let is_here = committed.applied_here
+        || context.cluster.wait_applied(committed.index, APPLY_WAIT_MAX).await;
+    if !is_here {
+        return Err(messages_not_visible(call.request_id));
+    }
+    let offer = mail::Offer { again, fresh };
+    let output = context.cluster.read_local(|view| load_messages(view, &caller.id, offer));
+    let output = output.map_err(errors::read_failed)?;
+    let is_cut = call.bytes_max.is_some() && output.remaining > 0;
+    let next = || format!("{} more messages are unread: call read again.", output.remaining);
+    ReadMarks { next: is_cut.then(next), ..ReadMarks::default() }.stamp(&output).map(Some)
+}
+
+/// Returns how many messages a call takes: no more than fit its answer.
+fn take_limit(view: &View<'_>, call: &Call<'_>, caller: &Caller, count: u32) -> Result<u32, Fault> {
+    let Some(bytes_max) = call.bytes_max else { return Ok(count) };
+    let offer = mail::next(view, &caller.id, count)?;
+    let waiting = load_messages(view, &caller.id, offer)?;
+    Ok(pagination::fitting(&waiting.messages, bytes_max).unwrap_or(count))
+}
+
+/// Returns a message to the caller that it was given before, such as a long one to be continued.
+async fn read_again(
+    context: &Context,
+    call: &Call<'_>,
+    caller: &Caller,
+    message_id: &str,
+) -> ToolResult {
+    let number = parse_message_id(message_id);
+    let fresh = context
+        .read(|view| {
+            let now = caller_row(view, &caller.id)?.map_or(0, |row| row.incarnation);
+            let Some(number) = number else { return Ok(None) };
+            let found = mail::message(view, &caller.id, number)?;
+            let remaining = mail::unread(view, &caller.id)?;
+            Ok(found.map(|found| (to_direct_message(found, now, true), remaining)))
+        })
+        .await?;
+    let marks = context.marks(call, &fresh);
+    let (message, remaining) = fresh.value.ok_or_else(|| {
+        let remedy = "a text is kept for a day after it was read";
+        errors::not_found_as_of(&marks, "messageId", &message_to_caller(message_id), remedy)
+    })?;
+    marks.stamp(&ReadOutput { messages: vec![message], remaining })
+}
+
+/// Returns the error for messages that were taken but have not reached this node yet.
+fn messages_not_visible(request_id: Option<&str>) -> ApiError {
+    let text = match request_id {
+        Some(_) => {
+            "the messages are taken, but this node is too far behind to show them now: call again \
+             with the same request id to get them"
+        }
+        None => {
+            "the messages are taken, but this node is too far behind to show them now; another \
+             process of this conversation will get them again; with a requestId, repeating the \
+             call shows them"
+        }
+    };
+    errors::done_but_not_visible(text, request_id)
+}
+
+/// Returns the unread messages that this node knows of, without moving the reader's cursor, and
+/// whether they are stale.
+async fn peek(
+    context: &Context,
+    call: &Call<'_>,
+    caller: &Caller,
+    input: &ReadInput,
+) -> Result<(ToolOutput, bool), ApiError> {
+    let fresh = context
+        .read(|view| {
+            let limit = take_limit(view, call, caller, input.count)?;
+            let offer = mail::next(view, &caller.id, limit)?;
+            let mut output = load_messages(view, &caller.id, offer)?;
+            // The messages that are returned stay unread.
+            output.remaining = mail::unread(view, &caller.id)?;
+            Ok(output)
+        })
+        .await?;
+    let mut marks = context.marks(call, &fresh);
+    marks.cursor_moved = Some(false);
+    Ok((marks.stamp(&fresh.value)?, fresh.stale.is_some()))
+}
+
+/// Loads the messages of an offer, and counts those that are still unread after them.
+fn load_messages(view: &View<'_>, reader: &str, offer: mail::Offer) -> Result<ReadOutput, Fault> {
+    let now = caller_row(view, reader)?.map_or(0, |row| row.incarnation);
+    let mut messages = Vec::new();
+    for (range, again) in [(offer.again, true), (offer.fresh, false)] {
+        if range.after < range.upto {
+            let found = mail::load(view, reader, range, usize::MAX)?;
+            messages
+                .extend(found.into_iter().map(|message| to_direct_message(message, now, again)));
+        }
+    }
+    Ok(ReadOutput { messages, remaining: mail::unread(view, reader)? })
+}
+
+fn to_direct_message(message: mail::Message, now: u64, again: bool) -> DirectMessage {
+    let mail::Message { envelope, text, .. } = message;
+    DirectMessage {
+        message_id: message_id(envelope.id),
+        from: Sender { id: envelope.from, name: envelope.from_name },
+        reply_to: envelope.reply_to.map(message_id),
+        text,
+        created_at: time::text(envelope.at),
+        expects_reply: envelope.expects_reply,
+        again,
+        // 0 means that no process had called for the reader yet, or that it does not say which one
+        // it is.
+        earlier: envelope.incarnation != 0 && envelope.incarnation != now,
+    }
+}
+
+/// Returns the output of a `send` or `reply`, whether it was committed or has to wait.
+async fn posted_output(
+    context: &Context,
+    call: &Call<'_>,
+    posted: Posted,
+    wakes: bool,
+) -> ToolResult {
+    match posted {
+        Posted::Sent(committed) => sent_output(context, call, &committed, wakes).await,
+        Posted::Queued(queued) => queued_output(context, &queued),
+    }
+}
+
+/// Returns the output for a message that waits on this machine.
+fn queued_output(context: &Context, queued: &QueuedMessage) -> ToolResult {
+    let find = |view: &View<'_>| {
+        let row = match &queued.to {
+            Address::Conversation(to) => named_or_id(view, to)?,
+            Address::Answer(message) => match mail::message(view, &queued.from.id, *message)? {
+                Some(message) => caller_row(view, &message.envelope.from)?,
+                None => None,
+            },
+            Address::Global | Address::Meeting(_) | Address::Default => None,
+        };
+        let Some(row) = row else { return Ok(None) };
+        Ok(Some(recipient(&row, &Machines::load(view)?)))
+    };
+    let found = context.cluster.read_local(find).map_err(errors::read_failed)?;
+    let to = found.unwrap_or_else(|| Recipient {
+        id: receipts::recipient_of(queued),
+        name: String::new(),
+        status: Status::Offline,
+    });
+    ReadMarks::default().stamp(&SentOutput {
+        message_id: queued.id(),
+        to,
+        state: Receipt::Queued,
+        delivery: when_sent(queued),
+    })
+}
+
+/// Returns the conversation with this name, else the one with this id.
+pub(crate) fn named_or_id(view: &View<'_>, to: &str) -> Result<Option<CallerRow>, Fault> {
+    let named = conversations::by_name(view, to)?;
+    if named.is_some() { Ok(named) } else { caller_row(view, to) }
+}
+
+/// Returns the output of a `send` or `reply` that was committed.
+async fn sent_output(
+    context: &Context,
+    call: &Call<'_>,
+    committed: &Committed,
+    wakes: bool,
+) -> ToolResult {
+    let Reply::Sent { id: message, to } = &committed.reply else {
+        return Err(errors::unexpected_reply(call.tool));
+    };
+    let sender = call.require_caller()?;
+    let look = |view: &View<'_>| {
+        let reader = caller_row(view, to)?;
+        Ok((reader, mail::receipt(view, &sender.id, *message)?, Machines::load(view)?))
+    };
+    let looked = context.read_after_write(call, committed, look).await?;
+    let (reader, receipt, machines) = looked.value;
+    let reader = reader.ok_or_else(|| {
+        let text = format!(
+            "message {} to {to} is sent, do not send it again; this node is too far behind to show \
+             the status of its reader",
+            message_id(*message)
+        );
+        errors::done_but_not_visible(&text, call.request_id)
+    })?;
+    let state = match receipt {
+        Some(receipt) => from_state(receipt.state),
+        // An inbox keeps only a thousand of the messages that were read long ago.
+        None if looked.includes_write => Receipt::Seen,
+        None => Receipt::Accepted,
+    };
+    let to = recipient(&reader, &machines);
+    let is_away = to.status == Status::Offline && reader.status != command::Status::Offline;
+    let delivery = if is_away {
+        "when its machine is back: it does not answer now"
+    } else {
+        expected_delivery(&reader, to.status, wakes)
+    };
+    let delivery = delivery.to_owned();
+    looked.marks.stamp(&SentOutput { message_id: message_id(*message), to, state, delivery })
+}
+
+/// Says when a message will be seen by a conversation that does this. A promise can be made only
+/// where something waits for it.
+fn expected_delivery(reader: &CallerRow, status: Status, wakes: bool) -> &'static str {
+    if reader.id.starts_with(PERSON) {
+        return match status {
+            Status::Listening => "at once: this is a person, who has a page of nexus open",
+            Status::Idle | Status::Working | Status::Asleep | Status::Offline => {
+                "when they next look: this is a person"
+            }
+        };
+    }
+    match status {
+        Status::Listening if reader.id.starts_with(nexus_domain::bus::PREFIX) => {
+            "within seconds: it polls for messages"
+        }
+        Status::Listening | Status::Idle | Status::Working if reader.client == Client::Other => {
+            "with the next answer that it gets from nexus: its program has no hooks"
+        }
+        Status::Listening if wakes => "at once: it waits for messages",
+        Status::Listening | Status::Idle if !wakes => {
+            "at its next prompt: it is not to be woken for this"
+        }
+        Status::Listening | Status::Idle => "at its next prompt: it is idle, and nothing wakes it",
+        Status::Working => "at its next step: it is working",
+        Status::Asleep => "when its machine wakes",
+        Status::Offline => "when somebody resumes it",
+    }
+}
+
+/// Returns the id of the conversation that is meant by a name or an id in other letter case, if
+/// nobody is called exactly so, and only one can be meant.
+fn meant(view: &View<'_>, to: &str) -> Result<Option<String>, Fault> {
+    if conversations::by_name(view, to)?.is_some() || caller_row(view, to)?.is_some() {
+        return Ok(None);
+    }
+    let given = to.to_lowercase();
+    // A person can always be reached by name.
+    let person = format!("{PERSON}{given}");
+    if caller_row(view, &person)?.is_some() {
+        return Ok(Some(person));
+    }
+    let known = conversations::peers(view, to.contains(':').then_some(0), usize::MAX)?;
+    let mut alike = known
+        .into_iter()
+        .filter(|row| row.id.to_lowercase() == given || row.name.to_lowercase() == given);
+    Ok(alike.next().filter(|_| alike.next().is_none()).map(|row| row.id))
+}
+
+fn recipient(row: &CallerRow, machines: &Machines) -> Recipient {
+    Recipient { id: row.id.clone(), name: row.name.clone(), status: machines.status(row) }
+}
+
+/// Returns the error for an address that reaches nobody, with the conversations that may have been
+/// meant.
+async fn recipient_not_found(context: &Context, to: &str) -> Result<ApiError, ApiError> {
+    // Names never have a colon, and ids of conversations always do.
+    if to.contains(':') {
+        let remedy = "peers shows the existing conversations; with includeOffline, also those \
+                      that left recently";
+        return Ok(errors::not_found("to", &format!("conversation {to}"), remedy));
+    }
+    let fresh = context.read(|view| namesakes(view, to)).await?;
+    let remedy = if fresh.value.is_empty() {
+        "peers shows who is there".to_owned()
+    } else {
+        let ids = fresh.value.join(", ");
+        format!("offline conversations can be reached by id: {ids}")
+    };
+    let text = format!("to: no conversation that is online or asleep is called {to}; {remedy}");
+    Ok(ApiError::new(ErrorCode::NotFound, text))
+}
+
+/// Returns the ids of conversations that had this name until they went offline, the most recent
+/// first.
+fn namesakes(view: &View<'_>, name: &str) -> Result<Vec<String>, Fault> {
+    let known = conversations::peers(view, Some(0), usize::MAX)?;
+    let named = known.into_iter().filter(|row| row.name == name);
+    Ok(named.map(|row| row.id).take(NAMESAKES_MAX).collect())
+}
+
+/// Formats the id of a message.
+pub(crate) fn message_id(number: u64) -> String {
+    format!("{ID_PREFIX}{number:0ID_DIGITS$}")
+}
+
+/// Parses the id of a message. Only the exact form that was shown is valid.
+pub(crate) fn parse_message_id(given: &str) -> Option<u64> {
+    let number = given.strip_prefix(ID_PREFIX)?.parse().ok()?;
+    (message_id(number) == given).then_some(number)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn message(incarnation: u64) -> mail::Message {
+        mail::Message {
+            number: 3,
+            envelope: mail::Envelope {
+                id: 12,
+                subject: None,
+                from: "codex:a".into(),
+                from_name: "codex@app".into(),
+                reply_to: Some(7),
+                at: 1_000,
+                tick: 5,
+                away: 0,
+                expects_reply: true,
+                wake: false,
+                bytes: 2,
+                node: 1,
+                incarnation,
+                answered_by: None,
+            },
+            text: "ü".into(),
+        }
+    }
+
+    #[test]
+    fn a_letter_shows_all_that_its_reader_may_know() {
+        let shown = serde_json::to_value(to_direct_message(message(4), 4, false)).unwrap();
+        let expected = serde_json::json!({
+            "messageId": "dm-000000000012", "from": {"id": "codex:a", "name": "codex@app"},
+            "replyTo": "dm-000000000007", "text": "ü", "createdAt": "1970-01-01T00:00:01.000Z",
+            "expectsReply": true,
+        });
+        assert_eq!(shown, expected);
+    }
+
+    #[test]
+    fn a_letter_to_a_process_that_is_gone_is_history() {
+        for (then, now, earlier) in
+            [(4, 4, false), (4, 5, true), (4, 0, true), (0, 5, false), (0, 0, false)]
+        {
+            assert_eq!(
+                to_direct_message(message(then), now, false).earlier,
+                earlier,
+                "{then} to {now}"
+            );
+        }
+        assert!(to_direct_message(message(4), 4, true).again);
+    }
+
+    #[test]
+    fn ids_sort_as_texts_and_only_a_shown_one_names_a_message() {
+        assert!(message_id(9) < message_id(10) && message_id(99_999) < message_id(100_000));
+        for right in [1, 12, 999_999_999_999, 1_000_000_000_000, u64::MAX] {
+            assert_eq!(parse_message_id(&message_id(right)), Some(right));
+        }
+        let long = format!("dm-0{}", u64::MAX);
+        for wrong in ["", "12", "dm-", "dm-12", "dm-+00000000012", "..", "a#b", &long] {
+            assert_eq!(parse_message_id(wrong), None, "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,322 @@
+//! Meetings: starting, ending, archiving and reopening them, and who takes part. Their messages are
+//! handled by the chat tools.
+
+pub(crate) mod reasons;
+pub(crate) mod stances;
+pub mod view;
+
+use nexus_contract::meetings::{
+    Approver, Delivery, EndMeetingInput, JoinMeetingInput, JoinMeetingOutput, LeaveMeetingOutput,
+    ListMeetings, ListMeetingsInput, ListMeetingsOutput, Meeting, MeetingChangedOutput,
+    MeetingInput, MeetingStatus, Mode, Place, Since, StartMeetingInput, StartMeetingOutput,
+};
+use nexus_contract::tool::Tool as _;
+use nexus_contract::{ApiError, ErrorCode, ReadMarks};
+use nexus_domain::command::{Client, meetings as command};
+use nexus_domain::meetings::{self, Phase};
+use nexus_domain::{Command, Fault, MeetingCommand, Reply};
+use nexus_node_core::caller::CallerState;
+use nexus_node_core::machines::Machines;
+use nexus_node_core::{Call, Context, ToolResult, errors, write_marks};
+use nexus_raft::{Committed, View};
+
+/// What to do if a meeting does not exist.
+pub(crate) const REMEDY: &str = "list_meetings shows the existing meetings";
+
+/// How many bytes one list of meetings may have, so that a model can still read it. A single
+/// meeting may have hundreds of members and objections; the first one is always returned.
+const LIST_BYTES_MAX: usize = 1024 * 1024;
+
+/// `list_meetings`: a read.
+pub(crate) async fn list_meetings(
+    context: &Context,
+    call: &Call<'_>,
+    input: ListMeetingsInput,
+) -> ToolResult {
+    let fresh = context.read(|view| Ok((page(view, &input)?, Machines::load(view)?))).await?;
+    let marks = context.marks(call, &fresh);
+    let is_stale = fresh.stale.is_some();
+    let (page, mut machines) = fresh.value;
+    let page = page.as_ref().ok_or_else(|| {
+        let what = format!("meeting {}", input.before.as_deref().unwrap_or_default());
+        errors::not_found_as_of(&marks, "before", &what, REMEDY)
+    })?;
+    if is_stale {
+        machines.mark_down(&context.cluster.local_status().members);
+    }
+    let list: Vec<_> = page.meetings.iter().map(|found| view::meeting(found, &machines)).collect();
+    marks.stamp(&ListMeetingsOutput {
+        count: u32::try_from(list.len()).unwrap_or(u32::MAX),
+        active_meeting_id: page.default.clone(),
+        meetings: list,
+        more: page.more,
+    })
+}
+
+/// Returns one meeting, for people.
+///
+/// # Errors
+/// If there is none with this id, or the local state cannot be read.
+pub async fn meeting(context: &Context, id: &str) -> Result<(Meeting, ReadMarks), ApiError> {
+    let call = Call::new(ListMeetings::NAME, CallerState::Anonymous);
+    let fresh = context.read(|view| Ok((meetings::view(view, id)?, Machines::load(view)?))).await?;
+    let marks = context.marks(&call, &fresh);
+    let (found, machines) = fresh.value;
+    let found = found.ok_or_else(|| {
+        errors::not_found_as_of(&marks, "meetingId", &format!("meeting {id}"), REMEDY)
+    })?;
+    Ok((view::meeting(&found, &machines), marks))
+}
+
+/// The meetings that one answer holds.
+struct Page {
+    default: Option<String>,
+    meetings: Vec<meetings::View>,
+    more: bool,
+}
+
+/// Loads a page. Returns `None` if the meeting that it should start after does not exist.
+fn page(view: &View<'_>, input: &ListMeetingsInput) -> Result<Option<Page>, Fault> {
+    if let Some(id) = &input.before
+        && meetings::meeting(view, id)?.is_none()
+    {
+        return Ok(None);
+    }
+    let phase = input.status.map(|status| match status {
+        MeetingStatus::Active => Phase::Active,
+        MeetingStatus::Closed => Phase::Closed,
+        MeetingStatus::Archived => Phase::Archived,
+    });
+    let limit = usize::try_from(input.limit).unwrap_or(usize::MAX);
+    let (mut found, mut bytes, mut more): (Vec<meetings::View>, usize, bool) = Default::default();
+    // Loaded one at a time, so at most one more meeting is in memory than the answer holds.
+    for next in meetings::newest(view, phase, input.before.as_deref())? {
+        let next = next?;
+        bytes = bytes.saturating_add(view::bytes(&next));
+        let is_long = !found.is_empty() && bytes > LIST_BYTES_MAX;
+        more = is_long || found.len() >= limit;
+        if more {
+            break;
+        }
+        found.push(next);
+    }
+    let default = meetings::default_meeting(view)?;
+    Ok(Some(Page { default, meetings: found, more }))
+}
+
+/// `start_meeting`.
+pub(crate) async fn start_meeting(
+    context: &Context,
+    call: &Call<'_>,
+    input: StartMeetingInput,
+) -> ToolResult {
+    let topic = input.topic;
+    let start = MeetingCommand::Start { topic: topic.clone() };
+    let (meeting_id, committed) = propose(context, call, "", start).await?;
+    let status = MeetingStatus::Active;
+    write_marks(&committed).stamp(&StartMeetingOutput { ok: true, meeting_id, topic, status })
+}
+
+/// `end_meeting`: ends the given meeting, else the default one.
+pub(crate) async fn end_meeting(
+    context: &Context,
+    call: &Call<'_>,
+    input: EndMeetingInput,
+) -> ToolResult {
+    let meeting = input.meeting_id.unwrap_or_default();
+    let summary = input.summary.filter(|summary| !summary.is_empty());
+    let end = MeetingCommand::End {
+        meeting: meeting.clone(),
+        summary: summary.clone().unwrap_or_default(),
+    };
+    let (meeting_id, committed) = propose(context, call, &meeting, end).await?;
+    let status = MeetingStatus::Closed;
+    write_marks(&committed).stamp(&MeetingChangedOutput { ok: true, meeting_id, status, summary })
+}
+
+/// `archive_meeting`.
+pub(crate) async fn archive_meeting(
+    context: &Context,
+    call: &Call<'_>,
+    input: MeetingInput,
+) -> ToolResult {
+    let meeting = input.meeting_id;
+    let archive = MeetingCommand::Archive { meeting: meeting.clone() };
+    let (meeting_id, committed) = propose(context, call, &meeting, archive).await?;
+    let status = MeetingStatus::Archived;
+    write_marks(&committed).stamp(&MeetingChangedOutput {
+        ok: true,
+        meeting_id,
+        status,
+        summary: None,
+    })
+}
+
+/// `reopen_meeting`.
+pub(crate) async fn reopen_meeting(
+    context: &Context,
+    call: &Call<'_>,
+    input: MeetingInput,
+) -> ToolResult {
+    let meeting = input.meeting_id;
+    let reopen = MeetingCommand::Reopen { meeting: meeting.clone() };
+    let (meeting_id, committed) = propose(context, call, &meeting, reopen).await?;
+    let status = MeetingStatus::Active;
+    write_marks(&committed).stamp(&MeetingChangedOutput {
+        ok: true,
+        meeting_id,
+        status,
+        summary: None,
+    })
+}
+
+/// `leave_meeting`.
+pub(crate) async fn leave_meeting(
+    context: &Context,
+    call: &Call<'_>,
+    input: MeetingInput,
+) -> ToolResult {
+    let meeting = input.meeting_id;
+    let leave = MeetingCommand::Leave { meeting: meeting.clone() };
+    let (meeting_id, committed) = propose(context, call, &meeting, leave).await?;
+    write_marks(&committed).stamp(&LeaveMeetingOutput { ok: true, meeting_id })
+}
+
+/// What can be done with a meeting that is already in the state that the call wants: the end of the
+/// error, and the advice to add.
+const ALREADY_DONE: [(&str, &str); 2] = [
+    ("is active already", "; talk in it (send_message), or end it (end_meeting)"),
+    ("is archived already", "; read it (read_messages), or reopen it (reopen_meeting)"),
+];
+
+/// Proposes a command about a meeting. Returns the id of the meeting too.
+async fn propose(
+    context: &Context,
+    call: &Call<'_>,
+    meeting: &str,
+    command: MeetingCommand,
+) -> Result<(String, Committed), ApiError> {
+    let committed = context.propose(call, Command::Meeting(command)).await;
+    let committed = committed.map_err(|error| explain_error(error, meeting))?;
+    let Reply::Meeting { id } = &committed.reply else {
+        return Err(errors::unexpected_reply(call.tool));
+    };
+    Ok((id.clone(), committed))
+}
+
+/// `join_meeting`.
+pub(crate) async fn join_meeting(
+    context: &Context,
+    call: &Call<'_>,
+    input: JoinMeetingInput,
+) -> ToolResult {
+    let who = call.require_caller()?;
+    let approver = input.approver();
+    let JoinMeetingInput { meeting_id, mode, since, .. } = input;
+    let join = MeetingCommand::Join {
+        meeting: meeting_id.clone(),
+        mode: match mode {
+            Mode::Active => command::Mode::Active,
+            Mode::Async => command::Mode::Async,
+        },
+        approver: match approver {
+            Approver::Required => command::Approver::Required,
+            Approver::Optional => command::Approver::Optional,
+        },
+        since: match since {
+            None => command::Since::Unsaid,
+            Some(Since::Place(Place::Latest)) => command::Since::Latest,
+            Some(Since::Place(Place::Beginning)) => command::Since::After(0),
+            Some(Since::After(number)) => command::Since::After(number),
+        },
+    };
+    let committed = context.propose(call, Command::Meeting(join)).await;
+    let committed = committed.map_err(|error| explain_error(error, &meeting_id))?;
+    let Reply::Joined { mode, approver, decision, .. } = committed.reply else {
+        return Err(errors::unexpected_reply(call.tool));
+    };
+    let mode = view::mode(mode);
+    let uncounted = match reasons::unasked(who.client, approver) {
+        None if decision == 0 => {
+            let late = context.cluster.read_local(|view| draft_without(view, &meeting_id, &who.id));
+            late.map_err(errors::read_failed)?.map(reasons::late)
+        }
+        reason => reason,
+    };
+    write_marks(&committed).stamp(&JoinMeetingOutput {
+        ok: true,
+        meeting_id,
+        mode,
+        approver: view::approver(approver),
+        identity: who.identity(),
+        delivery: delivery(who.client, mode),
+        decision_id: (decision != 0).then_some(decision),
+        uncounted,
+    })
+}
+
+/// Returns the number of a meeting's draft, if that does not wait for a member.
+fn draft_without(view: &View<'_>, meeting: &str, member: &str) -> Result<Option<u64>, Fault> {
+    let draft = meetings::meeting(view, meeting)?.map_or(0, |meeting| meeting.draft_number());
+    let Some(found) = meetings::approvals(view, meeting, draft)? else { return Ok(None) };
+    Ok((!found.required.iter().any(|id| id == member)).then_some(draft))
+}
+
+/// Returns how a member gets news: conversations through hooks, which instances do not have.
+fn delivery(client: Client, mode: Mode) -> Delivery {
+    match (client, mode) {
+        (Client::Instance, _) => Delivery::Unavailable,
+        (Client::Claude | Client::Codex, Mode::Active) => Delivery::Wake,
+        (Client::Claude | Client::Codex, Mode::Async) | (Client::Other, _) => Delivery::NextHook,
+    }
+}
+
+/// Adds the field and the remedy to an error about a meeting. With an empty id, the meeting is the
+/// default one, and the error itself names it.
+pub(crate) fn explain_error(error: impl Into<ApiError>, meeting: &str) -> ApiError {
+    let error = error.into();
+    if error.code == ErrorCode::NotFound {
+        return errors::not_found("meetingId", &format!("meeting {meeting}"), REMEDY);
+    }
+    let mut error = errors::prefix_field(error, "meetingId", "meeting");
+    let remedy = ALREADY_DONE.iter().find(|(is, _)| error.message.ends_with(is));
+    if let Some((_, remedy)) = remedy {
+        error.message.push_str(remedy);
+    }
+    error
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn news_reach_those_who_have_hooks() {
+        for (client, mode, expected) in [
+            (Client::Claude, Mode::Active, Delivery::Wake),
+            (Client::Codex, Mode::Async, Delivery::NextHook),
+            (Client::Other, Mode::Active, Delivery::NextHook),
+            (Client::Instance, Mode::Active, Delivery::Unavailable),
+            (Client::Instance, Mode::Async, Delivery::Unavailable),
+        ] {
+            assert_eq!(delivery(client, mode), expected);
+        }
+    }
+
+    #[test]
+    fn a_refusal_names_the_field_once() {
+        let refusal = |code, text: &str| explain_error(ApiError::new(code, text), "m-1").message;
+        for (text, expected) in [
+            ("meeting m-1: has ended; reopen it", "meetingId: meeting m-1: has ended; reopen it"),
+            ("meetingId: no meeting is active", "meetingId: no meeting is active"),
+            ("meetings: the cluster keeps 10,000", "meetings: the cluster keeps 10,000"),
+            ("caller: takes part in 128", "caller: takes part in 128"),
+        ] {
+            assert_eq!(refusal(ErrorCode::Conflict, text), expected);
+        }
+        assert_eq!(
+            refusal(ErrorCode::NotFound, "meeting m-1 does not exist"),
+            "meetingId: meeting m-1 does not exist; list_meetings shows the existing meetings"
+        );
+    }
+}

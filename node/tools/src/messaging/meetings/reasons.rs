@@ -1,0 +1,120 @@
+//! Why a stance does not count and a draft is not decided, and what to do about it.
+//!
+//! Only conversations approve drafts: nexus knows them by what their clients' hooks report. All
+//! others that call from one folder are one instance, which would endorse its own proposals.
+
+use nexus_domain::command::Client;
+use nexus_domain::command::meetings::Approver;
+use nexus_domain::meetings::Approvals;
+
+/// How many approvers or objectors a reason names.
+const NAMED_MAX: usize = 5;
+
+/// What leads out of a meeting that cannot decide.
+const END: &str = "or end the meeting with the outcome as its summary (end_meeting)";
+
+/// Returns why the stance of a caller does not count, if that is so.
+pub(crate) fn uncounted(client: Client) -> Option<String> {
+    (client == Client::Instance).then(|| {
+        format!(
+            "This client has no hooks that say which conversation calls, and only conversations \
+             approve drafts. Set them up (nexus install), and join again from a new conversation; \
+             {END}."
+        )
+    })
+}
+
+/// Returns why a member's endorsement is not needed, if that is so.
+pub(crate) fn unasked(client: Client, approver: Approver) -> Option<String> {
+    let optional = || {
+        "Drafts do not wait for you: to approve them, join again with approver required.".to_owned()
+    };
+    uncounted(client).or_else(|| (approver == Approver::Optional).then(optional))
+}
+
+/// Returns why the draft with this number does not wait for somebody who joined after it.
+pub(crate) fn late(draft: u64) -> String {
+    format!(
+        "Draft {draft} was posted before you joined, so it does not wait for you: post it again \
+         (send_message with draft) to take part in the decision."
+    )
+}
+
+/// Returns why a draft cannot be decided whatever its approvers say, if that is so.
+pub(crate) fn undecidable(found: &Approvals) -> Option<String> {
+    let missing = match found.required.as_slice() {
+        [] => "and it has none".to_owned(),
+        [only] => format!("and it has one, {only}"),
+        _ => return None,
+    };
+    Some(format!(
+        "A draft needs two approvers, {missing}: conversations with hooks that had joined as \
+         required before it was posted. Let them join (join_meeting), and post it again; {END}."
+    ))
+}
+
+/// Returns why a proposal of an active meeting is not decided yet. `is_draft` tells whether it is
+/// the current draft.
+pub(crate) fn undecided(found: &Approvals, is_draft: bool) -> Option<String> {
+    if !is_draft {
+        let text = "This is not the meeting's current draft, which alone is decided: post it with \
+                    draft true.";
+        return Some(text.to_owned());
+    }
+    if let Some(reason) = undecidable(found) {
+        return Some(reason);
+    }
+    let objecting: Vec<&str> = found.objections.iter().map(|said| said.id.as_str()).collect();
+    let waiting: Vec<&str> = found.waiting.iter().map(String::as_str).collect();
+    let mut reasons = Vec::new();
+    if !objecting.is_empty() {
+        let who = named(&objecting);
+        reasons.push(format!("{who} objects: settle it, or post another draft"));
+    }
+    if !waiting.is_empty() {
+        reasons.push(format!("it waits for the stance of {}", named(&waiting)));
+    }
+    (!reasons.is_empty()).then(|| format!("Not decided: {}.", reasons.join("; ")))
+}
+
+fn named(all: &[&str]) -> String {
+    let (shown, rest) = all.split_at(all.len().min(NAMED_MAX));
+    let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
+    format!("{}{more}", shown.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use nexus_domain::meetings::StanceNote;
+
+    use super::*;
+
+    #[test]
+    fn every_reason_says_what_to_do() {
+        let ids = |all: &[&str]| all.iter().map(|id| (*id).to_owned()).collect::<Vec<_>>();
+        let alone = Approvals { required: ids(&["claude:1"]), ..Approvals::default() };
+        let text = undecided(&alone, true).unwrap();
+        assert!(
+            text.contains("and it has one, claude:1") && text.contains("post it again"),
+            "{text}"
+        );
+        assert!(undecided(&Approvals::default(), true).unwrap().contains("and it has none"));
+        let two = Approvals { required: ids(&["a", "b"]), endorsed: ids(&["a"]), ..alone };
+        let waits = Approvals { waiting: ids(&["b"]), ..two.clone() };
+        let text = undecided(&waits, true).unwrap();
+        assert_eq!(text, "Not decided: it waits for the stance of b.");
+        let said = |id: &str| StanceNote { id: id.to_owned(), note: String::new() };
+        let many = ["a", "b", "c", "d", "e", "f"].map(said).to_vec();
+        let text = undecided(&Approvals { objections: many, ..two.clone() }, true).unwrap();
+        assert!(text.contains("a, b, c, d, e and 1 more objects"), "{text}");
+        let agreed = Approvals { endorsed: ids(&["a", "b"]), ..two };
+        assert_eq!(undecided(&agreed, true), None);
+        assert!(undecided(&agreed, false).unwrap().contains("draft true"));
+        assert_eq!(uncounted(Client::Claude), None);
+        for approver in [Approver::Required, Approver::Optional] {
+            assert!(unasked(Client::Instance, approver).unwrap().contains("nexus install"));
+        }
+        assert_eq!(unasked(Client::Codex, Approver::Required), None);
+        assert!(unasked(Client::Codex, Approver::Optional).unwrap().contains("approver required"));
+    }
+}

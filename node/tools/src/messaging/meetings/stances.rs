@@ -1,0 +1,217 @@
+//! Stances: what a member thinks of a proposal, and the state of the proposal after that.
+//!
+//! The log's answer says whether the stance was the deciding one. Whose stance is still missing is
+//! read from a state that includes it. If this node does not get that state in time, the stance is
+//! applied to what it knows, and the answer says how old that is.
+
+use nexus_contract::ApiError;
+use nexus_contract::meetings::{Opinion, StanceInput, StanceOutput};
+use nexus_domain::command::meetings as command;
+use nexus_domain::meetings::{self, Approvals, StanceNote};
+use nexus_domain::rejection::Thing;
+use nexus_domain::{Command, MeetingCommand, Reply};
+use nexus_node_core::errors::{self, WriteError};
+use nexus_node_core::{AfterWrite, Call, Context, ToolResult};
+
+use super::{explain_error, reasons, view};
+
+/// `stance`.
+pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInput) -> ToolResult {
+    let caller = call.require_caller()?;
+    let StanceInput { meeting_id, message_id, stance, note } = input;
+    let opinion = match stance {
+        Opinion::Endorse => command::Opinion::Endorse,
+        Opinion::Object => command::Opinion::Object,
+        Opinion::Withdraw => command::Opinion::Withdraw,
+    };
+    let note = note.unwrap_or_default();
+    let stanced = MeetingCommand::Stance {
+        meeting: meeting_id.clone(),
+        proposal: message_id,
+        opinion,
+        note: note.clone(),
+    };
+    let committed = context.propose(call, Command::Meeting(stanced)).await;
+    let committed =
+        committed.map_err(|error| explain_stance_error(error, &meeting_id, message_id))?;
+    let Reply::Stanced { draft, counted, decision } = committed.reply else {
+        return Err(errors::unexpected_reply(call.tool));
+    };
+    let look = |view: &nexus_raft::View<'_>| meetings::approvals(view, &meeting_id, message_id);
+    let AfterWrite { value: found, includes_write, marks } =
+        context.read_after_write(call, &committed, look).await?;
+    let not_visible = || {
+        let decided = match decision {
+            0 => String::new(),
+            decision => format!("; it was the last one missing: decision {decision}"),
+        };
+        let text = format!(
+            "the stance on message {message_id} of meeting {meeting_id} is taken{decided}; this \
+             node is too far behind to show the state of the proposal: call again with the same \
+             request id, or call list_meetings later"
+        );
+        errors::done_but_not_visible(&text, call.request_id)
+    };
+    let mut found = found.ok_or_else(not_visible)?;
+    if !includes_write {
+        apply_stance(&mut found, &caller.id, opinion, &note);
+    }
+    let is_open = decision == 0;
+    let undecided = is_open.then(|| reasons::undecided(&found, draft == message_id)).flatten();
+    marks.stamp(&StanceOutput {
+        ok: true,
+        meeting_id,
+        message_id,
+        stance,
+        current_proposal_id: (draft != 0).then_some(draft),
+        counted,
+        uncounted: reasons::uncounted(caller.client),
+        approvals: view::approvals(&found, undecided),
+        decided: decision != 0,
+        decision_id: (decision != 0).then_some(decision),
+    })
+}
+
+/// Adds the field to an error, which is either about the meeting or about the proposal in it.
+fn explain_stance_error(error: WriteError, meeting: &str, proposal: u64) -> ApiError {
+    let message = format!("message {proposal}");
+    if error.missing() == Some(Thing::Proposal) {
+        let what = format!("{message} of meeting {meeting}");
+        let remedy = "read_messages shows the meeting's messages; a stance is taken on a PROPOSAL";
+        return errors::not_found("messageId", &what, remedy);
+    }
+    explain_error(errors::prefix_field(error.into(), "messageId", &message), meeting)
+}
+
+/// Applies a stance to the approvals that this node knew before.
+fn apply_stance(known: &mut Approvals, id: &str, opinion: command::Opinion, note: &str) {
+    let Approvals { required, endorsed, waiting, objections, reservations, .. } = known;
+    for list in [&mut *endorsed, &mut *waiting] {
+        list.retain(|other| other != id);
+    }
+    for list in [&mut *objections, &mut *reservations] {
+        list.retain(|said| said.id != id);
+    }
+    let is_required = required.iter().any(|other| other == id);
+    match opinion {
+        command::Opinion::Endorse if is_required => {
+            insert_sorted(endorsed, id.to_owned(), |own| own);
+        }
+        command::Opinion::Withdraw if is_required => {
+            insert_sorted(waiting, id.to_owned(), |own| own);
+        }
+        command::Opinion::Endorse | command::Opinion::Object | command::Opinion::Withdraw => {}
+    }
+    let said = StanceNote { id: id.to_owned(), note: note.to_owned() };
+    match opinion {
+        command::Opinion::Object => insert_sorted(objections, said, |said| &said.id),
+        command::Opinion::Endorse if !note.is_empty() => {
+            insert_sorted(reservations, said, |said| &said.id);
+        }
+        command::Opinion::Endorse | command::Opinion::Withdraw => {}
+    }
+}
+
+/// Inserts an item so that the list stays sorted by id.
+fn insert_sorted<T>(list: &mut Vec<T>, item: T, id: impl Fn(&T) -> &String) {
+    let place = list.partition_point(|other| id(other) < id(&item));
+    list.insert(place, item);
+}
+
+#[cfg(test)]
+mod tests {
+    use nexus_contract::ErrorCode;
+    use nexus_domain::Rejection;
+
+    use super::*;
+
+    fn ids(list: &[&str]) -> Vec<String> {
+        list.iter().map(|id| (*id).to_owned()).collect()
+    }
+
+    fn said(id: &str, note: &str) -> StanceNote {
+        StanceNote { id: id.to_owned(), note: note.to_owned() }
+    }
+
+    fn known() -> Approvals {
+        Approvals {
+            message_id: 4,
+            author: "a".into(),
+            approvers_version: 1,
+            required: ids(&["a", "b", "c", "d"]),
+            endorsed: ids(&["a", "d"]),
+            waiting: ids(&["b"]),
+            objections: vec![said("c", "no")],
+            reservations: vec![said("a", "if"), said("d", "but")],
+        }
+    }
+
+    #[test]
+    fn a_stance_that_is_not_here_yet_is_put_on_what_is_known() {
+        let after = |id, opinion, note| {
+            let mut known = known();
+            apply_stance(&mut known, id, opinion, note);
+            known
+        };
+        let endorsed = Approvals {
+            endorsed: ids(&["a", "b", "d"]),
+            waiting: ids(&[]),
+            reservations: vec![said("a", "if"), said("b", "well"), said("d", "but")],
+            ..known()
+        };
+        assert_eq!(after("b", command::Opinion::Endorse, "well"), endorsed);
+        let turned =
+            Approvals { endorsed: ids(&["a", "c", "d"]), objections: Vec::new(), ..known() };
+        assert_eq!(after("c", command::Opinion::Endorse, ""), turned);
+        let withdrawn = Approvals {
+            endorsed: ids(&["d"]),
+            waiting: ids(&["a", "b"]),
+            reservations: vec![said("d", "but")],
+            ..known()
+        };
+        assert_eq!(after("a", command::Opinion::Withdraw, ""), withdrawn);
+        // Members that are not required appear only in the lists of remarks.
+        let guest = Approvals { objections: vec![said("bb", "no"), said("c", "no")], ..known() };
+        assert_eq!(after("bb", command::Opinion::Object, "no"), guest);
+        assert_eq!(after("bb", command::Opinion::Endorse, ""), known());
+    }
+
+    #[test]
+    fn a_refusal_names_the_meeting_or_the_message() {
+        let refusal = |code, text: &str| {
+            let thing = Some(Thing::Proposal);
+            let rejection = text
+                .starts_with("proposal ")
+                .then(|| Rejection::NotFound { thing, id: "7".to_owned() });
+            let error = WriteError { error: ApiError::new(code, text), rejection };
+            explain_stance_error(error, "m", 7).message
+        };
+        for (code, text, expected) in [
+            (
+                ErrorCode::NotFound,
+                "meeting m does not exist",
+                "meetingId: meeting m does not exist; list_meetings shows the existing meetings",
+            ),
+            (
+                ErrorCode::NotFound,
+                "proposal 7 does not exist",
+                "messageId: message 7 of meeting m does not exist; read_messages shows the \
+                 meeting's messages; a stance is taken on a PROPOSAL",
+            ),
+            (
+                ErrorCode::Full,
+                "message 7: has 500 stances, the most there may be; publish the proposal again",
+                "messageId: message 7: has 500 stances, the most there may be; publish the \
+                 proposal again",
+            ),
+            (
+                ErrorCode::Conflict,
+                "messageId: message 7 is not a PROPOSAL, which a stance needs",
+                "messageId: message 7 is not a PROPOSAL, which a stance needs",
+            ),
+            (ErrorCode::Conflict, "meeting m: has ended", "meetingId: meeting m: has ended"),
+        ] {
+            assert_eq!(refusal(code, text), expected);
+        }
+    }
+}

@@ -1,0 +1,465 @@
+//! Posting: a message goes to the log at once, or waits in this machine's outbox until a majority
+//! of the voters answers again.
+//!
+//! Only messages wait: they are as good an hour later. They keep their order and their request id,
+//! so each arrives once, and the log alone decides whether one came too late (decision 107).
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use nexus_contract::conversations::Program;
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::command::mail::MailCommand;
+use nexus_domain::command::{self, ChatCommand, Client};
+use nexus_domain::{Command, Fault, MeetingCommand, Rejection, Reply, cluster, mail, meetings};
+use nexus_node_core::caller::{Caller, CallerState};
+use nexus_node_core::errors::WriteError;
+use nexus_node_core::outbox::{Address, End, OwnId, Post, QueuedMessage, Sender, WAIT_MILLIS_MAX};
+use nexus_node_core::{Call, Context};
+use nexus_node_format::time;
+use nexus_raft::{Committed, ProposeError, View};
+use tokio_util::sync::CancellationToken;
+
+use super::mail::named_or_id;
+use super::{chat, gates};
+
+/// How long a message waits for those of the same sender that are about to be sent before it.
+const BEFORE_LIMIT: Duration = Duration::from_secs(5);
+/// How long a sender waits for an answer of the log. Without a majority, none would come.
+const ANSWER_LIMIT: Duration = Duration::from_secs(4);
+/// How long one look for a majority may take.
+const LOOK_LIMIT: Duration = Duration::from_secs(5);
+/// The pause between two looks, and after a message that could not be sent yet.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// What became of a message that was to be sent.
+pub(crate) enum Posted {
+    /// It is in the log.
+    Sent(Committed),
+    /// It waits on this machine.
+    Queued(QueuedMessage),
+}
+
+/// How a message was tried that has to wait now.
+enum Tried {
+    /// It was certainly not sent.
+    Not,
+    /// It may have been sent under the request id that its sender gave.
+    AsGiven,
+    /// It may have been sent under an id that this node made.
+    UnderOwnId(OwnId),
+}
+
+/// Returns how many messages wait on this machine.
+pub fn waiting(context: &Context) -> usize {
+    context.outbox.waiting_since().map_or(0, |(count, _)| count)
+}
+
+/// Sends a message, or queues it if no majority answers.
+pub(crate) async fn post(
+    context: &Context,
+    call: &Call<'_>,
+    post: Post,
+) -> Result<Posted, WriteError> {
+    let caller = call.require_caller()?;
+    let earlier = call.request_id.and_then(|id| context.outbox.repeated(&caller.id, id));
+    if let Some(queued) = earlier {
+        if queued.waits() && queued.post != post {
+            let reused = ProposeError::Rejected(Rejection::RequestReused);
+            return Err(WriteError::new(call.tool, reused));
+        }
+        if queued.waits() && !is_next(context, &caller.id).await {
+            return Ok(Posted::Queued(queued));
+        }
+        let sent = propose_post(context, call, &post, [&post.to, &queued.to]).await?;
+        return sent.map(Posted::Sent).map_err(|error| WriteError::new(call.tool, error));
+    }
+    if context.outbox.is_on() && !is_next(context, &caller.id).await {
+        let queued = queue(context, call, caller, &post, Tried::Not).await?;
+        if let Some(queued) = queued {
+            return Ok(Posted::Queued(queued));
+        }
+    }
+    let (failed, tried) = match send_now(context, call, &post).await {
+        Ok(Some(committed)) => return Ok(Posted::Sent(committed)),
+        Ok(None) => (None, Tried::AsGiven),
+        Err(error) => match tried(context, call, &error) {
+            Some(tried) if context.outbox.is_on() => (Some(error), tried),
+            Some(_) | None => return Err(error),
+        },
+    };
+    match (queue(context, call, caller, &post, tried).await?, failed) {
+        (Some(queued), _) => Ok(Posted::Queued(queued)),
+        (None, Some(error)) => Err(error),
+        (None, None) => context.propose(call, command(&post, &post.to)).await.map(Posted::Sent),
+    }
+}
+
+/// Returns how a message was tried whose sending failed so; `None` if it must not wait.
+fn tried(context: &Context, call: &Call<'_>, error: &WriteError) -> Option<Tried> {
+    match (error.code(), &error.error.request_id) {
+        (ErrorCode::NoQuorum, _) => Some(Tried::Not),
+        (ErrorCode::UnknownOutcome, Some(id)) if Some(id.as_str()) == call.request_id => {
+            Some(Tried::AsGiven)
+        }
+        (ErrorCode::UnknownOutcome, Some(id)) => {
+            let id = OwnId { nonce: context.cluster.nonce(), open: Some(id.clone()) };
+            Some(Tried::UnderOwnId(id))
+        }
+        (_, _) => None,
+    }
+}
+
+/// Sends a message; `None` if that takes so long that it had better wait in the outbox, where
+/// the same request id finds out what became of it.
+async fn send_now(
+    context: &Context,
+    call: &Call<'_>,
+    post: &Post,
+) -> Result<Option<Committed>, WriteError> {
+    let command = command(post, &post.to);
+    if let Some(id) = call.request_id.filter(|_| context.outbox.is_on()) {
+        let sending = context.try_propose(call, Some(id.to_owned()), &command);
+        match tokio::time::timeout(ANSWER_LIMIT, sending).await {
+            Err(_elapsed) => return Ok(None),
+            // Without an id, it may still be sent.
+            Ok(Ok(Err(ProposeError::Rejected(Rejection::TooManyRequests { .. }))))
+                if call.id_is_optional => {}
+            Ok(outcome) => {
+                let outcome = outcome?.map(Some);
+                return outcome.map_err(|error| WriteError::new(call.tool, error));
+            }
+        }
+    }
+    context.propose(call, command).await.map(Some)
+}
+
+/// Waits until no earlier message of a sender is queued, and returns whether that is so.
+async fn is_next(context: &Context, sender: &str) -> bool {
+    let mut changes = context.outbox.changes();
+    let sent = async {
+        while context.outbox.has_waiting(sender) {
+            if context.outbox.is_cut_off() || changes.changed().await.is_err() {
+                return false;
+            }
+        }
+        !context.outbox.is_cut_off()
+    };
+    tokio::time::timeout(BEFORE_LIMIT, sent).await.unwrap_or(false)
+}
+
+/// Queues a message, unless this node does not know whom it is for, or the outbox takes none.
+async fn queue(
+    context: &Context,
+    call: &Call<'_>,
+    caller: &Caller,
+    post: &Post,
+    tried: Tried,
+) -> Result<Option<QueuedMessage>, ApiError> {
+    let own = context.cluster.node();
+    let known = context.cluster.read_local(|view| {
+        // From a machine that was removed, nothing would ever be sent.
+        let is_member = cluster::member(view, own)?.is_some();
+        if is_member { recipient(view, &caller.id, &post.to) } else { Ok(None) }
+    });
+    let Some(known) = known.map_err(nexus_node_core::errors::read_failed)? else { return Ok(None) };
+    let queued_at = context.clock.wall_millis();
+    let new_id = || {
+        let unique: [u8; 8] = nexus_rt::unique_bytes();
+        format!("outbox-{:016x}", u64::from_le_bytes(unique))
+    };
+    let (was_tried, own_id) = match tried {
+        Tried::Not => (false, None),
+        Tried::AsGiven => (true, None),
+        Tried::UnderOwnId(id) => (true, Some(id)),
+    };
+    let message = QueuedMessage {
+        number: 0,
+        from: Sender { id: caller.id.clone(), cwd: caller.cwd.clone() },
+        request_id: call.request_id.map_or_else(new_id, str::to_owned),
+        // The log knows a call by its command, so one that it may have stays as it was.
+        to: if was_tried { post.to.clone() } else { known },
+        post: post.clone(),
+        queued_at,
+        last_tick: context.cluster.tick().saturating_add(WAIT_MILLIS_MAX),
+        was_tried,
+        own_id,
+        end: None,
+        ended_at: 0,
+        was_told: false,
+    };
+    match context.outbox.add(message).await {
+        Ok(queued) => Ok(Some(queued)),
+        Err(error) => {
+            tracing::warn!("{}: not queued: {}", call.tool, nexus_rt::error_chain(&error));
+            Ok(None)
+        }
+    }
+}
+
+/// Sends what waits as soon as a majority answers.
+pub async fn send_queued(context: Context, token: CancellationToken) {
+    let mut changes = context.outbox.changes();
+    let work = async {
+        loop {
+            changes.mark_unchanged();
+            if context.outbox.waiting_since().is_none() {
+                context.outbox.set_cut_off(false);
+                if changes.changed().await.is_err() {
+                    return;
+                }
+                continue;
+            }
+            let answers = context.cluster.ready(LOOK_LIMIT).await;
+            context.outbox.set_cut_off(!answers);
+            expire(&context).await;
+            if !answers || !send_waiting(&context).await {
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+    };
+    Box::pin(token.run_until_cancelled(work)).await;
+}
+
+/// Ends messages that waited for too long and were never tried. The log decides about others.
+async fn expire(context: &Context) {
+    let now = context.clock.wall_millis();
+    for number in context.outbox.untried_and_late(now, context.cluster.tick()) {
+        context.outbox.end(number, End::Expired, now).await;
+    }
+}
+
+/// Sends all that waits, and returns whether nothing is left. Where one message of a sender
+/// cannot be sent yet, those after it wait too.
+async fn send_waiting(context: &Context) -> bool {
+    let mut blocked = BTreeSet::new();
+    let mut ended = 0_usize;
+    for message in context.outbox.waiting() {
+        if blocked.contains(&message.from.id) {
+            continue;
+        }
+        match send_one(context, &message).await {
+            Some(end) => {
+                let (number, now) = (message.number, context.clock.wall_millis());
+                let was_sent = matches!(end, End::Sent { .. });
+                tracing::debug!(number, was_sent, "queued message");
+                ended = ended.saturating_add(1);
+                context.outbox.end(number, end, now).await;
+            }
+            None => drop(blocked.insert(message.from.id)),
+        }
+    }
+    if ended > 0 {
+        tracing::info!(count = ended, "messages that waited here have been sent, or have ended");
+    }
+    blocked.is_empty()
+}
+
+/// Sends a message, and returns how that ended; `None` if it has to wait longer.
+async fn send_one(context: &Context, message: &QueuedMessage) -> Option<End> {
+    // From now on, only the log can say that it was not sent.
+    if !message.was_tried
+        && let Err(error) = context.outbox.set_tried(message.number).await
+    {
+        tracing::warn!("outbox: {}", nexus_rt::error_chain(&error));
+        return None;
+    }
+    let caller = Caller {
+        id: message.from.id.clone(),
+        client: client_of(&message.from.id),
+        // Whichever process runs the conversation now stays the one that does.
+        incarnation: None,
+        cwd: message.from.cwd.clone(),
+    };
+    let call = Call {
+        request_id: Some(&message.request_id),
+        last_tick: message.last_tick,
+        ..Call::new("send", CallerState::Known(caller))
+    };
+    let outcome = match &message.own_id {
+        Some(id) => send_under_own_id(context, &call, message, id.clone()).await,
+        None => send_as_given(context, &call, message).await,
+    };
+    match outcome {
+        Ok(Ok(Committed { reply: Reply::Held { gate, .. }, .. })) => {
+            Some(End::Refused { why: gates::advice(gate) })
+        }
+        Ok(Ok(committed)) => Some(End::Sent { message: number_of(&committed.reply) }),
+        Ok(Err(ProposeError::Rejected(rejection))) => end_of(&rejection),
+        Ok(Err(_)) => None,
+        Err(error) => (!error.code.is_retryable()).then_some(End::Refused { why: error.message }),
+    }
+}
+
+/// Sends a message under its sender's request id.
+async fn send_as_given(
+    context: &Context,
+    call: &Call<'_>,
+    message: &QueuedMessage,
+) -> Result<Result<Committed, ProposeError>, ApiError> {
+    // As its sender said it, unless that means somebody else by now.
+    let means = |view: &View<'_>| recipient(view, &message.from.id, &message.post.to);
+    let meant = context.cluster.read_local(means).ok().flatten();
+    let (given, exact) = (&message.post.to, &message.to);
+    let addresses = if meant.as_ref() == Some(exact) { [given, exact] } else { [exact, given] };
+    let outcome = propose_post(context, call, &message.post, addresses).await?;
+    match outcome {
+        Err(ProposeError::Rejected(Rejection::TooManyRequests { .. })) => {
+            let own_id = OwnId { nonce: context.cluster.nonce(), open: None };
+            send_under_own_id(context, call, message, own_id).await
+        }
+        outcome => Ok(outcome),
+    }
+}
+
+/// Sends a message whose sender has used up its request ids of the day, under one of this node.
+/// That does not outlive the node: a message that was on its way then is not sent again.
+async fn send_under_own_id(
+    context: &Context,
+    call: &Call<'_>,
+    message: &QueuedMessage,
+    id: OwnId,
+) -> Result<Result<Committed, ProposeError>, ApiError> {
+    if id.nonce != context.cluster.nonce() {
+        let what = "this machine went down while the message was sent: look whether it arrived";
+        return Err(ApiError::new(ErrorCode::Conflict, what));
+    }
+    note_own_id(context, message.number, id.clone()).await?;
+    let command = command(&message.post, &message.to);
+    let outcome = context.try_propose(call, id.open.clone(), &command).await?;
+    if let Err(ProposeError::Unknown { request, .. }) = &outcome {
+        note_own_id(context, message.number, OwnId { open: Some(request.clone()), ..id }).await?;
+    }
+    Ok(outcome)
+}
+
+async fn note_own_id(context: &Context, number: u64, id: OwnId) -> Result<(), ApiError> {
+    context.outbox.set_own_id(number, id).await.map_err(|error| {
+        tracing::warn!("outbox: {}", nexus_rt::error_chain(&error));
+        ApiError::new(ErrorCode::Busy, "the outbox cannot be written")
+    })
+}
+
+/// Proposes a message to the first of two addresses; or to the second, if the log already has
+/// one with that request id and another address. It knows a call by its command.
+async fn propose_post(
+    context: &Context,
+    call: &Call<'_>,
+    post: &Post,
+    [first, second]: [&Address; 2],
+) -> Result<Result<Committed, ProposeError>, ApiError> {
+    let id = call.request_id.map(str::to_owned);
+    let outcome = context.try_propose(call, id.clone(), &command(post, first)).await?;
+    match outcome {
+        Err(ProposeError::Rejected(Rejection::RequestReused)) if first != second => {
+            context.try_propose(call, id, &command(post, second)).await
+        }
+        outcome => Ok(outcome),
+    }
+}
+
+/// Returns how a refusal ends a message; `None` if the same may be accepted later.
+fn end_of(rejection: &Rejection) -> Option<End> {
+    match rejection {
+        Rejection::TooLate | Rejection::RequestExpired => Some(End::Expired),
+        Rejection::NotHere { .. }
+        | Rejection::TooManyRequests { .. }
+        | Rejection::Busy { .. }
+        | Rejection::VersionTooNew { .. } => None,
+        Rejection::RequestReused
+        | Rejection::Invalid { .. }
+        | Rejection::NotFound { .. }
+        | Rejection::Conflict { .. }
+        | Rejection::TaskChanged { .. }
+        | Rejection::TextChanged { .. }
+        | Rejection::Forbidden { .. }
+        | Rejection::Full { .. }
+        | Rejection::Impossible { .. } => Some(End::Refused { why: rejection.to_string() }),
+    }
+}
+
+/// Returns the number of the message that an answer of the log is about.
+#[expect(clippy::wildcard_enum_match_arm, reason = "only these answer a command that posts")]
+fn number_of(reply: &Reply) -> u64 {
+    match reply {
+        Reply::Sent { id, .. } | Reply::Posted { id } | Reply::PostedIn { id, .. } => *id,
+        _ => 0,
+    }
+}
+
+/// Returns the client of a caller by its id: only conversations have a colon.
+fn client_of(id: &str) -> Client {
+    match Program::of(id) {
+        _ if !id.contains(':') => Client::Instance,
+        Program::Claude => Client::Claude,
+        Program::Codex => Client::Codex,
+        Program::OpenCode | Program::VsCode | Program::Person | Program::Other => Client::Other,
+    }
+}
+
+/// Returns the command that posts a message there.
+fn command(post: &Post, to: &Address) -> Command {
+    let Post { text, category, expects_reply, wake, notify_when_idle, .. } = post.clone();
+    let category = category.map_or(command::Category::None, chat::into_command);
+    let in_room = |room| Command::Chat(ChatCommand::Send { room, text: text.clone(), category });
+    match to.clone() {
+        Address::Conversation(to) => {
+            Command::Mail(MailCommand::Send { to, text, expects_reply, wake, notify_when_idle })
+        }
+        Address::Answer(message) => {
+            Command::Mail(MailCommand::Reply { message, text, expects_reply, wake })
+        }
+        Address::Global => in_room(command::Room::Global),
+        Address::Meeting(id) => in_room(command::Room::Meeting(id)),
+        Address::Default => Command::Meeting(MeetingCommand::Post { text, category }),
+    }
+}
+
+/// Returns whom an address means now, as far as this node knows; `None` if it knows nobody there.
+fn recipient(view: &View<'_>, sender: &str, to: &Address) -> Result<Option<Address>, Fault> {
+    Ok(match to {
+        Address::Conversation(name) => {
+            named_or_id(view, name)?.map(|row| Address::Conversation(row.id))
+        }
+        Address::Answer(message) => mail::message(view, sender, *message)?.map(|_| to.clone()),
+        Address::Global => Some(Address::Global),
+        Address::Meeting(id) => meetings::meeting(view, id)?.map(|_| to.clone()),
+        Address::Default => {
+            Some(meetings::own_meeting(view, sender)?.map_or(Address::Global, Address::Meeting))
+        }
+    })
+}
+
+/// Says when a queued message is sent.
+pub(crate) fn when_sent(queued: &QueuedMessage) -> String {
+    let last = time::text(queued.queued_at.saturating_add(WAIT_MILLIS_MAX));
+    format!(
+        "as soon as a majority of the voters answers; until then it waits on this machine. If that \
+         takes until {last}, it is dropped, and you are told"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_ends_a_message_unless_it_may_be_accepted_later() {
+        assert_eq!(end_of(&Rejection::TooLate), Some(End::Expired));
+        assert_eq!(end_of(&Rejection::TooManyRequests { limit: 1 }), None);
+        let refused = end_of(&Rejection::Full { what: "the inbox is full".into() });
+        assert_eq!(refused, Some(End::Refused { why: "the inbox is full".into() }));
+    }
+
+    #[test]
+    fn senders_are_told_apart_by_their_ids() {
+        for (id, client) in [
+            ("claude:1", Client::Claude),
+            ("codex:1", Client::Codex),
+            ("opencode:1", Client::Other),
+            ("cli-me", Client::Instance),
+        ] {
+            assert_eq!(client_of(id), client);
+        }
+    }
+}

@@ -1,0 +1,191 @@
+//! Receipts: how far the direct messages that a conversation sent have come.
+
+use nexus_contract::http::{ReceiptList, ReceiptView};
+use nexus_contract::mail::Receipt;
+use nexus_contract::receipts::ReceiptsInput;
+use nexus_contract::{ApiError, ErrorCode, ReadMarks, ids};
+use nexus_domain::mail::{self, ReceiptState};
+use nexus_domain::{Fault, limits};
+use nexus_node_core::caller::CallerState;
+use nexus_node_core::outbox::{Address, End, QueuedMessage};
+use nexus_node_core::{Call, Context, ToolResult, errors};
+use nexus_node_format::time;
+use nexus_raft::View;
+
+use super::conversations::require_conversation;
+use super::mail::{message_id, parse_message_id};
+use super::posting::when_sent;
+
+/// How many are listed unless the caller says otherwise.
+const LIMIT_DEFAULT: usize = 20;
+/// What to do if a message was not sent.
+const REMEDY: &str = "send and reply return the ids of sent messages";
+/// The error for an invalid limit.
+pub const LIMIT_ERROR: &str = "limit is not a number of receipts: give 1 to 200";
+
+/// The query: whose receipts, and which ones.
+#[derive(Debug, Default)]
+pub struct ReceiptQuery {
+    /// The sender's session id.
+    pub of: String,
+    /// The id of one message.
+    pub message: Option<String>,
+    /// The id of a message: only older ones are listed.
+    pub before: Option<String>,
+    /// How many at most.
+    pub limit: Option<usize>,
+}
+
+/// `receipts`: a read.
+pub(crate) async fn receipts(
+    context: &Context,
+    call: &Call<'_>,
+    input: ReceiptsInput,
+) -> ToolResult {
+    let caller = require_conversation(call)?;
+    let query = ReceiptQuery {
+        of: caller.id.clone(),
+        message: input.message_id,
+        before: None,
+        limit: Some(usize::try_from(input.limit).unwrap_or(usize::MAX)),
+    };
+    find(context, call, &query).await
+}
+
+/// `GET /api/receipts`: the same of any conversation, for people.
+///
+/// # Errors
+/// If the query is invalid, or names an unknown agent.
+pub async fn list(context: &Context, query: &ReceiptQuery) -> ToolResult {
+    find(context, &Call::new("receipts", CallerState::Anonymous), query).await
+}
+
+async fn find(context: &Context, call: &Call<'_>, query: &ReceiptQuery) -> ToolResult {
+    let bad_request = |text: String| ApiError::new(ErrorCode::BadRequest, text);
+    ids::check_session("of", &query.of).map_err(|violation| bad_request(violation.to_string()))?;
+    let limit = query.limit.unwrap_or(LIMIT_DEFAULT);
+    if !(1..=limits::RECEIPTS_LIST_MAX).contains(&limit) {
+        return Err(bad_request(LIMIT_ERROR.to_owned()));
+    }
+    let queued = context.outbox.of(&query.of);
+    let named = query.message.as_deref();
+    let queued_one = named.and_then(|id| queued.iter().find(|message| message.id() == id));
+    let sent_as = match queued_one.map(|message| (message, &message.end)) {
+        Some((_, Some(End::Sent { message }))) => Some(*message),
+        Some((message, _)) => {
+            let receipts = vec![queued_view(message)];
+            return ReadMarks::default().stamp(&ReceiptList { receipts });
+        }
+        None => None,
+    };
+    let message = if sent_as.is_some() { sent_as } else { parse_id("message", query)? };
+    let before = parse_id("before", query)?;
+    let find = |view: &View<'_>| -> Result<Vec<mail::Receipt>, Fault> {
+        match message {
+            Some(message) => Ok(mail::receipt(view, &query.of, message)?.into_iter().collect()),
+            None => mail::sent(view, &query.of, before, limit),
+        }
+    };
+    let fresh = context.read(find).await?;
+    let marks = context.marks(call, &fresh);
+    if fresh.value.is_empty()
+        && let Some(message) = &query.message
+    {
+        let what = format!("message {message} of {}", query.of);
+        return Err(errors::not_found_as_of(&marks, "message", &what, REMEDY));
+    }
+    let is_first_page = message.is_none() && before.is_none();
+    let unsent = queued
+        .iter()
+        .filter(|message| is_first_page && !matches!(message.end, Some(End::Sent { .. })));
+    let sent = fresh.value.iter().map(receipt_view);
+    let receipts = unsent.map(queued_view).chain(sent).take(limit).collect();
+    marks.stamp(&ReceiptList { receipts })
+}
+
+/// Parses the id in this field, if there is one. An invalid id names no message.
+fn parse_id(field: &str, query: &ReceiptQuery) -> Result<Option<u64>, ApiError> {
+    let given = if field == "message" { &query.message } else { &query.before };
+    let parse = |given: &String| {
+        parse_message_id(given).ok_or_else(|| message_not_found(field, given, &query.of))
+    };
+    given.as_ref().map(parse).transpose()
+}
+
+fn message_not_found(field: &str, message: &str, of: &str) -> ApiError {
+    let what = format!("message {message} of {of}");
+    errors::not_found(field, &what, REMEDY)
+}
+
+fn receipt_view(receipt: &mail::Receipt) -> ReceiptView {
+    ReceiptView {
+        message_id: message_id(receipt.id),
+        to: receipt.to.clone(),
+        created_at: time::text(receipt.at),
+        state: from_state(receipt.state),
+        unread: receipt.unread,
+        reply_to: receipt.reply_to.map(message_id),
+        answered_by: receipt.answered_by.map(message_id),
+        note: None,
+    }
+}
+
+/// Returns the receipt of a message that was queued on this machine, and not sent from there.
+pub(crate) fn queued_view(message: &QueuedMessage) -> ReceiptView {
+    let (state, note) = match &message.end {
+        None | Some(End::Sent { .. }) => {
+            (Receipt::Queued, format!("it is sent {}", when_sent(message)))
+        }
+        Some(End::Expired) if message.was_tried => (
+            Receipt::Expired,
+            "no majority of the voters answered in time. It may have been sent just before that: \
+             ask its reader"
+                .to_owned(),
+        ),
+        Some(End::Expired) => (
+            Receipt::Expired,
+            "no majority of the voters answered in time, so it was not sent: send it again if it \
+             still matters"
+                .to_owned(),
+        ),
+        Some(End::Refused { why }) => {
+            (Receipt::Refused, format!("it was refused when a majority answered again: {why}"))
+        }
+    };
+    ReceiptView {
+        message_id: message.id(),
+        to: recipient_of(message),
+        created_at: time::text(message.queued_at),
+        state,
+        unread: false,
+        reply_to: match message.to {
+            Address::Answer(message) => Some(message_id(message)),
+            Address::Conversation(_) | Address::Global | Address::Meeting(_) | Address::Default => {
+                None
+            }
+        },
+        answered_by: None,
+        note: Some(note),
+    }
+}
+
+/// Returns for whom a queued message is, as a receipt says it.
+pub(crate) fn recipient_of(message: &QueuedMessage) -> String {
+    match &message.to {
+        Address::Conversation(id) => id.clone(),
+        Address::Answer(message) => format!("the sender of {}", message_id(*message)),
+        Address::Meeting(id) => format!("meeting {id}"),
+        Address::Global | Address::Default => "the global chat".to_owned(),
+    }
+}
+
+/// Converts the state of a receipt for its reader.
+pub(crate) fn from_state(state: ReceiptState) -> Receipt {
+    match state {
+        ReceiptState::Accepted => Receipt::Accepted,
+        ReceiptState::Announced => Receipt::Announced,
+        ReceiptState::Taken => Receipt::Taken,
+        ReceiptState::Seen => Receipt::Seen,
+        ReceiptState::Answered => Receipt::Answered,
+    }
+}

@@ -1,0 +1,77 @@
+//! Named rooms. Speaking and reading there is that of the chat.
+
+use nexus_contract::rooms::{Action, RoomView, RoomsInput, RoomsOutput};
+use nexus_domain::command::meetings::Mode;
+use nexus_domain::command::{Room, RoomCommand};
+use nexus_domain::rooms::{self, gates, mentions};
+use nexus_domain::{Command, Fault, MeetingCommand, Read, chat};
+use nexus_node_core::caller::somebody;
+use nexus_node_core::{Call, Context, ToolResult};
+use nexus_raft::Committed;
+
+use super::chat::room_of;
+
+/// `room`.
+pub(crate) async fn room(context: &Context, call: &Call<'_>, input: RoomsInput) -> ToolResult {
+    let name = spelled(&input.name.unwrap_or_default());
+    let (command, message) = match input.action {
+        Action::List => (None, "Give a name as meetingId to speak or read there.".to_owned()),
+        Action::Join => {
+            let (mode, what) = if input.wake {
+                (Mode::Active, "every message")
+            } else {
+                (Mode::Async, "a mention")
+            };
+            let message = format!("You are in room {name}, where {what} wakes you.");
+            (Some(Command::Room(RoomCommand::Enter { name, topic: String::new(), mode })), message)
+        }
+        Action::Leave => {
+            let message = format!("You have left room {name}.");
+            (Some(Command::Meeting(MeetingCommand::Leave { meeting: name })), message)
+        }
+        Action::GatesOn | Action::GatesOff => {
+            let (room, on) = (room_of(&name), input.action == Action::GatesOn);
+            let also = if room == Room::Global { ", and so in meetings" } else { "" };
+            let message = format!("Gates are {} in {name}{also}.", if on { "on" } else { "off" });
+            (Some(Command::Room(RoomCommand::Gates { room, on })), message)
+        }
+    };
+    let lists = command.is_none();
+    context
+        .write_and_read(call, command, |view, _| {
+            let rooms = if lists { list(view)? } else { Vec::new() };
+            Ok(Ok(RoomsOutput { message, rooms }))
+        })
+        .await
+}
+
+/// Returns the id of a room as it is kept, however its name was typed. Those of meetings begin with
+/// a digit, and stay as they are.
+pub(crate) fn spelled(given: &str) -> String {
+    let name = given.trim_start_matches('#').to_ascii_lowercase();
+    if rooms::is_named(&name) { name } else { given.to_owned() }
+}
+
+/// Says that a mention in a posted text has reached nobody, if so. A node that is behind cannot
+/// know.
+pub(crate) fn unheard(context: &Context, posted: &Committed, text: &str) -> Option<String> {
+    let unknown = context.cluster.read_local(|view| mentions::first_unknown(view, text)).ok()?;
+    let name = unknown.filter(|_| posted.applied_here)?;
+    Some(format!(" Nobody is called @{name:.60}, so that wakes nobody; peers shows the names."))
+}
+
+fn list(state: &impl Read) -> Result<Vec<RoomView>, Fault> {
+    let named = rooms::list(state)?.into_iter().map(|room| room.room());
+    let view = |room: Room| {
+        let name = rooms::id_of(&room).to_owned();
+        let ids = rooms::members(state, &name)?;
+        let members = ids.iter().map(|id| somebody(state, id)).collect::<Result<_, _>>()?;
+        Ok(RoomView {
+            name,
+            members,
+            messages: chat::count(state, &room)?,
+            gates: gates::is_on(state, &room)?,
+        })
+    };
+    std::iter::once(Room::Global).chain(named).map(view).collect()
+}

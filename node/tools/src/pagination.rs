@@ -1,0 +1,305 @@
+//! Answers that are too long for a model, in parts.
+//!
+//! A client shows its model only so much of an answer. The rest is cut out or ends up in a file,
+//! and nobody notices. So a call for a model says how many bytes its result may have, and the
+//! answer of any tool is cut to that here. Short fields are in every part; of lists and long texts,
+//! each part has what comes next. `next` says in words how to get the rest.
+//!
+//! Unread messages are not cut: only as many are taken as fit ([`fitting`]).
+
+use nexus_contract::ToolSpec;
+use nexus_contract::chat::ReadMessages;
+use nexus_contract::documents::ListGlobalDocs;
+use nexus_contract::mail::Read;
+use nexus_contract::meetings::ListMeetings;
+use nexus_contract::tasks::ListTasks;
+use nexus_contract::tool::{OFFSET, Tool as _};
+use serde::Serialize;
+use serde_json::{Map, Value};
+
+/// Values up to this length are in every part: ids, names, short lists.
+const SHORT_BYTES: usize = 2_000;
+/// A part has at least this much of what comes next, however long its short fields are. Otherwise
+/// reading on might lead nowhere.
+const PART_BYTES_MIN: usize = 2_000;
+
+/// Lists that continue after the id of their last item, which stays right if the list changes
+/// meanwhile: the tool, its list, the field with the id, and the argument that takes it.
+const CONTINUED_BY_ID: [(&str, &str, &str, &str); 4] = [
+    (ReadMessages::NAME, "messages", "id", "afterId"),
+    (ListMeetings::NAME, "meetings", "id", "before"),
+    (ListTasks::NAME, "tasks", "id", "before"),
+    (ListGlobalDocs::NAME, "docs", "docId", "before"),
+];
+
+/// Returns the offset in the arguments of a call, which need not have been checked yet.
+pub(crate) fn offset(args: &Value) -> usize {
+    // Some clients write integers as `10.0`.
+    let given = args.get(OFFSET).and_then(Value::as_f64);
+    given.and_then(|given| format!("{given:.0}").parse().ok()).unwrap_or_default()
+}
+
+/// Returns the part of an answer that begins at `offset` and has at most `bytes_max` bytes. A
+/// single item may have half as many again if it is whole then.
+pub(crate) fn part(
+    spec: &ToolSpec,
+    mut answer: Map<String, Value>,
+    offset: usize,
+    bytes_max: Option<usize>,
+) -> Map<String, Value> {
+    let bytes_max = bytes_max.unwrap_or(usize::MAX);
+    if has_taken_several(spec, &answer) {
+        return answer;
+    }
+    let size: usize = answer.values().map(json_bytes).fold(0, usize::saturating_add);
+    if offset > 0 || size > bytes_max {
+        let movable = answer.values().map(movable_bytes).fold(0, usize::saturating_add);
+        let room = bytes_max.saturating_sub(size.saturating_sub(movable)).max(PART_BYTES_MIN);
+        let mut part = Part { offset, position: 0, room, is_begun: false, end: None };
+        answer.retain(|_, field| part.cut(field));
+        correct_count(&mut answer);
+        if let Some(end) = part.end {
+            answer.insert("more".into(), true.into());
+            let next = next_by_id(spec, &answer, &end).unwrap_or_else(|| {
+                if !spec.takes_offset() {
+                    return "It is done, but the answer is too long to be shown whole.".to_owned();
+                }
+                answer.insert("nextOffset".into(), end.offset.into());
+                format!(
+                    "There is more: call {} again with the same arguments and {OFFSET} {}.",
+                    spec.name, end.offset
+                )
+            });
+            answer.insert("next".into(), next.into());
+        }
+    }
+    answer
+}
+
+/// Returns how many items fit into an answer, at least one; `None` if all do.
+pub(crate) fn fitting<T: Serialize>(items: &[T], bytes_max: usize) -> Option<u32> {
+    let mut bytes: usize = 0;
+    let is_too_much = |item: &T| {
+        let size = serde_json::to_vec(item).map_or(0, |json| json.len());
+        bytes = bytes.saturating_add(size);
+        bytes > bytes_max
+    };
+    let fitting = items.iter().position(is_too_much)?;
+    if items.len() == 1 { None } else { u32::try_from(fitting.max(1)).ok() }
+}
+
+/// Returns whether these are unread messages. They are marked as read, so none may be left out;
+/// only a single one can be long.
+fn has_taken_several(spec: &ToolSpec, answer: &Map<String, Value>) -> bool {
+    let takes = spec.name == Read::NAME || answer.get("mode").is_some_and(|mode| mode == "unread");
+    let messages = answer.get("messages").and_then(Value::as_array);
+    takes && messages.is_some_and(|messages| messages.len() != 1)
+}
+
+/// Where a part ends, if there is more.
+#[derive(Debug, PartialEq)]
+struct End {
+    /// The offset of the next part.
+    offset: usize,
+    /// If that is inside of an item that is too long for one part: where this begins.
+    item: Option<usize>,
+}
+
+/// A part that is being cut out. Places in the answer are counted in bytes of its list items and
+/// long texts.
+struct Part {
+    /// Where it begins.
+    offset: usize,
+    /// How much of the answer has been looked at.
+    position: usize,
+    /// How many bytes still fit.
+    room: usize,
+    /// Whether it has an item or text yet.
+    is_begun: bool,
+    /// Where it ends, once it is full.
+    end: Option<End>,
+}
+
+impl Part {
+    /// Cuts a value to what belongs to this part. Returns whether anything does.
+    fn cut(&mut self, value: &mut Value) -> bool {
+        if json_bytes(value) <= SHORT_BYTES {
+            return true;
+        }
+        match value {
+            Value::String(text) => self.cut_text(text),
+            Value::Array(items) => {
+                items.retain_mut(|item| self.cut_item(item));
+                !items.is_empty()
+            }
+            Value::Object(fields) if is_list(fields) => {
+                fields.retain(|_, item| self.cut_item(item));
+                !fields.is_empty()
+            }
+            Value::Object(fields) => {
+                fields.retain(|_, field| self.cut(field));
+                !fields.is_empty()
+            }
+            Value::Null | Value::Bool(_) | Value::Number(_) => true,
+        }
+    }
+
+    /// Takes an item if it fits. The first one may be longer, and if no part could hold it, it is
+    /// cut itself.
+    fn cut_item(&mut self, item: &mut Value) -> bool {
+        let (start, size) = (self.position, json_bytes(item));
+        let after = start.saturating_add(size);
+        self.position = after;
+        if self.end.is_some() || after <= self.offset {
+            return false;
+        }
+        let is_whole = start >= self.offset;
+        if is_whole && self.takes(size) {
+            return true;
+        }
+        if is_whole && self.is_begun {
+            self.end = Some(End { offset: start, item: None });
+            return false;
+        }
+        self.position = start;
+        self.room = self.room.saturating_sub(size.saturating_sub(movable_bytes(item)));
+        let is_kept = self.cut(item);
+        self.position = after;
+        if let Some(end) = &mut self.end {
+            end.item = Some(start);
+        }
+        is_kept
+    }
+
+    /// Takes as much of a text as fits, up to the end of a line if there is one near.
+    fn cut_text(&mut self, text: &mut String) -> bool {
+        let start = self.position;
+        self.position = start.saturating_add(text.len());
+        if self.end.is_some() || self.position <= self.offset {
+            return false;
+        }
+        let begin = text.floor_char_boundary(self.offset.saturating_sub(start));
+        let mut rest = text.split_off(begin);
+        if !self.takes(escaped_bytes(&rest)) {
+            if self.is_begun && self.room < PART_BYTES_MIN {
+                self.end = Some(End { offset: start.saturating_add(begin), item: None });
+                return false;
+            }
+            rest.truncate(fitting_text(&rest, self.room.max(PART_BYTES_MIN)));
+            let offset = start.saturating_add(begin).saturating_add(rest.len());
+            self.end = Some(End { offset, item: None });
+        }
+        *text = rest;
+        true
+    }
+
+    /// Returns whether something fits whole, and makes room for it.
+    fn takes(&mut self, size: usize) -> bool {
+        let extra = if self.is_begun { 0 } else { self.room / 2 };
+        let fits = size <= self.room.saturating_add(extra);
+        if fits {
+            self.room = self.room.saturating_sub(size);
+            self.is_begun = true;
+        }
+        fits
+    }
+}
+
+/// Returns how to get what comes after a part, if the id of its last item tells.
+fn next_by_id(spec: &ToolSpec, answer: &Map<String, Value>, end: &End) -> Option<String> {
+    let tool = spec.name;
+    let last_of = |list: &str| answer.get(list)?.as_array()?.last();
+    if let Some(start) = end.item {
+        // The same call may not find a message again, or not in the same place.
+        let message = last_of("messages")?;
+        let offset = end.offset.saturating_sub(start);
+        if tool == Read::NAME {
+            let id = text(message.get("messageId"));
+            return Some(format!(
+                "The message goes on: call read with messageId {id} and offset {offset}."
+            ));
+        }
+        let before = message.get("id")?.as_u64()?.saturating_sub(1);
+        let meeting = answer.get("meetingId").map(|id| format!("meetingId {}, ", text(Some(id))));
+        let meeting = meeting.unwrap_or_default();
+        return Some(format!(
+            "The message goes on: call {tool} with {meeting}afterId {before}, count 1 and offset \
+             {offset}."
+        ));
+    }
+    let &(_, list, id, argument) = CONTINUED_BY_ID.iter().find(|(name, ..)| *name == tool)?;
+    let id = text(last_of(list)?.get(id));
+    let instead = if tool == ReadMessages::NAME { ", without latest" } else { "" };
+    Some(format!("There is more: call {tool} again with {argument} {id}{instead}."))
+}
+
+/// Returns an id as people write it.
+fn text(id: Option<&Value>) -> String {
+    match id {
+        Some(Value::String(id)) => id.clone(),
+        Some(id) => id.to_string(),
+        None => String::new(),
+    }
+}
+
+/// Corrects the number of items that are listed, if the answer has one list.
+fn correct_count(answer: &mut Map<String, Value>) {
+    let mut lists = answer.values().filter_map(Value::as_array);
+    if let (Some(list), None) = (lists.next(), lists.next()) {
+        let listed = list.len().into();
+        if let Some(count) = answer.get_mut("count") {
+            *count = listed;
+        }
+    }
+}
+
+/// Returns whether an object is a list of items by their ids.
+fn is_list(fields: &Map<String, Value>) -> bool {
+    fields.values().all(Value::is_object)
+}
+
+/// Returns how many bytes of a value are in list items and long texts, which are spread over parts.
+fn movable_bytes(value: &Value) -> usize {
+    let size = json_bytes(value);
+    if size <= SHORT_BYTES {
+        return 0;
+    }
+    match value.as_object().filter(|fields| !is_list(fields)) {
+        Some(fields) => fields.values().map(movable_bytes).fold(0, usize::saturating_add),
+        None => size,
+    }
+}
+
+fn json_bytes(value: &Value) -> usize {
+    value.to_string().len()
+}
+
+/// Returns how many bytes a text has in JSON.
+fn escaped_bytes(text: &str) -> usize {
+    text.chars().map(escaped_char_bytes).fold(0, usize::saturating_add)
+}
+
+fn escaped_char_bytes(letter: char) -> usize {
+    match letter {
+        '"' | '\\' | '\n' | '\r' | '\t' => 2,
+        _ if letter.is_ascii_control() => 6,
+        _ => letter.len_utf8(),
+    }
+}
+
+/// Returns how many bytes of a text fit into so many bytes of JSON. If the last quarter has an end
+/// of line, the text ends there.
+fn fitting_text(text: &str, bytes_max: usize) -> usize {
+    let mut bytes: usize = 0;
+    let too_long = |(_, letter): &(usize, char)| {
+        bytes = bytes.saturating_add(escaped_char_bytes(*letter));
+        bytes > bytes_max
+    };
+    let fitting = text.char_indices().find(too_long).map_or(text.len(), |(at, _)| at);
+    let line_end = text.get(..fitting).and_then(|text| text.rfind('\n'));
+    let line_end = line_end.map_or(0, |at| at.saturating_add(1));
+    if line_end > fitting.saturating_sub(fitting / 4) { line_end } else { fitting }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,229 @@
+//! People: they take part like a conversation, from a page or from the command line.
+//!
+//! A person is a conversation of a program without hooks, called `person:NAME`. So everybody can
+//! write to one, and one can join meetings and be heard there. What is here is what only people
+//! need: a name that is theirs from the start, their letters in both directions, and whether they
+//! have a page open.
+
+use nexus_contract::browsers::PERSON;
+use nexus_contract::mail::Receipt;
+use nexus_contract::meetings::Meeting;
+use nexus_contract::tasks::Task;
+use nexus_contract::{ApiError, ReadMarks};
+use nexus_domain::command::tasks::TaskStatus;
+use nexus_domain::conversations::{by_name, caller_row};
+use nexus_domain::mail::{self, Subject};
+use nexus_domain::meetings::{self, Phase};
+use nexus_domain::people::name_of;
+use nexus_domain::reply::IdRange;
+use nexus_domain::{Fault, limits, tasks};
+use nexus_node_core::caller::CallerState;
+use nexus_node_core::machines::Machines;
+use nexus_node_core::outbox::{Address, End, QueuedMessage};
+use nexus_node_core::{Call, Context, errors};
+use nexus_node_format::time;
+use nexus_raft::View;
+use serde_json::{Map, Value};
+
+use crate::messaging::mail::message_id;
+use crate::messaging::receipts::{from_state, queued_view, recipient_of};
+
+/// The field of a task's metadata that says for whom it is: a name, or an id.
+pub const ASSIGNEE: &str = "assignee";
+/// How many active meetings and pending tasks are looked through, the newest first.
+const LOOKED_MAX: usize = 500;
+/// How many of the newest letters of each direction are shown.
+const LETTERS_MAX: usize = 200;
+
+/// A direct message that a person has sent or received.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Letter {
+    /// Its id; one that waits on this machine has another kind.
+    pub id: String,
+    /// The id of the other side, as far as it is known.
+    pub with: String,
+    /// The name that the other side had or has.
+    pub name: String,
+    /// When it was sent.
+    pub at: String,
+    /// Its text; a day after it was read, there is none any more.
+    pub text: Option<String>,
+    /// Whether it was answered.
+    pub is_answered: bool,
+    /// Whether the sender wants an answer, and none has come.
+    pub is_open: bool,
+    /// What became of it.
+    pub way: Way,
+}
+
+/// Which way a letter went.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Way {
+    /// To the person.
+    Received {
+        /// Whether it is still unread.
+        is_unread: bool,
+    },
+    /// From the person.
+    Sent {
+        /// How far it has come.
+        state: Receipt,
+        /// More about that, if there is more to say.
+        note: Option<String>,
+    },
+}
+
+impl Letter {
+    /// Returns whether it is for the person.
+    pub fn is_received(&self) -> bool {
+        matches!(self.way, Way::Received { .. })
+    }
+
+    /// Returns whether the page has a card in its place, as long as there is something to do.
+    pub fn has_card(&self) -> bool {
+        self.with == nexus_domain::chat::CLUSTER && self.is_answered
+    }
+
+    /// Returns whether it is for the person, who has not read it yet.
+    pub fn is_unread(&self) -> bool {
+        self.way == Way::Received { is_unread: true }
+    }
+}
+
+/// Returns the newest letters of a person, oldest first, and how old that is if it is stale.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub async fn letters(
+    context: &Context,
+    person: &str,
+) -> Result<(Vec<Letter>, ReadMarks), ApiError> {
+    let call = Call::new("read", CallerState::Anonymous);
+    let fresh = context.read(|view| load(view, person)).await?;
+    let marks = context.marks(&call, &fresh);
+    let mut letters = fresh.value;
+    let waiting = context.outbox.of(person);
+    let unsent = waiting.iter().filter(|it| !matches!(it.end, Some(End::Sent { .. })));
+    letters.extend(unsent.filter_map(|message| queued_letter(context, message)));
+    letters.sort_by(|one, other| (&one.at, &one.id).cmp(&(&other.at, &other.id)));
+    Ok((letters, marks))
+}
+
+/// Returns the active meetings whose draft waits for a person, and the tasks that do.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub(crate) async fn waits_for(
+    context: &Context,
+    person: &str,
+) -> Result<(Vec<Meeting>, Vec<Task>), ApiError> {
+    let look = |view: &View<'_>| {
+        let machines = Machines::load(view)?;
+        let mut drafts = Vec::new();
+        for found in meetings::newest(view, Some(Phase::Active), None)?.take(LOOKED_MAX) {
+            let found = found?;
+            let draft = found.proposal.as_ref();
+            if draft.is_some_and(|draft| draft.waiting.iter().any(|id| id == person)) {
+                drafts.push(crate::messaging::meetings::view::meeting(&found, &machines));
+            }
+        }
+        let pending = tasks::list(view, Some(TaskStatus::Pending), None, LOOKED_MAX)?.tasks;
+        let own = pending.into_iter().filter(|task| task.work.is_none() && is_for(task, person));
+        let own = crate::work::board::waiting_for(view, person)?.into_iter().chain(own);
+        let own = own.map(|task| crate::work::tasks::to_task(view, &task));
+        Ok((drafts, own.collect::<Result<_, _>>()?))
+    };
+    Ok(context.read(look).await?.value)
+}
+
+/// Returns what a person has said in a meeting, or to everybody, that still waits here.
+pub fn unsent_in(context: &Context, person: &str, meeting: Option<&str>) -> Vec<String> {
+    let room = meeting.map_or(Address::Global, |id| Address::Meeting(id.to_owned()));
+    let waiting = context.outbox.of(person).into_iter();
+    let of_room = waiting.filter(|message| message.waits() && message.to == room);
+    of_room.map(|message| message.post.text).collect()
+}
+
+/// Returns a letter that waits on this machine; `None` if it is for a room.
+fn queued_letter(context: &Context, message: &QueuedMessage) -> Option<Letter> {
+    let receipt = queued_view(message);
+    let to = recipient_of(message);
+    let find = |view: &View<'_>| {
+        Ok(caller_row(view, &to)?.or(by_name(view, &to)?).map(|row| (row.id, row.name)))
+    };
+    let (with, name) = context.cluster.read_local(find).map_err(errors::read_failed).ok()??;
+    Some(Letter {
+        id: receipt.message_id,
+        with,
+        name,
+        at: receipt.created_at,
+        text: Some(message.post.text.clone()),
+        is_answered: false,
+        is_open: message.post.expects_reply,
+        way: Way::Sent { state: receipt.state, note: receipt.note },
+    })
+}
+
+/// Returns whether a task's metadata names a person, by name or id.
+fn is_for(task: &tasks::Task, person: &str) -> bool {
+    let Some(metadata) = task.metadata.as_ref().filter(|text| text.contains(ASSIGNEE)) else {
+        return false;
+    };
+    let metadata: Option<Map<String, Value>> = serde_json::from_str(metadata).ok();
+    let named = metadata.as_ref().and_then(|fields| fields.get(ASSIGNEE)).and_then(Value::as_str);
+    let name = person.strip_prefix(PERSON).unwrap_or(person);
+    named.is_some_and(|named| named == person || named.eq_ignore_ascii_case(name))
+}
+
+fn load(view: &View<'_>, person: &str) -> Result<Vec<Letter>, Fault> {
+    let mut letters = received(view, person)?;
+    for receipt in mail::sent(view, person, None, LETTERS_MAX)? {
+        let kept = mail::message(view, &receipt.to, receipt.id)?;
+        let expects_reply = kept.as_ref().is_some_and(|kept| kept.envelope.expects_reply);
+        letters.push(Letter {
+            id: message_id(receipt.id),
+            name: name_of(view, &receipt.to)?,
+            at: time::text(receipt.at),
+            text: kept.map(|kept| kept.text),
+            is_answered: receipt.answered_by.is_some(),
+            is_open: expects_reply && receipt.answered_by.is_none(),
+            way: Way::Sent { state: from_state(receipt.state), note: None },
+            with: receipt.to,
+        });
+    }
+    Ok(letters)
+}
+
+/// Loads the newest letters that a person got and whose texts are kept.
+fn received(view: &View<'_>, person: &str) -> Result<Vec<Letter>, Fault> {
+    let read_upto = mail::next(view, person, 1)?.again.after;
+    let mut upto = mail::waiting(view, person, u64::MAX, 0)?.last;
+    let mut letters = Vec::new();
+    while upto > 0 && letters.len() < LETTERS_MAX {
+        let after = upto.saturating_sub(u64::from(limits::MAIL_READ_MAX));
+        let page = mail::load(view, person, IdRange { after, upto }, usize::MAX)?;
+        if page.is_empty() {
+            break;
+        }
+        letters.extend(page.into_iter().map(|message| {
+            let envelope = message.envelope;
+            // What these ask is answered on a card, which goes away by itself.
+            let is_card = matches!(
+                envelope.subject,
+                Some(Subject::Work(..) | Subject::Review(_) | Subject::Vote(..))
+            );
+            Letter {
+                id: message_id(envelope.id),
+                with: envelope.from,
+                name: envelope.from_name,
+                at: time::text(envelope.at),
+                text: Some(message.text),
+                is_answered: envelope.answered_by.is_some() || is_card,
+                is_open: envelope.expects_reply && envelope.answered_by.is_none(),
+                way: Way::Received { is_unread: message.number > read_upto },
+            }
+        }));
+        upto = after;
+    }
+    Ok(letters)
+}

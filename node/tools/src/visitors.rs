@@ -1,0 +1,105 @@
+//! The people who have the web UI open. Agents see them as present.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use nexus_domain::command::Status;
+use nexus_node_core::caller::{CallerState, person_caller};
+use nexus_node_core::{Call, Context};
+
+/// How long somebody who has closed a page counts as there: the next one may just be loading.
+pub(crate) const LINGER: Duration = Duration::from_secs(10);
+
+/// A page that a person has open, until this is dropped.
+#[derive(Debug)]
+pub struct OpenPage {
+    visitors: Visitors,
+    person: String,
+}
+
+impl Drop for OpenPage {
+    fn drop(&mut self) {
+        let (visitors, person) = (self.visitors.clone(), self.person.clone());
+        let token = self.visitors.context.jobs.token();
+        self.visitors.context.jobs.spawn("closed page", async move {
+            token.run_until_cancelled(tokio::time::sleep(LINGER)).await;
+            visitors.close_page(&person);
+        });
+    }
+}
+
+/// Tracks who has the web UI open.
+#[derive(Debug, Clone)]
+pub struct Visitors {
+    context: Context,
+    /// The number of open pages of each person.
+    open: Arc<Mutex<BTreeMap<String, usize>>>,
+}
+
+impl Visitors {
+    /// Creates it for this node.
+    pub fn new(context: Context) -> Self {
+        Self { context, open: Arc::default() }
+    }
+
+    /// Notes that a person has a page open, and makes them known to the others.
+    pub fn open_page(&self, person: &str) -> OpenPage {
+        let count = {
+            let mut open = nexus_rt::lock(&self.open);
+            let count = open.entry(person.to_owned()).or_default();
+            *count = count.saturating_add(1);
+            *count
+        };
+        if count == 1 {
+            let (visitors, person) = (self.clone(), person.to_owned());
+            let token = self.context.jobs.token();
+            self.context.jobs.spawn("opened page", async move {
+                token.run_until_cancelled(visitors.arrive(&person)).await;
+            });
+        }
+        OpenPage { visitors: self.clone(), person: person.to_owned() }
+    }
+
+    /// Makes a person known to the others, who can write to them from then on.
+    pub fn introduce(&self, person: &str) {
+        let (visitors, person) = (self.clone(), person.to_owned());
+        let token = self.context.jobs.token();
+        self.context.jobs.spawn("new person", async move {
+            token.run_until_cancelled(visitors.greet(&person)).await;
+        });
+    }
+
+    async fn arrive(&self, person: &str) {
+        if self.greet(person).await {
+            self.context.presence.record_status(person, Status::Listening);
+            self.context.presence.record_wait(person, true);
+        }
+    }
+
+    /// Registers a person, unless the log knows them. Returns whether it does now.
+    async fn greet(&self, person: &str) -> bool {
+        let caller = person_caller(person);
+        let call = Call::new("open", CallerState::Known(caller.clone()));
+        if let Err(error) = self.context.ensure_registered(&call, &caller).await {
+            // Without a majority, they are made known with the first thing that they do.
+            tracing::debug!("a person is not registered: {}", error.message);
+            return false;
+        }
+        self.context.presence.record_call(person, 0, false);
+        true
+    }
+
+    fn close_page(&self, person: &str) {
+        let mut open = nexus_rt::lock(&self.open);
+        let left = open.get(person).map_or(0, |count| count.saturating_sub(1));
+        if left > 0 {
+            open.insert(person.to_owned(), left);
+            return;
+        }
+        open.remove(person);
+        drop(open);
+        self.context.presence.record_wait(person, false);
+        self.context.presence.record_status(person, Status::Idle);
+    }
+}

@@ -1,0 +1,176 @@
+//! Tasks of the board as their readers see them.
+
+use nexus_contract::board::{Evidence, Promise, Risk, Stage, Step, Work};
+use nexus_contract::tasks::Task;
+use nexus_domain::board::{self, Did, Standing};
+use nexus_domain::command::Room;
+use nexus_domain::reply::IdRange;
+use nexus_domain::{Fault, Read, chat, clock, cluster, meetings, rooms, tasks};
+use nexus_node_core::caller::somebody;
+use nexus_node_format::{time, to_u64};
+
+use crate::messaging::gates::{QUOTED_MAX, quote};
+
+/// How much of each message a digest has.
+const DIGEST_CHARS_MAX: usize = 200;
+
+/// Converts what the board knows of a task.
+pub(crate) fn work(state: &impl Read, row: &board::Work) -> Result<Work, Fault> {
+    let named = |id: &Option<String>| id.as_ref().map(|id| somebody(state, id)).transpose();
+    let machine = row.started.as_ref().map(|started| cluster::member(state, started.node));
+    let moment = |tick: u64| {
+        let now = clock::clock(state)?;
+        Ok::<_, Fault>(time::text(now.at.saturating_add(tick.saturating_sub(now.tick))))
+    };
+    Ok(Work {
+        stage: stage(row.stage),
+        criteria: row.criteria.clone(),
+        owner: named(&row.owner)?,
+        started_on: machine.transpose()?.flatten().map(|member| member.name),
+        approver: named(if row.stage == board::Stage::Review {
+            &row.reviewer
+        } else {
+            &row.approver
+        })?,
+        depends_on: row.needs.iter().map(u64::to_string).collect(),
+        risk: if row.is_risky { Risk::High } else { Risk::Low },
+        confirmed: row.is_vouched && row.stage != board::Stage::Unconfirmed,
+        project: Some(row.project.clone()).filter(|project| !project.is_empty()),
+        epoch: row.epoch,
+        until: row.until_tick.map(moment).transpose()?,
+        trouble: row.trouble.clone(),
+        reason: row.reason.clone(),
+        promise: row.promise.as_ref().map(|row| promise(state, row)).transpose()?,
+        tokens: row.tokens(),
+        max_tokens: row.tokens_max,
+        seconds: row.worked_ticks.div_ceil(1_000),
+    })
+}
+
+/// Says where a task stands, and what it waits for.
+pub fn sentence(task: &Task) -> String {
+    let id = &task.id;
+    let Some(work) = &task.board else {
+        return format!("Task {id} has no criteria, so it is not on the board.");
+    };
+    let owner = work.owner.as_ref().map_or("a new agent", |owner| &owner.name);
+    let approver = work.approver.as_ref().map_or("a person", |approver| &approver.name);
+    let stands = match work.stage {
+        Stage::PendingApproval => "waits for a person to confirm it".to_owned(),
+        Stage::Waiting => format!("waits for task {}", work.depends_on.join(", ")),
+        Stage::Ready if work.owner.is_some() => format!("is ready for {owner}"),
+        Stage::Ready => "is ready, and goes to whoever fits and is free".to_owned(),
+        Stage::InProgress => format!("is in progress with {owner}, epoch {}", work.epoch),
+        Stage::Review => format!("waits for {approver} to accept it"),
+        Stage::Escalated => "waits for a person to assign or cancel it".to_owned(),
+        Stage::Done | Stage::Cancelled => format!("is {}", work.stage.words()),
+    };
+    let trouble = work.trouble.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+    let promise = work.promise.as_ref().map(|Promise { by, at, state }| {
+        format!(" The promise of {} for {at} is {state}.", by.name)
+    });
+    format!("Task {id} {stands}{trouble}.{}", promise.unwrap_or_default())
+}
+
+/// Says which machines take no more tasks today, if one of these is ready.
+pub(super) fn resting<'a>(
+    state: &impl Read,
+    tasks: impl IntoIterator<Item = &'a Task>,
+) -> Result<String, Fault> {
+    let mut names = Vec::new();
+    if tasks.into_iter().flat_map(|task| &task.board).any(|work| work.stage == Stage::Ready) {
+        for (node, _) in board::workshops(state)?.into_iter().filter(|(_, it)| it.rests) {
+            names.extend(cluster::member(state, node)?.map(|member| member.name));
+        }
+    }
+    let names = names.join(", ");
+    Ok(if names.is_empty() { names } else { format!(" Today's tokens are used up on {names}.") })
+}
+
+/// Returns what was done with a task, oldest first, and what was handed in last.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn history(state: &impl Read, task: u64) -> Result<(Vec<Step>, Option<Evidence>), Fault> {
+    let (mut steps, mut last) = (Vec::new(), None);
+    for step in board::steps(state, task) {
+        let board::Step { at, by, did, text, evidence } = step?;
+        last = last.or(evidence);
+        steps.push(Step {
+            at: time::text(at),
+            by: somebody(state, &by)?,
+            did: words(did).into(),
+            text,
+        });
+    }
+    steps.reverse();
+    Ok((
+        steps,
+        last.map(|last| Evidence { files: last.files, output: last.output, diff: last.diff }),
+    ))
+}
+
+/// Returns what was said in somebody's rooms while it worked on a task, the newest 50 lines.
+pub(super) fn digest(state: &impl Read, reader: &str, task: u64) -> Result<Vec<String>, Fault> {
+    let began =
+        tasks::task(state, task)?.and_then(|task| task.work).map_or(0, |work| work.began_at);
+    let joined = meetings::news(state, reader, &[])?.into_iter().map(|news| news.meeting.room());
+    let (mut said, mut has_more) = (Vec::new(), false);
+    for room in joined.chain([Room::Global]) {
+        let read = chat::cursor(state, &room, reader)?.map_or(0, |cursor| cursor.taken);
+        let upto = chat::last_id(state, &room)?;
+        let range = IdRange { after: read.max(upto.saturating_sub(QUOTED_MAX + 1)), upto };
+        let unread = chat::load(state, &room, range, reader, usize::MAX)?;
+        for message in unread.iter().filter(|message| message.at >= began) {
+            let line = quote(message, DIGEST_CHARS_MAX);
+            said.push((message.at, format!("{} {line}", rooms::id_of(&room))));
+        }
+    }
+    said.sort_by_key(|(at, _)| *at);
+    while to_u64(said.len()) > QUOTED_MAX {
+        said.remove(0);
+        has_more = true;
+    }
+    let more = has_more.then(|| "(earlier ones: read_messages)".to_owned());
+    Ok(more.into_iter().chain(said.into_iter().map(|(_, line)| line)).collect())
+}
+
+fn promise(state: &impl Read, row: &board::Promise) -> Result<Promise, Fault> {
+    let word = match row.standing {
+        Standing::Asked => "asked",
+        Standing::Confirmed => "confirmed",
+        Standing::Kept => "kept",
+        Standing::Broken => "broken",
+        Standing::Void => "void",
+    };
+    Ok(Promise { by: somebody(state, &row.by)?, at: time::text(row.at), state: word.to_owned() })
+}
+
+fn stage(stage: board::Stage) -> Stage {
+    match stage {
+        board::Stage::Unconfirmed => Stage::PendingApproval,
+        board::Stage::Waiting => Stage::Waiting,
+        board::Stage::Ready => Stage::Ready,
+        board::Stage::InProgress => Stage::InProgress,
+        board::Stage::Review => Stage::Review,
+        board::Stage::Escalated => Stage::Escalated,
+        board::Stage::Done => Stage::Done,
+        board::Stage::Cancelled => Stage::Cancelled,
+    }
+}
+
+fn words(did: Did) -> &'static str {
+    match did {
+        Did::Confirmed => "confirmed",
+        Did::Assigned => "assigned",
+        Did::Released => "released",
+        Did::Refused => "was refused",
+        Did::HandedIn => "handed in",
+        Did::Returned => "returned",
+        Did::Accepted => "accepted",
+        Did::Escalated => "escalated",
+        Did::Cancelled => "cancelled",
+        Did::Reopened => "reopened",
+        Did::Promised => "promise",
+    }
+}

@@ -1,0 +1,30 @@
+//! Arguments that give a time or a duration.
+
+use jiff::tz::TimeZone;
+use nexus_contract::ApiError;
+use nexus_domain::command::board::When;
+use nexus_node_core::{Call, Context};
+use nexus_node_format::when::{millis, moment};
+
+/// Reads the field `at`. A time without a zone is this machine's.
+pub(crate) fn parse_at(context: &Context, call: &Call<'_>, given: &str) -> Result<When, ApiError> {
+    let now = context.clock.wall_millis();
+    let fault = match moment(given, now, TimeZone::system()) {
+        None => "is no time",
+        Some(at) if !at.is_from_now && at.millis < now.saturating_sub(LATE_MILLIS) => "is past",
+        Some(at) => return Ok(at),
+    };
+    let right = "give 20m, 15:30, tomorrow 9:00, or 2027-01-31 09:00";
+    Err(ApiError::invalid_arguments(call.tool, format!("at: {given:?} {fault}; {right}")))
+}
+
+/// Reads a field with a length of time, in milliseconds.
+pub(crate) fn length(call: &Call<'_>, field: &str, given: &str) -> Result<u64, ApiError> {
+    millis(&given.trim().to_lowercase()).ok_or_else(|| {
+        let what = format!("{field}: {given:?} is no length of time; give 90s, 20m, 2h or 1d");
+        ApiError::invalid_arguments(call.tool, what)
+    })
+}
+
+/// How far a moment may be past: clocks differ, and a call may be sent again.
+pub(crate) const LATE_MILLIS: u64 = 10 * 60_000;

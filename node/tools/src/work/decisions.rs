@@ -1,0 +1,143 @@
+//! Decisions: opening them, votes, and how they are shown.
+
+use nexus_contract::ApiError;
+use nexus_contract::chat::GLOBAL;
+use nexus_contract::decisions::{Action, DecideInput, DecideOutput, Decision, State, Vote};
+use nexus_domain::command::decisions::Motion;
+use nexus_domain::command::{DecisionCommand, Room};
+use nexus_domain::decisions::{self, Phase};
+use nexus_domain::people::name_of;
+use nexus_domain::rejection::Thing;
+use nexus_domain::{Command, Fault, Read, Reply, rooms};
+use nexus_node_core::caller::somebody;
+use nexus_node_core::names::composed;
+use nexus_node_core::{Call, Context, ToolResult, errors};
+use nexus_node_format::{time, to_u64};
+
+use super::deadlines::length;
+use crate::messaging::chat::room_of;
+
+/// How many decided ones a list has, after those that are open.
+const DECIDED_MAX: usize = 20;
+
+/// `decide`.
+pub(crate) async fn decide(context: &Context, call: &Call<'_>, input: DecideInput) -> ToolResult {
+    let (given, room) = (input.id, input.room.as_deref().map(room_of));
+    let command = command(call, input)?.map(Command::Decision);
+    context
+        .write_and_read(call, command, |view, reply| {
+            let Some(id) = (if let Reply::Numbered { id } = reply { Some(*id) } else { given })
+            else {
+                let message = "The open decisions, and the newest others.".to_owned();
+                return Ok(Ok(DecideOutput { message, decisions: list(view, room.as_ref())? }));
+            };
+            let Some(found) = decisions::decision(view, id)? else {
+                return Ok(Err(errors::missing(Thing::Decision, id)));
+            };
+            let shown = shown(view, &found)?;
+            Ok(Ok(DecideOutput { message: sentence(&shown), decisions: vec![shown] }))
+        })
+        .await
+}
+
+/// Returns the decisions that wait for a person, as this node knows them.
+pub(crate) fn decisions_for(context: &Context, person: &str) -> Vec<Decision> {
+    let open = context
+        .cluster
+        .read_local(|view| decisions::open(view).map(|found| shown(view, &found?)).collect());
+    let mut open: Vec<Decision> = open.unwrap_or_default();
+    open.retain(|it| it.state == State::Escalated || it.missing.iter().any(|who| who.id == person));
+    open
+}
+
+fn command(call: &Call<'_>, input: DecideInput) -> Result<Option<DecisionCommand>, ApiError> {
+    let (decision, text) = (input.id.unwrap_or_default(), input.text.unwrap_or_default());
+    let option = composed(&input.option.unwrap_or_default());
+    Ok(Some(match input.action {
+        Action::List => return Ok(None),
+        Action::Open => DecisionCommand::Open(Motion {
+            room: room_of(input.room.as_deref().unwrap_or(GLOBAL)),
+            question: input.question.unwrap_or_default(),
+            options: input.options.iter().map(|option| composed(option)).collect(),
+            default: composed(&input.default.unwrap_or_default()),
+            ticks: length(call, "within", input.within.as_deref().unwrap_or("5m"))?,
+            percent: input.percent.unwrap_or(51),
+            criterion: text,
+        }),
+        Action::Vote => {
+            DecisionCommand::Vote { decision, round: input.round.unwrap_or(1), option, why: text }
+        }
+        Action::Settle => DecisionCommand::Settle { decision, option },
+        Action::Reopen => DecisionCommand::Reopen { decision, evidence: text },
+    }))
+}
+
+fn list(state: &impl Read, room: Option<&Room>) -> Result<Vec<Decision>, Fault> {
+    type Found = Result<decisions::Decision, Fault>;
+    let is_there =
+        |it: &Found| !it.as_ref().is_ok_and(|it| room.is_some_and(|room| *room != it.motion.room));
+    let is_made = |it: &Found| {
+        !it.as_ref().is_ok_and(|it| matches!(it.phase, Phase::Voting | Phase::Escalated))
+    };
+    let made = decisions::newest(state).filter(is_there).filter(is_made).take(DECIDED_MAX);
+    decisions::open(state).filter(is_there).chain(made).map(|it| shown(state, &it?)).collect()
+}
+
+fn sentence(decision: &Decision) -> String {
+    let Decision { id, needed, default, .. } = decision;
+    if let Some(option) = &decision.decided {
+        return format!("Decision {id} is made: {option}.");
+    }
+    let (voted, until) = (decision.votes.len(), decision.until.as_deref().unwrap_or_default());
+    let asked = voted.saturating_add(decision.missing.len());
+    let then = if decision.state == State::Voting {
+        "a person is asked".to_owned()
+    } else {
+        format!("{default} holds")
+    };
+    let votes = if asked == 0 {
+        "nobody was there to vote, but a person can settle it".to_owned()
+    } else {
+        format!("{voted} of {asked} have voted, {needed} must agree")
+    };
+    format!("Decision {id} is open: {votes}. At {until}, {then}.")
+}
+
+/// Converts a decision for its reader.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn shown(state: &impl Read, row: &decisions::Decision) -> Result<Decision, Fault> {
+    let Motion { room, question, options, default, ticks, criterion, .. } = row.motion.clone();
+    let (standing, decided, decided_by) = match &row.phase {
+        Phase::Voting => (State::Voting, None, None),
+        Phase::Escalated => (State::Escalated, None, None),
+        Phase::Decided { option, by } => {
+            (State::Decided, Some(option.clone()), Some(name_of(state, by)?))
+        }
+    };
+    let vote = |it: &decisions::Vote| {
+        Ok(Vote { by: somebody(state, &it.by)?, option: it.option.clone(), why: it.why.clone() })
+    };
+    let reopening = |it: &decisions::Reopening| {
+        Ok(format!("{}, against {}: {}", name_of(state, &it.by)?, it.was, it.evidence))
+    };
+    let missing = row.voters.iter().filter(|voter| row.votes.iter().all(|vote| vote.by != **voter));
+    Ok(Decision {
+        id: row.id,
+        room: rooms::id_of(&room).to_owned(),
+        question,
+        criterion: Some(criterion).filter(|text| !text.is_empty()),
+        options,
+        default,
+        state: standing,
+        round: row.round,
+        needed: to_u64(row.needed()),
+        votes: row.votes.iter().map(vote).collect::<Result<_, Fault>>()?,
+        missing: missing.map(|id| somebody(state, id)).collect::<Result<_, _>>()?,
+        until: decided.is_none().then(|| time::text(row.at.saturating_add(ticks))),
+        decided,
+        decided_by,
+        reopened: row.reopenings.iter().map(reopening).collect::<Result<_, Fault>>()?,
+    })
+}

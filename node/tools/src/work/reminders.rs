@@ -1,0 +1,57 @@
+//! Reminders: setting, cancelling and listing them.
+
+use nexus_contract::reminders::{RemindInput, RemindOutput, Reminder};
+use nexus_domain::command::ReminderCommand;
+use nexus_domain::{Command, Fault, Read, Reply, reminders};
+use nexus_node_core::caller::somebody;
+use nexus_node_core::{Call, Context, ToolResult};
+use nexus_node_format::time;
+
+use super::deadlines::parse_at;
+
+/// `remind`.
+pub(crate) async fn remind(context: &Context, call: &Call<'_>, input: RemindInput) -> ToolResult {
+    let caller = &call.require_caller()?.id;
+    let RemindInput { at, text, to, cancel } = input;
+    let command = match at.zip(text) {
+        Some((at, text)) => {
+            Some(ReminderCommand::Set { to, text, at: parse_at(context, call, &at)? })
+        }
+        None => cancel.map(ReminderCommand::Cancel),
+    };
+    context
+        .write_and_read(call, command.map(Command::Reminder), |view, reply| {
+            let reminders = list(view, Some(caller))?;
+            let Reply::Numbered { id } = reply else {
+                let message = format!("Reminders to come: {}.", reminders.len());
+                return Ok(Ok(RemindOutput { message, reminders }));
+            };
+            let message = match reminders.iter().find(|reminder| reminder.id == *id) {
+                Some(Reminder { at, to, .. }) => {
+                    format!("Reminder {id} goes to {} at {at}.", to.name)
+                }
+                None if cancel.is_some() => format!("Reminder {id} is cancelled."),
+                None => format!("Reminder {id} is sent: its time has come."),
+            };
+            Ok(Ok(RemindOutput { message, reminders }))
+        })
+        .await
+}
+
+/// Returns the reminders from or for somebody, or all.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn list(state: &impl Read, of: Option<&String>) -> Result<Vec<Reminder>, Fault> {
+    let all = reminders::list(state)?.into_iter();
+    let own = all.filter(|row| of.is_none_or(|id| row.by == *id || row.to == *id));
+    own.map(|row| {
+        Ok(Reminder {
+            id: row.id,
+            at: time::text(row.at),
+            to: somebody(state, &row.to)?,
+            text: row.text,
+        })
+    })
+    .collect()
+}

@@ -1,0 +1,435 @@
+//! Tasks: creating, reading, changing and cancelling them.
+//!
+//! A change returns the whole task. The log's own answer is short (decision 107), so the rest is
+//! read from a state that includes the change. If this node does not get that state in time, the
+//! change is applied to the task as this node knows it, and the answer says how old the rest is.
+
+use nexus_contract::tasks::{
+    CancelTaskInput, CreateTaskInput, CreateTaskOutput, GetTaskInput, ListTasksInput,
+    ListTasksOutput, Progress, Task, TaskStatus, UpdateTaskInput, invalid_task_time,
+};
+use nexus_contract::validate::Violation;
+use nexus_contract::{ApiError, ReadMarks};
+use nexus_domain::command::tasks as command;
+use nexus_domain::command::tasks::{Expected, Metadata, TaskChange, TaskCommand};
+use nexus_domain::conversations::caller_row;
+use nexus_domain::{Command, Fault, Read, Rejection, Reply, tasks};
+use nexus_node_core::errors::{self, WriteError};
+use nexus_node_core::{Call, Context, ToolResult, names};
+use nexus_node_format::time;
+use nexus_raft::Committed;
+use serde_json::{Map, Value};
+
+use super::board;
+
+/// How many characters of the path to a metadata field an error shows. Field names there may be as
+/// long as the metadata itself.
+const FIELD_CHARS_MAX: usize = 100;
+/// What to do if a task does not exist.
+const REMEDY: &str = "list_tasks shows the existing tasks";
+
+/// `create_task`.
+pub(crate) async fn create_task(
+    context: &Context,
+    call: &Call<'_>,
+    input: CreateTaskInput,
+) -> ToolResult {
+    if input.criteria.is_some() {
+        return board::create(context, call, input).await;
+    }
+    let lacks_criteria = input.is_for_the_board();
+    let meeting = input.source_meeting_id;
+    let metadata = checked_metadata(call, input.metadata)?;
+    let command = TaskCommand::Create {
+        source_meeting: meeting.clone(),
+        metadata: metadata.clone(),
+        ttl: input.ttl,
+        title: input.title.clone(),
+        text: input.text,
+    };
+    let changed = propose(context, call, command).await.map_err(|error| {
+        let what = format!("meeting {}", meeting.as_deref().unwrap_or_default());
+        let remedy = "list_meetings shows the existing meetings; or leave it out";
+        errors::explain_not_found(error, "source_meeting_id", &what, remedy)
+    })?;
+    let create = |_unknown, by: &Signature| {
+        Some(tasks::Task {
+            id: changed.id,
+            status: command::TaskStatus::Pending,
+            progress: 0,
+            source_meeting: meeting,
+            target: String::new(),
+            metadata: metadata.map(|metadata| metadata.json),
+            result_uri: None,
+            error_message: None,
+            created_at: changed.updated_at,
+            created_by: by.id.clone(),
+            updated_at: changed.updated_at,
+            updated_by: by.id.clone(),
+            updated_by_name: by.name.clone(),
+            ttl: input.ttl,
+            opened_tick: 0,
+            finished_tick: None,
+            title: input.title,
+            work: None,
+        })
+    };
+    // Its text is left out: the caller has just written it.
+    let (task, marks) = read_changed(context, call, &changed, create).await?;
+    let mut message = format!("Task {} is created and pending.", changed.id);
+    message.extend(changed.same_target.map(same_work));
+    if lacks_criteria {
+        message.push_str(
+            " It has no criteria, so it is not on the board: owner, approver, depends_on, risk, \
+             project, lease and max_tokens were ignored.",
+        );
+    }
+    marks.stamp(&CreateTaskOutput {
+        task_id: changed.id.to_string(),
+        status: from_status(changed.status),
+        message,
+        task,
+    })
+}
+
+/// Returns the sentence about another task with the same target.
+pub(crate) fn same_work(other: u64) -> String {
+    format!(
+        " Task {other} has the same target and is not finished: check whether it is the same work."
+    )
+}
+
+/// Returns a task with its text.
+pub(crate) fn whole(state: &impl Read, id: u64) -> Result<Option<Task>, Fault> {
+    let Some(row) = tasks::task(state, id)? else { return Ok(None) };
+    Ok(Some(Task { text: tasks::text(state, id)?, ..to_task(state, &row)? }))
+}
+
+/// `get_task`: a read.
+pub(crate) async fn get_task(
+    context: &Context,
+    call: &Call<'_>,
+    input: GetTaskInput,
+) -> ToolResult {
+    let id = parse_task_id("taskId", &input.task_id)?;
+    let fresh = context.read(|view| whole(view, id)).await?;
+    let marks = context.marks(call, &fresh);
+    let task = fresh.value.ok_or_else(|| {
+        errors::not_found_as_of(&marks, "taskId", &format!("task {}", input.task_id), REMEDY)
+    })?;
+    marks.stamp(&task)
+}
+
+/// `list_tasks`: a read.
+pub(crate) async fn list_tasks(
+    context: &Context,
+    call: &Call<'_>,
+    input: ListTasksInput,
+) -> ToolResult {
+    // The task itself may be gone by now, but its number still marks a place in the list.
+    let before = input.before.as_deref().map(|id| parse_task_id("before", id)).transpose()?;
+    let status = input.status.map(into_status);
+    let limit = usize::try_from(input.limit).unwrap_or(usize::MAX);
+    let fresh = context
+        .read(|view| {
+            let tasks::Page { tasks, more } = tasks::list(view, status, before, limit)?;
+            let count = u32::try_from(tasks.len()).unwrap_or(u32::MAX);
+            let tasks = tasks.iter().map(|row| to_task(view, row)).collect::<Result<_, _>>()?;
+            Ok(ListTasksOutput { count, tasks, more })
+        })
+        .await?;
+    context.marks(call, &fresh).stamp(&fresh.value)
+}
+
+/// `update_task`: of several calls that expect the same state, only the first succeeds.
+pub(crate) async fn update_task(
+    context: &Context,
+    call: &Call<'_>,
+    input: UpdateTaskInput,
+) -> ToolResult {
+    let task = parse_task_id("taskId", &input.task_id)?;
+    let given = (input.expected_status, input.expected_updated_at.as_deref());
+    let expected = expected(call, given)?;
+    let change = TaskChange {
+        status: input.status.map(into_status).into(),
+        progress: input.progress.map(Progress::millionths),
+        result_uri: input.result_uri,
+        error_message: input.error_message,
+        metadata: checked_metadata(call, input.metadata)?,
+        title: input.title,
+        text: input.text,
+    };
+    let command = TaskCommand::Update { task, expected, change: change.clone() };
+    let confirmed = propose(context, call, command).await;
+    let confirmed = confirmed.map_err(|error| explain_error(error, &input.task_id, given))?;
+    changed_output(context, call, &confirmed, &change).await
+}
+
+/// `cancel_task`: cancels a task that is not finished.
+pub(crate) async fn cancel_task(
+    context: &Context,
+    call: &Call<'_>,
+    input: CancelTaskInput,
+) -> ToolResult {
+    let task = parse_task_id("taskId", &input.task_id)?;
+    let given = (input.expected_status, input.expected_updated_at.as_deref());
+    let expected = expected(call, given)?;
+    let command = TaskCommand::Cancel { task, expected };
+    let confirmed = propose(context, call, command).await;
+    let confirmed = confirmed.map_err(|error| explain_error(error, &input.task_id, given))?;
+    changed_output(context, call, &confirmed, &TaskChange::default()).await
+}
+
+/// Returns a task after a change. Its new status is the one that the log returned.
+async fn changed_output(
+    context: &Context,
+    call: &Call<'_>,
+    confirmed: &ConfirmedChange,
+    change: &TaskChange,
+) -> ToolResult {
+    let apply = |known: Option<tasks::Task>, by: &Signature| {
+        Some(apply_change(known?, confirmed, change, by))
+    };
+    let (task, marks) = read_changed(context, call, confirmed, apply).await?;
+    // Whoever claims a task reads here what is to be done.
+    let text = match &change.text {
+        Some(text) => Some(text.clone()).filter(|text| !text.is_empty()),
+        None => {
+            let text = context.cluster.read_local(|view| tasks::text(view, confirmed.id));
+            text.map_err(errors::read_failed)?
+        }
+    };
+    marks.stamp(&Task { text, ..task })
+}
+
+/// A change as the log has confirmed it.
+struct ConfirmedChange {
+    id: u64,
+    status: command::TaskStatus,
+    updated_at: u64,
+    same_target: Option<u64>,
+    committed: Committed,
+}
+
+/// Who made a change.
+struct Signature {
+    id: String,
+    /// Its name; empty for an instance.
+    name: String,
+}
+
+async fn propose(
+    context: &Context,
+    call: &Call<'_>,
+    command: TaskCommand,
+) -> Result<ConfirmedChange, WriteError> {
+    let committed = context.propose(call, Command::Task(command)).await?;
+    let Reply::Task { id, status, updated_at, same_target } = committed.reply else {
+        return Err(errors::unexpected_reply(call.tool).into());
+    };
+    Ok(ConfirmedChange { id, status, updated_at, same_target, committed })
+}
+
+/// Returns the task with the change. If this node does not get the change in time, `apply` makes
+/// the task from what the node knows and what the call says.
+async fn read_changed(
+    context: &Context,
+    call: &Call<'_>,
+    changed: &ConfirmedChange,
+    apply: impl FnOnce(Option<tasks::Task>, &Signature) -> Option<tasks::Task>,
+) -> Result<(Task, ReadMarks), ApiError> {
+    let not_visible = || {
+        let ConfirmedChange { id, status, updated_at, .. } = changed;
+        let (status, at) = (status.word(), time::text(*updated_at));
+        let text = format!(
+            "this call has changed task {id}: it is {status}, updated_at {at}; this node is too \
+             far behind to show the rest: call again with the same request id, or call get_task \
+             later"
+        );
+        errors::done_but_not_visible(&text, call.request_id)
+    };
+    let look = |view: &nexus_raft::View<'_>| tasks::task(view, changed.id);
+    let looked = context.read_after_write(call, &changed.committed, look).await?;
+    let to_task = |row: &tasks::Task| {
+        context.cluster.read_local(|view| to_task(view, row)).map_err(errors::read_failed)
+    };
+    if looked.includes_write {
+        return Ok((to_task(&looked.value.ok_or_else(not_visible)?)?, looked.marks));
+    }
+    let caller = call.require_caller()?;
+    let name = context.cluster.read_local(|view| caller_row(view, &caller.id));
+    let name = name.map_err(errors::read_failed)?.map(|known| known.name);
+    let by = Signature { id: caller.id.clone(), name: name.unwrap_or_default() };
+    let row = apply(looked.value, &by).ok_or_else(not_visible)?;
+    Ok((to_task(&row)?, looked.marks))
+}
+
+/// Applies a change to a task as this node knew it before.
+fn apply_change(
+    mut known: tasks::Task,
+    changed: &ConfirmedChange,
+    change: &TaskChange,
+    by: &Signature,
+) -> tasks::Task {
+    known.status = changed.status;
+    known.updated_at = changed.updated_at;
+    known.updated_by.clone_from(&by.id);
+    known.updated_by_name.clone_from(&by.name);
+    known.progress = change.progress.unwrap_or(known.progress);
+    let TaskChange { result_uri, error_message, metadata, title, .. } = change.clone();
+    known.title = title.or(known.title);
+    known.result_uri = result_uri.or(known.result_uri);
+    known.error_message = error_message.or(known.error_message);
+    known.metadata = metadata.map(|metadata| metadata.json).or(known.metadata);
+    known
+}
+
+/// Converts a task for its reader.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn to_task(state: &impl Read, row: &tasks::Task) -> Result<Task, Fault> {
+    let metadata = row.metadata.as_deref().map(from_metadata).transpose().map_err(|error| {
+        Fault::at(&[], format!("metadata of task {} is not a JSON object: {error}", row.id))
+    })?;
+    let name = Some(&row.updated_by_name).filter(|name| !name.is_empty());
+    Ok(Task {
+        id: row.id.to_string(),
+        title: row.title.clone(),
+        text: None,
+        status: from_status(row.status),
+        progress: Progress::from_millionths(row.progress),
+        source_meeting_id: row.source_meeting.clone(),
+        metadata,
+        result_uri: row.result_uri.clone(),
+        error_message: row.error_message.clone(),
+        created_at: time::text(row.created_at),
+        created_by: row.created_by.clone(),
+        updated_at: time::text(row.updated_at),
+        updated_by: row.updated_by.clone(),
+        updated_by_name: name.cloned(),
+        ttl: row.ttl,
+        board: row.work.as_ref().map(|work| board::view::work(state, work)).transpose()?,
+    })
+}
+
+/// Parses the id of a task. Only a number in the form that was shown is valid.
+pub(crate) fn parse_task_id(field: &str, id: &str) -> Result<u64, ApiError> {
+    let digits = id.strip_prefix('#').unwrap_or(id);
+    let number = digits.parse().ok().filter(|number: &u64| number.to_string() == digits);
+    number.ok_or_else(|| task_not_found(field, id))
+}
+
+fn task_not_found(field: &str, id: &str) -> ApiError {
+    errors::not_found(field, &format!("task {id}"), REMEDY)
+}
+
+fn expected(
+    call: &Call<'_>,
+    (status, updated_at): (Option<TaskStatus>, Option<&str>),
+) -> Result<Expected, ApiError> {
+    let updated_at = updated_at.map(|given| {
+        let invalid_time = || ApiError::invalid_arguments(call.tool, invalid_task_time());
+        time::millis(given).ok_or_else(invalid_time)
+    });
+    Ok(Expected { status: status.map(into_status).into(), updated_at: updated_at.transpose()? })
+}
+
+/// Adds the field to an error about a task: the expectation that does not hold, or else the task.
+fn explain_error(
+    error: WriteError,
+    id: &str,
+    (status, updated_at): (Option<TaskStatus>, Option<&str>),
+) -> ApiError {
+    let field = match error.rejection {
+        Some(Rejection::TaskChanged { status: now, .. })
+            if status.is_some_and(|status| into_status(status) != now) =>
+        {
+            "expected_status"
+        }
+        Some(Rejection::TaskChanged { updated_at: now, .. })
+            if updated_at.is_some_and(|time| time::millis(time) != Some(now)) =>
+        {
+            "expected_updated_at"
+        }
+        _ => "taskId",
+    };
+    let error = errors::explain_not_found(error.error, "taskId", &format!("task {id}"), REMEDY);
+    errors::prefix_field(error, field, "task")
+}
+
+/// Converts metadata for the log. Its names and texts are shown like any other text, so they must
+/// not have control characters either. Other than that, it is free-form.
+pub(crate) fn checked_metadata(
+    call: &Call<'_>,
+    given: Option<Map<String, Value>>,
+) -> Result<Option<Metadata>, ApiError> {
+    let Some(given) = given else { return Ok(None) };
+    check_names("metadata", &given)
+        .map_err(|violation| ApiError::invalid_arguments(call.tool, violation))?;
+    Ok(Some(into_metadata(given)))
+}
+
+fn check_names(field: &str, given: &Map<String, Value>) -> Result<(), Violation> {
+    for (name, value) in given {
+        check_printable(field, "name", name)?;
+        check_value(&format!("{field}.{name}"), value)?;
+    }
+    Ok(())
+}
+
+/// Checks a value at any depth: JSON input is at most 128 levels deep.
+fn check_value(field: &str, value: &Value) -> Result<(), Violation> {
+    match value {
+        Value::String(text) => check_printable(field, "text", text),
+        Value::Array(list) => list.iter().try_for_each(|value| check_value(field, value)),
+        Value::Object(names) => check_names(field, names),
+        Value::Null | Value::Bool(_) | Value::Number(_) => Ok(()),
+    }
+}
+
+fn check_printable(field: &str, what: &str, given: &str) -> Result<(), Violation> {
+    let breaks = |letter: char| matches!(letter, '\n' | '\r' | '\t' | '\u{c}');
+    let bad = given.chars().find(|letter| letter.is_control() && !breaks(*letter));
+    bad.map_or(Ok(()), |bad| {
+        let rule = format!(
+            "has a {what} with the control character U+{:04X} in it; give texts without control \
+             characters other than line breaks and tabs",
+            u32::from(bad)
+        );
+        let field: String = field.chars().take(FIELD_CHARS_MAX).collect();
+        Err(Violation::new(field, rule))
+    })
+}
+
+fn into_metadata(given: Map<String, Value>) -> Metadata {
+    let target = names::composed(given.get("target").and_then(Value::as_str).unwrap_or_default());
+    Metadata { json: Value::Object(given).to_string(), target }
+}
+
+fn from_metadata(json: &str) -> serde_json::Result<Map<String, Value>> {
+    serde_json::from_str(json)
+}
+
+fn into_status(status: TaskStatus) -> command::TaskStatus {
+    match status {
+        TaskStatus::Pending => command::TaskStatus::Pending,
+        TaskStatus::Running => command::TaskStatus::Running,
+        TaskStatus::Completed => command::TaskStatus::Completed,
+        TaskStatus::Failed => command::TaskStatus::Failed,
+        TaskStatus::Cancelled => command::TaskStatus::Cancelled,
+    }
+}
+
+fn from_status(status: command::TaskStatus) -> TaskStatus {
+    match status {
+        command::TaskStatus::Pending => TaskStatus::Pending,
+        command::TaskStatus::Running => TaskStatus::Running,
+        command::TaskStatus::Completed => TaskStatus::Completed,
+        command::TaskStatus::Failed => TaskStatus::Failed,
+        command::TaskStatus::Cancelled => TaskStatus::Cancelled,
+    }
+}
+
+#[cfg(test)]
+mod tests;

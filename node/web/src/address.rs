@@ -1,0 +1,144 @@
+//! The addresses of pages, and what forms send to them.
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+
+use axum::http::Uri;
+use nexus_contract::{ApiError, ErrorCode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use serde::de::DeserializeOwned;
+
+/// What stands in a part of a path as it is. Ids have a colon, which links should show.
+const PLAIN: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b':').remove(b'@');
+
+/// The address of a page: its parts, and the filter in its query.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Address {
+    parts: Vec<String>,
+    query: BTreeMap<String, String>,
+}
+
+impl Address {
+    /// Reads an address.
+    pub(crate) fn of(uri: &Uri) -> Self {
+        let decoded = |part: &str| percent_decode_str(part).decode_utf8_lossy().into_owned();
+        let parts = uri.path().split('/').filter(|part| !part.is_empty()).map(decoded).collect();
+        let query = uri.query().unwrap_or_default();
+        Self { parts, query: form_urlencoded::parse(query.as_bytes()).into_owned().collect() }
+    }
+
+    /// Returns the parts of the path.
+    pub(crate) fn parts(&self) -> Vec<&str> {
+        self.parts.iter().map(String::as_str).collect()
+    }
+
+    /// Returns a value of the query, unless it is empty.
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+        self.query.get(name).map(String::as_str).filter(|value| !value.is_empty())
+    }
+
+    /// Returns a number of the query.
+    pub(crate) fn number(&self, name: &str) -> Option<u64> {
+        self.get(name)?.parse().ok()
+    }
+
+    /// Returns the address itself, for links and redirects.
+    pub(crate) fn path(&self) -> String {
+        link(&self.parts())
+    }
+}
+
+/// Returns a link to a page.
+pub(crate) fn link(parts: &[&str]) -> String {
+    let part = |part: &&str| format!("/{}", utf8_percent_encode(part, PLAIN));
+    let path: String = parts.iter().map(part).collect();
+    if path.is_empty() { "/".to_owned() } else { path }
+}
+
+/// Returns a link to a page with a filter.
+pub(crate) fn filtered(parts: &[&str], query: &[(&str, &str)]) -> String {
+    let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(query).finish();
+    format!("{}?{query}", link(parts))
+}
+
+/// What a form sends.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Form(BTreeMap<String, String>);
+
+impl Form {
+    /// Reads a form. Browsers send lines that end with CR and LF, and people type lines.
+    pub(crate) fn parse(body: &[u8]) -> Self {
+        let fields = form_urlencoded::parse(body).into_owned();
+        Self(fields.map(|(name, value)| (name, value.replace("\r\n", "\n"))).collect())
+    }
+
+    /// Returns a field; an empty text if it is not there.
+    pub(crate) fn get(&self, name: &str) -> &str {
+        self.0.get(name).map_or("", String::as_str)
+    }
+
+    /// Returns a field, unless it is blank.
+    pub(crate) fn given(&self, name: &str) -> Option<String> {
+        Some(self.get(name)).filter(|value| !value.trim().is_empty()).map(str::to_owned)
+    }
+
+    /// Returns the request id of one of the calls that it leads to.
+    pub(crate) fn request(&self, call: &str) -> Option<String> {
+        self.given("request").map(|id| format!("{id}-{call}"))
+    }
+
+    /// Returns the lines of a field that are not blank.
+    pub(crate) fn lines(&self, name: &str) -> Vec<String> {
+        let lines = self.get(name).lines().map(str::trim);
+        lines.filter(|line| !line.is_empty()).map(str::to_owned).collect()
+    }
+
+    /// Returns a field that is a number, unless it is blank.
+    pub(crate) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, ApiError> {
+        let wrong =
+            |_words| ApiError::new(ErrorCode::BadRequest, format!("{name}: give a whole number"));
+        self.given(name).map(|given| given.trim().parse().map_err(wrong)).transpose()
+    }
+
+    /// Returns the button that was pressed, as the action of a tool.
+    pub(crate) fn action<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
+        serde_json::from_value(self.get("do").into())
+            .map_err(|_other| crate::act::unknown(self.get("do")))
+    }
+
+    /// Returns whether a box is ticked.
+    pub(crate) fn is_on(&self, name: &str) -> bool {
+        !self.get(name).is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_link_leads_to_its_page() {
+        for parts in [
+            vec![],
+            vec!["tasks"],
+            vec!["conversations", "claude:a#2"],
+            vec!["projects", "web_shop", "files", "Ä/ö ?&=%.txt"],
+            vec!["documents", "<script>"],
+        ] {
+            let uri: Uri = link(&parts).parse().unwrap();
+            assert_eq!(Address::of(&uri).parts(), parts, "{uri}");
+        }
+        let uri: Uri = filtered(&["events"], &[("action", "a&b=c d")]).parse().unwrap();
+        assert_eq!(Address::of(&uri).get("action"), Some("a&b=c d"));
+        assert_eq!(Address::of(&uri).path(), "/events");
+    }
+
+    #[test]
+    fn a_form_has_lines_as_they_were_typed() {
+        let form = Form::parse(b"text=one%0D%0Atwo&blank=+%0A&box=on&odd=%ff%zz");
+        assert_eq!((form.get("text"), form.given("blank")), ("one\ntwo", None));
+        assert!(form.is_on("box") && !form.is_on("other"));
+        assert_eq!(form.get("odd"), "\u{fffd}%zz");
+    }
+}

@@ -1,0 +1,326 @@
+//! The coding agents of all machines: what they do, what was said, and new work for them.
+
+mod act;
+mod approval;
+mod place;
+mod rights;
+mod session;
+pub(crate) mod usage;
+
+use std::collections::BTreeSet;
+
+pub(crate) use act::let_in;
+pub(crate) use act::on_list;
+pub(crate) use act::on_place;
+pub(crate) use approval::card;
+pub(crate) use approval::settled;
+use maud::{Markup, html};
+use nexus_contract::ApiError;
+use nexus_contract::agents::{Agent, AgentKind, Run, RunStatus, Session, SessionStatus};
+use nexus_contract::coding::{AgentMachine, SearchResult, SessionList};
+use nexus_node_coding::{Follows, Wanted};
+use nexus_node_format::time;
+use place::Place;
+pub(crate) use rights::guest;
+pub(crate) use session::changes;
+pub(crate) use session::one;
+pub(crate) use usage::usage;
+
+use crate::address::{filtered, link};
+use crate::frame::View;
+use crate::parts;
+use crate::visit::Visit;
+
+/// How many sessions the list has.
+const SESSIONS: usize = 100;
+/// How many folders are offered for a new session.
+const FOLDERS: usize = 12;
+
+/// How much an agent may do, as forms name it, and as people do.
+const FREEDOMS: [(&str, &str); 3] =
+    [("read", "read"), ("edit", "change files in the folder"), ("full", "everything")];
+
+/// `/agents`
+pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
+    visit.follow(Follows::Runs);
+    let chosen = visit.address.get("agent").and_then(|agent| agent.parse::<AgentKind>().ok());
+    let words = visit.address.get("words").map(str::to_owned);
+    let agents = &visit.node().agents;
+    let limit =
+        visit.address.get("limit").and_then(|it| it.parse().ok()).unwrap_or(SESSIONS).max(1);
+    let wanted = Wanted { agent: chosen, limit, ..Wanted::default() };
+    let found = agents.everywhere(visit.person, &wanted).await;
+    let hits = match &words {
+        Some(words) => Some(agents.search(visit.person, words, chosen, limit).await),
+        None => None,
+    };
+    let omitted = omitted(visit, limit, &found, hits.as_ref());
+    let hits = hits.map(|result| result.hits);
+    let grants = visit.node().grants.grants()?;
+    let section = ["agents"];
+    let mut choices = vec![("", link(&section), "All")];
+    let of = |agent: AgentKind| filtered(&section, &[("agent", agent.id())]);
+    choices.extend(AgentKind::ALL.map(|agent| (agent.id(), of(agent), agent.name())));
+    let here = visit.node().name();
+    let body = html! {
+        div.head {
+            h1 { "Agents" }
+            (parts::choices("Which", chosen.map_or("", AgentKind::id), &choices))
+        }
+        div.tiles { @for machine in &found.machines { (tile(machine)) } }
+        p { a href=(link(&["agents", "usage"])) { "Usage: tokens and time" } }
+        (begin(&found))
+        (rights::who_may(&grants, &found))
+        (working(&found))
+        form.search method="get" action="/agents" role="search" {
+            input name="words" type="search" value=(words.as_deref().unwrap_or_default())
+                aria-label="Words in the sessions" placeholder="Search in what was said";
+            button { "Search" }
+        }
+        @match &hits {
+            Some(hits) => {
+                h2 { (parts::count(hits.len().try_into().unwrap_or(u64::MAX), "place")) }
+                @if hits.is_empty() { p.empty { "No matches." } }
+                ul.cards {
+                    @for hit in hits {
+                        li {
+                            a.title href=(Place::of_session(&hit.session, &here)) {
+                                bdi { (hit.session.title) }
+                            }
+                            (parts::said(&hit.text))
+                            (line(&hit.session, &here))
+                        }
+                    }
+                }
+            }
+            None => (sessions(&found.sessions, &here)),
+        }
+        (omitted)
+    };
+    Ok(View::new("Agents", body))
+}
+
+/// Says what the list or the search leaves out, and links to a longer one.
+fn omitted(
+    visit: &Visit<'_>,
+    limit: usize,
+    list: &SessionList,
+    search: Option<&SearchResult>,
+) -> Markup {
+    let (more, left_out) = search.map_or((list.more, &list.left_out), |it| (it.more, &it.left_out));
+    let silent = search.iter().flat_map(|it| &it.machines).filter(|it| it.trouble.is_some());
+    let limit = limit.saturating_mul(5).to_string();
+    let kept = ["agent", "words"].into_iter().filter_map(|it| Some((it, visit.address.get(it)?)));
+    let query: Vec<_> = kept.chain([("limit", limit.as_str())]).collect();
+    html! {
+        @for why in left_out { p.quiet { (why) "." } }
+        @for machine in silent { p.quiet { (machine.name) " was not searched." } }
+        @if more { p { a href=(filtered(&["agents"], &query)) { "Show older sessions" } } }
+    }
+}
+
+/// Shows what a machine has.
+fn tile(machine: &AgentMachine) -> Markup {
+    html! {
+        section.card id=(format!("agents-{}", machine.name)) aria-label=(machine.name) {
+            b { (machine.name) }
+            @if let Some(trouble) = &machine.trouble {
+                p.quiet {
+                    (trouble)
+                    @if let Some(as_of) = &machine.as_of {
+                        ". What is shown of it is from " (parts::moment(as_of))
+                    }
+                    "."
+                }
+                @if machine.is_refused {
+                    form method="post" action="/agents" {
+                        input type="hidden" name="machine" value=(machine.name);
+                        button name="do" value="ask" { "Ask for it there" }
+                    }
+                }
+            }
+            @if machine.trouble.is_none() && !machine.agents.iter().any(|agent| agent.installed) {
+                p.quiet { "Claude Code, Codex and Cursor are not installed there." }
+            }
+            (rights::there(machine))
+            ul.plain {
+                @for agent in machine.agents.iter().filter(|agent| agent.installed) {
+                    li { (agent.name) " " span.quiet { (state(agent)) } }
+                }
+                @for endpoint in &machine.endpoints {
+                    li title=(endpoint) {
+                        (endpoint.name) " " span.quiet { (endpoint.model) ", in Codex" }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn state(agent: &Agent) -> String {
+    // The programs say their names, too.
+    let mut words = agent.version.split_whitespace();
+    let number = words.find(|word| word.starts_with(|letter: char| letter.is_ascii_digit()));
+    let version = match (&agent.cli, number) {
+        (None, _) => "can only be read",
+        (Some(_), number) => number.unwrap_or(&agent.version),
+    };
+    match agent.running {
+        0 => version.to_owned(),
+        count => format!("{version} · {count} running"),
+    }
+}
+
+/// Shows the runs that go on now.
+fn working(found: &SessionList) -> Markup {
+    let is_live = |run: &&Run| matches!(run.status, RunStatus::Running | RunStatus::Queued);
+    let live =
+        found.machines.iter().filter(|machine| machine.trouble.is_none()).flat_map(|machine| {
+            machine.runs.iter().filter(is_live).map(|run| (run, machine.name.as_str()))
+        });
+    let live: Vec<_> = live.collect();
+    html! {
+        @if !live.is_empty() {
+            h2 { "At work" }
+            ul.cards {
+                @for (run, machine) in live {
+                    li id=(run.id) {
+                        a.title href=(Place::of_run(run, machine)) { bdi { (run.text) } }
+                        div.quiet {
+                            (run.endpoint.as_deref().unwrap_or(run.agent.name())) " on " (machine)
+                            @if let Some(step) = run.steps.last() { " · " bdi { (step) } }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn sessions(sessions: &[Session], here: &str) -> Markup {
+    html! {
+        h2 { "Sessions" }
+        @if sessions.is_empty() { p.empty { "None that you may see." } }
+        ul.cards.dense {
+            @for session in sessions.iter().filter(|session| is_shown(session)) {
+                li id=(row_id(session)) {
+                    a.title href=(Place::of_session(session, here)) { bdi { (session.title) } }
+                    @if !session.last_assistant.is_empty() {
+                        div.cut { bdi { (session.last_assistant) } }
+                    }
+                    (line(session, here))
+                }
+            }
+        }
+    }
+}
+
+/// Returns what tells the row of a session from all others, also from that of its twin.
+fn row_id(session: &Session) -> String {
+    let twin = session.device.as_ref().filter(|_| !session.also_on.is_empty());
+    let machine = twin.map(|machine| format!("-{machine}")).unwrap_or_default();
+    format!("{}-{}{machine}", session.agent.id(), session.id)
+}
+
+/// Returns whether there is anything to see in a session.
+fn is_shown(session: &Session) -> bool {
+    session.messages > 0 || session.status == SessionStatus::Running
+}
+
+/// Says whose a session is, where, and since when nothing was written.
+fn line(session: &Session, here: &str) -> Markup {
+    html! {
+        div.quiet {
+            (status(session.status)) " "
+            (session.endpoint.as_deref().unwrap_or(session.agent.name()))
+            " on " (session.device.as_deref().unwrap_or(here))
+            @if !session.workspace.is_empty() { ", in " code { (session.workspace) } }
+            " · " (moment(session.updated_at))
+            @if let Some(machine) = &session.moved_to { " · moved to " (machine) }
+            @if !session.also_on.is_empty() { " · also on " (session.also_on.join(", ")) }
+        }
+    }
+}
+
+/// Shows what happens in a session.
+fn status(status: SessionStatus) -> Markup {
+    match status {
+        SessionStatus::Running => parts::mark("good", "at work"),
+        SessionStatus::Active => parts::mark("fair", "just now"),
+        SessionStatus::Idle => html! {},
+    }
+}
+
+/// Shows a time of the records.
+fn moment(seconds: f64) -> Markup {
+    parts::moment(&time::text(time::from_seconds(seconds)))
+}
+
+/// Shows the form for a new session.
+fn begin(found: &SessionList) -> Markup {
+    let has_program = |machine: &&AgentMachine| {
+        machine.agents.iter().any(|agent| agent.cli.is_some()) && machine.trouble.is_none()
+    };
+    let machines: Vec<&str> =
+        found.machines.iter().filter(has_program).map(|machine| machine.name.as_str()).collect();
+    let mut folders: Vec<&str> = Vec::new();
+    for session in &found.sessions {
+        if !session.workspace.is_empty() && !folders.contains(&session.workspace.as_str()) {
+            folders.push(&session.workspace);
+        }
+    }
+    html! {
+        @if let Some(first) = machines.first() {
+            details #new {
+                summary { "New session" }
+                form.say method="post" action="/agents" {
+                    (choice(&found.machines))
+                    label {
+                        span { "Machine" }
+                        input name="machine" value=[(machines.len() == 1).then_some(first)]
+                            list="machines" required
+                            autocomplete="off";
+                    }
+                    datalist #machines { @for name in &machines { option value=(name) {} } }
+                    label {
+                        span { "Folder" }
+                        input name="folder" list="folders" required autocomplete="off";
+                    }
+                    datalist #folders {
+                        @for folder in folders.iter().take(FOLDERS) { option value=(folder) {} }
+                    }
+                    fieldset {
+                        legend { "What it may do without asking" }
+                        @for (value, label) in FREEDOMS {
+                            label.box {
+                                input type="radio" name="freedom" value=(value)
+                                    checked[value == "edit"];
+                                " " (label) " "
+                            }
+                        }
+                    }
+                    (parts::text_field("text", "What is to be done", ""))
+                    div.row { button.main name="do" value="start" { "Start" } }
+                }
+            }
+        }
+    }
+}
+
+/// Lets somebody choose a program, or a model that a machine has added.
+fn choice(machines: &[AgentMachine]) -> Markup {
+    let added = machines.iter().flat_map(|machine| &machine.endpoints);
+    let added: BTreeSet<_> = added.map(|it| (it.name.as_str(), it.name.as_str())).collect();
+    let all = AgentKind::ALL.into_iter().map(|agent| (agent.id(), agent.name())).chain(added);
+    html! {
+        fieldset {
+            legend { "Agent" }
+            @for (place, (id, name)) in all.enumerate() {
+                label.box {
+                    input type="radio" name="agent" value=(id) checked[place == 0];
+                    " " (name) " "
+                }
+            }
+        }
+    }
+}

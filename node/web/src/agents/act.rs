@@ -1,0 +1,214 @@
+//! What people do with coding agents on the pages.
+
+use maud::html;
+use nexus_contract::agents::{AgentKind, Freedom, Run};
+use nexus_contract::coding::{AgentsView, Reason, SendRequest, Stopped};
+use nexus_contract::mail::{Send, SendInput};
+use nexus_contract::moving::{MoveRequest, Moved};
+use nexus_contract::rights::{Access, GrantQuestion, RightsRequest};
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_node_coding::{Question, Step};
+use serde_json::Value;
+
+use super::place::{Place, What};
+use super::{approval, rights};
+use crate::act::{Outcome, unknown};
+use crate::address::{Form, link};
+use crate::visit::Visit;
+
+/// For how long somebody is let in once.
+const ONCE_SECONDS: u32 = 3_600;
+
+/// Begins a session, or says who may see and steer the agents of this machine.
+pub(crate) async fn on_list(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
+    let request = match form.get("do") {
+        "start" => return start(visit, form).await,
+        "ask" => return ask(visit, form).await,
+        what => rights::request(form)?.ok_or_else(|| unknown(what))?,
+    };
+    if !request.rights.is_empty() {
+        visit.check_may_grant()?;
+    }
+    visit.node().grants.grant(visit.person, request, form.request("access").as_deref()).await?;
+    Ok(Outcome::Go(visit.address.path()))
+}
+
+/// Has another machine ask its people whether this person may see its agents.
+async fn ask(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
+    let (agents, machine) = (&visit.node().agents, form.get("machine"));
+    let question = Question::Overview { fresh: false };
+    match agents.ask::<AgentsView>(visit.person, Some(machine), question).await {
+        Ok(_) => Ok(Outcome::Go(visit.address.path())),
+        Err(error) if error.code == Reason::NotAllowed => {
+            Ok(Outcome::Say(html! { p { (error.message) } }))
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+async fn start(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
+    let machine = form.get("machine").trim();
+    let request = SendRequest {
+        agent: form.get("agent").to_owned(),
+        text: form.get("text").to_owned(),
+        workspace: form.given("folder").map(|folder| folder.trim().to_owned()),
+        freedom: match form.get("freedom") {
+            "read" => Freedom::ReadOnly,
+            "full" => Freedom::Full,
+            _ => Freedom::Edit,
+        },
+        ..SendRequest::default()
+    };
+    let run = send(visit, form, machine, request).await?;
+    Ok(Outcome::Go(Place::of_run(&run, machine)))
+}
+
+async fn send(
+    visit: &Visit<'_>,
+    form: &Form,
+    machine: &str,
+    request: SendRequest,
+) -> Result<Run, ApiError> {
+    let agents = &visit.node().agents;
+    let order = Question::send(form.request("run"), request);
+    Ok(agents.ask(visit.person, Some(machine), order).await?)
+}
+
+/// Sends the next message of a session, or stops a run.
+pub(crate) async fn on_place(
+    visit: &Visit<'_>,
+    form: &Form,
+    place: &str,
+) -> Result<Outcome, ApiError> {
+    let lost = || ApiError::new(ErrorCode::NotFound, "there is no such session");
+    let Place { what, machine } = Place::parse(place).ok_or_else(lost)?;
+    match (form.get("do"), what) {
+        ("stop", _) => {
+            let question = Question::Stop { run: form.get("run").to_owned() };
+            let agents = &visit.node().agents;
+            let _had_ended: Stopped = agents.ask(visit.person, Some(&machine), question).await?;
+        }
+        ("interrupt", what) => {
+            interrupt(visit, session_of(visit, what, &machine).await?, &machine, false).await?;
+        }
+        ("move", What::Session(agent, session_id)) => {
+            let (device, to) = (Some(machine.clone()), form.get("machine").to_owned());
+            let request = MoveRequest {
+                agent,
+                session_id,
+                device,
+                to,
+                folder: form.given("folder"),
+                by: None,
+            };
+            let moved = visit.node().mover.move_session(visit.person, request).await?;
+            return Ok(arrived(&moved));
+        }
+        ("copy", What::Session(agent, id)) => {
+            let on = form.get("machine").to_owned();
+            let copy = Step::Copy { agent, id, on: Some(on.clone()) };
+            let agents = &visit.node().agents;
+            agents.ask::<Value>(visit.person, Some(&machine), Question::Move(copy)).await?;
+            let text = format!("{on} has a copy now, and gets a new one after each turn.");
+            return Ok(Outcome::Say(html! { p { (text) } }));
+        }
+        ("write", what) => {
+            let (agent, id) = session_of(visit, what, &machine).await?;
+            let (to, text) = (format!("{}:{id}", agent.id()), form.get("text").to_owned());
+            let input =
+                SendInput { to, text, notify_when_idle: false, expects_reply: false, wake: true };
+            visit.call::<Send>(form.request("write"), &input).await?;
+            return Ok(Outcome::Say(html! { p { "The conversation in the terminal gets it." } }));
+        }
+        (word @ ("send" | "take"), what) => {
+            let (agent, id) = session_of(visit, what, &machine).await?;
+            if word == "take" {
+                interrupt(visit, (agent, id.clone()), &machine, true).await?;
+            }
+            let freedom = if form.is_on("full") { Freedom::Full } else { Freedom::Edit };
+            let request = SendRequest {
+                agent: agent.id().to_owned(),
+                text: form.get("text").to_owned(),
+                session_id: Some(id),
+                freedom,
+                now: !form.is_on("wait"),
+                ..SendRequest::default()
+            };
+            send(visit, form, &machine, request).await?;
+        }
+        (what, _) => return Err(unknown(what)),
+    }
+    Ok(Outcome::Go(visit.address.path()))
+}
+
+/// Leads to a session that has moved, or says first what did not go along.
+fn arrived(moved: &Moved) -> Outcome {
+    let place = format!("{}:{}@{}", moved.agent.id(), moved.session_id, moved.device);
+    let there = link(&["agents", &place]);
+    if moved.trouble.is_none() && moved.left_out.is_empty() && moved.notes.is_empty() {
+        return Outcome::Go(there);
+    }
+    Outcome::Say(html! {
+        p { a href=(there) { (moved.device) " has it now." } }
+        @for what in &moved.left_out { p { "Left behind: " (what) } }
+        @for note in &moved.notes { p { "On " (moved.device) ": " (note) } }
+        @if let Some(why) = &moved.trouble { p { "Not all work was resumed: " (why) } }
+    })
+}
+
+/// Ends the turn that goes on in a session, and the program that has it open if `close` is set.
+async fn interrupt(
+    visit: &Visit<'_>,
+    (agent, id): (AgentKind, String),
+    machine: &str,
+    close: bool,
+) -> Result<(), ApiError> {
+    let question = Question::Interrupt { agent, id, close };
+    let agents = &visit.node().agents;
+    let _had_ended: Stopped = agents.ask(visit.person, Some(machine), question).await?;
+    Ok(())
+}
+
+/// Returns the session that a page shows.
+async fn session_of(
+    visit: &Visit<'_>,
+    what: What,
+    machine: &str,
+) -> Result<(AgentKind, String), ApiError> {
+    match what {
+        What::Session(agent, id) => Ok((agent, id)),
+        What::Run(id) => {
+            let question = Question::Run { id, after: None };
+            let agents = &visit.node().agents;
+            let found: nexus_contract::coding::Followed =
+                agents.ask(visit.person, Some(machine), question).await?;
+            Ok((found.run.agent, found.run.session_id))
+        }
+    }
+}
+
+/// Answers an agent, or somebody who wants to see or steer the agents of a machine.
+pub(crate) async fn let_in(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
+    if form.given("approval").is_some() {
+        return approval::answer(visit, form).await;
+    }
+    let access =
+        if form.get("access") == Access::Steer.word() { Access::Steer } else { Access::Read };
+    let (machine, by) = (form.get("machine").to_owned(), form.get("by").to_owned());
+    let (node, device) = (visit.node(), form.given("on"));
+    let (rights, seconds) = match form.get("do") {
+        "always" => (vec![access], None),
+        "once" => (vec![access], Some(ONCE_SECONDS)),
+        "never" if device.is_some() => (Vec::new(), None),
+        "never" => {
+            node.agents.door.refuse(&GrantQuestion { machine, by, access });
+            return Ok(());
+        }
+        what => return Err(unknown(what)),
+    };
+    let request = RightsRequest { who: machine, rights, seconds, device, ..Default::default() };
+    if !request.rights.is_empty() {
+        visit.check_may_grant()?;
+    }
+    node.grants.grant(visit.person, request, form.request("access").as_deref()).await.map(drop)
+}

@@ -1,0 +1,148 @@
+//! What an agent asks: the command, the change or the question, and buttons to answer it.
+
+use maud::{Markup, html};
+use nexus_contract::ApiError;
+use nexus_contract::approvals::{AnswerRequest, ApprovalView, QUESTION_TOOL};
+use nexus_contract::browsers::PERSON;
+use nexus_node_format::approval::{UNAVAILABLE, fields, one_line};
+use nexus_node_format::time;
+use serde_json::{Map, Value};
+
+use super::session::coloured;
+use crate::address::{Form, link};
+use crate::parts;
+use crate::visit::Visit;
+
+/// How many questions an agent asks at a time; more are answered at its keyboard.
+const QUESTIONS_MAX: usize = 8;
+/// How many options one has at most.
+const OPTIONS_MAX: usize = 16;
+
+/// Shows what an agent waits for.
+pub(crate) fn card(approval: &ApprovalView) -> Markup {
+    let place = format!("{}:{}@{}", approval.agent, approval.session_id, approval.device);
+    let is_question = approval.tool == QUESTION_TOOL;
+    html! {
+        form.card method="post" action="/agents" id=(format!("approval-{}", approval.id)) {
+            p {
+                a href=(link(&["agents", &place])) { (approval.agent) " on " (approval.device) }
+                @if is_question { " asks" }
+                @else { " wants to use " b { bdi { (one_line(&approval.tool)) } } }
+                @if !approval.workspace.is_empty() {
+                    ", in " code { (one_line(&approval.workspace)) }
+                }
+                " " span.quiet { (parts::moment(&approval.asked_at)) }
+            }
+            input type="hidden" name="stays" value="yes";
+            input type="hidden" name="approval" value=(approval.id);
+            @if is_question {
+                (questions(&approval.input))
+                div.row {
+                    button.main name="do" value="allow" { "Answer" }
+                    button name="do" value="deny" { "Refuse to answer" }
+                }
+            } @else {
+                (details(&approval.input))
+                div.row {
+                    button.main name="do" value="allow" disabled[approval.input.is_null()] {
+                        "Allow"
+                    }
+                    button name="do" value="deny" { "Deny" }
+                }
+            }
+        }
+    }
+}
+
+/// Shows what became of the last questions, so that none goes without a word.
+pub(crate) fn settled(visit: &Visit<'_>) -> Result<Markup, ApiError> {
+    let ends = visit.node().approver.settled_approvals()?;
+    Ok(html! {
+        @if !ends.is_empty() {
+            section #settled aria-labelledby="asked" {
+                h2 #asked { "Agents have asked" }
+                ul.plain {
+                    @for end in &ends {
+                        li {
+                            b { bdi { (end.target.as_deref().unwrap_or_default()) } } ": "
+                            bdi { (end.detail.as_deref().unwrap_or_default()) }
+                            @if end.actor.starts_with(PERSON) { ", by " (visit.who(&end.actor)) }
+                            " " span.quiet { (parts::moment(&time::text(end.at))) }
+                        }
+                    }
+                }
+            }
+        }
+    })
+}
+
+/// Shows every field of a tool's input.
+fn details(input: &Value) -> Markup {
+    html! {
+        @if input.is_null() {
+            p.quiet { (UNAVAILABLE) }
+        } @else {
+            @for (name, text) in fields(input) {
+                p.quiet { bdi { (name) } }
+                pre.wish.whole dir="ltr" {
+                    @if name.rsplit('.').next() == Some("diff") { (coloured(&text)) }
+                    @else { (text) }
+                }
+            }
+        }
+    }
+}
+
+fn questions(input: &Value) -> Markup {
+    let text = |value: &Value, name: &str| {
+        value.get(name).and_then(Value::as_str).unwrap_or_default().to_owned()
+    };
+    let all = input.get("questions").and_then(Value::as_array).into_iter().flatten();
+    html! {
+        @for (at, question) in all.take(QUESTIONS_MAX).enumerate() {
+            @let is_multiple = question.get("multiSelect") == Some(&Value::Bool(true));
+            @let options = question.get("options").and_then(Value::as_array).into_iter().flatten();
+            fieldset {
+                legend { bdi { (text(question, "question")) } }
+                input type="hidden" name=(format!("q{at}")) value=(text(question, "question"));
+                @for (place, option) in options.take(OPTIONS_MAX).enumerate() {
+                    label {
+                        @if is_multiple {
+                            input type="checkbox" name=(format!("q{at}-{place}"))
+                                value=(text(option, "label"));
+                        } @else {
+                            input type="radio" name=(format!("q{at}-0"))
+                                value=(text(option, "label"));
+                        }
+                        " " bdi { (text(option, "label")) } " "
+                        span.quiet { bdi { (text(option, "description")) } }
+                    }
+                }
+                label {
+                    span { "Or in your words" }
+                    input name=(format!("q{at}-own")) dir="auto" autocomplete="off";
+                }
+            }
+        }
+    }
+}
+
+/// Sends an answer to an agent.
+pub(super) async fn answer(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
+    let allow = form.get("do") == "allow";
+    let mut answers = Map::new();
+    for at in 0..QUESTIONS_MAX {
+        // Browsers send the end of a line as two characters.
+        let question = form.get(&format!("q{at}")).replace("\r\n", "\n");
+        if question.is_empty() || !allow {
+            break;
+        }
+        let chosen = (0..OPTIONS_MAX).filter_map(|place| form.given(&format!("q{at}-{place}")));
+        let all: Vec<String> = chosen.chain(form.given(&format!("q{at}-own"))).collect();
+        answers.insert(question, all.join(", ").into());
+    }
+    let id = form.get("approval").to_owned();
+    let request = AnswerRequest { id, allow, answers, by: None };
+    let approver = &visit.node().approver;
+    approver.answer(visit.person, request, form.request("answer").as_deref()).await.map(drop)
+}

@@ -1,0 +1,62 @@
+//! Which session or run a page is about: `claude:ID@MACHINE` or `run_ID@MACHINE`.
+
+use nexus_contract::agents::{AgentKind, Run, Session};
+
+use crate::address::link;
+
+/// What a page is about, and where it is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Place {
+    /// The session or the run.
+    pub(super) what: What,
+    /// The machine.
+    pub(super) machine: String,
+}
+
+/// A session or a run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum What {
+    /// A session of an agent.
+    Session(AgentKind, String),
+    /// A run, which may not have a session yet.
+    Run(String),
+}
+
+impl Place {
+    /// Reads the part of a path; a machine's name may have an `@`, an id has none.
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let (id, machine) = text.split_once('@')?;
+        let what = match id.split_once(':') {
+            Some((agent, id)) => What::Session(agent.parse().ok()?, id.to_owned()),
+            None => What::Run(id.to_owned()),
+        };
+        Some(Self { what, machine: machine.to_owned() })
+    }
+
+    /// Returns the link to a session; `here` is this machine's name.
+    pub(super) fn of_session(session: &Session, here: &str) -> String {
+        let machine = session.device.as_deref().unwrap_or(here);
+        link(&["agents", &format!("{}:{}@{machine}", session.agent.id(), session.id)])
+    }
+
+    /// Returns the link to a run.
+    pub(super) fn of_run(run: &Run, machine: &str) -> String {
+        link(&["agents", &format!("{}@{machine}", run.id)])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_place_names_what_and_where() {
+        let place = |text| Place::parse(text).map(|place| (place.what, place.machine));
+        let session = What::Session(AgentKind::Codex, "019a-b2".to_owned());
+        assert_eq!(place("codex:019a-b2@root@desk"), Some((session, "root@desk".to_owned())));
+        let run = What::Run("run_0a1b2c3d".to_owned());
+        assert_eq!(place("run_0a1b2c3d@desk"), Some((run, "desk".to_owned())));
+        assert_eq!(place("aider:1@desk"), None);
+        assert_eq!(place("claude:1"), None);
+    }
+}

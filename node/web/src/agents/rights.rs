@@ -1,0 +1,146 @@
+//! Who may do what with the agents of a machine, and who asks for it.
+
+use maud::{Markup, html};
+use nexus_contract::agents::AgentKind;
+use nexus_contract::browsers::PERSON;
+use nexus_contract::coding::{AgentMachine, SessionList};
+use nexus_contract::rights::{Access, Grant, GrantList, GrantQuestion, RightsRequest};
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_node_config::value;
+
+use crate::address::Form;
+use crate::parts;
+
+/// The rights that can be given one by one, as people say them.
+const RIGHTS: [(Access, &str); 5] = [
+    (Access::Read, "read sessions"),
+    (Access::Send, "send messages"),
+    (Access::Stop, "stop the work of others"),
+    (Access::Full, "have agents do everything without asking"),
+    (Access::Approve, "let others in who ask"),
+];
+
+/// Shows who may see and steer the agents of this machine, and lets its people change that.
+pub(super) fn who_may(grants: &GrantList, found: &SessionList) -> Markup {
+    let others: Vec<&str> =
+        found.machines.iter().skip(1).map(|machine| machine.name.as_str()).collect();
+    html! {
+        details #access {
+            summary { "Who may see and steer the agents of this machine" }
+            p.quiet {
+                "Its own people may. To steer an agent is to run commands here, so nobody else may "
+                "unless you let them."
+            }
+            @if !grants.grants.is_empty() {
+                ul.cards { @for grant in &grants.grants { (granted(grant)) } }
+            }
+            form.say method="post" action="/agents" {
+                (parts::name_field("who", "Whom (a machine, person:NAME@MACHINE, or all)", &others))
+                (parts::line_field("for", "For how long (2h, 7d), if not for good", false))
+                div.row {
+                    button name="do" value="read" { "Let them see" }
+                    button name="do" value="steer" { "Let them steer" }
+                }
+                details #single { summary { "Single rights, agents and folders" } (single()) }
+            }
+        }
+    }
+}
+
+/// Shows what somebody may do on another machine, and who waits there to be let in.
+pub(super) fn there(machine: &AgentMachine) -> Markup {
+    let may: Vec<_> = machine.may.iter().map(ToString::to_string).collect();
+    html! {
+        @if !machine.is_this && !may.is_empty() { p.quiet { "You may " (may.join("; ")) "." } }
+        @for asking in &machine.requests { (guest(asking, Some(&machine.name))) }
+    }
+}
+
+/// Shows who wants to see or steer the coding agents of this machine, or of another one.
+pub(crate) fn guest(guest: &GrantQuestion, on: Option<&str>) -> Markup {
+    let (machine, there) = on.map_or(("this machine", "here"), |name| (name, "there"));
+    let wish = match guest.access == Access::Read {
+        true => format!("see the coding agents of {machine}, and what was said to them"),
+        false => {
+            format!("give orders to the coding agents of {machine}: they run commands {there}")
+        }
+    };
+    let by = guest.by.strip_prefix(PERSON).unwrap_or(&guest.by);
+    html! {
+        form.card method="post" action="/agents" {
+            p { b { bdi { (by) } } " at " b { (guest.machine) } " wants to " (wish) "." }
+            input type="hidden" name="stays" value="yes";
+            input type="hidden" name="machine" value=(guest.machine);
+            input type="hidden" name="by" value=(guest.by);
+            input type="hidden" name="access" value=(guest.access.word());
+            @if let Some(on) = on { input type="hidden" name="on" value=(on); }
+            div.row {
+                button name="do" value="once" { "For an hour" }
+                button name="do" value="always" { "Always from " (guest.machine) }
+                button name="do" value="never" { "No" }
+            }
+        }
+    }
+}
+
+/// Reads the form of [`who_may`]; `None` if it is another one.
+pub(super) fn request(form: &Form) -> Result<Option<RightsRequest>, ApiError> {
+    let invalid = |text: String| ApiError::new(ErrorCode::InvalidArguments, text);
+    let mut request = RightsRequest { who: form.get("who").to_owned(), ..RightsRequest::default() };
+    let chosen = RIGHTS.iter().map(|(right, _)| *right).filter(|right| form.is_on(right.word()));
+    request.rights = match form.get("do") {
+        "deny" => return Ok(Some(request)),
+        "read" => vec![Access::Read],
+        "steer" => vec![Access::Steer],
+        "permit" => chosen.collect(),
+        _ => return Ok(None),
+    };
+    if request.rights.is_empty() {
+        return Err(invalid("rights: choose one at least".to_owned()));
+    }
+    // A limit that was filled in counts, whichever button is pressed.
+    request.agents = AgentKind::ALL.into_iter().filter(|agent| form.is_on(agent.id())).collect();
+    request.folders = form.lines("folders");
+    let seconds = form.given("for").map(|time| value::seconds(&time.trim().to_lowercase()));
+    let seconds = seconds.transpose().map_err(|right| invalid(format!("for how long: {right}")))?;
+    request.seconds = seconds.map(|seconds| seconds.try_into().unwrap_or(u32::MAX));
+    Ok(Some(request))
+}
+
+fn granted(grant: &Grant) -> Markup {
+    html! {
+        li id=[(!grant.in_settings).then(|| format!("grant-{}", grant.who))] {
+            b { bdi { (grant.who) } } " may " bdi { (grant.words()) }
+            @if let Some(until) = &grant.until { ", until " (parts::moment(until)) }
+            @if grant.any_machine { " (any machine can claim this name: use person:NAME@MACHINE)" }
+            " "
+            @if grant.in_settings {
+                span.quiet { "by " code { "agentRights" } " in the settings" }
+            } @else {
+                form.inline method="post" action="/agents" {
+                    input type="hidden" name="who" value=(grant.who);
+                    button name="do" value="deny" { "Take it back" }
+                }
+            }
+        }
+    }
+}
+
+fn single() -> Markup {
+    html! {
+        fieldset {
+            legend { "They may" }
+            @for (right, words) in RIGHTS {
+                label { input type="checkbox" name=(right.word()); " " (words) }
+            }
+        }
+        fieldset {
+            legend { "Only with these agents" }
+            @for agent in AgentKind::ALL {
+                label.box { input type="checkbox" name=(agent.id()); " " (agent.name()) " " }
+            }
+        }
+        (parts::lines_field("folders", "Only in these folders, one in each line"))
+        div.row { button name="do" value="permit" { "Give these rights" } }
+    }
+}

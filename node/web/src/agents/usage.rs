@@ -1,0 +1,86 @@
+//! The tokens and the time that the agents of all machines have used.
+
+use maud::{Markup, html};
+use nexus_contract::ApiError;
+use nexus_contract::usage::{Cost, DAYS, Per};
+use nexus_node_coding::Follows;
+
+use crate::address::{filtered, link};
+use crate::frame::View;
+use crate::parts;
+use crate::visit::Visit;
+
+/// The days that are offered.
+const SPANS: [(&str, &str); 3] = [("1", "Today"), ("7", "7 days"), ("30", "30 days")];
+
+/// `/agents/usage`
+pub(crate) async fn usage(visit: &Visit<'_>) -> Result<View, ApiError> {
+    visit.follow(Follows::Runs);
+    let per: Per = visit.address.get("per").and_then(|per| per.parse().ok()).unwrap_or_default();
+    let days = visit.address.get("days").and_then(|days| days.parse().ok()).unwrap_or(DAYS);
+    let report = visit.node().agents.usage(visit.person, None, per, days).await?;
+    let days = days.to_string();
+    let to = |per: Per, days: &str| {
+        filtered(&["agents", "usage"], &[("per", per.word()), ("days", days)])
+    };
+    let rows = Per::ALL.map(|per| (per.word(), to(per, &days), heading(per)));
+    let spans = SPANS.map(|(days, label)| (days, to(per, days), label));
+    let body = html! {
+        div.head {
+            h1 { "Usage" }
+            (parts::choices("A row for each", per.word(), &rows))
+            (parts::choices("Which days", &days, &spans))
+        }
+        p.quiet { "Tokens and time, as Claude Code and Codex write them down." }
+        @if report.rows.is_empty() {
+            p.empty { "No work of agents is written down for these days." }
+        } @else {
+            div.wide tabindex="0" {
+                table {
+                    thead {
+                        tr {
+                            th { (heading(per)) }
+                            @for name in Cost::headings(per) { th { (name) } }
+                        }
+                    }
+                    tbody {
+                        @for row in &report.rows {
+                            @let name = if row.title.is_empty() { &row.name } else { &row.title };
+                            tr {
+                                th scope="row" title=(row.name) { bdi { (name) } }
+                                (cells(&row.cost, per))
+                            }
+                        }
+                        tr #total {
+                            th scope="row" { "Total" }
+                            (cells(&report.total, per))
+                        }
+                    }
+                }
+            }
+        }
+        @for trouble in report.machines.iter().filter_map(|machine| machine.trouble.as_ref()) {
+            p.quiet { "Not counted: " (trouble) "." }
+        }
+        p { a href=(link(&["agents"])) { "All agents" } }
+    };
+    Ok(View::new("Usage", body))
+}
+
+/// A phone shows no head of a table, so each cell has its own.
+fn cells(cost: &Cost, per: Per) -> Markup {
+    html! {
+        @for (head, cell) in std::iter::zip(Cost::headings(per), cost.cells(per)) {
+            td data-head=(head) { (cell) }
+        }
+    }
+}
+
+fn heading(per: Per) -> &'static str {
+    match per {
+        Per::Conversation => "Conversation",
+        Per::Machine => "Machine",
+        Per::Day => "Day",
+        Per::Task => "Task",
+    }
+}

@@ -1,0 +1,90 @@
+//! The form for a new task, and what the forms of the board do.
+
+use maud::{Markup, html};
+use nexus_contract::board::{Board, BoardInput, Risk};
+use nexus_contract::tasks::{CreateTask, CreateTaskInput};
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_node_tools::people::ASSIGNEE;
+use serde_json::Map;
+
+use crate::address::Form;
+use crate::parts;
+use crate::visit::Visit;
+
+/// Shows the form for a new task.
+pub(crate) fn new_task(names: &[&str]) -> Markup {
+    let criteria = "Accepted when (one a line; without any, it is not handed out to agents)";
+    html! {
+        details #new {
+            summary { "New task" }
+            form.say method="post" action="/tasks" {
+                (parts::line_field("title", "What is to be done", true))
+                (parts::lines_field("text", "Details"))
+                (parts::lines_field("criteria", criteria))
+                div.fields {
+                    (parts::name_field("assignee", "For whom (empty: for anybody)", names))
+                    label {
+                        span { "Who accepts it (empty: you)" }
+                        input name="approver" list="names" dir="auto" autocomplete="off";
+                    }
+                    (parts::line_field("project", "Project (the name of its folder)", false))
+                    (parts::line_field("room", "Only for members of the room", false))
+                    (parts::line_field("depends_on", "After the tasks, such as 3, 4", false))
+                    (parts::line_field("tokens", "Ask me after so many tokens", false))
+                }
+                div.row {
+                    label.box { input type="checkbox" name="risk"; " high risk: confirm it first" }
+                    button.main name="do" value="create" { "Create" }
+                }
+            }
+        }
+    }
+}
+
+/// Creates a task.
+pub(crate) async fn create(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
+    let mut input = CreateTaskInput {
+        title: Some(form.get("title").trim().to_owned()),
+        text: form.given("text"),
+        criteria: Some(form.lines("criteria")).filter(|lines| !lines.is_empty()),
+        approver: form.given("approver"),
+        project: form.given("project"),
+        source_meeting_id: form.given("room"),
+        depends_on: numbers(form),
+        risk: form.is_on("risk").then_some(Risk::High),
+        max_tokens: form.number("tokens")?,
+        ..CreateTaskInput::default()
+    };
+    let assignee = form.given("assignee").map(|name| name.trim().to_owned());
+    if input.criteria.is_some() {
+        input.owner = assignee;
+    } else if input.is_for_the_board() {
+        let text = "say when it is accepted: only then can it wait, be handed out or be reviewed";
+        return Err(ApiError::new(ErrorCode::BadRequest, text));
+    } else {
+        input.metadata = assignee.map(|name| Map::from_iter([(ASSIGNEE.to_owned(), name.into())]));
+    }
+    visit.call::<CreateTask>(form.request("create"), &input).await.map(drop)
+}
+
+/// Does something with a task of the board, as it was when the page showed it.
+pub(crate) async fn act(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
+    let input = BoardInput {
+        action: form.action()?,
+        task_id: Some(id.to_owned()),
+        epoch: form.number("epoch")?,
+        text: form.given("text"),
+        output: form.given("output"),
+        owner: form.given("owner"),
+        depends_on: numbers(form),
+        at: form.given("at"),
+        max_tokens: form.number("tokens")?,
+        ..BoardInput::default()
+    };
+    visit.call::<Board>(form.request("move"), &input).await.map(drop)
+}
+
+fn numbers(form: &Form) -> Vec<String> {
+    let words = form.get("depends_on").split([',', ' ', '#']);
+    words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
+}

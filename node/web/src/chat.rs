@@ -1,0 +1,183 @@
+//! The chat of everybody and named rooms, their gates, and how messages of a room are shown.
+
+use maud::{Markup, html};
+use nexus_contract::ApiError;
+use nexus_contract::chat::{
+    Category, GLOBAL, Message, ReadMessages, ReadMessagesInput, ReadMessagesOutput,
+};
+use nexus_contract::rooms::{Action, Rooms, RoomsInput};
+use nexus_domain::rooms::gates::Gate;
+use nexus_node_format::time;
+use nexus_node_tools::messaging::gates;
+use nexus_node_tools::people;
+
+use crate::act::Outcome;
+use crate::address::{Form, filtered, link};
+use crate::frame::View;
+use crate::parts;
+use crate::visit::Visit;
+
+/// How many messages a page has.
+const PAGE: u32 = 100;
+
+/// `/chat` and `/chat/{room}`
+pub(crate) async fn view(visit: &Visit<'_>, name: &str) -> Result<View, ApiError> {
+    let all = RoomsInput::default();
+    let (found, rooms) = tokio::join!(room(visit, name), visit.ask::<Rooms>(&all));
+    let (found, rooms) = (found?, rooms?.rooms);
+    let path = |name: &str| if name == GLOBAL { link(&["chat"]) } else { link(&["chat", name]) };
+    let choices: Vec<_> = rooms
+        .iter()
+        .map(|room| (room.name.as_str(), path(&room.name), room.name.as_str()))
+        .collect();
+    let here = rooms.iter().find(|room| room.name == name);
+    let members = here.map(|room| room.members.as_slice()).unwrap_or_default();
+    let named = Some(name).filter(|name| *name != GLOBAL);
+    let (title, to) = (named.unwrap_or("Chat"), path(name));
+    let label = format!("Message to {}", named.unwrap_or("everybody"));
+    let body = html! {
+        div.head {
+            h1 { (title) }
+            @if rooms.len() > 1 { (parts::choices("Rooms", name, &choices)) }
+        }
+        p.quiet {
+            @if named.is_none() { "Everybody on all machines reads along. " }
+            @for member in members { (parts::somebody(member)) " · " }
+            "@name wakes somebody."
+        }
+        (messages(visit, &found, named))
+        form.say #say method="post" action=(to) {
+            (parts::text_field("text", &label, ""))
+            div.row { button.main name="do" value="say" { "Post" } }
+        }
+        (gates(visit, name)?)
+        @if members.iter().any(|member| member.id == visit.person) {
+            (parts::button(&to, "leave", "Leave this room"))
+        } @else if named.is_some() {
+            (parts::button(&to, "join", "Join this room"))
+        } @else {
+            details #new {
+                summary { "New room" }
+                form.say method="post" action="/chat" {
+                    (parts::line_field("name", "Its name, such as backend", true))
+                    div.row { button name="do" value="open" { "Open" } }
+                }
+            }
+        }
+    };
+    Ok(View::new(title, body))
+}
+
+/// Shows the gates of a room, and what they hold.
+pub(crate) fn gates(visit: &Visit<'_>, room: &str) -> Result<Markup, ApiError> {
+    let context = &visit.node().context;
+    let (gates, tally, to) =
+        (gates::gates(context, room)?, gates::tally(context), visit.address.path());
+    Ok(html! {
+        details #gates {
+            summary {
+                @if gates.are_on { "Gates are on" } @else { "Gates are off" }
+                @if !gates.held.is_empty() { ", and hold " (gates.held.len()) }
+            }
+            p.quiet {
+                "They hold what agents say too often, twice, without having read, or for too long "
+                "without a person. Held so far, in all rooms:"
+                @for gate in Gate::ALL {
+                    " · " (gate.word()) " " (tally.get(gate.counter()).unwrap_or(&0))
+                }
+            }
+            @for (from, held) in &gates.held {
+                div.card {
+                    (visit.who(from)) " " (parts::moment(&time::text(held.at))) " "
+                    (parts::mark("fair", held.gate.word())) (parts::said(&held.text))
+                }
+            }
+            @if gates.are_on { (parts::button(&to, "gates_off", "Turn them off")) }
+            @else { (parts::button(&to, "gates_on", "Turn them on")) }
+        }
+    })
+}
+
+/// Opens a room, and leads there.
+pub(crate) async fn open(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
+    let name = form.get("name").trim().trim_start_matches('#').to_lowercase();
+    let input = RoomsInput { action: Action::Join, name: Some(name.clone()), wake: false };
+    visit.call::<Rooms>(form.request("open"), &input).await?;
+    Ok(Outcome::Go(link(&["chat", &name])))
+}
+
+/// Joins or leaves a room, or switches its gates.
+pub(crate) async fn act(visit: &Visit<'_>, form: &Form, room: &str) -> Result<(), ApiError> {
+    let input = RoomsInput { action: form.action()?, name: Some(room.to_owned()), wake: false };
+    visit.call::<Rooms>(form.request("room"), &input).await.map(drop)
+}
+
+/// Loads a page of a room's messages: the newest, or those before the one that the address names.
+pub(crate) async fn room(visit: &Visit<'_>, id: &str) -> Result<ReadMessagesOutput, ApiError> {
+    let before = visit.address.number("before");
+    let input = ReadMessagesInput {
+        count: PAGE,
+        meeting_id: Some(id.to_owned()),
+        latest: before.is_none().then_some(true),
+        after_id: before.map(|before| before.saturating_sub(u64::from(PAGE)).saturating_sub(1)),
+        offset: None,
+    };
+    let mut found = visit.ask::<ReadMessages>(&input).await?;
+    found.messages.retain(|message| before.is_none_or(|before| message.id < before));
+    Ok(found)
+}
+
+/// Shows messages, oldest first, with links to those before and after them.
+/// Those of the person that still wait on this machine come last; `meeting` is none for the chat.
+pub(crate) fn messages(
+    visit: &Visit<'_>,
+    found: &ReadMessagesOutput,
+    meeting: Option<&str>,
+) -> Markup {
+    let waiting = people::unsent_in(&visit.node().context, visit.person, meeting);
+    let parts = visit.address.parts();
+    let first = found.messages.first().map_or(0, |message| message.id);
+    html! {
+        @if first > 1 {
+            p {
+                a href=(filtered(&parts, &[("before", &first.to_string())])) { "Earlier messages" }
+            }
+        }
+        @if found.messages.is_empty() { p.empty { "No messages yet." } }
+        div.messages role="log" {
+            @for message in &found.messages { (self::message(message)) }
+            @for text in waiting {
+                article.message {
+                    header { "You " (parts::mark("fair", "waits on this machine")) }
+                    (parts::said(&text))
+                }
+            }
+        }
+        @if visit.address.get("before").is_some() {
+            p { a href=(visit.address.path()) { "Newest messages" } }
+        }
+    }
+}
+
+fn message(message: &Message) -> Markup {
+    let category = message.category.and_then(|category| match category {
+        Category::Proposal => Some(("fair", "proposal")),
+        Category::Decision => Some(("good", "decision")),
+        Category::Update => Some(("away", "update")),
+        Category::MeetingStart => Some(("away", "start")),
+        Category::Chat => None,
+    });
+    html! {
+        article.message id=(format!("m{}", message.id)) {
+            header {
+                (parts::who(&message.from, message.sender_name.as_deref().unwrap_or_default()))
+                " "
+                a.quiet href=(format!("#m{}", message.id)) {
+                    (parts::moment(&message.timestamp)) " #" (message.id)
+                }
+                @if let Some((class, word)) = category { " " (parts::mark(class, word)) }
+            }
+            (parts::said(&message.text))
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! Conversations and people: who is there, and the letters between one of them and the person.
+
+use maud::{Markup, html};
+use nexus_contract::conversations::{PeersOutput, Profile, Program, Status};
+use nexus_contract::mail::Receipt;
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_node_tools::people::{self, Letter, Way};
+use serde_json::Value;
+
+use crate::address::{filtered, link};
+use crate::frame::View;
+use crate::visit::Visit;
+use crate::{board, parts};
+
+/// Returns who is there, the person left out; also who went offline in the last day, if asked for.
+pub(crate) async fn present(
+    visit: &Visit<'_>,
+    offline_too: bool,
+) -> Result<Vec<Profile>, ApiError> {
+    let found = everybody(visit, offline_too).await?;
+    Ok(found.into_iter().filter(|peer| peer.id != visit.person).collect())
+}
+
+/// Returns the same list with the person included.
+async fn everybody(visit: &Visit<'_>, offline_too: bool) -> Result<Vec<Profile>, ApiError> {
+    let found = nexus_node_tools::messaging::conversations::list_for_people(
+        &visit.node().context,
+        offline_too,
+    )
+    .await?;
+    let found: PeersOutput = serde_json::from_value(Value::Object(found))
+        .map_err(|error| ApiError::internal(error.to_string()))?;
+    Ok(found.peers)
+}
+
+/// Returns the person's letters.
+pub(crate) async fn letters(visit: &Visit<'_>) -> Result<Vec<Letter>, ApiError> {
+    let (letters, marks) = people::letters(&visit.node().context, visit.person).await?;
+    visit.note_stale(marks.as_of.filter(|_| marks.stale == Some(true)));
+    Ok(letters)
+}
+
+/// `/conversations`
+pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
+    let offline_too = visit.address.get("show") == Some("all");
+    let found = present(visit, offline_too).await?;
+    let (people, agents): (Vec<_>, Vec<_>) =
+        found.iter().partition(|peer| peer.client == Program::Person);
+    let focus = board::focus(visit).await?;
+    let section = ["conversations"];
+    let choices = [
+        ("", link(&section), "Present"),
+        ("all", filtered(&section, &[("show", "all")]), "With those that left today"),
+    ];
+    let body = html! {
+        div.head {
+            h1 { "Conversations" }
+            (parts::choices("Which", if offline_too { "all" } else { "" }, &choices))
+        }
+        @if agents.is_empty() { p.empty { "No conversation is there." } } @else { (table(&agents)) }
+        (focus)
+        @if !people.is_empty() { h2 { "People" } (table(&people)) }
+    };
+    Ok(View::new("Conversations", body))
+}
+
+fn table(peers: &[&Profile]) -> Markup {
+    html! {
+        div.wide {
+            table {
+                thead {
+                    tr {
+                        th { "Name" } th { "Does" } th { "Works on" } th { "Where" } th { "Active" }
+                    }
+                }
+                tbody {
+                    @for peer in peers {
+                        tr id=(peer.id) {
+                            th scope="row" { (parts::who(&peer.id, &peer.name)) }
+                            td { (parts::status(peer.status)) }
+                            td { (works_on(peer)) }
+                            td { (peer.node) @if !peer.cwd.is_empty() { " " code { (peer.cwd) } } }
+                            td { (parts::moment(&peer.last_active_at)) }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Shows what a conversation says of itself, or else the title that its client gave it.
+fn works_on(peer: &Profile) -> Markup {
+    html! {
+        @if !peer.note.is_empty() { bdi { (peer.note) } }
+        @if !peer.note.is_empty() && !peer.title.is_empty() { " · " }
+        @if !peer.title.is_empty() { bdi.quiet { (peer.title) } }
+    }
+}
+
+/// `/conversations/{id}`
+pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
+    let found = everybody(visit, true).await?.into_iter().find(|peer| peer.id == id);
+    let letters: Vec<_> =
+        letters(visit).await?.into_iter().filter(|letter| letter.with == id).collect();
+    if found.is_none() && letters.is_empty() && id != visit.person {
+        let text = format!("nobody is known as {id}, or has not been here for a day");
+        return Err(ApiError::new(ErrorCode::NotFound, text));
+    }
+    let known = letters.last().map(|letter| letter.name.clone());
+    let name = found.as_ref().map(|peer| peer.name.clone()).or(known);
+    let name = name.filter(|name| !name.is_empty()).unwrap_or_else(|| id.to_owned());
+    let (is_self, is_person) = (id == visit.person, Program::of(id) == Program::Person);
+    let body = html! {
+        h1 { bdi { (name) } }
+        @if let Some(peer) = &found { (profile(peer)) } @else { p.quiet { code { (id) } } }
+        @if letters.is_empty() { p.empty { "You have not written to each other." } }
+        @for letter in &letters { (self::letter(letter, false, false)) }
+        @if !is_self {
+            form.say #say method="post" action=(link(&["conversations", id])) {
+                (parts::text_field("text", &format!("Message to {name}"), ""))
+                div.row {
+                    label.box {
+                        input type="checkbox" name="expects_reply" checked[!is_person];
+                        " wants an answer"
+                    }
+                    button.main name="do" value="send" { "Send" }
+                }
+            }
+        }
+    };
+    Ok(View::new(name, body))
+}
+
+fn profile(peer: &Profile) -> Markup {
+    html! {
+        p {
+            (parts::status(peer.status)) " on " (peer.node)
+            @if !peer.cwd.is_empty() { ", in " code { (peer.cwd) } }
+            ". Active " (parts::moment(&peer.last_active_at)) ". "
+            (works_on(peer))
+        }
+        @if peer.status == Status::Offline {
+            p.quiet { "It gets messages when somebody resumes it." }
+        }
+    }
+}
+
+/// Shows a letter; `answers` opens the field for the answer, after which `stays` leads back to the
+/// page of what needs the person.
+pub(crate) fn letter(letter: &Letter, answers: bool, stays: bool) -> Markup {
+    let class = if letter.is_received() { "letter" } else { "letter own" };
+    html! {
+        article id=(letter.id) class=(class) {
+            header {
+                @if letter.is_received() { (parts::who(&letter.with, &letter.name)) }
+                @else { "to " (parts::who(&letter.with, &letter.name)) }
+                " " (parts::moment(&letter.at)) " "
+                (state(letter))
+            }
+            @match &letter.text {
+                Some(text) => (parts::said(text)),
+                None => p.quiet { "Its text was deleted a day after it was read." },
+            }
+            @if letter.is_received() && letter.with != nexus_domain::chat::CLUSTER {
+                details open[answers] {
+                    summary { "Answer" }
+                    form.say method="post" action=(link(&["conversations", &letter.with])) {
+                        input type="hidden" name="message" value=(letter.id);
+                        @if stays { input type="hidden" name="stays" value="yes"; }
+                        (parts::text_field("text", &format!("Answer to {}", letter.name), ""))
+                        div.row { button.main name="do" value="reply" { "Send" } }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Says how far a letter has come.
+fn state(letter: &Letter) -> Markup {
+    match &letter.way {
+        Way::Received { is_unread: true } => parts::mark("fair", "new"),
+        Way::Received { .. } if letter.is_open => parts::mark("fair", "wants an answer"),
+        Way::Received { .. } => html! {},
+        Way::Sent { state, note } => {
+            let (class, word) = match state {
+                Receipt::Queued => ("fair", "waits on this machine"),
+                Receipt::Expired => ("bad", "was not sent in time"),
+                Receipt::Refused => ("bad", "was refused"),
+                Receipt::Accepted => ("away", "in the inbox"),
+                Receipt::Announced => ("away", "first line shown"),
+                Receipt::Taken => ("away", "fetched"),
+                Receipt::Seen => ("good", "seen"),
+                Receipt::Answered => ("good", "answered"),
+            };
+            html! { span title=[note.as_deref()] { (parts::mark(class, word)) } }
+        }
+    }
+}

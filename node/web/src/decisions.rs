@@ -1,0 +1,127 @@
+//! Decisions: how they stand, and what a person can say to them.
+
+use maud::{Markup, html};
+use nexus_contract::ApiError;
+use nexus_contract::decisions::{Decide, DecideInput, Decision, State};
+
+use crate::address::Form;
+use crate::frame::View;
+use crate::visit::Visit;
+use crate::{parts, principles};
+
+/// `/decisions`
+pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
+    let all = DecideInput::default();
+    let (found, principles) = tokio::try_join!(visit.ask::<Decide>(&all), principles::list(visit))?;
+    let body = html! {
+        h1 { "Decisions" }
+        details #new {
+            summary { "New question" }
+            form.say method="post" action="/decisions" {
+                (parts::line_field("question", "Question", true))
+                (parts::text_field("options", "Options, one a line; the first is the default", ""))
+                div.fields {
+                    (parts::line_field("room", "Room (empty: everybody votes)", false))
+                    (parts::line_field("within", "Time to vote (empty: 5m)", false))
+                    (parts::line_field("percent", "Per cent who must agree (empty: 51)", false))
+                }
+                div.row { button.main name="do" value="open" { "Ask" } }
+            }
+        }
+        @if found.decisions.is_empty() { p.empty { "Nothing was asked yet." } }
+        @for decision in &found.decisions { (card(visit, decision, "")) }
+        (principles)
+    };
+    Ok(View::new("Decisions", body))
+}
+
+/// Shows those that wait for the person.
+pub(crate) fn waiting(visit: &Visit<'_>, decisions: &[Decision]) -> Markup {
+    html! {
+        @if !decisions.is_empty() {
+            section #to-settle aria-labelledby="decisions" {
+                h2 #decisions { "Decisions" }
+                @for decision in decisions { (card(visit, decision, "yes")) }
+            }
+        }
+    }
+}
+
+fn card(visit: &Visit<'_>, decision: &Decision, stays: &str) -> Markup {
+    let is_asked = decision.missing.iter().any(|who| who.id == visit.person);
+    let (what, label) = match decision.state {
+        State::Voting if is_asked => ("vote", "Vote for"),
+        State::Voting | State::Escalated => ("settle", "Decide it yourself"),
+        State::Decided => ("reopen", "Reopen"),
+    };
+    html! {
+        form.card.decision id={ "decision-" (decision.id) } method="post" action="/decisions" {
+            input type="hidden" name="id" value=(decision.id);
+            input type="hidden" name="round" value=(decision.round);
+            input type="hidden" name="do" value=(what);
+            input type="hidden" name="stays" value=(stays);
+            p {
+                b { bdi { (decision.question) } }
+                span.quiet { " #" (decision.id) " in " (decision.room) }
+            }
+            @if let Some(criterion) = &decision.criterion { (parts::said(criterion)) }
+            @for why in &decision.reopened { p.quiet { "Reopened by " bdi { (why) } } }
+            ul.plain {
+                @for vote in &decision.votes {
+                    li {
+                        (parts::somebody(&vote.by)) ": " bdi { (vote.option) } " "
+                        bdi.quiet { (vote.why) }
+                    }
+                }
+            }
+            p { (standing(decision)) }
+            @if decision.state == State::Decided {
+                details {
+                    summary { (label) }
+                    (parts::line_field("text", "The new evidence", true))
+                    button { "Ask again" }
+                }
+            } @else {
+                div.row {
+                    (label) ":"
+                    @for option in &decision.options {
+                        button name="option" value=(option) { bdi { (option) } }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn standing(decision: &Decision) -> Markup {
+    let until = parts::moment(decision.until.as_deref().unwrap_or_default());
+    html! {
+        @if let Some((option, by)) = decision.decided.as_ref().zip(decision.decided_by.as_ref()) {
+            (parts::mark("good", "decided")) " by " (by) ": " b { bdi { (option) } }
+        } @else if decision.state == State::Voting {
+            (parts::mark("fair", "voting")) " until " (until) "; " (decision.needed) " must agree"
+            @for who in &decision.missing { " · " (parts::somebody(who)) " has not voted" }
+        } @else {
+            (parts::mark("bad", "needs a person")) " by " (until) ", else "
+            b { bdi { (decision.default) } } " holds"
+        }
+    }
+}
+
+/// Opens a decision, or says something to one.
+pub(crate) async fn act(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
+    let input = DecideInput {
+        action: form.action()?,
+        id: form.number("id")?,
+        round: form.number("round")?,
+        option: form.given("option"),
+        text: form.given("text"),
+        question: form.given("question"),
+        options: form.lines("options"),
+        default: None,
+        within: form.given("within"),
+        percent: form.number("percent")?,
+        room: form.given("room"),
+    };
+    visit.call::<Decide>(form.request("decide"), &input).await.map(drop)
+}

@@ -1,0 +1,159 @@
+//! Writing documents and the strategy. Whoever saves a text that somebody else has changed
+//! meanwhile gets both to see, and nothing is lost.
+
+use maud::{Markup, html};
+use nexus_contract::documents::{
+    GetGlobalDoc, GetGlobalDocInput, GetGlobalStrategy, GetGlobalStrategyInput, SyncGlobalDoc,
+    SyncGlobalDocInput, UpdateGlobalStrategy, UpdateGlobalStrategyInput,
+};
+use nexus_contract::{ApiError, ErrorCode};
+
+use crate::act::Outcome;
+use crate::address::{Form, filtered, link};
+use crate::frame::View;
+use crate::parts;
+use crate::visit::Visit;
+
+/// The word in the address of a page on which a text is written rather than read.
+pub(crate) const EDIT: &str = "edit";
+
+/// A text that somebody writes.
+pub(crate) struct Draft<'a> {
+    /// The page on which it stands.
+    pub(crate) page: &'a [&'a str],
+    /// What saves it.
+    pub(crate) action: &'a str,
+    /// Its title, if it has one.
+    pub(crate) title: Option<&'a str>,
+    /// The text.
+    pub(crate) content: &'a str,
+    /// When the version was written from which it began; `None` if there was none.
+    pub(crate) read_at: Option<&'a str>,
+    /// What somebody else has made of it meanwhile: then it begins from that.
+    pub(crate) theirs: Option<Theirs>,
+}
+
+/// A text that was saved by somebody else.
+pub(crate) struct Theirs {
+    by: String,
+    at: String,
+    content: String,
+}
+
+/// Shows a text in a field, to be changed and saved.
+pub(crate) fn editor(visit: &Visit<'_>, draft: &Draft<'_>) -> Markup {
+    let read_at = draft.theirs.as_ref().map(|theirs| theirs.at.as_str()).or(draft.read_at);
+    html! {
+        form.say method="post" action=(filtered(draft.page, &[(EDIT, draft.action)]))
+            data-kept[draft.theirs.is_some()] {
+            @if let Some(theirs) = &draft.theirs { (meanwhile(visit, theirs)) }
+            @if let Some(title) = draft.title {
+                label { span { "Title" } input name="title" value=(title) required dir="auto"; }
+            }
+            label {
+                span { "Text (Markdown)" }
+                // Browsers leave out a first line that is empty.
+                textarea name="text" rows="24" dir="auto" { "\n" (draft.content) }
+            }
+            input type="hidden" name="read_at" value=(read_at.unwrap_or_default());
+            div.row {
+                button.main name="do" value=(draft.action) { "Save" }
+                a href=(link(draft.page)) { "Cancel" }
+            }
+        }
+    }
+}
+
+/// Shows a link that leads to the field for a text.
+pub(crate) fn edit(page: &[&str], action: &str) -> Markup {
+    html! { a href=(filtered(page, &[(EDIT, action)])) { "Edit" } }
+}
+
+/// Creates a document under a name that no other has.
+pub(crate) async fn create(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
+    let id = form.get("name").trim().to_owned();
+    match visit.ask::<GetGlobalDoc>(&GetGlobalDocInput { doc_id: id.clone() }).await {
+        // The form may have been sent twice.
+        Ok(there) if there.content != form.get("text") => {
+            let title = there.entry.title;
+            let text = format!("{id} is the name of a document already: {title}");
+            Err(ApiError::new(ErrorCode::Conflict, text))
+        }
+        Err(error) if error.code != ErrorCode::NotFound => Err(error),
+        Ok(_) | Err(_) => save(visit, form, &id).await,
+    }
+}
+
+/// Saves a document.
+pub(crate) async fn save(visit: &Visit<'_>, form: &Form, id: &str) -> Result<Outcome, ApiError> {
+    let page = ["documents", id];
+    let input = SyncGlobalDocInput {
+        doc_id: id.to_owned(),
+        title: form.get("title").trim().to_owned(),
+        content: form.get("text").to_owned(),
+        expected_updated_at: form.given("read_at"),
+    };
+    if is_saved(visit.call::<SyncGlobalDoc>(form.request("save"), &input).await)? {
+        return Ok(Outcome::Go(link(&page)));
+    }
+    let now = visit.ask::<GetGlobalDoc>(&GetGlobalDocInput { doc_id: id.to_owned() }).await?;
+    let (by, at) = (now.entry.updated_by, now.entry.last_updated);
+    let mine = Draft {
+        page: &page,
+        action: "save",
+        title: Some(&input.title),
+        content: &input.content,
+        read_at: None,
+        theirs: Some(Theirs { by, at, content: now.content }),
+    };
+    Ok(Outcome::Show(View::new(input.title.clone(), editor(visit, &mine))))
+}
+
+/// Saves the strategy.
+pub(crate) async fn save_strategy(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
+    let page = ["documents"];
+    let input = UpdateGlobalStrategyInput {
+        content: form.get("text").to_owned(),
+        expected_updated_at: form.given("read_at"),
+    };
+    let now = visit.ask::<GetGlobalStrategy>(&GetGlobalStrategyInput {}).await?;
+    // Two may write the first one at a time; and one may send it twice.
+    let is_first = input.expected_updated_at.is_none();
+    let is_taken = is_first && now.last_updated.is_some() && now.content != input.content;
+    let request = form.request("strategy");
+    if !is_taken && is_saved(visit.call::<UpdateGlobalStrategy>(request, &input).await)? {
+        return Ok(Outcome::Go(link(&page)));
+    }
+    let now = visit.ask::<GetGlobalStrategy>(&GetGlobalStrategyInput {}).await?;
+    let (by, at) = (now.updated_by.unwrap_or_default(), now.last_updated.unwrap_or_default());
+    let mine = Draft {
+        page: &page,
+        action: "strategy",
+        title: None,
+        content: &input.content,
+        read_at: None,
+        theirs: Some(Theirs { by, at, content: now.content }),
+    };
+    Ok(Outcome::Show(View::new("Strategy", editor(visit, &mine))))
+}
+
+/// Returns whether a text was saved, or else somebody has written a newer one.
+fn is_saved<T>(saved: Result<T, ApiError>) -> Result<bool, ApiError> {
+    match saved {
+        Ok(_) => Ok(true),
+        Err(error) if error.code == ErrorCode::Conflict => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+/// Says whose text would have been replaced, and shows it.
+fn meanwhile(visit: &Visit<'_>, theirs: &Theirs) -> Markup {
+    html! {
+        p.bad role="alert" {
+            (visit.who(&theirs.by)) " has changed this at " (parts::moment(&theirs.at))
+            ", after you began, and nothing was saved. This is your text: take over what is new in "
+            "the other one, then save it."
+        }
+        details open { summary { "The other text" } pre { (theirs.content) } }
+    }
+}

@@ -1,0 +1,205 @@
+//! What is around every page: the head, the sections, and notices.
+
+use axum::http::HeaderValue;
+use axum::http::header::{
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+};
+use axum::response::{IntoResponse, Response};
+use data_encoding::HEXLOWER;
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+use nexus_contract::{ApiError, ErrorCode};
+use sha2::{Digest as _, Sha256};
+
+use crate::address::link;
+use crate::visit::Visit;
+use crate::{SECTIONS, files, parts};
+
+/// Nothing is loaded from elsewhere, and no text can become a script.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+                      connect-src 'self'; form-action 'self'; base-uri 'none'; \
+                      frame-ancestors 'none'";
+
+/// A page without what is around it.
+#[derive(Debug)]
+pub(crate) struct View {
+    /// The title.
+    pub(crate) title: String,
+    /// The contents, with the heading.
+    pub(crate) body: Markup,
+}
+
+impl View {
+    /// Makes a view.
+    pub(crate) fn new(title: impl Into<String>, body: Markup) -> Self {
+        Self { title: title.into(), body }
+    }
+}
+
+/// A whole document, as an answer.
+#[derive(Debug)]
+pub(crate) struct Document(Markup);
+
+impl IntoResponse for Document {
+    fn into_response(self) -> Response {
+        let headers = [
+            (CONTENT_TYPE, "text/html; charset=utf-8"),
+            (CONTENT_SECURITY_POLICY, POLICY),
+            (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+            // Without any referrer, browsers do not say where a form comes from.
+            (REFERRER_POLICY, "same-origin"),
+            (CACHE_CONTROL, "no-store"),
+        ];
+        let headers = headers.map(|(name, value)| (name, HeaderValue::from_static(value)));
+        (headers, self.0.into_string()).into_response()
+    }
+}
+
+/// Returns a whole page, with a notice if there is something to say.
+pub(crate) async fn page(visit: &Visit<'_>, view: View, notice: Option<Markup>) -> Document {
+    let title = view.title.clone();
+    let content = content(visit, &view).await;
+    let notice = html! {
+        div #notice role="status" {
+            @if let Some(notice) = notice {
+                div.card { (notice) button.close type="button" { "Close" } }
+            }
+        }
+    };
+    document(
+        &title,
+        "signed-in",
+        &html! {
+            div #live data-version=(version(&content)) data-build=(files::build())
+            data-person=(visit.person) {
+                (PreEscaped(content))
+            }
+            (notice)
+        },
+    )
+}
+
+/// Returns the part of a page that changes by itself.
+pub(crate) async fn content(visit: &Visit<'_>, view: &View) -> String {
+    let needs = visit.needs().await.count();
+    let here = visit.address.parts().first().copied().unwrap_or_default();
+    html! {
+        header {
+            a.skip href="#main" { "Skip to the content" }
+            a.brand href="/" { "nexus" }
+            nav aria-label="Sections" {
+                @for (section, title) in SECTIONS {
+                    @let path = if section.is_empty() { "/".to_owned() } else { link(&[section]) };
+                    a href=(path) aria-current=[(section == here).then_some("page")] {
+                        (title)
+                        @if section.is_empty() && needs > 0 { " " span.count { (needs) } }
+                    }
+                }
+            }
+            p.me { "You are " b { bdi { (visit.name()) } } ", on " (visit.node().name()) "." }
+        }
+        main #main tabindex="-1" data-title=(view.title) {
+            (trouble(visit))
+            (view.body)
+        }
+    }
+    .into_string()
+}
+
+/// Says what does not work now, if anything.
+fn trouble(visit: &Visit<'_>) -> Markup {
+    let reason = visit.node().unready();
+    let stale = visit.stale();
+    html! {
+        @if let Some(reason) = reason {
+            div.card.bad role="alert" {
+                p { b { "Nothing can be written now, but messages wait here and are sent later." } }
+                p { (reason.message) }
+            }
+        }
+        @if let Some(as_of) = stale {
+            p.card.fair {
+                "This page is as this machine knew it"
+                @if parts::is_time(&as_of) { " at " (parts::moment(&as_of)) }
+                @else { "; how long ago is " (as_of) }
+                "."
+            }
+        }
+    }
+}
+
+/// Returns a page that says what went wrong.
+pub(crate) async fn refusal(visit: &Visit<'_>, error: &ApiError) -> Document {
+    let why = why(error);
+    let body = html! {
+        h1 { "That did not work" }
+        p { (why) }
+        p { a href="/" { "What needs you" } }
+    };
+    page(visit, View::new("That did not work", body), None).await
+}
+
+/// Returns a notice about a form that was refused.
+pub(crate) fn notice(error: &ApiError) -> Markup {
+    html! { p.bad { (why(error)) } }
+}
+
+/// Returns an error as people read it, without the name of the tool that was called.
+fn why(error: &ApiError) -> String {
+    let is_about_tool = error.code == ErrorCode::InvalidArguments;
+    let named = error.message.split_once(": ").filter(|_| is_about_tool);
+    capital(named.map_or(&error.message, |(_tool, rest)| rest))
+}
+
+/// Returns the page for a browser that was not let in.
+pub(crate) fn stranger(node: &str, had_link: bool) -> Document {
+    document(
+        "nexus",
+        if had_link { "used-link" } else { "unknown" },
+        &html! {
+            main #main.stranger {
+                h1 { "nexus" }
+                @if had_link { p { b { "This link was used already, or is too old." } } }
+            p { "This page is for the people who work with " b { (node) } "." }
+                p { "To open it, type there:" }
+                pre { "nexus open" }
+                p.quiet { "Or, for a phone: " code { "nexus open --phone" } }
+            }
+        },
+    )
+}
+
+/// Returns a whole page. `state` tells `session.js` whether the request had a session.
+fn document(title: &str, state: &str, body: &Markup) -> Document {
+    Document(html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                meta name="color-scheme" content="light dark";
+                title { (title) " · nexus" }
+                link rel="icon" href=(files::address("icon.svg"));
+                link rel="stylesheet" href=(files::address("page.css"));
+                script src=(files::address("session.js")) data-state=(state) {}
+                script src=(files::address("page.js")) defer {}
+            }
+            body { (body) }
+        }
+    })
+}
+
+/// Begins a sentence with a capital letter, as errors do not.
+fn capital(text: &str) -> String {
+    let mut letters = text.chars();
+    letters.next().map_or_else(String::new, |first| first.to_uppercase().chain(letters).collect())
+}
+
+/// Returns what tells a content from every other one.
+pub(crate) fn version(content: &str) -> String {
+    short_hash(Sha256::new_with_prefix(content))
+}
+
+/// Returns the beginning of a hash.
+pub(crate) fn short_hash(hash: Sha256) -> String {
+    HEXLOWER.encode(&hash.finalize()).chars().take(16).collect()
+}

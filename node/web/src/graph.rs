@@ -1,0 +1,170 @@
+//! Projects and their relations as a picture: a column for each step away from the first one.
+
+use std::collections::BTreeMap;
+
+use maud::{Markup, html};
+use nexus_contract::projects::{ProjectEdge, ProjectNode, RelationKind};
+
+use crate::address::link;
+
+/// How many projects a picture has: more would be a tangle.
+const NODES_MAX: usize = 60;
+/// The size of a project's box, and the space around it, in units of the picture.
+const WIDTH: usize = 180;
+const HEIGHT: usize = 34;
+const ACROSS: usize = 70;
+const DOWN: usize = 14;
+/// How many letters of a name fit into its box.
+const LETTERS: usize = 22;
+
+/// Where a project is: its column, and its place in that.
+type Place = (usize, usize);
+
+/// Draws the projects around one, with links to them.
+pub(crate) fn draw(first: &str, nodes: &[ProjectNode], edges: &[ProjectEdge]) -> Markup {
+    let places = places(first, nodes, edges);
+    let columns = places.values().map(|(column, _)| column + 1).max().unwrap_or(1);
+    let rows = places.values().map(|(_, row)| row + 1).max().unwrap_or(1);
+    let (width, height) = (columns * (WIDTH + ACROSS), rows * (HEIGHT + DOWN));
+    html! {
+        div.wide {
+            svg.picture width=(width) height=(height) viewBox=(format!("0 0 {width} {height}"))
+                role="group" aria-label="Projects and what they depend on" {
+                @for edge in edges {
+                    @let ends = (places.get(edge.from.as_str()), places.get(edge.to.as_str()));
+                    @if let (Some(from), Some(to)) = ends {
+                        path d=(line(*from, *to)) {
+                            title { (edge.from) " " (word(edge.kind)) " " (edge.to) }
+                        }
+                    }
+                }
+                @for node in nodes {
+                    @if let Some(place) = places.get(node.id.as_str()) {
+                        (self::node(node, *place, node.id == first))
+                    }
+                }
+            }
+        }
+        @if nodes.len() > places.len() {
+            p.quiet {
+                (places.len()) " of " (nodes.len()) " projects are drawn: those that are closest."
+            }
+        }
+    }
+}
+
+fn node(node: &ProjectNode, (column, row): Place, is_first: bool) -> Markup {
+    let (x, y) = (column * (WIDTH + ACROSS), row * (HEIGHT + DOWN));
+    html! {
+        a href=(link(&["projects", &node.id])) {
+            rect.first[is_first] x=(x) y=(y) width=(WIDTH) height=(HEIGHT) rx="5" {}
+            text x=(x + 10) y=(y + 22) { (short(&node.name)) }
+            title { (node.name) " (" (node.id) ")" }
+        }
+    }
+}
+
+/// Gives each project a place, by how many relations it is away from the first one.
+fn places<'a>(
+    first: &str,
+    nodes: &'a [ProjectNode],
+    edges: &[ProjectEdge],
+) -> BTreeMap<&'a str, Place> {
+    let mut places = BTreeMap::new();
+    let mut column: Vec<&ProjectNode> = nodes.iter().filter(|node| node.id == first).collect();
+    let mut number = 0;
+    while !column.is_empty() {
+        for (row, node) in column.iter().enumerate() {
+            if places.len() < NODES_MAX {
+                places.insert(node.id.as_str(), (number, row));
+            }
+        }
+        let is_next = |node: &&ProjectNode| {
+            let touches = |edge: &ProjectEdge| {
+                let from_here = |id: &String| column.iter().any(|near| near.id == *id);
+                (edge.to == node.id && from_here(&edge.from))
+                    || (edge.from == node.id && from_here(&edge.to))
+            };
+            !places.contains_key(node.id.as_str()) && edges.iter().any(touches)
+        };
+        let next = nodes.iter().filter(is_next).collect();
+        column = if places.len() < NODES_MAX { next } else { Vec::new() };
+        number += 1;
+    }
+    places
+}
+
+/// Returns the way from one box to another.
+fn line((from_column, from_row): Place, (to_column, to_row): Place) -> String {
+    let middle = |row: usize| row * (HEIGHT + DOWN) + HEIGHT / 2;
+    let left = |column: usize| column * (WIDTH + ACROSS);
+    let (y1, y2) = (middle(from_row), middle(to_row));
+    // Lines leave a box on the side on which the other one is.
+    let (x1, x2) = if from_column < to_column {
+        (left(from_column) + WIDTH, left(to_column))
+    } else if from_column > to_column {
+        (left(from_column), left(to_column) + WIDTH)
+    } else {
+        (left(from_column) + WIDTH, left(to_column) + WIDTH)
+    };
+    let bend = if x1 == x2 { x1 + ACROSS / 2 } else { x1.midpoint(x2) };
+    format!("M{x1} {y1} C{bend} {y1} {bend} {y2} {x2} {y2}")
+}
+
+fn short(name: &str) -> String {
+    if name.chars().count() <= LETTERS {
+        return name.to_owned();
+    }
+    let mut short: String = name.chars().take(LETTERS - 1).collect();
+    short.push('…');
+    short
+}
+
+fn word(kind: RelationKind) -> &'static str {
+    match kind {
+        RelationKind::Dependency => "depends on",
+        RelationKind::Parent => "belongs to",
+        RelationKind::Child => "contains",
+        RelationKind::Related => "is related to",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn node(id: &str) -> ProjectNode {
+        ProjectNode {
+            id: id.to_owned(),
+            name: format!("<{id}>"),
+            summary: String::new(),
+            last_active: String::new(),
+        }
+    }
+
+    fn edge(from: &str, to: &str) -> ProjectEdge {
+        ProjectEdge { from: from.to_owned(), to: to.to_owned(), kind: RelationKind::Dependency }
+    }
+
+    #[test]
+    fn projects_stand_by_how_far_they_are() {
+        let nodes = ["a", "b", "c", "d"].map(node);
+        let edges =
+            [edge("a", "b"), edge("a", "c"), edge("b", "d"), edge("d", "a"), edge("c", "c")];
+        let found = places("a", &nodes, &edges);
+        assert_eq!(
+            found,
+            BTreeMap::from([("a", (0, 0)), ("b", (1, 0)), ("c", (1, 1)), ("d", (1, 2))])
+        );
+        let shown = draw("a", &nodes, &edges).into_string();
+        assert!(shown.contains("&lt;b&gt;") && !shown.contains("<b>"), "{shown}");
+    }
+
+    #[test]
+    fn many_projects_are_not_all_drawn() {
+        let nodes: Vec<_> = (0..200).map(|number| node(&format!("p{number}"))).collect();
+        let edges: Vec<_> = (1..200).map(|number| edge("p0", &format!("p{number}"))).collect();
+        assert_eq!(places("p0", &nodes, &edges).len(), NODES_MAX);
+        assert!(draw("p0", &nodes, &edges).into_string().contains("60 of 200 projects are drawn"));
+    }
+}

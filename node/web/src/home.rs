@@ -1,0 +1,147 @@
+//! What needs the person: letters to answer, drafts to agree on, tasks to take on.
+
+use maud::{Markup, html};
+use nexus_contract::ApiError;
+use nexus_contract::conversations::{Profile, Program, Status};
+use nexus_contract::inbox::Pending;
+use nexus_node_http::node::Node;
+use nexus_node_tools::inbox;
+use nexus_node_tools::people::Letter;
+
+use crate::address::link;
+use crate::frame::View;
+use crate::visit::Visit;
+use crate::{agents, board, conversations, decisions, machines, meetings, parts};
+
+/// How many letters have an open field for the answer: more would hide the others.
+const OPEN_MAX: usize = 1;
+
+/// How many names the list of those who are there has.
+const NAMES_MAX: usize = 12;
+
+/// What waits for a person.
+#[derive(Debug, Default)]
+pub(crate) struct Needs {
+    letters: Vec<Letter>,
+    pending: Pending,
+}
+
+impl Needs {
+    /// Finds it. What cannot be read is left out: the page itself says why.
+    pub(crate) async fn load(visit: &Visit<'_>) -> Self {
+        let Node { context, approver, .. } = visit.node();
+        let (letters, pending) = tokio::join!(
+            conversations::letters(visit),
+            inbox::pending(context, approver, visit.person)
+        );
+        let letters = letters
+            .unwrap_or_default()
+            .into_iter()
+            .filter(|letter| letter.is_unread() && !letter.has_card())
+            .collect();
+        Self { letters, pending: pending.unwrap_or_default() }
+    }
+
+    /// Returns how many things wait.
+    pub(crate) fn count(&self) -> usize {
+        self.letters.len() + self.pending.count()
+    }
+}
+
+/// `/`
+pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
+    let needs = visit.needs().await;
+    let mut drafts = Vec::new();
+    for meeting in &needs.pending.drafts {
+        drafts.push(meetings::draft(visit, meeting, true).await?);
+    }
+    let approver = &visit.node().approver;
+    let approvals = approver.with_contents(visit.person, needs.pending.approvals.clone()).await;
+    let settled = agents::settled(visit)?;
+    let there = conversations::present(visit, false).await?;
+    let cluster = machines::sentence(visit).await;
+    let last_unread = needs.letters.iter().rfind(|letter| letter.is_unread());
+    let body = html! {
+        h1 { "Needs you" }
+        @if needs.count() == 0 { p.empty { "Nothing waits for you." } }
+        @if !approvals.is_empty() {
+            section #to-approve aria-labelledby="approvals" {
+                h2 #approvals { "Agents ask" }
+                @for approval in &approvals { (agents::card(approval)) }
+            }
+        }
+        @if !needs.pending.access_requests.is_empty() {
+            section #to-let-in aria-labelledby="guests" {
+                h2 #guests { "Who may come in" }
+                @for guest in &needs.pending.access_requests { (agents::guest(guest, None)) }
+            }
+        }
+        @if !needs.letters.is_empty() {
+            section #to-you aria-labelledby="letters" {
+                div.head {
+                    h2 #letters { "Messages to you" }
+                    @if let Some(last) = last_unread {
+                        form method="post" action="/" {
+                            input type="hidden" name="upto" value=(last.id);
+                            button name="do" value="read" { "Mark as read" }
+                        }
+                    }
+                }
+                @for (letter, place) in needs.letters.iter().zip(1..) {
+                    (conversations::letter(letter, place <= OPEN_MAX, true))
+                }
+            }
+        }
+        @if !drafts.is_empty() {
+            section #to-decide aria-labelledby="drafts" {
+                h2 #drafts { "Drafts to agree on" }
+                @for draft in drafts { (draft) }
+            }
+        }
+        @if !needs.pending.tasks.is_empty() {
+            section #to-do aria-labelledby="tasks" {
+                h2 #tasks { "Tasks for you" }
+                (board::cards(visit, &needs.pending.tasks, "yes"))
+            }
+        }
+        (decisions::waiting(visit, &needs.pending.decisions))
+        (settled)
+        section #here aria-labelledby="there" {
+            h2 #there { "Who is there" }
+            (who_is_there(&there))
+            p.quiet { (cluster) " " a href=(link(&["machines"])) { "Machines" } }
+        }
+    };
+    Ok(View::new("Needs you", body))
+}
+
+fn who_is_there(there: &[Profile]) -> Markup {
+    let (people, agents): (Vec<_>, Vec<_>) =
+        there.iter().partition(|peer| peer.client == Program::Person);
+    let working = agents.iter().filter(|peer| peer.status == Status::Working).count();
+    let names = |all: &[&Profile]| {
+        html! {
+            @for (peer, place) in all.iter().take(NAMES_MAX).zip(0..) {
+                @if place > 0 { ", " }
+                (parts::who(&peer.id, &peer.name))
+            }
+            @if all.len() > NAMES_MAX { " and others" }
+            "."
+        }
+    };
+    html! {
+        @if agents.is_empty() {
+            p {
+                "No conversation yet. To connect Claude Code, Codex and Cursor here, type "
+                code { "nexus install" } ", and start one of them."
+            }
+        } @else {
+            p {
+                (agents.len()) @if agents.len() == 1 { " conversation" } @else { " conversations" }
+                ", " (working) " working: " (names(&agents)) " "
+                a href=(link(&["conversations"])) { "What they do" }
+            }
+        }
+        @if !people.is_empty() { p { "People: " (names(&people)) } }
+    }
+}

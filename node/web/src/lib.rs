@@ -1,0 +1,324 @@
+//! The web UI, and the HTTP server that serves it together with the API.
+//!
+//! Pages are rendered on the server and work without JavaScript. Requested as an event stream, a
+//! page sends itself again whenever it changes, and `node/page/page.js` replaces the content. Pages
+//! read and write through the tools, as the signed-in person. maud escapes all text, and nothing
+//! is loaded from other hosts.
+//!
+//! To add a page, write a module that returns a `View`, list it in `SECTIONS`, and match its path
+//! in `section`. Forms are dispatched in `act.rs`.
+
+mod act;
+mod address;
+mod agents;
+mod board;
+mod chat;
+mod conversations;
+mod decisions;
+mod documents;
+mod editor;
+mod events;
+mod files;
+mod frame;
+mod graph;
+mod home;
+mod live;
+mod logins;
+mod machines;
+mod markdown;
+mod meetings;
+mod parts;
+mod phone;
+mod phone_server;
+mod principles;
+mod projects;
+pub mod server;
+mod session_path;
+mod sessions;
+mod tasks;
+mod visit;
+
+use std::sync::Arc;
+
+use act::{Outcome, act};
+use address::{Address, Form};
+use axum::body::{Body, Bytes};
+use axum::extract::{Path, State};
+use axum::http::header::{ACCEPT, LOCATION, SET_COOKIE};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::get;
+use axum::{Extension, Router};
+use frame::View;
+use futures::StreamExt as _;
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_node_core::Context;
+use nexus_node_http::node::Node;
+use nexus_node_http::{Shared, assets};
+use nexus_rt::Jobs;
+use phone_server::Phones;
+use sessions::Browsers;
+use visit::Visit;
+
+/// The sections, in the order in which people need them: the first part of the path, and the title.
+const SECTIONS: [(&str, &str); 11] = [
+    ("", "Needs you"),
+    ("agents", "Agents"),
+    ("conversations", "Conversations"),
+    ("chat", "Chat"),
+    ("meetings", "Meetings"),
+    ("tasks", "Tasks"),
+    ("decisions", "Decisions"),
+    ("documents", "Documents"),
+    ("projects", "Projects"),
+    ("machines", "Machines"),
+    ("events", "Events"),
+];
+/// Where links of `nexus open` lead.
+const ENTER: &str = "enter";
+/// Where the style, the script and the icon are.
+const FILES: &str = "page";
+
+/// The state that all handlers of the web UI share.
+#[derive(Debug)]
+pub struct WebUi {
+    /// The state of the API, with the guard and the limits.
+    api: Arc<Shared>,
+    node: Arc<Node>,
+    jobs: Jobs,
+    /// The signed-in browsers.
+    browsers: Browsers,
+    /// The TLS listener for phones.
+    phones: Phones,
+}
+
+impl WebUi {
+    /// Loads the browser sessions. `token` is the node's, and `port` that of its HTTP listener.
+    pub fn open(api: Arc<Shared>, token: &str, port: u16) -> Arc<Self> {
+        let node = Arc::clone(&api.node);
+        let Context { data, clock, jobs, .. } = node.context.clone();
+        let browsers = Browsers::open(&data, token, clock, jobs.clone());
+        let phones = Phones::new(&data, port, jobs.clone());
+        Arc::new(Self { api, node, jobs, browsers, phones })
+    }
+
+    /// Resumes serving signed-in phones and withdrawing the invites of revoked browsers.
+    pub fn resume(self: &Arc<Self>) {
+        self.withdraw_revoked_invites_later();
+        if self.browsers.has_phones() {
+            let web = Arc::clone(self);
+            self.jobs.spawn("phones", async move {
+                if let Err(error) = web.phones.serve(&web).await {
+                    tracing::warn!(%error, "cannot serve phones: run nexus open --phone to retry");
+                }
+            });
+        }
+    }
+}
+
+/// Whether a request came from a phone, over TLS.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct IsPhone(pub(crate) bool);
+
+/// Returns whether a path is one of these pages. Whoever asks for one is let in by a cookie, not by
+/// the token.
+pub(crate) fn is_page(path: &str) -> bool {
+    let first = path.trim_start_matches('/').split('/').next().unwrap_or_default();
+    SECTIONS.iter().any(|(section, _)| *section == first) || first == ENTER || first == FILES
+}
+
+/// Returns the routes of the pages.
+pub(crate) fn routes() -> Router<Arc<WebUi>> {
+    let page = || get(show).post(submit);
+    let enter_path = format!("/{ENTER}/{{key}}");
+    let mut routes = Router::new()
+        .route("/", page())
+        .route(&enter_path, get(enter))
+        .route(&format!("/{FILES}/{{name}}"), get(files::get))
+        .route("/agents/{id}/changes", page())
+        .route("/projects/{id}/files/{name}", get(project_file));
+    for (section, _) in SECTIONS.iter().filter(|(section, _)| !section.is_empty()) {
+        routes = routes
+            .route(&format!("/{section}"), page())
+            .route(&format!("/{section}/{{id}}"), page());
+    }
+    routes
+}
+
+/// `GET` of a page, or of its changes.
+async fn show(State(web): State<Arc<WebUi>>, headers: HeaderMap, uri: Uri) -> Response {
+    let Some(browser) = web.browsers.find(&headers) else {
+        return no_session(&web, &headers, &uri);
+    };
+    let address = Address::of(&uri);
+    let accepts = headers.get(ACCEPT).and_then(|accepts| accepts.to_str().ok());
+    if accepts.is_some_and(|accepts| accepts.contains("text/event-stream")) {
+        return live::stream(web, browser, address, &headers);
+    }
+    let visit = Visit::new(&web, &browser, &address);
+    match view(&visit).await {
+        Ok(view) => frame::page(&visit, view, None).await.into_response(),
+        Err(error) => refused(&visit, &error).await,
+    }
+}
+
+/// Returns the contents of a page. What waits for the person, which every page counts, is looked up
+/// at the same time: without a majority, each look takes a moment.
+async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
+    let (view, _needs) = tokio::join!(section(visit), visit.needs());
+    view
+}
+
+async fn section(visit: &Visit<'_>) -> Result<View, ApiError> {
+    match visit.address.parts().as_slice() {
+        [] => home::view(visit).await,
+        ["agents"] => agents::list(visit).await,
+        ["agents", "usage"] => agents::usage(visit).await,
+        ["agents", place] => agents::one(visit, place).await,
+        ["agents", place, "changes"] => agents::changes(visit, place).await,
+        ["conversations"] => conversations::list(visit).await,
+        ["conversations", id] => conversations::one(visit, id).await,
+        ["chat"] => chat::view(visit, nexus_contract::chat::GLOBAL).await,
+        ["chat", room] => chat::view(visit, room).await,
+        ["decisions"] => decisions::list(visit).await,
+        ["meetings"] => meetings::list(visit).await,
+        ["meetings", id] => meetings::one(visit, id).await,
+        ["tasks"] => tasks::list(visit).await,
+        ["tasks", id] => tasks::one(visit, id).await,
+        ["documents"] => documents::list(visit).await,
+        ["documents", id] => documents::one(visit, id).await,
+        ["projects"] => projects::list(visit).await,
+        ["projects", id] => projects::one(visit, id).await,
+        ["machines"] => machines::view(visit).await,
+        ["events"] => events::view(visit).await,
+        _ => Err(ApiError::new(ErrorCode::NotFound, "there is no such page")),
+    }
+}
+
+/// `POST` of a form.
+async fn submit(
+    State(web): State<Arc<WebUi>>,
+    headers: HeaderMap,
+    uri: Uri,
+    body: Bytes,
+) -> Response {
+    let Some(browser) = web.browsers.find(&headers) else {
+        return no_session(&web, &headers, &uri);
+    };
+    let (address, form) = (Address::of(&uri), Form::parse(&body));
+    let visit = Visit::new(&web, &browser, &address);
+    let shown_to = form.given("as").filter(|person| *person != browser.person);
+    let outcome = match web.api.limiter.take(&browser.person, visit.client()) {
+        Ok(()) if shown_to.is_some() => {
+            let text = format!("this browser is {}'s by now: load the page again", visit.name());
+            Err(ApiError::new(ErrorCode::Conflict, text))
+        }
+        Ok(()) => act(&visit, &form).await,
+        Err(error) => Err(error),
+    };
+    let (status, notice) = match outcome {
+        Ok(Outcome::Go(to)) => return go_to(&format!("{}{to}", browser.prefix())),
+        Ok(Outcome::Say(notice)) => (StatusCode::OK, notice),
+        Ok(Outcome::Show(view)) => return frame::page(&visit, view, None).await.into_response(),
+        Err(error) => (status(&error), frame::notice(&error)),
+    };
+    match view(&visit).await {
+        Ok(view) => (status, frame::page(&visit, view, Some(notice)).await).into_response(),
+        Err(error) => refused(&visit, &error).await,
+    }
+}
+
+/// `GET /enter/{key}`: lets a browser in, once.
+async fn enter(
+    State(web): State<Arc<WebUi>>,
+    Extension(IsPhone(is_phone)): Extension<IsPhone>,
+    Path(key): Path<String>,
+    headers: HeaderMap,
+) -> Response {
+    let Some((browser, cookies)) = web.browsers.enter(&key, is_phone, &headers).await else {
+        // Browsers may ask twice, and the second time the link is used up.
+        let is_signed_in = web.browsers.remembers(&headers);
+        return if is_signed_in { go_to("/") } else { stranger(&web, true) };
+    };
+    let mut response = go_to(&format!("{}/", browser.prefix()));
+    for cookie in cookies.iter().filter_map(|cookie| HeaderValue::from_str(cookie).ok()) {
+        response.headers_mut().append(SET_COOKIE, cookie);
+    }
+    response
+}
+
+/// `GET /projects/{id}/files/{name}`: the same file as for programs, until the session ends.
+async fn project_file(
+    State(web): State<Arc<WebUi>>,
+    headers: HeaderMap,
+    uri: Uri,
+    path: Result<Path<(String, String)>, axum::extract::rejection::PathRejection>,
+) -> Response {
+    let Some(browser) = web.browsers.find(&headers) else {
+        return no_session(&web, &headers, &uri);
+    };
+    let response = assets::get(State(Arc::clone(&web.api)), path, headers).await.into_response();
+    let is_valid =
+        move |_: &Result<Bytes, axum::Error>| std::future::ready(web.browsers.is_valid(&browser));
+    response.map(|body| Body::from_stream(body.into_data_stream().take_while(is_valid)))
+}
+
+/// Answers a request without a session. A signed-in browser that asked for a plain URL goes on to
+/// its own prefix: by a redirect if its `Referer` has the prefix, else by the page's script.
+fn no_session(web: &WebUi, headers: &HeaderMap, uri: &Uri) -> Response {
+    match session_path::from_referer(headers, uri) {
+        Some(to) => (StatusCode::TEMPORARY_REDIRECT, go_to(&to)).into_response(),
+        None => stranger(web, false),
+    }
+}
+
+fn go_to(path: &str) -> Response {
+    let mut response = StatusCode::SEE_OTHER.into_response();
+    if let Ok(path) = HeaderValue::from_str(path) {
+        response.headers_mut().insert(LOCATION, path);
+    }
+    response
+}
+
+/// Answers a browser that was not let in.
+fn stranger(web: &WebUi, had_link: bool) -> Response {
+    let page = frame::stranger(&web.node.name(), had_link);
+    (StatusCode::UNAUTHORIZED, page).into_response()
+}
+
+/// Answers a browser that asks for what is not there; `None` if it is a program that asks.
+pub(crate) async fn lost(web: &Arc<WebUi>, headers: &HeaderMap, uri: &Uri) -> Option<Response> {
+    let Some(browser) = web.browsers.find(headers) else {
+        let accepts = headers.get(ACCEPT)?.to_str().ok()?;
+        let wants_page = accepts.contains("text/html") && !uri.path().starts_with("/api/");
+        return wants_page.then(|| no_session(web, headers, uri));
+    };
+    let address = Address::of(uri);
+    let visit = Visit::new(web, &browser, &address);
+    let error = ApiError::new(ErrorCode::NotFound, "there is no such page");
+    Some(Box::pin(refused(&visit, &error)).await)
+}
+
+/// Answers with what went wrong.
+async fn refused(visit: &Visit<'_>, error: &ApiError) -> Response {
+    (status(error), frame::refusal(visit, error).await).into_response()
+}
+
+fn status(error: &ApiError) -> StatusCode {
+    StatusCode::from_u16(error.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pages_and_programs_have_paths_of_their_own() {
+        for page in ["/", "/tasks", "/tasks/12", "/enter/abc", "/page/page.js", "//"] {
+            assert!(is_page(page), "{page}");
+        }
+        for other in ["/api/tools", "/health", "/mcp", "/tasksx", "/nowhere", "/metrics"] {
+            assert!(!is_page(other), "{other}");
+        }
+    }
+}

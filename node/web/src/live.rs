@@ -1,0 +1,189 @@
+//! Keeps an open page as it is on the node: whenever it has changed, it is sent again.
+//!
+//! Nothing is remembered about a browser. It says which version it has, also after a lost
+//! connection or another start of the node, and gets the present one if that differs.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::HeaderMap;
+use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::{IntoResponse as _, Response};
+use futures::stream;
+use nexus_node_coding::Follows;
+use nexus_node_http::node::Node;
+use nexus_node_tools::messaging::posting;
+use nexus_node_tools::visitors::OpenPage;
+use nexus_raft::{Hint, MemberState};
+use tokio::sync::broadcast::Receiver;
+use tokio::sync::broadcast::error::RecvError;
+use tokio::time::Instant;
+
+use crate::address::Address;
+use crate::sessions::Browser;
+use crate::visit::Visit;
+use crate::{WebUi, files, frame};
+
+/// How often to look for what no entry of the log tells: who answers.
+const LOOK: Duration = Duration::from_secs(1);
+/// How often a silent connection is used, so that nobody takes it for a dead one.
+const ALIVE: Duration = Duration::from_secs(30);
+/// Writing a page again takes at most this part of the time, however much happens; one that shows
+/// an agent at work may take half of it, so that its words are there at once.
+const REST: u32 = 20;
+/// The shortest pause between two versions.
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+/// The longest one: a change is there within a second.
+const PAUSE_MAX: Duration = Duration::from_millis(700);
+
+/// A page that is open in a browser.
+struct Live {
+    web: Arc<WebUi>,
+    browser: Browser,
+    address: Address,
+    /// The version that the browser has.
+    version: String,
+    /// What the page was written from last, as far as no entry of the log tells it.
+    seen: Option<Surroundings>,
+    /// What it shows of coding agents.
+    follows: Option<Follows>,
+    hints: Receiver<Hint>,
+    /// Until when to leave the page as it is.
+    rests_until: Instant,
+    /// Whether the browser was told that its session has ended.
+    is_signed_out: bool,
+    _open: OpenPage,
+}
+
+/// What a page shows that is not in the log.
+#[derive(PartialEq, Eq)]
+struct Surroundings {
+    is_ready: bool,
+    leader: Option<u64>,
+    members: Vec<(u64, MemberState)>,
+    waiting: usize,
+    asking: usize,
+}
+
+/// Answers with the versions of a page, from the one on that the browser does not have.
+pub(crate) fn stream(
+    web: Arc<WebUi>,
+    browser: Browser,
+    address: Address,
+    headers: &HeaderMap,
+) -> Response {
+    let last = headers.get("last-event-id").and_then(|id| id.to_str().ok());
+    let version = last.or(address.get("live")).unwrap_or_default().to_owned();
+    let live = Live {
+        version,
+        seen: None,
+        is_signed_out: false,
+        follows: None,
+        hints: web.node.cluster.hints(),
+        rests_until: Instant::now(),
+        _open: web.node.visitors.open_page(&browser.person),
+        web,
+        browser,
+        address,
+    };
+    let events = stream::unfold(live, |mut live| async move {
+        let event = live.next().await?;
+        Some((Ok::<_, Infallible>(event), live))
+    });
+    Sse::new(events).keep_alive(KeepAlive::new().interval(ALIVE)).into_response()
+}
+
+impl Live {
+    /// Waits for another version; `None` if there will be none on this connection.
+    async fn next(&mut self) -> Option<Event> {
+        // What the browser runs may be that of an older program.
+        if self.address.get("build").is_some_and(|build| build != files::build()) {
+            self.address = Address::default();
+            return Some(Event::default().event("reload").data("now"));
+        }
+        loop {
+            if self.seen.is_some() && !self.is_signed_out {
+                self.change().await?;
+            }
+            if !self.web.browsers.is_valid(&self.browser) {
+                let is_told = std::mem::replace(&mut self.is_signed_out, true);
+                return (!is_told).then(|| Event::default().event("signed-out").data("now"));
+            }
+            let since = Instant::now();
+            self.seen = Some(Surroundings::of(&self.web.node));
+            let visit = Visit::new(&self.web, &self.browser, &self.address);
+            // A page that is gone stays as it was.
+            let Ok(view) = crate::view(&visit).await else { continue };
+            let content = frame::content(&visit, &view).await;
+            self.follows = visit.follows();
+            let is_live = matches!(self.follows, Some(Follows::Run { .. }));
+            let rest = since.elapsed().saturating_mul(if is_live { 1 } else { REST });
+            let rest = rest.clamp(PAUSE_MIN, PAUSE_MAX);
+            self.rests_until = Instant::now() + rest;
+            let version = frame::version(&content);
+            if version != self.version {
+                self.version.clone_from(&version);
+                // A bare CR would end a line of the stream.
+                return Some(Event::default().id(version).data(content.replace('\r', "&#13;")));
+            }
+        }
+    }
+
+    /// Waits until something may have changed; `None` if the node stops.
+    async fn change(&mut self) -> Option<()> {
+        let node = Arc::clone(&self.web.node);
+        let rests_until = self.rests_until;
+        let seen = &self.seen;
+        let (agents, person) = (&node.agents, &self.browser.person);
+        let (follows, browser, browsers) = (&self.follows, &self.browser, &self.web.browsers);
+        let hints = &mut self.hints;
+        let news = async {
+            match follows {
+                Some(follows) => agents.news(person, follows).await,
+                None => std::future::pending().await,
+            }
+        };
+        let changed = async {
+            tokio::time::sleep_until(rests_until).await;
+            tokio::pin!(news);
+            loop {
+                tokio::select! {
+                    hint = hints.recv() => match hint {
+                        Ok(Hint::Applied { events, .. }) if events.is_empty() => {}
+                        Ok(_) | Err(RecvError::Lagged(_)) => return Some(()),
+                        Err(RecvError::Closed) => return None,
+                    },
+                    () = &mut news => return Some(()),
+                    () = tokio::time::sleep_until(nexus_rt::next_beat(LOOK)) => {
+                        let has_changed = seen.as_ref() != Some(&Surroundings::of(&node));
+                        if has_changed || !browsers.is_valid(browser) {
+                            return Some(());
+                        }
+                    }
+                }
+            }
+        };
+        let changed = tokio::select! {
+            biased;
+            () = node.stops() => None,
+            changed = changed => changed,
+        };
+        // One look serves all that has changed until now.
+        while hints.try_recv().is_ok() {}
+        changed
+    }
+}
+
+impl Surroundings {
+    fn of(node: &Node) -> Self {
+        let status = node.cluster.local_status();
+        Self {
+            is_ready: node.unready().is_none(),
+            leader: status.leader,
+            members: status.members.iter().map(|member| (member.id, member.state)).collect(),
+            waiting: posting::waiting(&node.context),
+            asking: node.agents.door.questions().len(),
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! Which browsers may see the pages for people, as `nexus open` asks for it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Json;
+use axum::body::Bytes;
+use axum::extract::rejection::{BytesRejection, PathRejection};
+use axum::extract::{Path, State};
+use nexus_contract::browsers::{BrowserLink, BrowserList, BrowserRequest, PERSON};
+use nexus_contract::http::{Done, InviteRequest, NewInvite};
+use nexus_contract::{ApiError, ErrorCode, ids};
+use nexus_node_admin::invites;
+use nexus_node_config::check_name;
+use nexus_node_format::time;
+use nexus_node_http::respond::{ErrorResponse, parse_body, path_segment};
+
+use crate::WebUi;
+use crate::sessions::Browser;
+
+/// The pause between attempts to withdraw the invites of a revoked session.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// `POST /api/browsers`: makes a link that lets in the browser that opens it.
+pub(super) async fn make(
+    State(web): State<Arc<WebUi>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<BrowserLink>, ErrorResponse> {
+    let BrowserRequest { person, phone } = parse_body(body)?;
+    check_person(&person)?;
+    Ok(Json(web.link(&person, phone, None).await?))
+}
+
+impl WebUi {
+    /// Makes a link that lets in the browser that opens it: one on this machine, or a phone, for
+    /// which the pages are served on the LAN. `created_by` is the session that asks for the link.
+    pub(super) async fn link(
+        self: &Arc<Self>,
+        person: &str,
+        phone: bool,
+        created_by: Option<&str>,
+    ) -> Result<BrowserLink, ApiError> {
+        let (key, ends) =
+            self.browsers.create_link(person, phone, created_by).ok_or_else(signed_out)?;
+        let (url, certificate) = if phone {
+            let door = self.phones.open(self).await.map_err(|error| {
+                let text = format!("phones cannot be served: {}", nexus_rt::error_chain(&error));
+                ApiError::new(ErrorCode::Conflict, text)
+            })?;
+            (door.url, Some(door.certificate))
+        } else {
+            (self.api.guard.url().to_owned(), None)
+        };
+        self.node.visitors.introduce(person);
+        let url = format!("{url}/enter/{key}");
+        Ok(BrowserLink { url, expires_at: time::text(ends), certificate })
+    }
+
+    /// Creates an invite that is withdrawn when the session is revoked.
+    pub(super) async fn invite_from(
+        self: &Arc<Self>,
+        session: &Browser,
+        request: &InviteRequest,
+    ) -> Result<NewInvite, ApiError> {
+        let made = self.api.invite(request).await?;
+        let is_valid = self.browsers.add_invite(session, &made.id);
+        self.browsers.save().await?;
+        if !is_valid {
+            self.withdraw_revoked_invites_later();
+            return Err(signed_out());
+        }
+        Ok(made)
+    }
+
+    /// Withdraws the open invites of revoked sessions, and returns a sentence for each that was
+    /// open or used.
+    async fn withdraw_revoked_invites(&self) -> Result<Vec<String>, ApiError> {
+        let (cluster, mut report) = (&self.node.cluster, Vec::new());
+        for id in self.browsers.revoked_invites() {
+            match invites::withdraw(cluster, &id).await {
+                Ok(done) => report.push(done.message),
+                Err(error) if error.status() >= 500 || error.status() == 429 => return Err(error),
+                Err(_closed) => {
+                    let mut all = invites::list(cluster).await?.invites.into_iter();
+                    let joined = all.find(|invite| invite.id == id).and_then(|it| it.joined);
+                    report.extend(joined.map(|name| {
+                        format!("{name} joined with invite {id} and is still a member.")
+                    }));
+                }
+            }
+            self.browsers.forget_invite(&id);
+            self.browsers.save().await?;
+        }
+        Ok(report)
+    }
+
+    /// Retries that in the background until it succeeds or the node stops: it needs a majority.
+    pub(crate) fn withdraw_revoked_invites_later(self: &Arc<Self>) {
+        let (web, token) = (Arc::clone(self), self.jobs.token());
+        let retry = async move {
+            while web.withdraw_revoked_invites().await.is_err() {
+                tokio::time::sleep(RETRY_INTERVAL).await;
+            }
+        };
+        self.jobs.spawn("withdraw invites", async move {
+            token.run_until_cancelled(Box::pin(retry)).await;
+        });
+    }
+}
+
+fn signed_out() -> ApiError {
+    ApiError::new(ErrorCode::Unauthorized, "this browser is signed out: type `nexus open`")
+}
+
+/// `GET /api/browsers`.
+pub(super) async fn list(State(web): State<Arc<WebUi>>) -> Json<BrowserList> {
+    Json(web.browsers.list())
+}
+
+/// `DELETE /api/browsers/{id}`: revokes a session with its phones, login links and invites.
+pub(super) async fn shut_out(
+    State(web): State<Arc<WebUi>>,
+    id: Result<Path<String>, PathRejection>,
+) -> Result<Json<Done>, ErrorResponse> {
+    let id = path_segment(id, "browser's id")?;
+    let revoked = web.browsers.revoke(&id);
+    if revoked.is_empty() {
+        let text = format!("browser {id} is not signed in; `nexus open list` shows those that are");
+        return Err(ApiError::new(ErrorCode::NotFound, text).into());
+    }
+    let saved = web.browsers.save().await;
+    let withdrawn = web.withdraw_revoked_invites().await.map_err(|mut error| {
+        web.withdraw_revoked_invites_later();
+        error.message = format!(
+            "browser {id} is revoked, but its invites are not withdrawn yet; the node keeps \
+             trying: {}",
+            error.message
+        );
+        error
+    });
+    saved?;
+    let mut report: Vec<_> = revoked.iter().map(|id| format!("Browser {id} is revoked.")).collect();
+    report.extend(withdrawn?);
+    Ok(Json(Done::new(report.join(" "))))
+}
+
+/// Checks the id of a person.
+fn check_person(person: &str) -> Result<(), ApiError> {
+    let wrong = |what: String| ApiError::invalid_arguments("browsers", what);
+    ids::check_session("person", person).map_err(|violation| wrong(violation.to_string()))?;
+    let name = person.strip_prefix(PERSON).unwrap_or_default();
+    check_name(name).map_err(|right| wrong(format!("person: is not {PERSON}NAME; {right}")))
+}

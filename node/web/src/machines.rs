@@ -1,0 +1,182 @@
+//! The machines: how the cluster is, who may go, and how another machine joins.
+
+use maud::{Markup, html};
+use nexus_contract::ApiError;
+use nexus_contract::http::{
+    ClusterView, InviteList, InviteState, InviteView, MemberState, MemberView, NewInvite, Role,
+};
+use nexus_node_admin::{invites, status};
+use nexus_node_format::health::{Mood, verdict, who_may_go};
+use nexus_node_format::versions;
+
+use crate::frame::View;
+use crate::parts;
+use crate::visit::Visit;
+
+async fn look(visit: &Visit<'_>) -> ClusterView {
+    let node = visit.node();
+    status::view(&node.context).await
+}
+
+/// Says in a sentence how the cluster is.
+pub(crate) async fn sentence(visit: &Visit<'_>) -> String {
+    verdict(&look(visit).await).1
+}
+
+/// `/machines`
+pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
+    let cluster = look(visit).await;
+    let invites = invites::list(&visit.node().cluster).await?;
+    let (mood, sentence) = verdict(&cluster);
+    let class = match mood {
+        Mood::Good => "good",
+        Mood::Fair => "fair",
+        Mood::Bad => "bad",
+    };
+    let body = html! {
+        h1 { "Machines" }
+        p.card.(class) {
+            b { (sentence) }
+            @if let Some(text) = who_may_go(&cluster) { br; (text) }
+        }
+        (members(&cluster))
+        @if !cluster.warnings.is_empty() {
+            h2 { "To know" }
+            ul { @for warning in &cluster.warnings { li { (warning) } } }
+        }
+        h2 { "Add a machine" }
+        @if cluster.members.len() < 3 {
+            p.quiet { "With three machines that may vote, any one of them can fail." }
+        }
+        form.say method="post" action="/machines" {
+            label.box {
+                input type="checkbox" name="voter" checked; " it may vote, once it keeps up"
+            }
+            div.row { button.main name="do" value="invite" { "Make an invite" } }
+        }
+        (open_invites(&invites))
+        h2 { "On your phone" }
+        p.quiet {
+            "These pages are then served in your network, too, as long as a phone is let in."
+        }
+        (parts::button("/machines", "phone", "Show a code for a phone"))
+    };
+    Ok(View::new("Machines", body))
+}
+
+fn members(cluster: &ClusterView) -> Markup {
+    let newest = versions::newest(cluster.members.iter().map(|member| member.version.as_str()));
+    let is_older = |member: &MemberView| {
+        let is_older = newest.is_some_and(|newest| versions::is_newer(newest, &member.version));
+        !member.version.is_empty() && is_older
+    };
+    html! {
+        div.wide {
+            table {
+                thead {
+                    tr {
+                        th { "Name" } th { "State" } th { "Since" } th { "Part" } th { "Version" }
+                        th { "Addresses" } th { span.unseen { "Removal" } }
+                    }
+                }
+                tbody {
+                    @for member in &cluster.members {
+                        tr id=(format!("machine-{}", member.id)) {
+                            th scope="row" {
+                                (member.name)
+                                @if member.name == cluster.node { " " span.quiet { "(this one)" } }
+                            }
+                            td { (state(member)) }
+                            td { @if let Some(since) = &member.since { (parts::moment(since)) } }
+                            td { (part(member, cluster)) }
+                            td {
+                                (member.version)
+                                @if is_older(member) { " " (parts::mark("fair", "older")) }
+                            }
+                            td.quiet { (member.addresses.join(" ")) }
+                            td { @if cluster.members.len() > 1 { (removal(member)) } }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn state(member: &MemberView) -> Markup {
+    let behind = member.lag.filter(|lag| *lag > 0);
+    html! {
+        @match member.state {
+            MemberState::Up => (parts::mark("good", "awake")),
+            MemberState::Asleep => (parts::mark("away", "asleep")),
+            MemberState::Down => (parts::mark("bad", "does not answer")),
+            MemberState::Joining => (parts::mark("fair", "is joining")),
+        }
+        @if let Some(lag) = behind { " " span.quiet { (lag) " changes behind" } }
+    }
+}
+
+fn part(member: &MemberView, cluster: &ClusterView) -> &'static str {
+    match member.role {
+        Role::Voter if cluster.leader.as_ref() == Some(&member.name) => "leads",
+        Role::Voter => "votes",
+        Role::Learner => "keeps a copy",
+    }
+}
+
+fn removal(member: &MemberView) -> Markup {
+    html! {
+        details {
+            summary { "Remove" }
+            form method="post" action="/machines" {
+                p { "It leaves the cluster for good; its own copy stays on its disk." }
+                input type="hidden" name="name" value=(member.name);
+                button.bad name="do" value="remove" { "Remove " (member.name) }
+            }
+        }
+    }
+}
+
+fn open_invites(list: &InviteList) -> Markup {
+    let open = |invite: &&InviteView| invite.state == InviteState::Open;
+    let open: Vec<&InviteView> = list.invites.iter().filter(open).collect();
+    html! {
+        @if !open.is_empty() {
+            h3 { "Open invites" }
+            ul {
+                @for invite in open {
+                    li id=(format!("invite-{}", invite.id)) {
+                        code { (invite.id) } ", until " (parts::moment(&invite.expires_at)) " "
+                        form.inline method="post" action="/machines" {
+                            input type="hidden" name="id" value=(invite.id);
+                            button name="do" value="withdraw" { "Withdraw" }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Shows a new invite. Its code is shown once, and kept nowhere.
+pub(crate) fn invitation(made: &NewInvite) -> Markup {
+    html! {
+        @if let Some(whole) = &made.line {
+            h2 { "On a machine without nexus" }
+            (line(whole))
+            p.quiet { "It fetches the program from here, and joins." }
+        }
+        h2 { "On a machine that has nexus" }
+        (line(&made.command))
+        p { "If that does not find this machine (some networks carry no multicast):" }
+        (line(&made.seed_command))
+        p.quiet { "The code lets one machine join, until " (parts::moment(&made.expires_at)) "." }
+    }
+}
+
+/// Shows a line to paste, with a button that copies it.
+fn line(text: &str) -> Markup {
+    html! {
+        div.line { pre tabindex="0" { (text) } button type="button" data-copy=(text) { "Copy" } }
+    }
+}

@@ -1,0 +1,267 @@
+//! Meetings: which there are, what is said there, and what their members think of drafts.
+
+use maud::{Markup, html};
+use nexus_contract::ApiError;
+use nexus_contract::chat::{ReadMessages, ReadMessagesInput};
+use nexus_contract::meetings::{
+    Approver, EndReason, ListMeetings, ListMeetingsInput, Meeting, MeetingStatus, Proposal, Remark,
+};
+use nexus_node_format::to_u64;
+use nexus_node_tools::messaging::meetings;
+
+use crate::address::{filtered, link};
+use crate::frame::View;
+use crate::visit::Visit;
+use crate::{chat, conversations, parts};
+
+/// How many meetings a list has.
+const PAGE: u32 = 50;
+
+/// `/meetings`
+pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
+    let wanted = visit.address.get("status").unwrap_or_default();
+    let status = match wanted {
+        "active" => Some(MeetingStatus::Active),
+        "closed" => Some(MeetingStatus::Closed),
+        "archived" => Some(MeetingStatus::Archived),
+        _ => None,
+    };
+    let before = visit.address.get("before").map(str::to_owned);
+    let input = ListMeetingsInput { status, limit: PAGE, before };
+    let found = visit.ask::<ListMeetings>(&input).await?;
+    let section = ["meetings"];
+    let of = |status: &str| filtered(&section, &[("status", status)]);
+    let choices = [
+        ("", link(&section), "All"),
+        ("active", of("active"), "Active"),
+        ("closed", of("closed"), "Ended"),
+        ("archived", of("archived"), "Archived"),
+    ];
+    let last = found.meetings.last().filter(|_| found.more);
+    let body = html! {
+        div.head { h1 { "Meetings" } (parts::choices("Which", wanted, &choices)) }
+        @if found.meetings.is_empty() { p.empty { "No meetings." } }
+        ul.cards {
+            @for meeting in &found.meetings {
+                li id=(meeting.id) {
+                    a.title href=(link(&["meetings", &meeting.id])) { bdi { (meeting.topic) } }
+                    " " (status_mark(meeting))
+                    div.quiet {
+                        (parts::moment(&meeting.start_time)) " · "
+                        (parts::count(to_u64(meeting.members.len()), "member")) " · "
+                        (parts::count(meeting.message_count, "message")) " · "
+                        (parts::count(meeting.decision_count, "decision"))
+                    }
+                }
+            }
+        }
+        @if let Some(last) = last {
+            @let earlier = [("status", wanted), ("before", &last.id)];
+            p { a href=(filtered(&section, &earlier)) { "Earlier meetings" } }
+        }
+        form.say #start method="post" action="/meetings" {
+            (parts::line_field("topic", "Start a meeting about", true))
+            div.row { button.main name="do" value="start" { "Start" } }
+        }
+    };
+    Ok(View::new("Meetings", body))
+}
+
+fn status_mark(meeting: &Meeting) -> Markup {
+    match (meeting.status, &meeting.proposal) {
+        (MeetingStatus::Active, Some(_)) => parts::mark("fair", "a draft is open"),
+        (MeetingStatus::Active, None) => parts::mark("good", "active"),
+        (MeetingStatus::Closed, _) if meeting.end_reason == Some(EndReason::Consensus) => {
+            parts::mark("good", "decided")
+        }
+        (MeetingStatus::Closed, _) => parts::mark("away", "ended"),
+        (MeetingStatus::Archived, _) => parts::mark("away", "archived"),
+    }
+}
+
+/// `/meetings/{id}`
+pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
+    if nexus_domain::rooms::is_named(id) {
+        return chat::view(visit, id).await;
+    }
+    let (meeting, marks) = meetings::meeting(&visit.node().context, id).await?;
+    visit.note_stale(marks.as_of.filter(|_| marks.stale == Some(true)));
+    let messages = chat::room(visit, id).await?;
+    let draft = draft(visit, &meeting, false).await?;
+    let is_member = meeting.members.iter().any(|member| member.id == visit.person);
+    let is_active = meeting.status == MeetingStatus::Active;
+    let to = link(&["meetings", id]);
+    let body = html! {
+        h1 { bdi { (meeting.topic) } }
+        p {
+            (status_mark(&meeting)) ", begun " (parts::moment(&meeting.start_time))
+            @if let Some(end) = &meeting.end_time { ", ended " (parts::moment(end)) }
+        }
+        (members(&meeting))
+        @if let Some(summary) = &meeting.summary {
+            section.card { h2 { "Outcome" } (parts::said(summary)) }
+        }
+        (draft)
+        (chat::messages(visit, &messages, Some(id)))
+        @if is_active && is_member {
+            form.say #say method="post" action=(to) {
+                (parts::text_field("text", "Message to the meeting", ""))
+                div.row {
+                    label.box { input type="checkbox" name="draft"; " as a draft to agree on" }
+                    button.main name="do" value="say" { "Post" }
+                }
+            }
+        }
+        @if is_active && is_member { (guests(visit, &meeting, &to).await?) }
+        @if is_active { (chat::gates(visit, id)?) }
+        (rest(&meeting, &to, is_member))
+    };
+    Ok(View::new(meeting.topic.clone(), body))
+}
+
+fn members(meeting: &Meeting) -> Markup {
+    html! {
+        @if !meeting.members.is_empty() {
+            ul.people aria-label="Members" {
+                @for member in &meeting.members {
+                    li id=(format!("member-{}", member.id)) {
+                        (parts::who(&member.id, member.name.as_deref().unwrap_or_default()))
+                        @if let Some(status) = member.status { " " (parts::status(status)) }
+                        @if member.approver == Approver::Required {
+                            " " span.quiet { "must approve" }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Shows who is there and not in the meeting, to ask one of them to join.
+async fn guests(visit: &Visit<'_>, meeting: &Meeting, to: &str) -> Result<Markup, ApiError> {
+    let is_member = |id: &str| meeting.members.iter().any(|member| member.id == id);
+    let mut present = conversations::present(visit, false).await?;
+    present.retain(|peer| !is_member(&peer.id));
+    let names: Vec<&str> = present.iter().map(|peer| peer.name.as_str()).collect();
+    Ok(html! {
+        @if !names.is_empty() {
+            details #guests {
+                summary { "Ask somebody to join" }
+                form.say method="post" action=(to) {
+                    (parts::name_field("who", "Whom", &names))
+                    div.row { button.main name="do" value="ask" { "Ask" } }
+                }
+            }
+        }
+    })
+}
+
+/// Shows what else can be done with a meeting.
+fn rest(meeting: &Meeting, to: &str, is_member: bool) -> Markup {
+    html! {
+        div.row #rest {
+            @match meeting.status {
+                MeetingStatus::Active => {
+                    @if is_member { (parts::button(to, "leave", "Leave")) }
+                    @else { (parts::button(to, "join", "Join, to speak and to approve")) }
+                    details {
+                        summary { "End the meeting" }
+                        form.say method="post" action=(to) {
+                            (parts::text_field("summary", "What came out of it", ""))
+                            div.row { button name="do" value="end" { "End it for all" } }
+                        }
+                    }
+                }
+                MeetingStatus::Closed => {
+                    (parts::button(to, "reopen", "Reopen"))
+                    (parts::button(to, "archive", "Archive"))
+                }
+                MeetingStatus::Archived => (parts::button(to, "reopen", "Reopen")),
+            }
+        }
+    }
+}
+
+/// Shows a meeting's draft, if it has one, with the stances and the person's own choice.
+pub(crate) async fn draft(
+    visit: &Visit<'_>,
+    meeting: &Meeting,
+    with_topic: bool,
+) -> Result<Markup, ApiError> {
+    let Some(draft) = &meeting.proposal else { return Ok(html! {}) };
+    let input = ReadMessagesInput {
+        count: 1,
+        meeting_id: Some(meeting.id.clone()),
+        after_id: Some(draft.message_id.saturating_sub(1)),
+        ..ReadMessagesInput::default()
+    };
+    let found = visit.ask::<ReadMessages>(&input).await?;
+    let text = found.messages.into_iter().find(|message| message.id == draft.message_id);
+    let is_open = meeting.status == MeetingStatus::Active;
+    let is_asked = is_open && draft.approvals.required.iter().any(|id| id == visit.person);
+    let waits = is_open && draft.approvals.waiting.iter().any(|id| id == visit.person);
+    let to = link(&["meetings", &meeting.id]);
+    let name = |id: &str| {
+        let member = meeting.members.iter().find(|member| member.id == id);
+        member.and_then(|member| member.name.clone()).unwrap_or_default()
+    };
+    Ok(html! {
+        section.card.draft id=(format!("draft-{}-{}", meeting.id, draft.message_id)) {
+            h2 {
+                @if with_topic { a href=(to) { bdi { (meeting.topic) } } }
+                @else if is_open { "Draft" } @else { "Last draft" }
+                @if waits { " " (parts::mark("fair", "waits for you")) }
+            }
+            @if let Some(message) = text { (parts::said(&message.text)) }
+            (stances(draft, name))
+            @if is_asked {
+                div.row {
+                    form method="post" action=(to) {
+                        input type="hidden" name="message" value=(draft.message_id);
+                        @if with_topic { input type="hidden" name="stays" value="yes"; }
+                        button.main name="do" value="endorse" { "Endorse" }
+                    }
+                    details {
+                        summary { "Object" }
+                        form.say method="post" action=(to) {
+                            input type="hidden" name="message" value=(draft.message_id);
+                            @if with_topic { input type="hidden" name="stays" value="yes"; }
+                            (parts::text_field("note", "Why", ""))
+                            div.row { button name="do" value="object" { "Object" } }
+                        }
+                    }
+                }
+            }
+        }
+    })
+}
+
+fn stances(draft: &Proposal, name: impl Fn(&str) -> String) -> Markup {
+    let approvals = &draft.approvals;
+    let remarks = |word: &str, all: &[Remark]| {
+        html! {
+            @for remark in all {
+                li {
+                    (parts::who(&remark.id, &name(&remark.id))) " " (parts::mark("bad", word)) ": "
+                    bdi { (remark.note) }
+                }
+            }
+        }
+    };
+    html! {
+        ul.stances {
+            @for id in &approvals.endorsed {
+                li { (parts::who(id, &name(id))) " " (parts::mark("good", "endorses")) }
+            }
+            (remarks("objects", &approvals.objections))
+            (remarks("has doubts", &approvals.reservations))
+            @for id in &approvals.waiting {
+                li { (parts::who(id, &name(id))) " " (parts::mark("away", "has not said")) }
+            }
+        }
+        // Otherwise the list says it.
+        @if approvals.waiting.is_empty() && approvals.objections.is_empty() {
+            @if let Some(why) = &approvals.undecided { p.quiet { (why) } }
+        }
+    }
+}

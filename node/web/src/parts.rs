@@ -1,0 +1,209 @@
+//! Parts that many pages have: times, names, texts of people and conversations, fields.
+
+use maud::{Markup, html};
+use nexus_contract::board::Somebody;
+use nexus_contract::conversations::Status;
+
+use crate::address::link;
+
+/// What ends an address in a text, if it stands at its end.
+const AFTER_LINKS: &[char] =
+    &['.', ',', ';', ':', '!', '?', ')', ']', '}', '\'', '"', '*', '`', '>'];
+
+/// How many characters a text has of which only the beginning is shown.
+const LONG: usize = 4_000;
+/// How many bytes that beginning has.
+const SHOWN: usize = 2_000;
+
+/// Returns whether a text is a time, as the node writes one.
+pub(crate) fn is_time(text: &str) -> bool {
+    text.parse::<jiff::Timestamp>().is_ok()
+}
+
+/// Says how many there are of something.
+pub(crate) fn count(number: u64, what: &str) -> String {
+    if number == 1 { format!("1 {what}") } else { format!("{number} {what}s") }
+}
+
+/// Shows a time in this machine's time zone.
+pub(crate) fn moment(at: &str) -> Markup {
+    let Ok(stamp) = at.parse::<jiff::Timestamp>() else { return html! { (at) } };
+    let local = stamp.to_zoned_datetime(jiff::tz::TimeZone::system());
+    let (short, long) = (local.strftime("%b %-d, %H:%M"), local.strftime("%Y-%m-%d %H:%M:%S %Z"));
+    html! { time datetime=(at) title=(long.to_string()) { (short.to_string()) } }
+}
+
+/// Shows who somebody is: a link to a conversation or a person, the bare id of anything else.
+pub(crate) fn who(id: &str, name: &str) -> Markup {
+    let shown = if name.is_empty() { id } else { name };
+    html! {
+        @if id.contains(':') {
+            a.who href=(link(&["conversations", id])) { bdi { (shown) } }
+        } @else {
+            span.who { bdi { (shown) } }
+        }
+    }
+}
+
+/// Shows somebody whom the board or a decision names.
+pub(crate) fn somebody(one: &Somebody) -> Markup {
+    who(&one.id, &one.name)
+}
+
+/// Shows a field for several lines that may stay empty.
+pub(crate) fn lines_field(name: &str, label: &str) -> Markup {
+    html! { label { span { (label) } textarea name=(name) rows="3" dir="auto" {} } }
+}
+
+/// Shows a text as it was written, with its addresses as links. Of a long one, the rest is folded.
+pub(crate) fn said(text: &str) -> Markup {
+    let cut = text.char_indices().nth(LONG).map(|_| text.floor_char_boundary(SHOWN));
+    let (shown, rest) = text.split_at(cut.unwrap_or(text.len()));
+    html! {
+        (lines(shown))
+        @if !rest.is_empty() {
+            details {
+                summary { "… and " (rest.chars().count()) " more characters" }
+                (lines(rest))
+            }
+        }
+    }
+}
+
+fn lines(text: &str) -> Markup {
+    html! {
+        div.said dir="auto" {
+            @for (is_link, part) in split_links(text) {
+                @if is_link { a href=(part) rel="noreferrer" { (part) } } @else { (part) }
+            }
+        }
+    }
+}
+
+/// Splits a text into addresses of the web and what is between them.
+fn split_links(text: &str) -> Vec<(bool, &str)> {
+    let mut parts = Vec::new();
+    let mut rest = text;
+    let is_link = |text: &str| text.starts_with("https://") || text.starts_with("http://");
+    let found = |rest: &str| {
+        let mut begun = rest.match_indices("http").map(|(at, _)| at);
+        begun.find(|at| rest.get(*at..).is_some_and(is_link))
+    };
+    while let Some(at) = found(rest) {
+        let (before, from) = rest.split_at(at);
+        let is_end = |letter: char| letter.is_whitespace() || "<>\"|\\^`{}".contains(letter);
+        let (link, _) = from.split_at(from.find(is_end).unwrap_or(from.len()));
+        let link = link.trim_end_matches(AFTER_LINKS);
+        let (link, after) = from.split_at(link.len().max("http:".len()));
+        let is_whole = link.split_once("://").is_some_and(|(_, place)| !place.is_empty());
+        parts.extend([(false, before), (is_whole, link)]);
+        rest = after;
+    }
+    parts.push((false, rest));
+    parts.retain(|(_, part)| !part.is_empty());
+    parts
+}
+
+/// Shows what a conversation does, as a mark with a word.
+pub(crate) fn status(status: Status) -> Markup {
+    let (class, word) = match status {
+        Status::Working => ("good", "working"),
+        Status::Listening => ("good", "listening"),
+        Status::Idle => ("fair", "idle"),
+        Status::Asleep => ("away", "asleep"),
+        Status::Offline => ("away", "offline"),
+    };
+    mark(class, word)
+}
+
+/// Shows a state: a mark in the colour of its class, and its word.
+pub(crate) fn mark(class: &str, word: &str) -> Markup {
+    html! { span.mark.(class) { (word) } }
+}
+
+/// Shows a field for a long text, sent with the button or Ctrl-Enter.
+pub(crate) fn text_field(name: &str, label: &str, value: &str) -> Markup {
+    html! {
+        label {
+            span { (label) }
+            textarea name=(name) rows="3" required dir="auto" { (value) }
+        }
+    }
+}
+
+/// Shows a field for one line.
+pub(crate) fn line_field(name: &str, label: &str, is_required: bool) -> Markup {
+    html! {
+        label {
+            span { (label) }
+            input name=(name) required[is_required] dir="auto" autocomplete="off";
+        }
+    }
+}
+
+/// Shows a field for somebody's name, which offers those that are there.
+pub(crate) fn name_field(name: &str, label: &str, names: &[&str]) -> Markup {
+    html! {
+        label {
+            span { (label) }
+            input name=(name) list="names" dir="auto" autocomplete="off";
+        }
+        datalist #names { @for name in names { option value=(name) {} } }
+    }
+}
+
+/// Shows a form with one button, for what needs no more than that.
+pub(crate) fn button(to: &str, action: &str, label: &str) -> Markup {
+    html! {
+        form method="post" action=(to) { button name="do" value=(action) { (label) } }
+    }
+}
+
+/// Shows links that choose what a list has; the present one is marked.
+pub(crate) fn choices(label: &str, present: &str, all: &[(&str, String, &str)]) -> Markup {
+    html! {
+        nav.choices aria-label=(label) {
+            @for (value, path, title) in all {
+                a href=(path) aria-current=[(*value == present).then_some("true")] { (title) }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_addresses_of_the_web_become_links() {
+        let links = |text| {
+            let parts = split_links(text);
+            let whole: String = parts.iter().map(|(_, part)| *part).collect();
+            assert_eq!(whole, text);
+            parts.into_iter().filter(|(is_link, _)| *is_link).map(|(_, it)| it).collect::<Vec<_>>()
+        };
+        assert_eq!(
+            links("see https://a.example/b?c=d#e, or (http://f)."),
+            ["https://a.example/b?c=d#e", "http://f"]
+        );
+        for none in ["", "javascript:alert(1)", "https://", "a https:// b", "http", "ftp://x"] {
+            assert!(links(none).is_empty(), "{none}");
+        }
+        assert_eq!(links("\"https://a/<b>\""), ["https://a/"]);
+    }
+
+    #[test]
+    fn texts_stay_texts() {
+        let bad = "<script>alert(\"1\")</script> & \u{202e}drow";
+        for shown in [said(bad), who("claude:<b>", bad), mark("good", bad), moment(bad)] {
+            let shown = shown.into_string();
+            assert!(!shown.contains("<script") && !shown.contains("<b>"), "{shown}");
+        }
+    }
+
+    #[test]
+    fn a_time_is_shown_short_and_kept_whole() {
+        let shown = moment("2026-01-02T03:04:05.678Z").into_string();
+        assert!(shown.contains("datetime=\"2026-01-02T03:04:05.678Z\""), "{shown}");
+    }
+}

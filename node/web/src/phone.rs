@@ -1,0 +1,72 @@
+//! How a phone gets in: a code to photograph, and what the phone will say.
+
+use maud::{Markup, html};
+use nexus_contract::ApiError;
+use nexus_contract::browsers::BrowserLink;
+use qrcode::{Color, QrCode};
+
+use crate::parts;
+
+/// How much white the code needs around it, in its own squares.
+const MARGIN: usize = 4;
+
+/// Shows the link for a phone.
+///
+/// # Errors
+/// None: a link is short enough for a code.
+pub(crate) fn invitation(link: &BrowserLink) -> Result<Markup, ApiError> {
+    let code = QrCode::new(&link.url).map_err(|error| ApiError::internal(error.to_string()))?;
+    let side = code.width() + 2 * MARGIN;
+    Ok(html! {
+        h2 { "On your phone" }
+        svg.code viewBox=(format!("0 0 {side} {side}")) role="img" aria-label="The link" {
+            path d=(squares(&code)) {}
+        }
+        p { "Photograph this with a phone that is in the same network." }
+        (warning(link))
+        p.quiet { "The link works once, until " (parts::moment(&link.expires_at)) "." }
+    })
+}
+
+/// Says what the phone will warn of, and why.
+fn warning(link: &BrowserLink) -> Markup {
+    html! {
+        p {
+            "It will warn once that it does not know this machine: your cluster vouches for it, "
+            "and no public authority. Choose “Advanced” or “Show details”, then go on."
+        }
+        @if let Some(certificate) = &link.certificate {
+            details {
+                summary { "To be sure that it is this machine" }
+                p { "The certificate that the phone shows has this SHA-256 fingerprint:" }
+                p { code { (certificate) } }
+            }
+        }
+    }
+}
+
+/// Draws the dark squares of a code.
+fn squares(code: &QrCode) -> String {
+    let colors = code.to_colors();
+    let rows = colors.chunks(code.width().max(1)).enumerate();
+    let dark = rows.flat_map(|(y, row)| {
+        let row = row.iter().enumerate().filter(|(_, color)| **color == Color::Dark);
+        row.map(move |(x, _)| format!("M{} {}h1v1h-1z", x + MARGIN, y + MARGIN))
+    });
+    dark.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_code_has_its_corners() {
+        let code = QrCode::new("https://192.168.1.5:5690/enter/0123456789abcdef").unwrap();
+        let drawn = squares(&code);
+        let far = MARGIN + code.width() - 1;
+        for corner in [format!("M{MARGIN} {MARGIN}h"), format!("M{far} {MARGIN}h")] {
+            assert!(drawn.contains(&corner), "{corner}");
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! Serves the pages to phones: over TLS, on the LAN, and only as long as one is let in.
+//!
+//! The certificate is this node's own, signed by the cluster's authority, which no browser knows.
+//! So each phone warns once; `nexus open --phone` says so, and by which hash to know the
+//! certificate.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::serve::Listener as _;
+use data_encoding::HEXUPPER;
+use nexus_discovery::interfaces;
+use nexus_node_http::socket::{ClientConnection, Connection, HttpListener};
+use nexus_node_http::tls::TlsListener;
+use nexus_raft::identity::NodeIdentity;
+use nexus_rt::{Jobs, next_beat};
+use rustls::ServerConfig;
+use sha2::{Digest as _, Sha256};
+use tokio::net::TcpListener;
+use tokio::sync::{Mutex, mpsc};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+use tokio_util::sync::CancellationToken;
+
+use crate::WebUi;
+
+/// How far the port is from that of programs; the one in between is the cluster's.
+const AFTER_HTTP: u16 = 2;
+/// How long a phone may take to agree on a key.
+const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
+/// How often to look whether a phone is still let in.
+const LOOK: Duration = Duration::from_secs(5);
+/// Connections that wait to be served.
+const WAITING_MAX: usize = 16;
+
+/// Where phones reach this node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Door {
+    /// `https://ADDRESS:PORT`.
+    pub(super) url: String,
+    /// The SHA-256 of the certificate, as browsers show it.
+    pub(super) certificate: String,
+}
+
+/// The port for phones, if it is open.
+#[derive(Debug)]
+pub(crate) struct Phones {
+    greeter: Greeter,
+    /// The port that is wanted; 0 for any.
+    port: u16,
+    open: Arc<Mutex<Option<u16>>>,
+}
+
+impl Phones {
+    /// Creates it; nothing listens yet. `http` is the port for programs.
+    pub(crate) fn new(data: &Path, http: u16, jobs: Jobs) -> Self {
+        let port = if http == 0 { 0 } else { http.saturating_add(AFTER_HTTP) };
+        Self { greeter: Greeter { data: data.to_owned(), jobs }, port, open: Arc::default() }
+    }
+
+    /// Listens for phones from now on, as long as one is let in, and returns the port.
+    ///
+    /// # Errors
+    /// Without a port.
+    pub(crate) async fn serve(&self, web: &Arc<WebUi>) -> io::Result<u16> {
+        let mut open = self.open.lock().await;
+        match *open {
+            Some(port) => Ok(port),
+            None => Ok(*open.insert(self.listen(web).await?)),
+        }
+    }
+
+    /// Does the same, and says where.
+    ///
+    /// # Errors
+    /// Without a network, a port or a certificate.
+    pub(super) async fn open(&self, web: &Arc<WebUi>) -> io::Result<Door> {
+        let certificate = fingerprint(&self.greeter.identity().await?);
+        let address = interfaces::advertised()?;
+        let near = address.iter().find(|address| address.is_ipv4()).or(address.first());
+        let near = near.ok_or_else(|| io::Error::other("this machine is in no network"))?;
+        let port = self.serve(web).await?;
+        Ok(Door { url: format!("https://{}", SocketAddr::new(*near, port)), certificate })
+    }
+
+    async fn listen(&self, web: &Arc<WebUi>) -> io::Result<u16> {
+        let listener = match bind(self.port).await {
+            Err(_taken) if self.port > 0 => bind(0).await?,
+            bound => bound?,
+        };
+        let port = listener.local_addr()?.port();
+        tracing::info!(port, "the pages are served to phones on the LAN");
+        let (sender, ready) = mpsc::channel(WAITING_MAX);
+        let jobs = &self.greeter.jobs;
+        let closes = jobs.token().child_token();
+        let (greeter, mut connections) = (self.greeter.clone(), HttpListener::new(listener));
+        let ends = closes.clone();
+        jobs.spawn("greet phones", async move {
+            let greet = async {
+                loop {
+                    let (connection, from) = connections.accept().await;
+                    let (greeter, sender) = (greeter.clone(), sender.clone());
+                    let jobs = greeter.jobs.clone();
+                    jobs.spawn("greet a phone", async move {
+                        match tokio::time::timeout(HANDSHAKE_LIMIT, greeter.greet(connection)).await
+                        {
+                            Ok(Ok(stream)) => drop(sender.send((stream, from)).await),
+                            // Many look what the port is, and most first see a warning.
+                            Ok(Err(error)) => tracing::debug!(%from, %error, "no phone"),
+                            Err(_elapsed) => tracing::debug!(%from, "no phone: silent"),
+                        }
+                    });
+                }
+            };
+            ends.run_until_cancelled(greet).await;
+        });
+        let router = crate::server::router(Arc::clone(web));
+        let service = router.into_make_service_with_connect_info::<ClientConnection>();
+        let (stopping, ends) = (web.node.stopping.clone(), closes.clone());
+        let served = axum::serve(TlsListener { ready, port }, service);
+        jobs.spawn("phones", async move {
+            let ends = async move {
+                tokio::select! { () = ends.cancelled() => {} () = stopping.cancelled() => {} }
+            };
+            if let Err(error) = served.with_graceful_shutdown(ends).await {
+                tracing::warn!(%error, "phones are not served any more");
+            }
+        });
+        jobs.spawn("phones' end", close_after_last(web, Arc::clone(&self.open), closes));
+        Ok(port)
+    }
+}
+
+/// Closes the port when no phone is let in any more.
+fn close_after_last(
+    web: &Arc<WebUi>,
+    open: Arc<Mutex<Option<u16>>>,
+    closes: CancellationToken,
+) -> impl Future<Output = ()> + Send + 'static {
+    let web = Arc::clone(web);
+    async move {
+        let last = async {
+            loop {
+                tokio::time::sleep_until(next_beat(LOOK)).await;
+                let mut open = open.lock().await;
+                if !web.browsers.has_phones() {
+                    *open = None;
+                    return;
+                }
+            }
+        };
+        if closes.run_until_cancelled(last).await.is_some() {
+            tracing::info!("no phone is let in any more: nothing is served to them");
+        }
+        closes.cancel();
+    }
+}
+
+/// Binds the port on all interfaces.
+async fn bind(port: u16) -> io::Result<TcpListener> {
+    let any = |ip: IpAddr| SocketAddr::new(ip, port);
+    match TcpListener::bind(any(Ipv6Addr::UNSPECIFIED.into())).await {
+        Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
+            TcpListener::bind(any(Ipv4Addr::UNSPECIFIED.into())).await
+        }
+        bound => bound,
+    }
+}
+
+/// Returns the hash of a certificate, in pairs of digits.
+fn fingerprint(identity: &NodeIdentity) -> String {
+    let first = identity.chain().first().map(|certificate| certificate.as_ref());
+    let digits = HEXUPPER.encode(&Sha256::digest(first.unwrap_or_default()));
+    let pairs: Vec<&str> =
+        (0..digits.len()).step_by(2).filter_map(|at| digits.get(at..at + 2)).collect();
+    pairs.join(":")
+}
+
+/// Agrees on keys with phones.
+#[derive(Debug, Clone)]
+struct Greeter {
+    data: PathBuf,
+    jobs: Jobs,
+}
+
+impl Greeter {
+    /// Reads the certificate, which is renewed while the node runs.
+    async fn identity(&self) -> io::Result<NodeIdentity> {
+        let data = self.data.clone();
+        let read = self.jobs.blocking("read certificate", move || NodeIdentity::load(&data));
+        read.await.map_err(io::Error::other)?.map_err(io::Error::other)
+    }
+
+    async fn greet(&self, connection: Connection) -> io::Result<TlsStream<Connection>> {
+        let identity = self.identity().await?;
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let mut config = ServerConfig::builder_with_provider(provider)
+            .with_protocol_versions(&[&rustls::version::TLS13])
+            .map_err(io::Error::other)?
+            .with_no_client_auth()
+            .with_single_cert(identity.chain().to_vec(), identity.key().private_der())
+            .map_err(io::Error::other)?;
+        config.alpn_protocols = vec![b"http/1.1".to_vec()];
+        TlsAcceptor::from(Arc::new(config)).accept(connection).await
+    }
+}

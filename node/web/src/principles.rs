@@ -1,0 +1,48 @@
+//! Lessons and principles, with the way from one to the other and back.
+
+use maud::{Markup, html};
+use nexus_contract::ApiError;
+use nexus_contract::principles::{Principles, PrinciplesInput, Rank};
+
+use crate::address::{Form, link};
+use crate::parts;
+use crate::visit::Visit;
+
+/// Shows them, principles first.
+pub(crate) async fn list(visit: &Visit<'_>) -> Result<Markup, ApiError> {
+    let mut lessons = visit.ask::<Principles>(&PrinciplesInput::default()).await?.lessons;
+    lessons.sort_by_key(|lesson| lesson.rank != Rank::Principle);
+    Ok(html! {
+        section #principles {
+            h2 { "Principles" }
+            p.quiet { "What two accepted tasks have taught is shown to new conversations." }
+            @for lesson in &lessons {
+                @let (class, word, what, label) = match lesson.rank {
+                    Rank::Principle => ("good", "principle", "retire", "Retire"),
+                    Rank::Lesson => ("fair", "lesson", "pin", "Make it a principle"),
+                    Rank::Retired => ("away", "retired", "pin", "Bring it back"),
+                };
+                form.card id={ "lesson-" (lesson.id) } method="post" action="/decisions" {
+                    input type="hidden" name="lesson" value=(lesson.id);
+                    bdi { (lesson.text) }
+                    div.row {
+                        (parts::mark(class, word))
+                        bdi.quiet { (lesson.project.as_deref().unwrap_or("everywhere")) }
+                        @for id in &lesson.tasks { a href=(link(&["tasks", id])) { "#" (id) } }
+                        button name="do" value=(what) { (label) }
+                    }
+                }
+            }
+        }
+    })
+}
+
+/// Pins or retires one.
+pub(crate) async fn act(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
+    let input = PrinciplesInput {
+        action: form.action()?,
+        id: form.number("lesson")?,
+        ..PrinciplesInput::default()
+    };
+    visit.call::<Principles>(form.request("rank"), &input).await.map(drop)
+}

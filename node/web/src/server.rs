@@ -1,0 +1,201 @@
+//! The HTTP server: the API and the web UI behind the checks that every request passes.
+//!
+//! Every error leaves as JSON in the form of [`ApiError`]. If a handler panics, the answer is a 500
+//! and the node keeps running.
+
+use std::any::Any;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{ConnectInfo, DefaultBodyLimit, Request, State};
+use axum::http::{HeaderMap, Method, Uri};
+use axum::middleware::{Next, from_fn_with_state, map_request};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::{delete, get};
+use nexus_adapter::proof;
+use nexus_contract::approvals::PATH_ASK;
+use nexus_contract::browsers::PATH_BROWSERS;
+use nexus_contract::coding::{PATH_CODING, PATH_SOCKET};
+use nexus_contract::http::{
+    PATH_BACKUP, PATH_CALL, PATH_CLUSTER, PATH_DIGEST, PATH_HEALTH, PATH_HOOK, PATH_INVITES,
+    PATH_LAN, PATH_MCP, PATH_MEMBERS, PATH_METRICS, PATH_PEERS, PATH_PROJECTS, PATH_QUOTA,
+    PATH_READY, PATH_RECEIPTS, PATH_STOP, PATH_TOOLS, PATH_WAIT,
+};
+use nexus_contract::inbox::PATH_INBOX;
+use nexus_contract::limits::BODY_BYTES_MAX;
+use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, PATH_RESTART};
+use nexus_contract::workshops::PATH_WORKSHOPS;
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_node_http::respond::{ErrorResponse, panicked};
+use nexus_node_http::socket::ClientConnection;
+use tower_http::catch_panic::CatchPanicLayer;
+
+use crate::{WebUi, logins};
+
+/// How many bytes a path with its query may have: names and numbers are short. Beyond 64 KiB, hyper
+/// itself refuses the request, without a message.
+const URI_BYTES_MAX: usize = 4_096;
+
+/// Returns the router of a listener.
+pub fn router(web: Arc<WebUi>) -> Router {
+    let routes = nexus_node_http::routes(Arc::clone(&web.api))
+        .route(PATH_BROWSERS, get(logins::list).post(logins::make))
+        .route(&format!("{PATH_BROWSERS}/{{id}}"), delete(logins::shut_out))
+        .merge(crate::routes())
+        .fallback(nowhere)
+        .method_not_allowed_fallback(wrong_method)
+        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
+        .layer(from_fn_with_state(Arc::clone(&web), check_request))
+        .layer(CatchPanicLayer::custom(|panic: Box<dyn Any + Send>| {
+            ErrorResponse(panicked(&*panic)).into_response()
+        }))
+        .with_state(web);
+    // A layer of the routes themselves would run after a route was chosen.
+    Router::new()
+        .fallback_service(routes)
+        .layer(map_request(without_final_slash))
+        .layer(map_request(crate::session_path::strip))
+}
+
+/// Removes slashes at the end of the path, which people add and no route has.
+async fn without_final_slash(mut request: Request) -> Request {
+    let path = request.uri().path().trim_end_matches('/');
+    if path.is_empty() || path.len() == request.uri().path().len() {
+        return request;
+    }
+    let query = request.uri().query().map(|query| format!("?{query}")).unwrap_or_default();
+    let mut parts = request.uri().clone().into_parts();
+    if let Ok(path) = format!("{path}{query}").parse() {
+        parts.path_and_query = Some(path);
+        // Its parts come from a URI, so they make one.
+        *request.uri_mut() = Uri::from_parts(parts).unwrap_or_default();
+    }
+    request
+}
+
+/// Lets a request through or refuses it, and counts it either way.
+async fn check_request(
+    State(web): State<Arc<WebUi>>,
+    ConnectInfo(client): ConnectInfo<ClientConnection>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let (_active, peer) = (client.active.begin(), client.address);
+    request.extensions_mut().insert(ConnectInfo(peer));
+    request.extensions_mut().insert(crate::IsPhone(client.is_phone));
+    let known = known_path(request.uri());
+    let allowed = if web.node.is_stopping() {
+        let text = "the node is stopping; call again once it is back";
+        Err(ApiError::new(ErrorCode::Stopping, text).with_retry_after(1))
+    } else if uri_bytes(request.uri()) > URI_BYTES_MAX {
+        let text = format!(
+            "path and query are over {URI_BYTES_MAX} bytes: put what is long into the body of a \
+             POST"
+        );
+        Err(ApiError::new(ErrorCode::UriTooLong, text))
+    } else if crate::is_page(request.uri().path()) {
+        web.api.guard.check_page(request.headers(), client.is_phone)
+    } else if client.is_phone {
+        Err(ApiError::new(ErrorCode::NotFound, "only the pages for people are served here"))
+    } else {
+        web.api.guard.check(request.method(), request.uri().path(), request.headers(), peer)
+    };
+    let (parts, body) = request.into_parts();
+    let (body, unread) = web.api.bodies.watch(&parts.headers, body);
+    // The body of a PUT is a file, which goes to disk as it arrives.
+    let is_file = parts.method == Method::PUT;
+    let admitted = allowed
+        .and_then(|()| if is_file { Ok(None) } else { web.api.bodies.admit(&body).map(Some) });
+    let response = match admitted {
+        Ok(_room) => next.run(Request::from_parts(parts, body)).await,
+        Err(error) => {
+            drop(body);
+            let lost = if error.code == ErrorCode::Unauthorized && parts.method == Method::GET {
+                crate::lost(&web, &parts.headers, &parts.uri).await
+            } else {
+                None
+            };
+            lost.unwrap_or_else(|| ErrorResponse(error).into_response())
+        }
+    };
+    web.api.bodies.drain_unread(unread);
+    let status = response.status().as_u16().to_string();
+    metrics::counter!("nexus_http_requests_total", "path" => known, "status" => status)
+        .increment(1);
+    response
+}
+
+fn uri_bytes(uri: &Uri) -> usize {
+    uri.path_and_query().map_or(0, |whole| whole.as_str().len())
+}
+
+/// Returns the name of a path for metrics. Paths that callers make up are all counted as one, or
+/// there would be a metric for each.
+fn known_path(uri: &Uri) -> &'static str {
+    let path = uri.path();
+    [
+        PATH_CALL,
+        PATH_MCP,
+        PATH_HOOK,
+        PATH_WAIT,
+        PATH_ASK,
+        PATH_TOOLS,
+        PATH_HEALTH,
+        PATH_READY,
+        proof::PATH,
+        PATH_METRICS,
+        PATH_PEERS,
+        PATH_RECEIPTS,
+        PATH_INBOX,
+        PATH_CLUSTER,
+        PATH_DIGEST,
+        PATH_MEMBERS,
+        PATH_INVITES,
+        PATH_PROJECTS,
+        PATH_QUOTA,
+        PATH_BACKUP,
+        PATH_LAN,
+        PATH_STOP,
+        PATH_RESTART,
+        PATH_ARCHIVE,
+        PATH_PROGRAM,
+        PATH_BROWSERS,
+        PATH_CODING,
+        PATH_SOCKET,
+        PATH_WORKSHOPS,
+    ]
+    .into_iter()
+    .find(|known| path == *known || path.strip_prefix(known).is_some_and(|r| r.starts_with('/')))
+    .unwrap_or(if crate::is_page(path) { "pages" } else { "other" })
+}
+
+/// Answers where nothing is served: a browser with a page, a program with an error.
+async fn nowhere(
+    State(web): State<Arc<WebUi>>,
+    headers: HeaderMap,
+    method: Method,
+    uri: Uri,
+) -> Response {
+    let is_page = crate::is_page(uri.path());
+    let page = if is_page { crate::lost(&web, &headers, &uri).await } else { None };
+    page.unwrap_or_else(|| unknown_path(&method, &uri).into_response())
+}
+
+fn unknown_path(method: &Method, uri: &Uri) -> ErrorResponse {
+    let path: String = uri.path().chars().take(128).collect();
+    ErrorResponse(ApiError::new(
+        ErrorCode::NotFound,
+        format!("{method} {path} is not served here; tools are called by POST {PATH_CALL}"),
+    ))
+}
+
+async fn wrong_method(method: Method, uri: Uri) -> ErrorResponse {
+    let path: String = uri.path().chars().take(128).collect();
+    ErrorResponse(ApiError::new(
+        ErrorCode::MethodNotAllowed,
+        format!("{path} does not take {method}; the Allow header says what it takes"),
+    ))
+}
+
+#[cfg(test)]
+mod tests;
