@@ -1,0 +1,206 @@
+//! Stable error codes and their HTTP statuses.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// Why a call failed. The names are stable: programs rely on them, while people read the message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ErrorCode {
+    /// The body is not JSON, or not a call.
+    BadRequest,
+    /// An argument is missing, has the wrong type or is outside its limits.
+    InvalidArguments,
+    /// The token is missing or wrong.
+    Unauthorized,
+    /// The call must come from a conversation, but names none that this node knows.
+    Unidentified,
+    /// The call comes from a web page of another origin.
+    ForeignOrigin,
+    /// Something that the call names does not exist.
+    NotFound,
+    /// There is no tool with that name.
+    UnknownTool,
+    /// The path exists, but does not support the method.
+    MethodNotAllowed,
+    /// The current state does not allow it, or the request id was used for another call.
+    Conflict,
+    /// The caller belongs to another node.
+    NotHere,
+    /// The request id is too old to know whether the call was executed. It was not executed again.
+    RequestExpired,
+    /// The invite is withdrawn, used or expired.
+    InviteEnded,
+    /// The body is over the limit.
+    TooLarge,
+    /// The URI is over the limit.
+    UriTooLong,
+    /// The `Host` header names neither this machine nor an allowed name.
+    ForeignHost,
+    /// Too many calls from one caller or address.
+    RateLimited,
+    /// Too many writes are waiting on this node, or others are in the way for a moment.
+    Busy,
+    /// The node does not accept calls yet.
+    Starting,
+    /// The node is shutting down.
+    Stopping,
+    /// No majority of the voters answers. The call was certainly not executed.
+    NoQuorum,
+    /// The call may or may not have been executed. Retry with the same request id.
+    UnknownOutcome,
+    /// A limit on what the cluster stores is reached, for example that of an inbox, of tasks or of
+    /// assets.
+    Full,
+    /// The disk is full.
+    DiskFull,
+    /// A bug in nexus.
+    Internal,
+    /// The local node does not answer. Only clients report this.
+    NodeUnreachable,
+    /// A code from a newer node.
+    #[serde(other)]
+    Other,
+}
+
+impl ErrorCode {
+    /// Every code, in the order of the documentation.
+    pub const ALL: &'static [ErrorCode] = &[
+        ErrorCode::BadRequest,
+        ErrorCode::InvalidArguments,
+        ErrorCode::Unauthorized,
+        ErrorCode::Unidentified,
+        ErrorCode::ForeignOrigin,
+        ErrorCode::NotFound,
+        ErrorCode::UnknownTool,
+        ErrorCode::MethodNotAllowed,
+        ErrorCode::Conflict,
+        ErrorCode::NotHere,
+        ErrorCode::RequestExpired,
+        ErrorCode::InviteEnded,
+        ErrorCode::TooLarge,
+        ErrorCode::UriTooLong,
+        ErrorCode::ForeignHost,
+        ErrorCode::RateLimited,
+        ErrorCode::Busy,
+        ErrorCode::Starting,
+        ErrorCode::Stopping,
+        ErrorCode::NoQuorum,
+        ErrorCode::UnknownOutcome,
+        ErrorCode::Full,
+        ErrorCode::DiskFull,
+        ErrorCode::Internal,
+        ErrorCode::NodeUnreachable,
+        ErrorCode::Other,
+    ];
+
+    /// Returns the stable name.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            ErrorCode::BadRequest => "bad_request",
+            ErrorCode::InvalidArguments => "invalid_arguments",
+            ErrorCode::Unauthorized => "unauthorized",
+            ErrorCode::Unidentified => "unidentified",
+            ErrorCode::ForeignOrigin => "foreign_origin",
+            ErrorCode::NotFound => "not_found",
+            ErrorCode::UnknownTool => "unknown_tool",
+            ErrorCode::MethodNotAllowed => "method_not_allowed",
+            ErrorCode::Conflict => "conflict",
+            ErrorCode::NotHere => "not_here",
+            ErrorCode::RequestExpired => "request_expired",
+            ErrorCode::InviteEnded => "invite_ended",
+            ErrorCode::TooLarge => "too_large",
+            ErrorCode::UriTooLong => "uri_too_long",
+            ErrorCode::ForeignHost => "foreign_host",
+            ErrorCode::RateLimited => "rate_limited",
+            ErrorCode::Busy => "busy",
+            ErrorCode::Starting => "starting",
+            ErrorCode::Stopping => "stopping",
+            ErrorCode::NoQuorum => "no_quorum",
+            ErrorCode::UnknownOutcome => "unknown_outcome",
+            ErrorCode::Full => "full",
+            ErrorCode::DiskFull => "disk_full",
+            ErrorCode::Internal => "internal",
+            ErrorCode::NodeUnreachable => "node_unreachable",
+            ErrorCode::Other => "other",
+        }
+    }
+
+    /// Returns the HTTP status for the code.
+    pub const fn status(self) -> u16 {
+        match self {
+            ErrorCode::BadRequest | ErrorCode::InvalidArguments => 400,
+            ErrorCode::Unauthorized => 401,
+            ErrorCode::Unidentified | ErrorCode::ForeignOrigin => 403,
+            ErrorCode::NotFound | ErrorCode::UnknownTool => 404,
+            ErrorCode::MethodNotAllowed => 405,
+            ErrorCode::Conflict
+            | ErrorCode::NotHere
+            | ErrorCode::RequestExpired
+            | ErrorCode::InviteEnded => 409,
+            ErrorCode::TooLarge => 413,
+            ErrorCode::UriTooLong => 414,
+            ErrorCode::ForeignHost => 421,
+            ErrorCode::RateLimited | ErrorCode::Busy => 429,
+            ErrorCode::Starting
+            | ErrorCode::Stopping
+            | ErrorCode::NoQuorum
+            | ErrorCode::NodeUnreachable => 503,
+            ErrorCode::UnknownOutcome => 504,
+            ErrorCode::Full | ErrorCode::DiskFull => 507,
+            ErrorCode::Internal | ErrorCode::Other => 500,
+        }
+    }
+
+    /// Returns whether the same call may succeed later without a change.
+    pub const fn is_retryable(self) -> bool {
+        matches!(
+            self,
+            ErrorCode::RateLimited
+                | ErrorCode::Busy
+                | ErrorCode::Starting
+                | ErrorCode::Stopping
+                | ErrorCode::NoQuorum
+                | ErrorCode::UnknownOutcome
+                | ErrorCode::NodeUnreachable
+        )
+    }
+
+    /// Returns what the caller should do, in one sentence.
+    pub const fn advice(self) -> &'static str {
+        match self {
+            ErrorCode::BadRequest => "send a JSON object as the interface describes it",
+            ErrorCode::InvalidArguments => "correct the fields that the message names",
+            ErrorCode::Unauthorized => "send the token of the data folder as a bearer token",
+            ErrorCode::Unidentified => "call again from an identified conversation",
+            ErrorCode::ForeignOrigin => "call from a program, not from a web page",
+            ErrorCode::NotFound => "list what exists, and use one of those",
+            ErrorCode::UnknownTool => "list the tools, and use one of those",
+            ErrorCode::MethodNotAllowed => "use the method that the Allow header names",
+            ErrorCode::Conflict => "read the current state, then decide again",
+            ErrorCode::NotHere => "call the node that the message names, or call again",
+            ErrorCode::RequestExpired => "check whether it was done; if not, use a new request id",
+            ErrorCode::InviteEnded => "ask for a new code: nexus invite",
+            ErrorCode::TooLarge => "send less",
+            ErrorCode::UriTooLong => "put what is long into the body of a POST",
+            ErrorCode::ForeignHost => "call the node by its address or an allowed name",
+            ErrorCode::RateLimited | ErrorCode::Busy => "wait as long as it says, then call again",
+            ErrorCode::Starting => "wait a moment, then call again",
+            ErrorCode::Stopping => "call again once the node is back",
+            ErrorCode::NoQuorum => "bring back the machines that the message names",
+            ErrorCode::UnknownOutcome => "call again with the same request id: it has one effect",
+            ErrorCode::Full => "make room as the message says, then call again",
+            ErrorCode::DiskFull => "free space on the machine that the message names",
+            ErrorCode::Internal => "check the node's log, and report it",
+            ErrorCode::NodeUnreachable => "start the node: nexus up",
+            ErrorCode::Other => "read the message",
+        }
+    }
+}
+
+impl fmt::Display for ErrorCode {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(self.as_str())
+    }
+}
