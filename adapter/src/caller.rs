@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use nexus_contract::http::Caller;
 use nexus_contract::limits::ID_CHARS_MAX;
-use nexus_contract::{ApiError, ids};
+use nexus_contract::{ApiError, Violation, ids};
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 
@@ -106,8 +106,8 @@ pub(crate) fn request_id(
     let Some(given) = meta.get(IDEMPOTENCY_KEY) else { return Ok(call_id) };
     let field = "_meta.idempotencyKey";
     let Some(id) = given.as_str() else {
-        let text = format!("{field}: is not a string; give an id of your own for this call");
-        return Err(ApiError::invalid_arguments(tool, text));
+        let text = "is not a string; give an id of your own for this call";
+        return Err(ApiError::invalid_arguments(tool, Violation::new(field, text)));
     };
     ids::check_request(field, id)
         .map_err(|violation| ApiError::invalid_arguments(tool, violation))?;

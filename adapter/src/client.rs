@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_contract::http::{self, ToolAnswer, ToolCall};
-use nexus_contract::{ApiError, ErrorCode, catalog};
+use nexus_contract::{ApiError, ErrorCode, Hint, catalog};
 use nexus_rt::Backoff;
 use reqwest::{Method, StatusCode};
 use serde::Serialize;
@@ -60,6 +60,12 @@ pub enum ClientError {
 impl ClientError {
     /// Returns the error as callers see it, with what to do. `request_id` is that of the call.
     pub fn into_api_error(self, request_id: Option<&str>) -> ApiError {
+        self.into_api_error_with("nothing was done", request_id)
+    }
+
+    /// Like [`ClientError::into_api_error`]. `consequence` tells the caller what it means that the
+    /// request reached no node.
+    pub fn into_api_error_with(self, consequence: &str, request_id: Option<&str>) -> ApiError {
         match self {
             ClientError::Refused(error) => error,
             ClientError::NotReachable {
@@ -74,22 +80,16 @@ impl ClientError {
                 } else {
                     format!("start it with: {up}")
                 };
-                ApiError::new(
-                    ErrorCode::NodeUnreachable,
-                    format!(
-                        "the local node is not reachable ({place}): {reason}; nothing was done; \
-                         {remedy}"
-                    ),
-                )
+                let text =
+                    format!("the local node is not reachable ({place}): {reason}; {consequence}");
+                ApiError::new(ErrorCode::NodeUnreachable, text).with_hint(Hint::text(remedy))
             }
             ClientError::NotReachable { place, reason, maybe_executed: true, .. } => {
                 let text = format!(
                     "the local node ({place}) did not answer: {reason}; the call may or may not \
-                     have been done; make sure that the node runs (nexus status, nexus up), then \
-                     {}",
-                    next_step(request_id)
+                     have been done; make sure that the node runs (nexus status, nexus up)"
                 );
-                with_id(ApiError::new(ErrorCode::UnknownOutcome, text), request_id)
+                unknown_outcome(&text, request_id)
             }
         }
     }
@@ -100,7 +100,7 @@ impl ClientError {
         match self {
             // A caller that only calls too fast is told when to call again.
             ClientError::Refused(error) => {
-                error.code == ErrorCode::RateLimited && error.retry_after.is_none()
+                error.code == ErrorCode::RateLimited && !error.is_rate_limit()
             }
             ClientError::NotReachable { .. } => false,
         }
@@ -135,27 +135,19 @@ fn is_from_log(code: ErrorCode) -> bool {
 fn refused_after_doubt(refusal: &ApiError, request_id: Option<&str>) -> ApiError {
     let text = format!(
         "an earlier attempt of this call got no answer and may have been done; now the node says: \
-         {refusal}; {}",
-        next_step(request_id)
+         {}",
+        refusal.text_with_code()
     );
-    with_id(ApiError::new(ErrorCode::UnknownOutcome, text), request_id)
+    unknown_outcome(&text, request_id)
 }
 
-/// Says what to do about a call that may or may not have been executed. A program can repeat it
-/// under its id. A model cannot give an id, so it has to check.
-fn next_step(request_id: Option<&str>) -> String {
+/// Returns the error for a call that may or may not have been executed. Only a call with a request
+/// id can be repeated safely.
+fn unknown_outcome(message: &str, request_id: Option<&str>) -> ApiError {
+    let error = ApiError::new(ErrorCode::UnknownOutcome, message);
     match request_id {
-        Some(id) => format!(
-            "repeat it with request id {id}, which has one effect, or check whether it was done"
-        ),
-        None => "check whether it was done before you call again".to_owned(),
-    }
-}
-
-fn with_id(error: ApiError, request_id: Option<&str>) -> ApiError {
-    match request_id {
-        Some(id) => error.with_request_id(id),
-        None => error,
+        Some(id) => error.with_hint(Hint::Repeat { request_id: id.to_owned() }).with_request_id(id),
+        None => error.with_hint(Hint::text("check whether it was done before you call again")),
     }
 }
 

@@ -315,7 +315,7 @@ pub(crate) fn to_protocol_error(error: &ApiError, uri: Option<&str>) -> ErrorDat
     };
     match uri {
         Some(uri) if error.code == ErrorCode::NotFound => {
-            ErrorData::resource_not_found(error.message.clone(), Some(json!({"uri": uri})))
+            ErrorData::resource_not_found(error.to_string(), Some(json!({"uri": uri})))
         }
         // The cursor names a document or meeting that no longer exists.
         None if error.code == ErrorCode::NotFound => {

@@ -12,7 +12,7 @@ use nexus_contract::http::ToolCall;
 use nexus_contract::limits;
 use nexus_contract::mail::Read;
 use nexus_contract::tool::Tool as _;
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, ErrorCode, Hint};
 use rmcp::model::{
     CallToolRequestParams, CallToolResponse, CallToolResult, ContentBlock, DiscoverResult,
     ErrorData, GetPromptRequestParams, GetPromptResponse, Implementation, InitializeRequestParams,
@@ -198,7 +198,7 @@ impl<B: Backend> ServerHandler for Server<B> {
     ) -> Result<CallToolResponse, ErrorData> {
         if self.tool_set.find(&request.name).is_none() {
             let error = ApiError::unknown_tool_of(self.tool_set, &request.name);
-            return Err(ErrorData::invalid_params(error.message, None));
+            return Err(ErrorData::invalid_params(error.to_string(), None));
         }
         let arguments = request.arguments.unwrap_or_default();
         Ok(match self.call(&request.name, arguments, Purpose::Model, &context).await? {
@@ -262,21 +262,19 @@ impl<B: Backend> ServerHandler for Server<B> {
     }
 }
 
-/// Returns an error as the result of a tool, so that the model reads it: the code first, then what
-/// to do.
+/// Returns an error as the result of a tool, so that the model reads it.
 fn error_result(error: &ApiError) -> CallToolResult {
-    let mut text = error.text_with_code();
-    if let Some(id) = &error.request_id
-        && !text.contains(&format!("request id {id}"))
-    {
-        text = format!("{text} (request id {id})");
-    }
-    if let Some(seconds) = error.retry_after
-        && !text.contains("retry after")
-    {
-        text = format!("{text}; retry after {seconds}s");
-    }
-    CallToolResult::error(vec![ContentBlock::text(text)])
+    CallToolResult::error(vec![ContentBlock::text(error_text(error))])
+}
+
+/// Renders an error for a model: the code, the sentence, and how to retry.
+fn error_text(error: &ApiError) -> String {
+    let hint_has_id = matches!(error.hint(), Some(Hint::Repeat { .. } | Hint::Resume { .. }));
+    let id = error.request_id.as_ref().filter(|_| !hint_has_id);
+    let id = id.map(|id| format!(" (request id {id})")).unwrap_or_default();
+    let wait = error.retry_after.filter(|_| !error.is_rate_limit());
+    let wait = wait.map(|seconds| format!("; retry after {seconds}s")).unwrap_or_default();
+    format!("{}{id}{wait}", error.text_with_code())
 }
 
 fn to_mcp_tool(spec: &nexus_contract::ToolSpec) -> Tool {
@@ -300,16 +298,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_names_its_request_id_once() {
-        for (message, id) in [
-            ("no answer within 15 s: look before calling again", "15"),
-            ("no answer came: call again with request id abc, which has one effect", "abc"),
-        ] {
-            let error = ApiError::new(ErrorCode::UnknownOutcome, message).with_request_id(id);
-            let shown = serde_json::to_value(error_result(&error)).unwrap();
-            let shown = shown.to_string();
-            let named = format!("request id {id}");
-            assert_eq!(shown.matches(&named).count(), 1, "{shown}");
-        }
+    fn errors_are_rendered_with_tool_and_argument_names() {
+        let texts = nexus_contract::testing::sample_errors().map(|error| error_text(&error));
+        insta::assert_snapshot!(texts.join("\n"), @r"
+        not_found: taskId: task 7 does not exist; list_tasks shows the existing tasks
+        not_found: depends_on: board task 9 does not exist; board with action list shows them
+        Invalid arguments for create_task: criteria[1]: is empty; title: is missing
+        busy: node: you may not steer the agents of desk; `nexus agents allow laptop steer` on that machine grants the permission
+        unknown_outcome: no answer came in time; repeat it with request id r-1, which has one effect, or check whether it was done
+        no_quorum: no majority of the voters answers (request id r-2); retry after 2s
+        conflict: desk runs an older nexus; type `nexus upgrade` on desk
+        Rate limit exceeded: retry after 3s
+        ");
     }
 }

@@ -13,6 +13,7 @@ use std::time::Duration;
 use clap::error::{ContextKind, ContextValue};
 use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use nexus_adapter::hook::Start;
+use nexus_node_cli::error::Invocation;
 use nexus_node_cli::out::Out;
 use nexus_node_cli::{
     Exit, Failure, agents, attach, backup, call, chat, completions, decide, doctor, down, hook,
@@ -159,8 +160,8 @@ pub fn main() -> ExitCode {
         return start.run();
     }
     let parsed = without_blank_variables(Cli::command()).try_get_matches();
-    let cli = match parsed.and_then(|matches| Cli::from_arg_matches(&matches)) {
-        Ok(cli) => cli,
+    let (cli, matches) = match parsed.and_then(|it| Ok((Cli::from_arg_matches(&it)?, it))) {
+        Ok(parsed) => parsed,
         Err(error) => {
             // Help and version are such errors too. If printing fails, there is nobody to tell.
             error.print().ok();
@@ -187,7 +188,7 @@ pub fn main() -> ExitCode {
     telemetry::log_panics();
     let exit = match run(cli.verb, &mut out) {
         Ok(exit) => exit,
-        Err(failure) => report(&failure, &mut out),
+        Err(failure) => report(failure, &Invocation::of(&Cli::command(), &matches), &mut out),
     };
     console::stdout().finish();
     console::stderr().finish();

@@ -17,6 +17,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::{broadcast, watch};
 
 use crate::calls::propose::{Committed, ProposeError, Request};
+use crate::calls::questions::AskError;
 use crate::calls::read::{Fresh, ReadError};
 use crate::core::answers::Answers;
 use crate::core::{CertificateLife, Core};
@@ -325,7 +326,7 @@ impl Cluster {
         node: NodeId,
         question: Vec<u8>,
         limit: Duration,
-    ) -> Result<Bytes, String> {
+    ) -> Result<Bytes, AskError> {
         self.core.put_question(node, question.into(), limit).await
     }
 

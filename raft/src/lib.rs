@@ -41,6 +41,7 @@ mod wire;
 
 pub use calls::outage::how_to_follow;
 pub use calls::propose::{Committed, ProposeError, Request};
+pub use calls::questions::AskError;
 pub use calls::read::{Fresh, ReadError, Stale};
 pub use calls::request_ids::request_id;
 pub use cluster::pace::Slowest;

@@ -1,11 +1,10 @@
-//! The HTTP interface of coding agents, and why it refuses something.
+//! The HTTP interface of coding agents. Its error codes are in [`crate::error::coding`].
 
-use std::fmt;
 use std::sync::LazyLock;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use crate::agents::{Agent, AgentKind, Freedom, Hit, Run, RunEvent, Session};
 use crate::endpoints::EndpointView;
@@ -43,99 +42,6 @@ pub const PATH_SOCKET: &str = "/ws";
 const AGENT_CHARS_MAX: u32 = 32;
 /// How many the id of a session, or the name of a machine.
 const NAME_CHARS_MAX: u32 = 120;
-
-/// Why a machine does not do what it was asked with its coding agents.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Reason {
-    /// There is no such agent.
-    UnknownAgent,
-    /// Nothing of this name can be done.
-    UnknownAction,
-    /// Something is missing or wrong in what was asked.
-    Usage,
-    /// There is no such session.
-    NoSession,
-    /// There is no such run.
-    NoRun,
-    /// There is no such machine.
-    NoDevice,
-    /// The machine does not answer.
-    DeviceOffline,
-    /// Too much goes on there.
-    Busy,
-    /// The agent's program is not installed there.
-    NotInstalled,
-    /// The machine runs an older nexus.
-    NotSupported,
-    /// Its owner has not allowed it.
-    NotAllowed,
-    /// Something is too long.
-    TooLarge,
-    /// Something went wrong there.
-    Failed,
-}
-
-impl Reason {
-    /// Returns its HTTP status.
-    #[must_use]
-    pub fn status(self) -> u16 {
-        match self {
-            Self::Usage | Self::UnknownAction => 400,
-            Self::NotAllowed => 403,
-            Self::UnknownAgent | Self::NoSession | Self::NoRun | Self::NoDevice => 404,
-            Self::DeviceOffline | Self::Busy => 409,
-            Self::NotInstalled | Self::NotSupported => 412,
-            Self::TooLarge => 413,
-            Self::Failed => 502,
-        }
-    }
-
-    /// Returns the nearest code that all other paths have.
-    fn code(self) -> ErrorCode {
-        match self {
-            Self::Usage | Self::UnknownAction => ErrorCode::InvalidArguments,
-            Self::UnknownAgent | Self::NoSession | Self::NoRun | Self::NoDevice => {
-                ErrorCode::NotFound
-            }
-            Self::DeviceOffline | Self::NotInstalled | Self::NotSupported | Self::NotAllowed => {
-                ErrorCode::Conflict
-            }
-            Self::Busy => ErrorCode::Busy,
-            Self::TooLarge => ErrorCode::TooLarge,
-            Self::Failed => ErrorCode::Internal,
-        }
-    }
-}
-
-/// A refusal about coding agents. Its codes are those of nanoMuse.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[error("{message}")]
-pub struct CodingError {
-    /// For programs.
-    pub code: Reason,
-    /// For people: what is wrong, and what would be right.
-    pub message: String,
-}
-
-impl CodingError {
-    /// Returns a refusal.
-    pub fn new(code: Reason, message: impl fmt::Display) -> Self {
-        Self { code, message: message.to_string() }
-    }
-
-    /// Returns the body, in the form of all other errors.
-    #[must_use]
-    pub fn to_json(&self) -> Value {
-        json!({"ok": false, "code": self.code, "error": self.message})
-    }
-}
-
-impl From<CodingError> for ApiError {
-    fn from(error: CodingError) -> Self {
-        Self::new(error.code.code(), error.message)
-    }
-}
 
 /// What a machine has of coding agents.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -266,7 +172,7 @@ impl SendRequest {
     ///
     /// # Errors
     /// `too_large`, with the field and its limit.
-    pub fn check_lengths(&self) -> Result<(), CodingError> {
+    pub fn check_lengths(&self) -> Result<(), ApiError> {
         let fields = [
             ("agent", Some(&self.agent), AGENT_CHARS_MAX),
             ("session_id", self.session_id.as_ref(), NAME_CHARS_MAX),
@@ -276,7 +182,7 @@ impl SendRequest {
         for (field, text, most) in fields {
             if text.is_some_and(|text| (0..).zip(text.chars()).any(|(at, _)| at == most)) {
                 let text = format!("{field} is too long: give {most} characters at most");
-                return Err(CodingError::new(Reason::TooLarge, text));
+                return Err(ApiError::new(ErrorCode::TooLarge, text));
             }
         }
         Ok(())
@@ -362,29 +268,9 @@ pub struct Followed {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use serde_json::json;
 
-    #[test]
-    fn each_refusal_has_the_code_and_the_status_that_programs_know() {
-        for (code, status) in [
-            ("unknown_agent", 404),
-            ("usage", 400),
-            ("no_session", 404),
-            ("no_device", 404),
-            ("device_offline", 409),
-            ("busy", 409),
-            ("not_installed", 412),
-            ("not_supported", 412),
-            ("unknown_action", 400),
-            ("not_allowed", 403),
-            ("too_large", 413),
-            ("failed", 502),
-        ] {
-            let reason: Reason = serde_json::from_value(json!(code)).unwrap();
-            assert_eq!(reason.status(), status, "{code}");
-            assert_eq!(CodingError::new(reason, "why").to_json()["code"], code);
-        }
-    }
+    use super::*;
 
     #[test]
     fn the_fields_of_an_order_are_bounded_in_characters() {
@@ -398,7 +284,7 @@ mod tests {
             };
             assert_eq!(with(most), Ok(()), "{field}");
             let refused = with(most + 1).unwrap_err();
-            assert!(refused.code == Reason::TooLarge && refused.message.starts_with(field));
+            assert!(refused.code == ErrorCode::TooLarge && refused.to_string().starts_with(field));
         }
     }
 }

@@ -177,7 +177,7 @@ pub trait Body: DeserializeOwned + JsonSchema + 'static {
             return Err(invalid(&format!("{name:.64} is no field here")));
         }
         validate::check_and_clean(ValueKind::Body, Self::schema(), &mut body, "body")
-            .map_err(|violations| invalid(&violations))?;
+            .map_err(|error| invalid(&error.to_string()))?;
         // The schema is generated from the same type, so this fails only if schema and serde
         // disagree.
         serde_json::from_value(body).map_err(|_serde_error| invalid("some field is wrong"))

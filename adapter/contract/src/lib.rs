@@ -86,7 +86,7 @@ pub mod usage;
 pub mod validate;
 pub mod workshops;
 
-pub use error::{ApiError, ErrorCode};
+pub use error::{ApiError, ErrorCode, Hint, Listing, Reason};
 pub use marks::ReadMarks;
 pub use tool::{Hints, Tool, ToolSpec};
 pub use validate::Violation;

@@ -8,8 +8,8 @@ mod calls;
 
 use serde_json::{Map, Value, json};
 
-use crate::limits;
 use crate::tool::ToolSpec;
+use crate::{ApiError, ErrorCode, Hint, Listing, Reason, Violation, limits};
 
 pub use calls::{manifest, valid_calls};
 
@@ -281,4 +281,28 @@ fn wrong_types(place: &Place) -> Vec<BadValue> {
     let others =
         all.into_iter().filter(|(name, _, _)| !(allowed(name) || is_text && *name == "integer"));
     others.map(|(_, value, is)| (value, is)).collect()
+}
+
+/// Returns one error of each shape, for the snapshots of the MCP, CLI and web UI renderings.
+pub fn sample_errors() -> [ApiError; 8] {
+    let missing = |field, text| ApiError::new(ErrorCode::NotFound, text).with_field(field);
+    [
+        missing("taskId", "task 7 does not exist").with_hint(Listing::Tasks),
+        missing("depends_on", "board task 9 does not exist").with_hint(Listing::BoardTasks),
+        ApiError::invalid_arguments("create_task", Violation::new("criteria[1]", "is empty"))
+            .with_violations([Violation::new("title", "is missing")]),
+        ApiError::because(Reason::NotAllowed, "you may not steer the agents of desk")
+            .with_field("node")
+            .with_hint(Hint::GrantSteer { to: "laptop".to_owned() })
+            .with_code(ErrorCode::Busy),
+        ApiError::new(ErrorCode::UnknownOutcome, "no answer came in time")
+            .with_hint(Hint::Repeat { request_id: "r-1".to_owned() })
+            .with_request_id("r-1"),
+        ApiError::new(ErrorCode::NoQuorum, "no majority of the voters answers")
+            .with_retry_after(2)
+            .with_request_id("r-2"),
+        ApiError::because(Reason::NotSupported, "desk runs an older nexus")
+            .with_hint(Hint::Upgrade { machine: "desk".to_owned() }),
+        ApiError::rate_limit(3),
+    ]
 }

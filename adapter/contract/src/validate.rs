@@ -9,10 +9,11 @@
 
 use std::fmt;
 
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::conversion::{self, types};
-use crate::error::ApiError;
+use crate::error::{ApiError, ErrorCode, Hint};
 use crate::limits::{ID_PATTERN, NAME_PATTERN, PROJECT_ID_PATTERN, VIOLATIONS_SHOWN_MAX};
 use crate::remarks::Remarks;
 use crate::schema::TOO_LONG_HINT;
@@ -20,7 +21,7 @@ use crate::tool::{Tool, ToolSpec};
 use crate::{spelling, text};
 
 /// An invalid field.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violation {
     /// The field's path, such as `manifest.relations[2].type`.
     pub field: String,
@@ -91,7 +92,7 @@ pub fn result(spec: &ToolSpec, result: &Value) -> Result<(), Vec<Violation>> {
 pub(crate) fn parse<T: Tool>(arguments: Value) -> Result<T::Input, ApiError> {
     // The schema is generated from the same type, so this fails only if schema and serde disagree.
     let input: T::Input = serde_json::from_value(arguments)
-        .map_err(|error| ApiError::invalid_arguments(T::NAME, error))?;
+        .map_err(|error| ApiError::invalid(error).with_tool(T::NAME))?;
     T::check(&input).map_err(|violation| ApiError::invalid_arguments(T::NAME, violation))?;
     Ok(input)
 }
@@ -111,7 +112,7 @@ fn check_schema(
     }
     let remarks =
         check_and_clean(ValueKind::Arguments, &spec.input_schema, &mut arguments, "arguments")
-            .map_err(|violations| ApiError::invalid_arguments(spec.name, violations))?;
+            .map_err(|error| error.with_tool(spec.name))?;
     let known = spec.input_schema.get("properties").and_then(Value::as_object);
     let note = known.and_then(|known| remarks.note(spec.name, known));
     Ok((arguments, note))
@@ -121,28 +122,26 @@ fn check_schema(
 /// errors.
 ///
 /// # Errors
-/// The violations, on one line.
+/// `invalid_arguments`, with the first violations.
 pub(crate) fn check_and_clean(
     kind: ValueKind,
     schema: &Map<String, Value>,
     value: &mut Value,
     name: &str,
-) -> Result<Remarks, String> {
+) -> Result<Remarks, ApiError> {
     let mut checker = Checker::new(kind);
     checker.root(schema, value, name);
     let Checker { found, remarks, .. } = checker;
-    if found.is_empty() {
-        return Ok(remarks);
-    }
-    let mut texts: Vec<String> =
-        found.iter().take(VIOLATIONS_SHOWN_MAX).map(Violation::to_string).collect();
-    let more = found.len().saturating_sub(VIOLATIONS_SHOWN_MAX);
-    if more > 0 {
-        texts.push(format!("and {more} more"));
-    }
-    // What is missing may have been given under another name.
-    texts.extend(remarks.unknown_fields().map(|fields| format!("there is no field {fields}")));
-    Err(texts.join("; "))
+    let hidden = found.len().saturating_sub(VIOLATIONS_SHOWN_MAX);
+    let mut shown = found.into_iter().take(VIOLATIONS_SHOWN_MAX);
+    let Some(Violation { field, message }) = shown.next() else { return Ok(remarks) };
+    let error = ApiError::of_field(ErrorCode::InvalidArguments, &field, message);
+    let error = error.with_violations(shown);
+    let more = (hidden > 0).then(|| format!("and {hidden} more"));
+    // A missing field may have been given under another name.
+    let unknown = remarks.unknown_fields().map(|fields| format!("there is no field {fields}"));
+    let notes: Vec<String> = more.into_iter().chain(unknown).collect();
+    Err(if notes.is_empty() { error } else { error.with_hint(Hint::text(notes.join("; "))) })
 }
 
 /// What kind of value is checked, and so how strictly.

@@ -88,9 +88,9 @@ async fn only_writes_have_an_unknown_outcome() {
         for (error, code) in [(health, unreachable), (events, unreachable), (sent, write)] {
             let error = error.into_api_error(None);
             assert_eq!(error.code, code, "{error}");
-            assert!(error.message.contains(words), "{error}");
+            assert!(error.to_string().contains(words), "{error}");
             if code == unreachable {
-                assert!(error.message.contains("--endpoint or NEXUS_ENDPOINT"), "{error}");
+                assert!(error.to_string().contains("--endpoint or NEXUS_ENDPOINT"), "{error}");
             }
         }
     }

@@ -248,7 +248,10 @@ async fn a_stateless_call_carries_its_client_and_tool_use() {
 async fn refusals_are_returned_at_once_with_their_code() {
     let data = tempfile::tempdir().unwrap();
     let refusals = [
-        ApiError::invalid_arguments("peers", "includeOffline: is 1; give true or false"),
+        ApiError::invalid_arguments(
+            "peers",
+            nexus_contract::Violation::new("includeOffline", "is 1; give true or false"),
+        ),
         ApiError::new(ErrorCode::NoQuorum, "no majority: desk and lap do not answer"),
         ApiError::rate_limit(2),
         ApiError::new(ErrorCode::Busy, "too many writes wait").with_retry_after(2),

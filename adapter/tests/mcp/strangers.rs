@@ -121,7 +121,7 @@ async fn whoever_has_the_port_of_a_crashed_node_is_told_nothing() {
         let node = LocalNode::new(EndpointSource::folder(data.path()));
         let error = node.call(&call()).await.unwrap_err().into_api_error(None);
         assert_eq!(error.code, code, "{error}");
-        assert!(error.message.contains(words), "{words}: {error}");
+        assert!(error.to_string().contains(words), "{words}: {error}");
         let heard = stranger.end().await;
         assert!(heard.starts_with("GET /api/proof?nonce="), "{heard}");
         assert!(!heard.contains(TOKEN) && !heard.contains("secret"), "{heard}");

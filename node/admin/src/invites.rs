@@ -6,7 +6,7 @@ use std::time::Duration;
 use nexus_contract::http::{
     Done, InviteList, InviteRequest, InviteState, InviteView, NewInvite, Role,
 };
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, ErrorCode, Violation};
 use nexus_domain::cluster::{self, Invite};
 use nexus_domain::{clock, command, limits};
 use nexus_node_core::errors;
@@ -34,7 +34,10 @@ pub async fn make(
     if !(1..=seconds_max).contains(&seconds) {
         return Err(ApiError::invalid_arguments(
             "invite",
-            format!("ttlSeconds: is {seconds}; give 1 to {seconds_max} (30 days)"),
+            Violation::new(
+                "ttlSeconds",
+                format!("is {seconds}; give 1 to {seconds_max} (30 days)"),
+            ),
         ));
     }
     lan.open().await.map_err(|error| lan_error(&error))?;

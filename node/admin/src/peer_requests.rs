@@ -10,6 +10,7 @@ use futures::future::BoxFuture;
 use nexus_domain::NodeId;
 use nexus_node_coding::{Agents, PeerRequest};
 use nexus_node_config::VERSION;
+use nexus_node_core::peer::UNKNOWN_REQUEST;
 use nexus_raft::Answers;
 
 use crate::upgrade::{Programs, UpgradeRequest};
@@ -40,7 +41,7 @@ impl Answers for Questions {
                 };
             }
             let request = serde_json::from_slice(&question)
-                .map_err(|_newer| format!("it runs nexus {VERSION}, which cannot answer that"))?;
+                .map_err(|_newer| format!("it runs nexus {VERSION}, which {UNKNOWN_REQUEST}"))?;
             let agents = agents.ok_or_else(|| "it is stopping".to_owned())?;
             match request {
                 PeerRequest::Agents(asked) => agents.answer_member(from, asked).await,

@@ -1,8 +1,8 @@
 //! The quota for assets. There is one for the whole cluster, in its log, because every node holds
 //! all assets (decision 121).
 
-use nexus_contract::ApiError;
 use nexus_contract::http::{QuotaRequest, QuotaView};
+use nexus_contract::{ApiError, Violation};
 use nexus_domain::command::{Command, ProjectCommand};
 use nexus_domain::{Actor, bodies, limits};
 use nexus_node_core::errors;
@@ -36,9 +36,8 @@ pub async fn set(handle: &Cluster, request: &QuotaRequest) -> Result<QuotaView, 
     let bytes_max = limits::ASSETS_QUOTA_MAX;
     if request.bytes > bytes_max {
         let given = request.bytes;
-        let text =
-            format!("bytes: is {given}; give 0 to {bytes_max} (64 GiB): every node holds all");
-        return Err(ApiError::invalid_arguments("quota", text));
+        let text = format!("is {given}; give 0 to {bytes_max} (64 GiB): every node holds all");
+        return Err(ApiError::invalid_arguments("quota", Violation::new("bytes", text)));
     }
     let command = Command::Project(ProjectCommand::SetQuota { bytes: request.bytes });
     let committed = handle.propose(Request { actor: Actor::Node, id: None, command }).await;

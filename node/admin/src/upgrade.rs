@@ -252,7 +252,8 @@ fn candidates<'a>(
 }
 
 async fn described(cluster: &Cluster, node: NodeId) -> Result<Description, String> {
-    let text = put(cluster, node, &UpgradeRequest::Program, ANSWER_LIMIT).await?;
+    let text = put(cluster, node, &UpgradeRequest::Program, ANSWER_LIMIT).await;
+    let text = text.map_err(|error| error.to_string())?;
     serde_json::from_slice(&text).map_err(|error| format!("its answer cannot be read: {error}"))
 }
 
@@ -293,9 +294,9 @@ mod tests {
         };
         assert_eq!(ids(None).unwrap(), [3, 2, 1]);
         assert_eq!(ids(Some("m5")).unwrap(), [5]);
-        assert!(ids(Some("m4")).unwrap_err().message.contains("wake it"));
+        assert!(ids(Some("m4")).unwrap_err().to_string().contains("wake it"));
         let error = ids(Some("m6")).unwrap_err();
-        assert!(error.message.contains("m1, m2, m3, m4 and m5"), "{error}");
+        assert!(error.to_string().contains("m1, m2, m3, m4 and m5"), "{error}");
     }
 
     #[tokio::test]

@@ -140,7 +140,7 @@ fn unreachable(error: ClientError, local: &Local) -> Finding {
         return Finding::bad(format!("{holder} does not answer"), end_it(&holder));
     }
     let up = local.source().map_or_else(|_| "nexus up".to_owned(), |source| source.up_command());
-    Finding::bad(error.into_api_error(None).message, up)
+    Finding::bad(error.into_api_error(None).to_string(), up)
 }
 
 fn show(found: &[Finding], out: &mut Out) {

@@ -14,6 +14,7 @@ pub mod decide;
 pub mod detach;
 pub mod doctor;
 pub mod down;
+pub mod error;
 pub mod hook;
 pub mod inbox;
 pub mod install;
@@ -49,6 +50,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use error::Invocation;
 use nexus_adapter::{ClientError, EndpointSource, LocalNode};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_config::{Folder, FolderError, Holder, value};
@@ -199,21 +201,16 @@ impl From<Exit> for ExitCode {
 }
 
 /// Prints a failure, and returns its exit code.
-pub fn report(failure: &Failure, out: &mut Out) -> Exit {
-    match failure {
-        Failure::Refused(error) => {
-            out.refusal(error);
-            Exit::of(error.code)
-        }
-        Failure::Usage(text) => {
-            out.refusal(&ApiError::new(ErrorCode::BadRequest, text));
-            Exit::Usage
-        }
+pub fn report(failure: Failure, invocation: &Invocation, out: &mut Out) -> Exit {
+    let (exit, error) = match failure {
+        Failure::Refused(error) => (Exit::of(error.code), *error),
+        Failure::Usage(text) => (Exit::Usage, ApiError::new(ErrorCode::BadRequest, text)),
         Failure::Failed(error) => {
-            out.refusal(&ApiError::internal(nexus_rt::error_chain(error.as_ref())));
-            Exit::Failed
+            (Exit::Failed, ApiError::internal(nexus_rt::error_chain(error.as_ref())))
         }
-    }
+    };
+    invocation.print(&error, out);
+    exit
 }
 
 /// Returns a text as one segment of a URL's path.

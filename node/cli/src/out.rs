@@ -9,7 +9,6 @@ use std::io::Write as _;
 
 use anstyle::AnsiColor;
 use comfy_table::{ContentArrangement, Table, presets};
-use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_format::health::Mood;
 use nexus_rt::console;
 use nexus_rt::terminal::{escaped, plain};
@@ -121,30 +120,9 @@ impl Out {
         self.note(&format!("warning: {text}"));
     }
 
-    /// Writes why nothing was done, and what to do.
-    pub fn refusal(&mut self, error: &ApiError) {
-        if self.json {
-            self.value(&error.to_json());
-            return;
-        }
-        // These come from this machine, and already say what to do.
-        let local = matches!(
-            error.code,
-            ErrorCode::Internal
-                | ErrorCode::BadRequest
-                | ErrorCode::NodeUnreachable
-                | ErrorCode::Other
-        );
-        if local {
-            self.note(&format!("error: {}", error.message));
-        } else {
-            self.note(&format!("error: {} ({})", error.message, error.code));
-        }
-        if let Some(id) = &error.request_id {
-            self.hint(&format!("call again with --request-id {id}: it has one effect"));
-        } else if is_bare(error) {
-            self.hint(error.code.advice());
-        }
+    /// Writes why the command failed.
+    pub fn error(&mut self, text: &str) {
+        self.note(&format!("error: {text}"));
     }
 }
 
@@ -155,24 +133,6 @@ fn terminal_width() -> Option<u16> {
     #[cfg(not(unix))]
     let columns = 0;
     (columns > 0).then_some(columns)
-}
-
-/// Returns whether a refusal says what is wrong but not what to do. Most say both; more advice
-/// would repeat them, or miss the point.
-pub fn is_bare(error: &ApiError) -> bool {
-    let needs_more = matches!(
-        error.code,
-        ErrorCode::NotFound
-            | ErrorCode::Conflict
-            | ErrorCode::NotHere
-            | ErrorCode::InviteEnded
-            | ErrorCode::DiskFull
-    );
-    // What does not exist is often named together with what does.
-    let says_more = error.code == ErrorCode::NotFound && !error.message.ends_with("does not exist");
-    // What to do comes after a semicolon.
-    let says_how = error.code == ErrorCode::Conflict && error.message.contains("; ");
-    needs_more && !says_more && !says_how
 }
 
 /// Returns the terminal colour of a mood.

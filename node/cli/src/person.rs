@@ -1,27 +1,13 @@
 //! As whom somebody speaks from the command line, and how they call a tool.
 
+use nexus_contract::Tool;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::http::ToolCall;
-use nexus_contract::{ApiError, ErrorCode, Tool};
 use nexus_node_config::value;
 use serde_json::{Map, Value};
 
 use crate::out::Out;
 use crate::{Exit, Failure, Local, call};
-
-/// What the tools name for a model, and what a person types instead.
-const INSTEAD: [(&str, &str); 10] = [
-    ("list_tasks shows", "`nexus task` shows"),
-    ("taskId: task", "task"),
-    ("room with action list", "`nexus room`"),
-    ("decide with action list", "`nexus decide`"),
-    ("remind without arguments", "`nexus remind`"),
-    ("principles with action list", "`nexus principles`"),
-    ("peers shows", "`nexus peers` shows"),
-    ("read returns the ids of messages sent to you", "`nexus inbox` shows the ids of new messages"),
-    ("list_meetings shows", "`nexus call list_meetings` shows"),
-    ("messageId: message", "message"),
-];
 
 /// Who speaks.
 #[derive(Debug, Clone, clap::Args)]
@@ -55,7 +41,7 @@ impl PersonArgs {
             conversation: Some(self.id()),
             ..ToolCall::default()
         };
-        let result = call::send(&local.node()?, call).await.map_err(for_people)?;
+        let result = call::send(&local.node()?, call).await?;
         let output = serde_json::from_value(Value::Object(result.clone())).map_err(unreadable)?;
         Ok((output, result))
     }
@@ -98,17 +84,4 @@ impl Voice {
         }
         Ok(Exit::Done)
     }
-}
-
-/// Says what went wrong as somebody reads it who has never heard of tools.
-fn for_people(mut error: ApiError) -> ApiError {
-    if error.code == ErrorCode::InvalidArguments
-        && let Some((_tool, what)) = error.message.split_once(": ")
-    {
-        error.message = what.to_owned();
-    }
-    for (tool, typed) in INSTEAD {
-        error.message = error.message.replace(tool, typed);
-    }
-    error
 }

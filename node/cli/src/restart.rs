@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use nexus_contract::ErrorCode;
 use nexus_contract::http::{Done, Health, PATH_HEALTH};
 use nexus_contract::upgrade::PATH_RESTART;
+use nexus_contract::{ErrorCode, Hint};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -60,15 +60,12 @@ pub(super) async fn restart(local: &Local) -> Result<Option<Health>, Failure> {
     let before = folder.read_endpoint().map(|endpoint| endpoint.started_at);
     let told: Result<Done, _> = local.node()?.post(PATH_RESTART, &json!({})).await;
     if let Err(error) = told {
-        let mut error = error.into_api_error(None);
-        if error.code == ErrorCode::NotFound {
-            // A node from before there was this path.
-            error.message = format!(
-                "the node runs an older nexus, which cannot start itself again: nexus down, then \
-                 {up}"
-            );
+        let error = error.into_api_error(None);
+        if error.code != ErrorCode::NotFound {
+            return Err(error.into());
         }
-        return Err(error.into());
+        let outdated = error.wrap("the node runs an older nexus, which cannot restart itself");
+        return Err(outdated.with_hint(Hint::text(format!("nexus down, then {up}"))).into());
     }
     if local.given_endpoint().is_some() {
         return Ok(None);

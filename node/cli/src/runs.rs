@@ -218,12 +218,10 @@ pub(super) async fn interrupt(
     Ok(machine.local.node()?.post(PATH_INTERRUPT, &request).await?)
 }
 
-/// Returns the error of a look at a run. That the look did nothing says nothing of the agent.
+/// Returns the error for a run that can no longer be followed. The agent may still be working.
 fn lost(error: ClientError, id: &str) -> Failure {
-    let mut error = error.into_api_error(None);
-    let done = format!("`nexus runs show {id}` will say how far the agent got");
-    error.message = error.message.replace("nothing was done", &done);
-    error.into()
+    let consequence = format!("`nexus runs show {id}` will say how far the agent got");
+    error.into_api_error_with(&consequence, None).into()
 }
 
 /// Prints what happens in a run until it ends.

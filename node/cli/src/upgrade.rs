@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use nexus_contract::ErrorCode;
 use nexus_contract::http::{ClusterView, MemberState, PATH_CLUSTER, Role};
 use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, ProgramOffer, ProgramView};
+use nexus_contract::{Hint, Reason};
 use nexus_node_format::{join_names, time, to_u64};
 use nexus_rt::{Clock as _, SystemClock};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -130,13 +130,13 @@ async fn look(args: &UpgradeArgs) -> Result<ProgramView, Failure> {
     let query = args.from.as_ref().map(|from| format!("?from={}", encoded(from)));
     let path = format!("{PATH_PROGRAM}{}", query.unwrap_or_default());
     args.local.node()?.get(&path).await.map_err(|error| {
-        let mut error = error.into_api_error(None);
-        if error.code == ErrorCode::NotFound && error.message.contains(PATH_PROGRAM) {
-            error.message = "the node runs an older nexus, which cannot be upgraded in this way: \
-                             nexus down, then nexus up"
-                .to_owned();
+        let error = error.into_api_error(None);
+        if !error.is(Reason::UnknownRoute) {
+            return error.into();
         }
-        error.into()
+        let outdated =
+            error.wrap("the node runs an older nexus, which cannot be upgraded this way");
+        outdated.with_hint(Hint::text("nexus down, then nexus up")).into()
     })
 }
 

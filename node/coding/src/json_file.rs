@@ -5,7 +5,7 @@
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard};
 
-use nexus_contract::coding::{CodingError, Reason};
+use nexus_contract::ApiError;
 use nexus_rt::state_file::StateFile;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -56,8 +56,8 @@ impl<T: Clone + Default + Serialize + DeserializeOwned> JsonFile<T> {
     /// Changes the value only if `change` and the write both succeed.
     pub(crate) fn try_change(
         &self,
-        change: impl FnOnce(&mut T) -> Result<(), CodingError>,
-    ) -> Result<(), CodingError> {
+        change: impl FnOnce(&mut T) -> Result<(), ApiError>,
+    ) -> Result<(), ApiError> {
         let mut value = self.read();
         let mut new = value.clone();
         change(&mut new)?;
@@ -71,11 +71,11 @@ impl<T: Clone + Default + Serialize + DeserializeOwned> JsonFile<T> {
         self.file.remove()
     }
 
-    fn write(&self, value: &T) -> Result<(), CodingError> {
+    fn write(&self, value: &T) -> Result<(), ApiError> {
         let json = serde_json::to_vec(value).map_err(std::io::Error::other);
         json.and_then(|json| self.file.save(&json)).map_err(|error| {
             let text = format!("cannot write {}: {error}", self.file.path().display());
-            CodingError::new(Reason::Failed, text)
+            ApiError::internal(text)
         })
     }
 }

@@ -33,7 +33,7 @@ use nexus_agents::sessions::Sessions;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::audit::AuditEntry;
 use nexus_contract::browsers::PERSON;
-use nexus_contract::coding::{CodingError, Reason};
+use nexus_contract::{ApiError, Reason};
 use nexus_domain::NodeId;
 use nexus_node_config::AgentRules;
 use nexus_node_core::Context;
@@ -187,7 +187,7 @@ impl Agents {
         by: &str,
         machine: Option<&str>,
         question: Question,
-    ) -> Result<T, CodingError> {
+    ) -> Result<T, ApiError> {
         self.put(by, machine, question, true).await
     }
 
@@ -197,7 +197,7 @@ impl Agents {
         machine: Option<&str>,
         question: Question,
         insists: bool,
-    ) -> Result<T, CodingError> {
+    ) -> Result<T, ApiError> {
         let sent_to = question.run().and_then(|run| self.sent_to(run));
         let machine = machine.filter(|name| !name.is_empty()).or(sent_to.as_deref());
         let member = self.member(machine)?;
@@ -228,7 +228,7 @@ impl Agents {
     ///
     /// # Errors
     /// If the node stops.
-    pub async fn audit(self: &Arc<Self>, limit: usize) -> Result<Vec<AuditEntry>, CodingError> {
+    pub async fn audit(self: &Arc<Self>, limit: usize) -> Result<Vec<AuditEntry>, ApiError> {
         let agents = Arc::clone(self);
         let read = self.jobs.blocking("read audit", move || agents.audit.last(limit));
         read.await.map_err(archives::failed)
@@ -261,8 +261,8 @@ impl Agents {
     }
 }
 
-fn read<T: DeserializeOwned>(answer: Value) -> Result<T, CodingError> {
+fn read<T: DeserializeOwned>(answer: Value) -> Result<T, ApiError> {
     serde_json::from_value(answer).map_err(|error| {
-        CodingError::new(Reason::NotSupported, format!("the answer cannot be read: {error}"))
+        ApiError::because(Reason::NotSupported, format!("the answer cannot be read: {error}"))
     })
 }

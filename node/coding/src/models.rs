@@ -2,8 +2,8 @@
 
 use nexus_agents::endpoints::{Endpoint, EndpointError};
 use nexus_contract::agents::{AgentKind, Session};
-use nexus_contract::coding::{CodingError, Reason};
 use nexus_contract::endpoints::{EndpointRequest, EndpointView};
+use nexus_contract::{ApiError, Reason};
 
 use crate::Agents;
 
@@ -15,25 +15,22 @@ impl Agents {
     ///
     /// # Errors
     /// Why not; then nothing has changed.
-    pub async fn add_endpoint(
-        &self,
-        request: EndpointRequest,
-    ) -> Result<EndpointView, CodingError> {
+    pub async fn add_endpoint(&self, request: EndpointRequest) -> Result<EndpointView, ApiError> {
         if self.programs.cli(AgentKind::Codex).is_none() {
             let text = "an added model works in Codex, which is not installed on this machine: run \
                         `npm install -g @openai/codex`; it needs no login for this";
-            return Err(CodingError::new(Reason::NotInstalled, text));
+            return Err(ApiError::because(Reason::NotInstalled, text));
         }
         let endpoint = Endpoint::probe(request).await.map_err(|error| match error {
-            EndpointError::Check(_) => CodingError::new(Reason::Usage, error),
-            EndpointError::Probe(_) => CodingError::new(Reason::Failed, error),
+            EndpointError::Check(_) => ApiError::invalid(error),
+            EndpointError::Probe(_) => ApiError::internal(error),
         })?;
         let view = endpoint.view.clone();
         self.endpoints.try_change(|all| {
             all.insert(view.name.clone(), endpoint);
             if all.len() > ENDPOINTS_MAX {
                 let text = format!("{ENDPOINTS_MAX} models are added already: remove one");
-                return Err(CodingError::new(Reason::Busy, text));
+                return Err(ApiError::busy(text));
             }
             Ok(())
         })?;
@@ -44,10 +41,10 @@ impl Agents {
     ///
     /// # Errors
     /// If there is none of this name.
-    pub fn remove_endpoint(&self, name: &str) -> Result<(), CodingError> {
+    pub fn remove_endpoint(&self, name: &str) -> Result<(), ApiError> {
         let name = name.to_lowercase();
         let text = "no model was added here under this name: `nexus agents` lists them";
-        let unknown = || CodingError::new(Reason::UnknownAgent, text);
+        let unknown = || ApiError::because(Reason::UnknownAgent, text);
         self.endpoints.try_change(|all| all.remove(&name).map(drop).ok_or_else(unknown))?;
         for run in self.runs.list(usize::MAX) {
             if run.endpoint.as_ref() == Some(&name) {
@@ -63,22 +60,22 @@ impl Agents {
     }
 
     /// Returns the program that the name of an agent stands for, and the endpoint if it is one's.
-    pub(crate) fn called(&self, name: &str) -> Result<(AgentKind, Option<String>), CodingError> {
+    pub(crate) fn called(&self, name: &str) -> Result<(AgentKind, Option<String>), ApiError> {
         let (all, endpoint) = (self.endpoints.read(), name.trim().to_lowercase());
         if all.contains_key(&endpoint) {
             return Ok((AgentKind::Codex, Some(endpoint)));
         }
         name.parse().map(|agent| (agent, None)).map_err(|mut text: String| {
             text.extend(all.keys().map(|name| format!(", or {name}")));
-            CodingError::new(Reason::UnknownAgent, text)
+            ApiError::because(Reason::UnknownAgent, text)
         })
     }
 
     /// Checks that an agent of this name can be started here.
-    pub(crate) fn check_installed(&self, name: &str) -> Result<(), CodingError> {
+    pub(crate) fn check_installed(&self, name: &str) -> Result<(), ApiError> {
         let (agent, _) = self.called(name)?;
         let missing = || {
-            CodingError::new(Reason::NotInstalled, nexus_agents::runs::RunError::NoProgram(agent))
+            ApiError::because(Reason::NotInstalled, nexus_agents::runs::RunError::NoProgram(agent))
         };
         self.programs.cli(agent).map(drop).ok_or_else(missing)
     }
@@ -88,12 +85,12 @@ impl Agents {
         &self,
         named: Option<String>,
         session: Option<&Session>,
-    ) -> Result<Option<Box<Endpoint>>, CodingError> {
+    ) -> Result<Option<Box<Endpoint>>, ApiError> {
         let own = session.map_or(&named, |session| &session.endpoint);
         if named.is_some() && named != *own {
             let own = own.as_deref().unwrap_or(AgentKind::Codex.id());
             let text = format!("this session is one of {own}: name that, or begin a new session");
-            return Err(CodingError::new(Reason::Usage, text));
+            return Err(ApiError::invalid(text));
         }
         let Some(name) = own else { return Ok(None) };
         let found = self.endpoints.read().get(name).cloned();
@@ -102,10 +99,10 @@ impl Agents {
 }
 
 /// The answer if a machine does not have the endpoint of a session.
-pub(crate) fn missing(name: &str, machine: &str) -> CodingError {
+pub(crate) fn missing(name: &str, machine: &str) -> ApiError {
     let text = format!(
         "this session is one of {name}, which {machine} does not have. Type there: nexus agents \
          add {name} --url URL --model MODEL"
     );
-    CodingError::new(Reason::NotInstalled, text)
+    ApiError::because(Reason::NotInstalled, text)
 }

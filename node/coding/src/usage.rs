@@ -11,8 +11,9 @@ use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use nexus_agents::sessions::{Abroad, Answer};
 use nexus_contract::agents::AgentKind;
-use nexus_contract::coding::{AgentMachine, CodingError, Reason};
+use nexus_contract::coding::AgentMachine;
 use nexus_contract::usage::{Cost, DAYS_MAX, Per, UsageReport, UsageRow};
+use nexus_contract::{ApiError, Reason};
 use nexus_domain::{Fault, Read, board, tasks};
 
 use crate::transfer::copies::key;
@@ -57,10 +58,10 @@ impl Agents {
         machine: Option<&str>,
         per: Per,
         days: u32,
-    ) -> Result<UsageReport, CodingError> {
+    ) -> Result<UsageReport, ApiError> {
         if !(1..=DAYS_MAX).contains(&days) {
             let text = format!("days is {days}: give 1 to {DAYS_MAX}");
-            return Err(CodingError::new(Reason::Usage, text));
+            return Err(ApiError::invalid(text));
         }
         if per == Per::Task {
             return self.usage_of_tasks(days, machine);
@@ -83,8 +84,8 @@ impl Agents {
                 Ok(more) => rows.extend(more),
                 Err(error) if machine.is_some() => return Err(error),
                 Err(error) => {
-                    said.is_refused = error.code == Reason::NotAllowed;
-                    said.trouble = Some(error.message);
+                    said.is_refused = error.is(Reason::NotAllowed);
+                    said.trouble = Some(error.to_string());
                 }
             }
             machines.push(said);
@@ -95,25 +96,20 @@ impl Agents {
     }
 
     /// Returns what tasks have cost. The log has that, so no machine is asked.
-    fn usage_of_tasks(&self, days: u32, machine: Option<&str>) -> Result<UsageReport, CodingError> {
+    fn usage_of_tasks(&self, days: u32, machine: Option<&str>) -> Result<UsageReport, ApiError> {
         if machine.is_some() {
             let text = "a task may be worked on on several machines: name none";
-            return Err(CodingError::new(Reason::Usage, text));
+            return Err(ApiError::invalid(text));
         }
         let from = first_midnight(self.clock.wall_millis(), days, &TimeZone::system()).unwrap_or(0);
         let found = self.cluster.read_local(|view| costs(view, from));
-        let mut rows =
-            merged(found.map_err(|error| CodingError::new(Reason::Failed, error))?, Per::Task);
+        let mut rows = merged(found.map_err(ApiError::internal)?, Per::Task);
         shorten(&mut rows);
         Ok(UsageReport { total: sum(rows.iter().map(|row| row.cost)), rows, machines: Vec::new() })
     }
 
     /// Returns what was used on this machine.
-    pub(crate) async fn usage_here(
-        &self,
-        per: Per,
-        days: u32,
-    ) -> Result<Vec<UsageRow>, CodingError> {
+    pub(crate) async fn usage_here(&self, per: Per, days: u32) -> Result<Vec<UsageRow>, ApiError> {
         let (zone, here) = (TimeZone::system(), self.name());
         let from = first_midnight(self.clock.wall_millis(), days, &zone).unwrap_or(0);
         let (abroad, presence) = (self.arrivals.abroad(), Arc::clone(&self.presence));
@@ -147,7 +143,7 @@ impl Agents {
         &self,
         agent: AgentKind,
         id: &str,
-    ) -> Result<Vec<Answer>, CodingError> {
+    ) -> Result<Vec<Answer>, ApiError> {
         let id = id.to_owned();
         self.look(move |all, _| all.answers(agent, &id)).await
     }

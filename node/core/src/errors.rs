@@ -1,16 +1,13 @@
-//! Turns errors of the log into the errors that callers see: a stable code, what is wrong, and what
-//! would be right.
+//! Converts errors of the replicated log into the errors that callers see.
+
+mod rejections;
 
 use std::time::Duration;
 
-use nexus_contract::{ApiError, ErrorCode, ReadMarks};
+use nexus_contract::{ApiError, ErrorCode, Hint, Listing, ReadMarks};
+use nexus_domain::Rejection;
 use nexus_domain::rejection::Thing;
-use nexus_domain::{Rejection, limits};
 use nexus_raft::{ProposeError, ReadError};
-
-/// After how many seconds to retry a call that others were in the way of: one minute, after which
-/// an upload that makes no progress loses its slot.
-const BUSY_RETRY_SECONDS: u64 = limits::UPLOAD_SILENT_TICKS.div_ceil(1_000);
 
 /// A write that failed: the error as its caller sees it, and the refusal of the state machine, from
 /// which a tool tells what exactly is wrong.
@@ -48,6 +45,15 @@ impl WriteError {
         let Some(Rejection::NotFound { thing, .. }) = &self.rejection else { return None };
         *thing
     }
+
+    /// Sets the field if the log refused the write because of the state of `thing`.
+    #[must_use]
+    pub fn with_field_if_about(mut self, thing: Thing, field: &str) -> Self {
+        if self.rejection.as_ref().and_then(rejections::subject) == Some(thing) {
+            self.error = self.error.with_field(field);
+        }
+        self
+    }
 }
 
 impl From<ApiError> for WriteError {
@@ -65,7 +71,7 @@ impl From<WriteError> for ApiError {
 /// Returns the error for a write that failed.
 pub fn write_failed(tool: &str, error: ProposeError) -> ApiError {
     match error {
-        ProposeError::Rejected(rejection) => rejection_error(tool, &rejection),
+        ProposeError::Rejected(rejection) => rejections::to_error(tool, &rejection),
         ProposeError::NoQuorum { missing, retry_after } => ApiError::new(
             ErrorCode::NoQuorum,
             format!("no majority of the voters answers: {missing}; nothing was done"),
@@ -74,11 +80,12 @@ pub fn write_failed(tool: &str, error: ProposeError) -> ApiError {
         ProposeError::Unknown { request, missing } => {
             let missing = missing.map(|text| format!("; but now {text}"));
             let text = format!(
-                "no answer came in time, so the call may or may not have been done: repeat it with \
-                 request id {request}, which has one effect, or check whether it was done{}",
+                "no answer came in time, so the call may or may not have been done{}",
                 missing.unwrap_or_default()
             );
-            ApiError::new(ErrorCode::UnknownOutcome, text).with_request_id(request)
+            ApiError::new(ErrorCode::UnknownOutcome, text)
+                .with_request_id(&request)
+                .with_hint(Hint::Repeat { request_id: request })
         }
         ProposeError::Busy { retry_after } => ApiError::new(
             ErrorCode::Busy,
@@ -86,7 +93,7 @@ pub fn write_failed(tool: &str, error: ProposeError) -> ApiError {
         )
         .with_retry_after(seconds_rounded_up(retry_after)),
         error @ ProposeError::TooLarge { .. } => {
-            ApiError::invalid_arguments(tool, nexus_rt::error_chain(&error))
+            ApiError::invalid(nexus_rt::error_chain(&error)).with_tool(tool)
         }
         ProposeError::Stopping => ApiError::new(
             ErrorCode::Stopping,
@@ -154,38 +161,6 @@ pub(crate) fn registration_failed(
     }
 }
 
-/// Returns the error for a command that the state machine refused.
-fn rejection_error(tool: &str, rejection: &Rejection) -> ApiError {
-    let code = match rejection {
-        Rejection::Invalid { .. } => return ApiError::invalid_arguments(tool, rejection),
-        Rejection::NotFound { .. } => ErrorCode::NotFound,
-        Rejection::RequestExpired => ErrorCode::RequestExpired,
-        Rejection::TooManyRequests { .. } => ErrorCode::RateLimited,
-        // All that a caller can do is call again; which node is its home does not matter to it.
-        Rejection::NotHere { .. } => {
-            let text = "caller: is using several nodes at once; nothing was done, call again in a \
-                        moment";
-            return ApiError::new(ErrorCode::Busy, text).with_retry_after(1);
-        }
-        Rejection::Impossible { .. } => ErrorCode::Internal,
-        Rejection::Full { .. } => ErrorCode::Full,
-        // Other uploads are in the way for a short while.
-        Rejection::Busy { .. } => {
-            let busy = ApiError::new(ErrorCode::Busy, rejection.to_string());
-            return busy.with_retry_after(BUSY_RETRY_SECONDS);
-        }
-        // The state does not allow it, or it is not up to this actor.
-        Rejection::Conflict { .. }
-        | Rejection::TaskChanged { .. }
-        | Rejection::TextChanged { .. }
-        | Rejection::RequestReused
-        | Rejection::Forbidden { .. }
-        | Rejection::TooLate
-        | Rejection::VersionTooNew { .. } => ErrorCode::Conflict,
-    };
-    ApiError::new(code, rejection.to_string())
-}
-
 /// Returns the error for a state that could not be read. The cause names files of this machine, so
 /// only the log gets it.
 pub fn read_failed(error: ReadError) -> ApiError {
@@ -193,39 +168,40 @@ pub fn read_failed(error: ReadError) -> ApiError {
     ApiError::internal("this node cannot read its state: its log says why; call another node")
 }
 
-/// Returns the error for something that does not exist; `remedy` says where to find what does.
-pub fn not_found(field: &str, what: &str, remedy: &str) -> ApiError {
-    ApiError::new(ErrorCode::NotFound, format!("{field}: {what} does not exist; {remedy}"))
+/// Returns the error for something that does not exist. The hint says where to look instead.
+pub fn not_found(field: &str, what: &str, hint: impl Into<Hint>) -> ApiError {
+    ApiError::new(ErrorCode::NotFound, format!("{what} does not exist"))
+        .with_field(field)
+        .with_hint(hint)
 }
 
-/// Replaces a `not_found` error by one that names the field and the remedy, as [`not_found`] does.
+/// Replaces a `not_found` error by one that has a field and a hint, as [`not_found`] does.
 /// Any other error stays as it is.
 pub fn explain_not_found(
     error: impl Into<ApiError>,
     field: &str,
     what: &str,
-    remedy: &str,
+    hint: impl Into<Hint>,
 ) -> ApiError {
     let error = error.into();
-    if error.code == ErrorCode::NotFound { not_found(field, what, remedy) } else { error }
+    if error.code == ErrorCode::NotFound { not_found(field, what, hint) } else { error }
 }
 
 /// Returns the error for something of a team that does not exist, with where to find what does.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the tools of a team name nothing else")]
 pub fn missing(thing: Thing, id: impl std::fmt::Display) -> ApiError {
-    const PEERS: &str = "peers shows who is there";
-    let (field, kind, remedy) = match thing {
-        Thing::Task => ("taskId", "task", "list_tasks shows the existing tasks"),
-        Thing::Dependency => ("depends_on", "board task", "board with action list shows them"),
-        Thing::Owner => ("owner", "peer", PEERS),
-        Thing::Approver => ("approver", "peer", PEERS),
-        Thing::Conversation => ("to", "peer", PEERS),
-        Thing::Decision => ("id", "decision", "decide with action list shows the existing ones"),
-        Thing::Reminder => ("cancel", "reminder", "remind without arguments shows yours to come"),
-        Thing::Lesson => ("id", "lesson", "principles with action list shows the existing ones"),
-        _ => return not_found("room", &id.to_string(), "room with action list shows the rooms"),
+    let (field, kind, listing) = match thing {
+        Thing::Task => ("taskId", "task", Listing::Tasks),
+        Thing::Dependency => ("depends_on", "board task", Listing::BoardTasks),
+        Thing::Owner => ("owner", "peer", Listing::Peers),
+        Thing::Approver => ("approver", "peer", Listing::Peers),
+        Thing::Conversation => ("to", "peer", Listing::Peers),
+        Thing::Decision => ("id", "decision", Listing::Decisions),
+        Thing::Reminder => ("cancel", "reminder", Listing::Reminders),
+        Thing::Lesson => ("id", "lesson", Listing::Lessons),
+        _ => return not_found("room", &id.to_string(), Listing::Rooms),
     };
-    not_found(field, &format!("{kind} {id}"), remedy)
+    not_found(field, &format!("{kind} {id}"), listing)
 }
 
 /// Replaces the log's word that something does not exist by that of [`missing`].
@@ -238,26 +214,21 @@ pub(crate) fn explain_missing(failed: WriteError) -> ApiError {
 
 /// Returns the error for something that is not in the state that was read. A stale state may lack
 /// what is new, so it cannot show that something does not exist.
-pub fn not_found_as_of(marks: &ReadMarks, field: &str, what: &str, remedy: &str) -> ApiError {
+pub fn not_found_as_of(
+    marks: &ReadMarks,
+    field: &str,
+    what: &str,
+    hint: impl Into<Hint>,
+) -> ApiError {
     if marks.stale != Some(true) {
-        return not_found(field, what, remedy);
+        return not_found(field, what, hint);
     }
     let as_of = marks.as_of.as_deref().unwrap_or("an unknown time");
     let text = format!(
-        "{field}: {what} is not known on this node (as of {as_of}), and no majority of the voters \
-         answers to say whether it is new: call again, or look later; {remedy}"
+        "{what} is not known on this node (as of {as_of}), and no majority of the voters answers \
+         to say whether it is new: call again, or look later"
     );
-    ApiError::new(ErrorCode::NoQuorum, text).with_retry_after(1)
-}
-
-/// Puts the field in front of an error that begins with the thing that the field names.
-pub fn prefix_field(error: ApiError, field: &str, thing: &str) -> ApiError {
-    let rest = error.message.strip_prefix(thing);
-    if !rest.is_some_and(|rest| rest.starts_with(' ') || rest.starts_with(':')) {
-        return error;
-    }
-    let message = format!("{field}: {}", error.message);
-    ApiError { message, ..error }
+    ApiError::new(ErrorCode::NoQuorum, text).with_field(field).with_hint(hint).with_retry_after(1)
 }
 
 /// Returns the error for messages that were taken but have not reached this node yet.
@@ -295,29 +266,30 @@ mod tests {
     fn a_verb_without_request_ids_says_where_to_look() {
         let unknown = ProposeError::Unknown { request: "r-1".into(), missing: None };
         let error = admin_write_failed("node remove", unknown, "look at `nexus status`");
-        assert_eq!((error.code, error.request_id), (ErrorCode::UnknownOutcome, None));
-        assert!(error.message.ends_with("done: look at `nexus status`"), "{}", error.message);
-        assert!(!error.message.contains("request id"), "{}", error.message);
+        assert_eq!((error.code, &error.request_id), (ErrorCode::UnknownOutcome, &None));
+        assert!(error.to_string().ends_with("done: look at `nexus status`"), "{error}");
+        assert!(!error.to_string().contains("request id"), "{error}");
         let busy = admin_write_failed("node remove", ProposeError::Stopping, "look");
         assert_eq!(busy.code, ErrorCode::Stopping);
     }
 
     #[test]
     fn only_what_is_up_to_date_says_that_something_is_not_there() {
-        let look = |marks: &ReadMarks| {
-            not_found_as_of(marks, "taskId", "task 7", "list_tasks shows those")
-        };
+        let look = |marks: &ReadMarks| not_found_as_of(marks, "taskId", "task 7", Listing::Tasks);
         let error = look(&ReadMarks::default());
         assert_eq!(error.code, ErrorCode::NotFound);
-        assert_eq!(error.message, "taskId: task 7 does not exist; list_tasks shows those");
+        assert_eq!(
+            error.to_string(),
+            "taskId: task 7 does not exist; list_tasks shows the existing tasks"
+        );
         let as_of = Some("2026-01-02T03:04:05.678Z".to_owned());
         let error = look(&ReadMarks { stale: Some(true), as_of, ..ReadMarks::default() });
         assert_eq!((error.code, error.retry_after), (ErrorCode::NoQuorum, Some(1)));
         assert_eq!(
-            error.message,
+            error.to_string(),
             "taskId: task 7 is not known on this node (as of 2026-01-02T03:04:05.678Z), and no \
              majority of the voters answers to say whether it is new: call again, or look later; \
-             list_tasks shows those"
+             list_tasks shows the existing tasks"
         );
     }
 
@@ -326,7 +298,7 @@ mod tests {
         let invalid = Rejection::Invalid { field: "name".into(), rule: "is taken".into() };
         let error = write_failed("set_profile", ProposeError::Rejected(invalid));
         assert_eq!(error.code, ErrorCode::InvalidArguments);
-        assert_eq!(error.message, "Invalid arguments for set_profile: name: is taken");
+        assert_eq!(error.to_string(), "Invalid arguments for set_profile: name: is taken");
         for (rejection, code) in [
             (Rejection::RequestExpired, ErrorCode::RequestExpired),
             (Rejection::RequestReused, ErrorCode::Conflict),
@@ -345,7 +317,7 @@ mod tests {
             let error = write_failed("t", ProposeError::Rejected(rejection));
             assert_eq!(error.code, code);
             assert_eq!(error.retry_after, (code == ErrorCode::Busy).then_some(seconds));
-            assert!(!error.message.contains("register"), "{}", error.message);
+            assert!(!error.to_string().contains("register"), "{error}");
         }
     }
 
@@ -356,7 +328,8 @@ mod tests {
         let error = write_failed("t", ProposeError::NoQuorum { missing, retry_after });
         assert_eq!((error.code, error.retry_after), (ErrorCode::NoQuorum, Some(2)));
         assert!(
-            error.message.contains("desk sleeps") && error.message.contains("nothing was done")
+            error.to_string().contains("desk sleeps")
+                && error.to_string().contains("nothing was done")
         );
         let error =
             write_failed("t", ProposeError::Unknown { request: "n1.2.3".into(), missing: None });

@@ -366,7 +366,7 @@ mod tests {
             };
             let error = parse(&HookCall { client: ClientKind::Claude, input }).unwrap_err();
             assert_eq!(error.code, ErrorCode::BadRequest);
-            assert!(error.message.starts_with(begins), "{}", error.message);
+            assert!(error.to_string().starts_with(begins), "{error}");
         }
     }
 }

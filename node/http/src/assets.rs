@@ -281,7 +281,7 @@ mod tests {
         ] {
             let error = read(query).unwrap_err();
             assert_eq!(error.code, code, "{error}");
-            assert!(error.message.contains(named), "{error}");
+            assert!(error.to_string().contains(named), "{error}");
         }
     }
 }

@@ -98,7 +98,7 @@ mod tests {
             ("?wait=1&wait=2", "wait is given twice"),
         ] {
             let error = wait(query).unwrap_err();
-            assert!(error.message.contains(named), "{query}: {}", error.message);
+            assert!(error.to_string().contains(named), "{query}: {error}");
         }
     }
 }

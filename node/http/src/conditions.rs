@@ -16,7 +16,7 @@ use serde_json::{Map, Value};
 
 use crate::respond::ErrorResponse;
 
-/// What an error about a condition begins with in a tool's words.
+/// The tool argument that these headers stand for.
 const TOOL_FIELD: &str = "expectedUpdatedAt";
 
 /// Reads the condition of a request, if it has one.
@@ -62,14 +62,15 @@ pub(super) fn respond(
     changed: Result<Map<String, Value>, ApiError>,
     headers: &HeaderMap,
 ) -> Result<Response, ErrorResponse> {
-    let mut error = match changed {
+    let error = match changed {
         Ok(output) => return Ok(Json(output).into_response()),
         Err(error) => error,
     };
-    let Some(what) = error.message.strip_prefix(TOOL_FIELD) else { return Err(error.into()) };
+    if error.field() != Some(TOOL_FIELD) {
+        return Err(error.into());
+    }
     let name = if headers.contains_key(IF_MATCH) { "If-Match" } else { "If-None-Match" };
-    error.message = format!("{name}{what}");
-    let mut response = ErrorResponse(error).into_response();
+    let mut response = ErrorResponse(error.with_field(name)).into_response();
     *response.status_mut() = StatusCode::PRECONDITION_FAILED;
     Ok(response)
 }
@@ -83,7 +84,7 @@ mod tests {
         for (name, value) in all {
             headers.append(name, value.parse().unwrap());
         }
-        read(&headers).map_err(|error| error.message)
+        read(&headers).map_err(|error| error.to_string())
     }
 
     #[test]

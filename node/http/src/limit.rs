@@ -110,8 +110,8 @@ mod tests {
         }
         let error = limiter.take("one", LOCAL).unwrap_err();
         assert_eq!((error.code, error.retry_after), (ErrorCode::RateLimited, Some(1)));
-        assert!(error.message.starts_with("Rate limit exceeded"), "{}", error.message);
-        assert!(error.message.ends_with("retry after 1s"), "{}", error.message);
+        assert!(error.to_string().starts_with("Rate limit exceeded"), "{error}");
+        assert!(error.to_string().ends_with("retry after 1s"), "{error}");
         limiter.take("other", LOCAL).unwrap();
     }
 

@@ -77,7 +77,7 @@ pub(super) fn parse_bool(name: &str, value: &str) -> Result<bool, ApiError> {
     value.parse().map_err(not_boolean)
 }
 
-pub(super) fn bad_query(text: impl Into<String>) -> ApiError {
+pub(super) fn bad_query(text: impl std::fmt::Display) -> ApiError {
     ApiError::new(ErrorCode::BadRequest, text)
 }
 
@@ -113,7 +113,7 @@ mod tests {
         ] {
             let error = read(query).unwrap_err();
             assert_eq!(error.code, ErrorCode::BadRequest, "{query}");
-            assert!(error.message.contains(named), "{query}: {}", error.message);
+            assert!(error.to_string().contains(named), "{query}: {error}");
         }
     }
 }

@@ -239,7 +239,7 @@ mod tests {
         let spool = Spool { idle_max: Duration::ZERO, ..Spool::new(folder.path()) };
         let error = spool.receive(stream::pending::<Part>(), None).await.unwrap_err();
         assert_eq!(error.code, ErrorCode::BadRequest);
-        assert!(error.message.starts_with("no more of the body arrived for 0 s"), "{error}");
+        assert!(error.to_string().starts_with("no more of the body arrived for 0 s"), "{error}");
     }
 
     #[test]

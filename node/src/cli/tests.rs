@@ -1,7 +1,7 @@
 //! The command line's shape, and what ends mean for the shell.
 
-use nexus_contract::{ApiError, ErrorCode};
-use nexus_node_cli::{end_it, out, percent_encoded};
+use nexus_contract::ErrorCode;
+use nexus_node_cli::{end_it, percent_encoded};
 use nexus_node_config::Holder;
 use nexus_node_format::time::{knew, local_text};
 
@@ -117,15 +117,53 @@ fn values_that_do_not_fit_say_what_is_right() {
     assert!(parse("nexus mcp --endpoint=").is_ok());
 }
 
+fn rendered_errors(line: &str) -> String {
+    let matches = Cli::command().get_matches_from(line.split_whitespace());
+    let invocation = Invocation::of(&Cli::command(), &matches);
+    let render = |error| match (invocation.message(&error), invocation.hint(&error)) {
+        (message, Some(hint)) => format!("error: {message}\nhint: {hint}"),
+        (message, None) => format!("error: {message}"),
+    };
+    nexus_contract::testing::sample_errors().map(render).join("\n")
+}
+
 #[test]
-fn advice_follows_only_what_gives_none_itself() {
-    let bare = |code, message: &str| out::is_bare(&ApiError::new(code, message));
-    assert!(bare(ErrorCode::NotFound, "invite zzz: does not exist"));
-    assert!(bare(ErrorCode::Conflict, "name: is taken"));
-    assert!(!bare(ErrorCode::Conflict, "node 1: is the only voter; bring a third in first"));
-    assert!(!bare(ErrorCode::NotFound, "member \"x\" does not exist; the members are desk"));
-    assert!(!out::is_bare(&ApiError::invalid_arguments("peers", "x: is 1; give true or false")));
-    assert!(!out::is_bare(&ApiError::unknown_tool("x")));
+fn errors_are_rendered_with_commands_and_flags() {
+    insta::assert_snapshot!(rendered_errors("nexus task add title"), @r"
+    error: task 7 does not exist (not_found)
+    hint: `nexus task` shows the tasks
+    error: --after: board task 9 does not exist (not_found)
+    hint: `nexus task` shows the tasks
+    error: --accept: is empty; title: is missing (invalid_arguments)
+    error: permission denied: you may not steer the agents of desk
+    hint: on that machine, run `nexus agents allow laptop steer`
+    error: no answer came in time (unknown_outcome)
+    hint: check whether it was done before you run the command again
+    error: no majority of the voters answers (no_quorum)
+    error: desk runs an older nexus (conflict)
+    hint: run `nexus upgrade` on desk
+    error: Rate limit exceeded: retry after 3s (rate_limited)
+    ");
+}
+
+#[test]
+fn errors_of_nexus_call_keep_argument_names_and_request_ids() {
+    insta::assert_snapshot!(rendered_errors("nexus call create_task"), @r"
+    error: taskId: task 7 does not exist (not_found)
+    hint: list_tasks shows the existing tasks
+    error: depends_on: board task 9 does not exist (not_found)
+    hint: board with action list shows them
+    error: Invalid arguments for create_task: criteria[1]: is empty; title: is missing (invalid_arguments)
+    error: permission denied: node: you may not steer the agents of desk
+    hint: `nexus agents allow laptop steer` on that machine grants the permission
+    error: no answer came in time (unknown_outcome)
+    hint: call again with --request-id r-1: it has one effect
+    error: no majority of the voters answers (no_quorum)
+    hint: call again with --request-id r-2: it has one effect
+    error: desk runs an older nexus (conflict)
+    hint: type `nexus upgrade` on desk
+    error: Rate limit exceeded: retry after 3s (rate_limited)
+    ");
 }
 
 #[test]

@@ -4,7 +4,6 @@ use std::ffi::OsString;
 use std::pin::pin;
 use std::process::Command;
 
-use nexus_contract::ApiError;
 use nexus_node_admin::binaries;
 use nexus_node_cli::out::Out;
 use nexus_node_cli::{Exit, Failure, detach};
@@ -85,7 +84,7 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
         Ok(app) => app,
         Err(error) => {
             let (hint, is_usage) = (error.hint(), error.is_usage());
-            out.refusal(&ApiError::internal(nexus_rt::error_chain(&error)));
+            out.error(&nexus_rt::error_chain(&error));
             if let Some(hint) = hint {
                 out.hint(&hint);
             }
@@ -101,7 +100,7 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
         Ended::Asked => Ok(Exit::Done),
         Ended::Again => Err(start_again()?.into()),
         Ended::Fatal(message) => {
-            out.refusal(&ApiError::internal(message));
+            out.error(&message);
             Ok(Exit::Failed)
         }
     }

@@ -83,7 +83,7 @@ impl Visitors {
         let call = Call::new("open", CallerState::Known(caller.clone()));
         if let Err(error) = self.context.ensure_registered(&call, &caller).await {
             // Without a majority, they are made known with the first thing that they do.
-            tracing::debug!("a person is not registered: {}", error.message);
+            tracing::debug!("a person is not registered: {error}");
             return false;
         }
         self.context.presence.record_call(person, 0, false);

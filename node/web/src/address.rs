@@ -96,8 +96,7 @@ impl Form {
 
     /// Returns a field that is a number, unless it is blank.
     pub(crate) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, ApiError> {
-        let wrong =
-            |_words| ApiError::new(ErrorCode::BadRequest, format!("{name}: give a whole number"));
+        let wrong = |_words| ApiError::of_field(ErrorCode::BadRequest, name, "give a whole number");
         self.given(name).map(|given| given.trim().parse().map_err(wrong)).transpose()
     }
 

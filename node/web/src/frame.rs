@@ -7,7 +7,7 @@ use axum::http::header::{
 use axum::response::{IntoResponse, Response};
 use data_encoding::HEXLOWER;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::ApiError;
 use sha2::{Digest as _, Sha256};
 
 use crate::address::link;
@@ -113,7 +113,7 @@ fn trouble(visit: &Visit<'_>) -> Markup {
         @if let Some(reason) = reason {
             div.card.bad role="alert" {
                 p { b { "Nothing can be written now, but messages wait here and are sent later." } }
-                p { (reason.message) }
+                p { (reason.to_string()) }
             }
         }
         @if let Some(as_of) = stale {
@@ -129,25 +129,12 @@ fn trouble(visit: &Visit<'_>) -> Markup {
 
 /// Returns a page that says what went wrong.
 pub(crate) async fn refusal(visit: &Visit<'_>, error: &ApiError) -> Document {
-    let why = why(error);
     let body = html! {
         h1 { "That did not work" }
-        p { (why) }
+        (crate::error::render(error, visit.address))
         p { a href="/" { "What needs you" } }
     };
     page(visit, View::new("That did not work", body), None).await
-}
-
-/// Returns a notice about a form that was refused.
-pub(crate) fn notice(error: &ApiError) -> Markup {
-    html! { p.bad { (why(error)) } }
-}
-
-/// Returns an error as people read it, without the name of the tool that was called.
-fn why(error: &ApiError) -> String {
-    let is_about_tool = error.code == ErrorCode::InvalidArguments;
-    let named = error.message.split_once(": ").filter(|_| is_about_tool);
-    capital(named.map_or(&error.message, |(_tool, rest)| rest))
 }
 
 /// Returns the page for a browser that was not let in.
@@ -186,12 +173,6 @@ fn document(title: &str, state: &str, body: &Markup) -> Document {
             body { (body) }
         }
     })
-}
-
-/// Begins a sentence with a capital letter, as errors do not.
-fn capital(text: &str) -> String {
-    let mut letters = text.chars();
-    letters.next().map_or_else(String::new, |first| first.to_uppercase().chain(letters).collect())
 }
 
 /// Returns what tells a content from every other one.

@@ -17,6 +17,7 @@ mod conversations;
 mod decisions;
 mod documents;
 mod editor;
+mod error;
 mod events;
 mod files;
 mod frame;
@@ -220,7 +221,7 @@ async fn submit(
         Ok(Outcome::Go(to)) => return go_to(&format!("{}{to}", browser.prefix())),
         Ok(Outcome::Say(notice)) => (StatusCode::OK, notice),
         Ok(Outcome::Show(view)) => return frame::page(&visit, view, None).await.into_response(),
-        Err(error) => (status(&error), frame::notice(&error)),
+        Err(error) => (status(&error), error::render(&error, &address)),
     };
     match view(&visit).await {
         Ok(view) => (status, frame::page(&visit, view, Some(notice)).await).into_response(),

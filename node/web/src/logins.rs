@@ -9,7 +9,7 @@ use axum::extract::rejection::{BytesRejection, PathRejection};
 use axum::extract::{Path, State};
 use nexus_contract::browsers::{BrowserLink, BrowserList, BrowserRequest, PERSON};
 use nexus_contract::http::{Done, InviteRequest, NewInvite};
-use nexus_contract::{ApiError, ErrorCode, ids};
+use nexus_contract::{ApiError, ErrorCode, Violation, ids};
 use nexus_node_admin::invites;
 use nexus_node_config::check_name;
 use nexus_node_format::time;
@@ -129,14 +129,12 @@ pub(super) async fn shut_out(
         return Err(ApiError::new(ErrorCode::NotFound, text).into());
     }
     let saved = web.browsers.save().await;
-    let withdrawn = web.withdraw_revoked_invites().await.map_err(|mut error| {
+    let withdrawn = web.withdraw_revoked_invites().await.map_err(|error| {
         web.withdraw_revoked_invites_later();
-        error.message = format!(
+        error.wrap(format!(
             "browser {id} is revoked, but its invites are not withdrawn yet; the node keeps \
-             trying: {}",
-            error.message
-        );
-        error
+             trying: {error}"
+        ))
     });
     saved?;
     let mut report: Vec<_> = revoked.iter().map(|id| format!("Browser {id} is revoked.")).collect();
@@ -146,8 +144,9 @@ pub(super) async fn shut_out(
 
 /// Checks the id of a person.
 fn check_person(person: &str) -> Result<(), ApiError> {
-    let wrong = |what: String| ApiError::invalid_arguments("browsers", what);
-    ids::check_session("person", person).map_err(|violation| wrong(violation.to_string()))?;
+    let wrong = |violation| ApiError::invalid_arguments("browsers", violation);
+    ids::check_session("person", person).map_err(wrong)?;
     let name = person.strip_prefix(PERSON).unwrap_or_default();
-    check_name(name).map_err(|right| wrong(format!("person: is not {PERSON}NAME; {right}")))
+    check_name(name)
+        .map_err(|right| wrong(Violation::new("person", format!("is not {PERSON}NAME; {right}"))))
 }

@@ -25,7 +25,7 @@ use nexus_contract::inbox::PATH_INBOX;
 use nexus_contract::limits::BODY_BYTES_MAX;
 use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, PATH_RESTART};
 use nexus_contract::workshops::PATH_WORKSHOPS;
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_node_http::respond::{ErrorResponse, panicked};
 use nexus_node_http::socket::ClientConnection;
 use tower_http::catch_panic::CatchPanicLayer;
@@ -183,8 +183,8 @@ async fn nowhere(
 
 fn unknown_path(method: &Method, uri: &Uri) -> ErrorResponse {
     let path: String = uri.path().chars().take(128).collect();
-    ErrorResponse(ApiError::new(
-        ErrorCode::NotFound,
+    ErrorResponse(ApiError::because(
+        Reason::UnknownRoute,
         format!("{method} {path} is not served here; tools are called by POST {PATH_CALL}"),
     ))
 }

@@ -219,7 +219,7 @@ impl Browsers {
             browser
         };
         if let Err(error) = self.save().await {
-            tracing::warn!("{}; the new session ends when the node stops", error.message);
+            tracing::warn!("{error}; the new session ends when the node stops");
         }
         let (name, seconds) = (&self.cookie, SESSION_MILLIS / 1_000);
         let secure = if over_tls { "; Secure" } else { "" };

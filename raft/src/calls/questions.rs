@@ -11,6 +11,17 @@ use crate::core::Core;
 use crate::messages::{Answer, Call, failed};
 use crate::transport::{CallError, code};
 
+/// Why a member did not answer a question.
+#[derive(Debug, thiserror::Error)]
+pub enum AskError {
+    /// The member's version of nexus does not know the question.
+    #[error("{0}")]
+    Unsupported(String),
+    /// The member was not reached, or failed.
+    #[error("{0}")]
+    Failed(String),
+}
+
 impl Core {
     /// Answers a question of another member.
     pub(crate) async fn answer_question(&self, from: NodeId, question: Bytes) -> Answer {
@@ -29,15 +40,16 @@ impl Core {
         node: NodeId,
         question: Bytes,
         limit: Duration,
-    ) -> Result<Bytes, String> {
+    ) -> Result<Bytes, AskError> {
         match self.ask(node, &Call::Ask(question), limit).await {
             Ok(Answer::Told(answer)) => Ok(answer),
-            Ok(Answer::Failed { text, .. }) => Err(text),
-            Ok(other) => Err(format!("the answer is of another kind: {other:?}")),
+            Ok(Answer::Failed { text, .. }) => Err(AskError::Failed(text)),
+            Ok(other) => Err(AskError::Failed(format!("the answer is of another kind: {other:?}"))),
             Err(CallError::Refused { code: code::MALFORMED, .. }) => {
-                Err("it runs an older nexus, which does not know this question".to_owned())
+                let text = "it runs an older nexus, which does not know this question";
+                Err(AskError::Unsupported(text.to_owned()))
             }
-            Err(error) => Err(nexus_rt::error_chain(&error)),
+            Err(error) => Err(AskError::Failed(nexus_rt::error_chain(&error))),
         }
     }
 }

@@ -40,10 +40,10 @@ async fn people_find_each_other_by_name_from_any_machine() {
     assert!(peers.stdout.contains("person:anna") && peers.stdout.contains("person:ben"), "{peers}");
 
     for (arguments, says) in [
-        (&["send", "nobody", "hello"][..], "is called nobody; `nexus peers` shows who is there"),
+        (&["send", "nobody", "hello"][..], "called nobody (not_found)\nhint: `nexus peers` shows"),
         (&["send", "ben", ""], "text: is empty"),
         (&["send", "--answer", "dm-000000000999", "x"], "`nexus inbox` shows the ids"),
-        (&["chat", "--meeting", "none", "x"], "meeting none does not exist; `nexus call list_meet"),
+        (&["chat", "--meeting", "none", "x"], "--meeting: meeting none does not exist"),
     ] {
         let ended = typed(&one, "anna", arguments).await;
         assert!(ended.code() == 1 && ended.stderr.contains(says), "{arguments:?}: {ended}");

@@ -204,3 +204,49 @@ impl fmt::Display for ErrorCode {
         out.write_str(self.as_str())
     }
 }
+
+/// A cause that is more specific than an [`ErrorCode`].
+///
+/// The set of codes is part of the interface and does not grow with every new cause. Code that has
+/// to tell two errors with the same code apart checks the reason.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Reason {
+    /// The caller lacks a permission.
+    NotAllowed,
+    /// The node does not serve this path.
+    UnknownRoute,
+    /// There is no coding agent with this name.
+    UnknownAgent,
+    /// There is no such action on coding agents.
+    UnknownAction,
+    /// There is no such session.
+    NoSession,
+    /// There is no such run.
+    NoRun,
+    /// There is no such machine.
+    NoDevice,
+    /// The machine does not answer.
+    DeviceOffline,
+    /// The agent's program is not installed on the machine.
+    NotInstalled,
+    /// The machine runs a version of nexus that does not support the request.
+    NotSupported,
+}
+
+impl Reason {
+    /// Returns the code under which the reason is usually reported.
+    pub(super) const fn code(self) -> ErrorCode {
+        match self {
+            Self::UnknownAction => ErrorCode::InvalidArguments,
+            Self::UnknownRoute
+            | Self::UnknownAgent
+            | Self::NoSession
+            | Self::NoRun
+            | Self::NoDevice => ErrorCode::NotFound,
+            Self::NotAllowed | Self::DeviceOffline | Self::NotInstalled | Self::NotSupported => {
+                ErrorCode::Conflict
+            }
+        }
+    }
+}

@@ -138,7 +138,7 @@ fn a_field_that_a_tool_does_not_have_is_named() {
     );
     // What is missing may be there under the other name.
     let spec = catalog::find("get_task").unwrap();
-    let error = validate::arguments(spec, json!({"id": "7"})).unwrap_err().message;
+    let error = validate::arguments(spec, json!({"id": "7"})).unwrap_err().to_string();
     assert!(error.starts_with("Invalid arguments for get_task: taskId: is missing; "), "{error}");
     assert!(error.ends_with("; there is no field id"), "{error}");
 }
@@ -154,6 +154,6 @@ fn global_true_means_the_global_chat() {
     assert_eq!(sent, json!({"message": "x"}));
     for wrong in [json!({"global": true, "meetingId": "m-1"}), json!({"global": "maybe"})] {
         let error = validate::arguments(catalog::find("read_messages").unwrap(), wrong);
-        assert!(error.unwrap_err().message.contains(": global"));
+        assert!(error.unwrap_err().to_string().contains(": global"));
     }
 }

@@ -15,7 +15,7 @@ fn refusal(tool: &str, arguments: Value) -> String {
         .expect_err(&format!("{tool} accepts {arguments}"));
     assert_eq!(error.code, ErrorCode::InvalidArguments);
     let start = format!("Invalid arguments for {tool}: ");
-    error.message.strip_prefix(&start).unwrap_or_else(|| panic!("{error}")).to_owned()
+    error.to_string().strip_prefix(&start).unwrap_or_else(|| panic!("{error}")).to_owned()
 }
 
 fn refused(table: &[(&str, Value, &str)]) {
@@ -209,7 +209,10 @@ fn errors_of_bodies_name_the_field() {
 fn the_code_is_not_repeated() {
     for (error, shown) in [
         (
-            ApiError::invalid_arguments("peers", "includeOffline: is 1; give true or false"),
+            ApiError::invalid_arguments(
+                "peers",
+                nexus_contract::Violation::new("includeOffline", "is 1; give true or false"),
+            ),
             "Invalid arguments for peers: includeOffline: is 1; give true or false",
         ),
         (ApiError::rate_limit(2), "Rate limit exceeded: retry after 2s"),
@@ -217,7 +220,7 @@ fn the_code_is_not_repeated() {
     ] {
         assert_eq!(error.text_with_code(), shown);
     }
-    assert_eq!(ApiError::rate_limit(2).message, "Rate limit exceeded: retry after 2s");
+    assert_eq!(ApiError::rate_limit(2).to_string(), "Rate limit exceeded: retry after 2s");
     assert_eq!(ApiError::rate_limit(2).retry_after, Some(2));
 }
 
@@ -371,6 +374,6 @@ fn an_error_survives_json() {
     assert_eq!(ApiError::from_json(body.to_string().as_bytes()), Some(error));
     assert_eq!(ApiError::from_json(b"<html>"), None);
     assert_eq!(ApiError::from_json(b"{\"ok\":true}"), None);
-    let unknown = ApiError::unknown_tool("no_such").to_string();
+    let unknown = ApiError::unknown_tool("no_such").text_with_code();
     assert!(unknown.starts_with("unknown_tool: unknown tool \"no_such\": the tools are peers,"));
 }

@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use nexus_adapter::ClientError;
-use nexus_contract::ErrorCode;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::AgentMachine;
 use nexus_contract::rights::{
     Access, Grant, GrantList, GrantRequest, PATH_GRANTS, PATH_RIGHTS, RightsRequest,
 };
+use nexus_contract::{Hint, Reason};
 use nexus_node_config::value;
 use nexus_node_format::time::local_text;
 
@@ -185,12 +185,12 @@ fn whole(folder: String) -> String {
 
 /// Says what to do if the node lacks the path.
 fn too_old(error: ClientError) -> Failure {
-    let mut error = error.into_api_error(None);
-    if error.message.contains(PATH_RIGHTS) && error.code == ErrorCode::NotFound {
-        "the node runs an older nexus than this one: type `nexus restart` first"
-            .clone_into(&mut error.message);
+    let error = error.into_api_error(None);
+    if !error.is(Reason::UnknownRoute) {
+        return error.into();
     }
-    error.into()
+    let outdated = error.wrap("the node runs an older nexus than this command");
+    outdated.with_hint(Hint::text("run `nexus restart` first")).into()
 }
 
 fn rights(word: &str) -> Result<Chosen, String> {

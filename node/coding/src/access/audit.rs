@@ -14,9 +14,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use data_encoding::HEXLOWER;
+use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, Run};
 use nexus_contract::audit::AuditEntry;
-use nexus_contract::coding::CodingError;
+use nexus_contract::error::coding::CodingCode;
 use nexus_contract::limits::FOLDER_CHARS_MAX;
 use nexus_node_format::time;
 use nexus_rt::state_file::StateFile;
@@ -197,7 +198,7 @@ fn of_step(step: &Step) -> (&'static str, Option<(AgentKind, &str)>) {
 }
 
 /// Adds what has come of a question.
-pub(crate) fn answered(mut entry: AuditEntry, answer: &Result<Value, CodingError>) -> AuditEntry {
+pub(crate) fn answered(mut entry: AuditEntry, answer: &Result<Value, ApiError>) -> AuditEntry {
     let text = |value: Option<&Value>| value.and_then(Value::as_str).unwrap_or_default().to_owned();
     entry.outcome = match answer {
         Ok(run) if entry.action == "send" => {
@@ -206,7 +207,7 @@ pub(crate) fn answered(mut entry: AuditEntry, answer: &Result<Value, CodingError
         }
         Ok(answer) if answer.get("stopped") == Some(&Value::Bool(false)) => "idle".to_owned(),
         Ok(_) => OK.to_owned(),
-        Err(error) => text(error.to_json().get("code")),
+        Err(error) => CodingCode::of(error).to_string(),
     };
     entry
 }
@@ -237,12 +238,13 @@ fn cut(text: &str, characters: usize) -> String {
 mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
-    use nexus_contract::coding::{Reason, SendRequest};
+    use nexus_contract::Reason;
+    use nexus_contract::coding::SendRequest;
     use serde_json::json;
 
     use super::*;
 
-    fn sent(text: &str, answer: &Result<Value, CodingError>) -> AuditEntry {
+    fn sent(text: &str, answer: &Result<Value, ApiError>) -> AuditEntry {
         let order = SendRequest {
             agent: "codex".into(),
             text: text.into(),
@@ -266,7 +268,7 @@ mod tests {
     fn each_order_is_noted_and_a_repeated_refusal_once_in_a_while() {
         let folder = tempfile::tempdir().unwrap();
         let audit = Audit::new(&folder.path().join("coding"));
-        let refused = sent("x", &Err(CodingError::new(Reason::NotAllowed, "no")));
+        let refused = sent("x", &Err(ApiError::because(Reason::NotAllowed, "no")));
         for now in [0, AGAIN_MILLIS - 1, AGAIN_MILLIS] {
             audit.note(sent("x", &Ok(json!({}))), now);
             audit.note(refused.clone(), now);
@@ -280,7 +282,7 @@ mod tests {
     fn a_flood_of_refusals_hides_neither_orders_nor_other_machines() {
         let folder = tempfile::tempdir().unwrap();
         let (audit, no) =
-            (Audit::new(folder.path()), Err(CodingError::new(Reason::NotAllowed, "")));
+            (Audit::new(folder.path()), Err(ApiError::because(Reason::NotAllowed, "")));
         (0..500).for_each(|number| audit.note(sent(&number.to_string(), &no), 0));
         audit.note(AuditEntry { from: "other".into(), ..sent("x", &no) }, 0);
         audit.note(sent("x", &Ok(json!({}))), 0);

@@ -10,11 +10,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nexus_agents::runs::{Answers as _, Asked, Decision};
-use nexus_contract::ApiError;
 use nexus_contract::agents::AgentKind;
-use nexus_contract::coding::{CodingError, Reason};
 use nexus_contract::steering::{Action, CodingAgents, CodingAgentsInput, CodingAgentsOutput};
 use nexus_contract::tool::Tool as _;
+use nexus_contract::{ApiError, Reason};
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -69,7 +68,7 @@ impl Agents {
             all.retain(|known, it| it.asked.elapsed() < KEPT && (*known != words || is_same(it)));
             if all.len() >= KEPT_MAX && !all.contains_key(&words) {
                 let text = "people were asked too much in the last minutes: try again later";
-                return Err(CodingError::new(Reason::Busy, text).into());
+                return Err(ApiError::busy(text));
             }
             let ask = || self.ask_people(by, request, input, &words);
             all.entry(words.clone()).or_insert_with(ask).outcome.clone()
@@ -110,7 +109,7 @@ impl Agents {
                 Ok(Decision::Deny(why)) => why,
                 Err(_elapsed) => "nobody has allowed this in time, and nothing was done".to_owned(),
             };
-            Err(CodingError::new(Reason::NotAllowed, why).into())
+            Err(ApiError::because(Reason::NotAllowed, why))
         };
         let ((tell, outcome), token) = (watch::channel(None), self.jobs.token());
         self.jobs.spawn("coding consent", async move {

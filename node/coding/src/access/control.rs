@@ -9,8 +9,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use nexus_contract::browsers::PERSON;
-use nexus_contract::coding::{CodingError, Reason};
 use nexus_contract::rights::{Access, GrantQuestion, Terms};
+use nexus_contract::{ApiError, Reason};
 use nexus_domain::command::agents::Who;
 use nexus_domain::{NodeId, agents, cluster};
 use nexus_node_core::machines::Machines;
@@ -48,18 +48,18 @@ impl Door {
     }
 
     /// Returns what somebody may do here now.
-    pub fn rights(&self, asker: Asker<'_>) -> Result<Rights, CodingError> {
+    pub fn rights(&self, asker: Asker<'_>) -> Result<Rights, ApiError> {
         self.granted(asker, true)
     }
 
     /// Returns the same, with or without what everybody may do.
-    fn granted(&self, asker: Asker<'_>, as_anybody: bool) -> Result<Rights, CodingError> {
+    fn granted(&self, asker: Asker<'_>, as_anybody: bool) -> Result<Rights, ApiError> {
         let own = self.cluster.node();
         if asker.node == own {
             return Ok(Rights::all());
         }
         let person = Some(asker.by).filter(|by| by.starts_with(PERSON));
-        let failed = |error: ReadError| CodingError::new(Reason::Failed, error);
+        let failed = |error: ReadError| ApiError::internal(error);
         let member = self.cluster.read_local(|view| cluster::member(view, asker.node));
         if member.map_err(failed)?.is_none() {
             // Grants to everybody or to a person do not outlive the removal of the machine.
@@ -124,7 +124,7 @@ impl Door {
 
     /// Returns the rights of somebody who has one of these, or needs none. If nobody has said yet
     /// whether they may have the first, notes the question.
-    pub fn check(&self, asker: Asker<'_>, any: &[Access]) -> Result<Rights, CodingError> {
+    pub fn check(&self, asker: Asker<'_>, any: &[Access]) -> Result<Rights, ApiError> {
         let rights = self.rights(asker)?;
         let is_missing = |_: &&Access| !any.iter().any(|access| rights.has(*access));
         let Some(&missing) = any.first().filter(is_missing) else { return Ok(rights) };
@@ -149,11 +149,11 @@ impl Door {
                 access.word()
             ),
         };
-        Err(CodingError::new(Reason::NotAllowed, refused))
+        Err(ApiError::because(Reason::NotAllowed, refused))
     }
 
     /// Returns the refusal for somebody whose rights do not reach so far.
-    pub(crate) fn beyond(&self, asker: Asker<'_>, rights: &Rights, needed: Access) -> CodingError {
+    pub(crate) fn beyond(&self, asker: Asker<'_>, rights: &Rights, needed: Access) -> ApiError {
         let (here, there) = (self.name(self.cluster.node()), self.name(asker.node));
         let has = if rights.0.is_empty() { "none".to_owned() } else { rights.to_string() };
         let further = if rights.has(needed) { " for other agents or folders" } else { "" };
@@ -162,7 +162,7 @@ impl Door {
              decides for itself: `nexus agents allow {there} RIGHTS` there changes them",
             needed.word()
         );
-        CodingError::new(Reason::NotAllowed, text)
+        ApiError::because(Reason::NotAllowed, text)
     }
 
     /// Returns the name of a machine.

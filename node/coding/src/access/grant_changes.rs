@@ -10,7 +10,6 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use nexus_contract::browsers::PERSON;
-use nexus_contract::coding::CodingError;
 use nexus_contract::rights::{Access, Terms};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::agents::{AgentCommand, Who};
@@ -100,7 +99,7 @@ impl Lent {
     }
 
     /// Stores or removes an expiry; nothing changes if the file cannot be written.
-    fn set(&self, who: &Who, loan: Option<Loan>) -> Result<(), CodingError> {
+    fn set(&self, who: &Who, loan: Option<Loan>) -> Result<(), ApiError> {
         if loan.is_none() && self.get(who).is_none() {
             return Ok(());
         }
@@ -152,14 +151,14 @@ impl Grants {
         let lasting = allowed.map_err(errors::read_failed)?.get(who).map(of_log);
         let earlier = lent.get(who);
         let (meanwhile, afterwards) = loans(earlier.as_ref(), lasting, (terms, until), by);
-        required(lent.set(who, meanwhile).map_err(ApiError::from))?;
+        required(lent.set(who, meanwhile))?;
         let written = self.write_grant(by, who, command(who.clone(), terms), request_id).await;
         let stored = match &written {
             Ok(()) => lent.set(who, afterwards),
             Err(error) if error.code == ErrorCode::UnknownOutcome => Ok(()),
             Err(_) => lent.set(who, earlier),
         };
-        written.and(required(stored.map_err(ApiError::from)))
+        written.and(required(stored))
     }
 
     /// Returns whether the cluster's state version has expiries and bound grants in the log.

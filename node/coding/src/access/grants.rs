@@ -80,7 +80,7 @@ impl Grants {
         request_id: Option<&str>,
     ) -> Result<GrantList, ApiError> {
         if let Some(member) = self.agents.member(request.device.take().as_deref())? {
-            return Ok(self.agents.ask(by, Some(&member.name), Question::Admit(request)).await?);
+            return self.agents.ask(by, Some(&member.name), Question::Admit(request)).await;
         }
         self.grant_here(by, &request, request_id).await
     }
@@ -93,8 +93,8 @@ impl Grants {
     ) -> Result<GrantList, ApiError> {
         let (who, terms) = (self.who(&request.who)?, resolved(request.terms())?);
         if terms.rights.is_empty() && request.seconds.is_some() {
-            let text = "seconds: only rights can be given for a while; name some";
-            return Err(ApiError::new(ErrorCode::InvalidArguments, text));
+            let text = "only rights can be given for a while; name some";
+            return Err(ApiError::invalid(text).with_field("seconds"));
         }
         self.change_rights(by, &who, &terms, request.seconds, request_id).await?;
         // Revoking a person includes their bound grants; binding replaces a grant spelled the same.
@@ -195,13 +195,12 @@ pub(super) fn to_log(terms: &Terms) -> logged::Terms {
 
 /// Checks terms, and follows the links in their folders.
 fn resolved(mut terms: Terms) -> Result<Terms, ApiError> {
-    let invalid = |text: String| ApiError::new(ErrorCode::InvalidArguments, text);
-    terms.check().map_err(|text| invalid(format!("rights: {text}")))?;
+    terms.check().map_err(|text| ApiError::invalid(text).with_field("rights"))?;
     for folder in &mut terms.folders {
         let whole = Some(Path::new(folder)).filter(|path| path.is_absolute() && path.is_dir());
         let real = whole.and_then(|path| path.canonicalize().ok()?.to_str().map(str::to_owned));
-        let text = || format!("folders: there is no folder {folder:?}; give the whole path of one");
-        *folder = real.ok_or_else(|| invalid(text()))?;
+        let text = || format!("there is no folder {folder:?}; give the whole path of one");
+        *folder = real.ok_or_else(|| ApiError::invalid(text()).with_field("folders"))?;
     }
     terms.folders.sort();
     terms.folders.dedup();

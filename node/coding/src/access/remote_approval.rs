@@ -5,9 +5,8 @@
 
 use std::sync::Mutex;
 
-use nexus_contract::coding::{CodingError, Reason};
 use nexus_contract::rights::{Access, GrantList, GrantQuestion, RightsRequest};
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, ErrorCode, Reason};
 use tokio::sync::{mpsc, oneshot};
 
 use super::grants::Grants;
@@ -59,7 +58,7 @@ impl Agents {
         &self,
         asker: Asker<'_>,
         request: RightsRequest,
-    ) -> Result<GrantList, CodingError> {
+    ) -> Result<GrantList, ApiError> {
         let mut guests = self.guests_for(asker);
         guests.retain(|guest| guest.machine.eq_ignore_ascii_case(request.who.trim()));
         let (here, who) = (self.name(), &request.who);
@@ -68,23 +67,23 @@ impl Agents {
                 "from elsewhere, {here} lets in only other machines that have just asked there, \
                  and {who} is none: `nexus agents` lists them"
             );
-            return Err(CodingError::new(Reason::NotAllowed, text));
+            return Err(ApiError::because(Reason::NotAllowed, text));
         };
         if !request.rights.iter().all(|right| asked.includes(*right)) {
             let text = format!("{who} has asked {here} for {}: give no more", asked.word());
-            return Err(CodingError::new(Reason::NotAllowed, text));
+            return Err(ApiError::because(Reason::NotAllowed, text));
         }
         let request = Some(request).filter(|request| !request.rights.is_empty());
         if request.is_none() {
             guests.iter().for_each(|guest| self.door.refuse(guest));
         }
-        let stops = || CodingError::new(Reason::Busy, format!("{here} stops: try again"));
+        let stops = || ApiError::busy(format!("{here} stops: try again"));
         let (done, is_done) = oneshot::channel();
         let admission = Admission { by: asker.by.to_owned(), request, done };
         self.admissions.sender.send(admission).await.map_err(|_closed| stops())?;
         is_done.await.map_err(|_closed| stops())?.map_err(|error| {
             let is_wrong = error.code == ErrorCode::InvalidArguments;
-            CodingError::new(if is_wrong { Reason::Usage } else { Reason::Busy }, error.message)
+            if is_wrong { error } else { error.with_code(ErrorCode::Busy) }
         })
     }
 }

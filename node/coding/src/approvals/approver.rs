@@ -133,8 +133,8 @@ impl Approver {
         let verdict = verdict(&approval.tool, request.allow);
         let is_chosen = |answer: &Value| answer.as_str().is_none_or(|text| !text.trim().is_empty());
         if verdict == Verdict::Answered && !request.answers.values().any(is_chosen) {
-            let text = "answers: the agent asks a question; choose an option, or say it in words";
-            return Err(ApiError::new(ErrorCode::InvalidArguments, text));
+            let text = "the agent asks a question; choose an option, or say it in words";
+            return Err(ApiError::invalid(text).with_field("answers"));
         }
         if request.allow {
             let shown = self.with_contents(by, vec![approval.clone()]).await;

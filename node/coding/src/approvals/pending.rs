@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use nexus_adapter::hook::permission;
 use nexus_contract::approvals::{AskAnswer, AskCall, QUESTION_TOOL};
-use nexus_contract::coding::{CodingError, Reason};
 use nexus_contract::hook::WAIT_SECONDS;
+use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::agents;
 use nexus_domain::command::agents::{AgentCommand, End, Verdict};
 use nexus_node_core::hook::{Kind, ParsedHook};
@@ -116,17 +116,17 @@ impl Approvals {
     ///
     /// # Errors
     /// If the dialog has gone, or if only some of its questions are answered.
-    pub fn keep(&self, id: &str, by: &str, answers: Map<String, Value>) -> Result<(), CodingError> {
+    pub fn keep(&self, id: &str, by: &str, answers: Map<String, Value>) -> Result<(), ApiError> {
         let Some(dialog) = self.get(id).filter(|dialog| dialog.end.is_none()) else {
-            return Err(CodingError::new(Reason::Usage, "the agent does not ask this any more"));
+            return Err(ApiError::invalid("the agent does not ask this any more"));
         };
         let questions = dialog.call.input.get("questions").and_then(Value::as_array);
         let mut texts =
             questions.into_iter().flatten().filter_map(|it| it.get("question")?.as_str());
         let is_open = |text: &&str| answers.get(*text).is_none_or(|answer| answer == "");
         if let Some(open) = texts.find(is_open).filter(|_| !answers.is_empty()) {
-            let text = format!("answers: {open:?} has none; give one for each question");
-            return Err(CodingError::new(Reason::Usage, text));
+            let text = format!("{open:?} has none; give one for each question");
+            return Err(ApiError::of_field(ErrorCode::InvalidArguments, "answers", text));
         }
         self.change(id, |dialog| drop(dialog.answers.insert(by.to_owned(), answers)));
         Ok(())

@@ -11,8 +11,9 @@ use nexus_agents::sessions::{self, Page, Sessions, Visible};
 use nexus_contract::agents::{
     AgentKind, Changes, Hit, Run, RunStatus, Session, SessionStatus, Transcript,
 };
-use nexus_contract::coding::{AgentsView, CodingError, Followed, Reason, Stopped};
+use nexus_contract::coding::{AgentsView, Followed, Stopped};
 use nexus_contract::rights::Access;
+use nexus_contract::{ApiError, Reason};
 use serde::Serialize;
 use serde_json::Value;
 use tokio::time::{Instant, timeout};
@@ -44,7 +45,7 @@ impl Agents {
         self: &Arc<Self>,
         asker: Asker<'_>,
         question: Question,
-    ) -> Result<Value, CodingError> {
+    ) -> Result<Value, ApiError> {
         let rights = self.door.check(asker, question.needs())?;
         match question {
             Question::Overview { fresh } => json(&self.overview(asker, rights, fresh).await),
@@ -109,7 +110,7 @@ impl Agents {
         access: Access,
         agent: AgentKind,
         id: &str,
-    ) -> Result<Rights, CodingError> {
+    ) -> Result<Rights, ApiError> {
         let rights = self.door.check(asker, &[access])?;
         let is_covered = rights.has_everywhere(access)
             || rights.covers(access, agent, &self.origin_of(agent, id).await?.session.workspace);
@@ -117,18 +118,18 @@ impl Agents {
     }
 
     /// Checks that somebody has a right with a run now.
-    fn check_run(&self, asker: Asker<'_>, access: Access, run: &Run) -> Result<(), CodingError> {
+    fn check_run(&self, asker: Asker<'_>, access: Access, run: &Run) -> Result<(), ApiError> {
         let rights = self.door.check(asker, &[access, Access::Send])?;
         let is_covered = reaches(asker, &rights, access, run);
         if is_covered { Ok(()) } else { Err(self.door.beyond(asker, &rights, access)) }
     }
 
-    fn stop(&self, asker: Asker<'_>, id: &str) -> Result<Stopped, CodingError> {
+    fn stop(&self, asker: Asker<'_>, id: &str) -> Result<Stopped, ApiError> {
         let Some(run) = self.runs.get(id) else { return Ok(Stopped { stopped: false }) };
         self.check_run(asker, Access::Stop, &run)?;
         if run.by != asker.by && !asker.is_person() {
             let text = "somebody else has begun this run: only people may stop it";
-            return Err(CodingError::new(Reason::NotAllowed, text));
+            return Err(ApiError::because(Reason::NotAllowed, text));
         }
         Ok(Stopped { stopped: self.runs.stop(id) })
     }
@@ -139,12 +140,12 @@ impl Agents {
         agent: AgentKind,
         id: String,
         close: bool,
-    ) -> Result<Stopped, CodingError> {
+    ) -> Result<Stopped, ApiError> {
         self.origin_of(agent, &id).await?;
         self.check_session(asker, Access::Stop, agent, &id).await?;
         if !asker.is_person() {
             let text = "only people may stop what somebody else has begun";
-            return Err(CodingError::new(Reason::NotAllowed, text));
+            return Err(ApiError::because(Reason::NotAllowed, text));
         }
         let id = self.successor(agent, &id).unwrap_or(id);
         let Stopped { stopped } = self.interrupt(asker, (agent, &id)).await?;
@@ -158,13 +159,13 @@ impl Agents {
         asker: Asker<'_>,
         agent: AgentKind,
         id: &str,
-    ) -> Result<Changes, CodingError> {
+    ) -> Result<Changes, ApiError> {
         let rights = self.check_session(asker, Access::Read, agent, id).await?;
         let beyond = self.door.beyond(asker, &rights, Access::Read);
         let folder = self.origin_of(agent, id).await?.folder;
         let look = move || {
             let text = "nobody knows the folder of this session";
-            let folder = folder.ok_or_else(|| CodingError::new(Reason::Failed, text))?;
+            let folder = folder.ok_or_else(|| ApiError::internal(text))?;
             let is_allowed =
                 |folder: &Path| rights.covers(Access::Read, agent, &folder.to_string_lossy());
             match changes_within(&folder, is_allowed) {
@@ -174,7 +175,7 @@ impl Agents {
                     if !rights.has(Access::Steer) =>
                 {
                     let text = "git cannot read the repository: run `git status` there to see why";
-                    Err(CodingError::new(Reason::Failed, text))
+                    Err(ApiError::internal(text))
                 }
                 changes => changes.map_err(failed),
             }
@@ -186,14 +187,14 @@ impl Agents {
     pub(crate) async fn look<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Sessions, SystemTime) -> T + Send + 'static,
-    ) -> Result<T, CodingError> {
+    ) -> Result<T, ApiError> {
         let sessions = Arc::clone(&self.sessions);
         let now = SystemTime::UNIX_EPOCH + Duration::from_millis(self.clock.wall_millis());
         let read = self.jobs.blocking("read sessions", move || work(&sessions, now)).await;
-        read.map_err(|error| CodingError::new(Reason::Failed, error))
+        read.map_err(ApiError::internal)
     }
 
-    async fn list(&self, rights: Rights, wanted: Wanted) -> Result<Reply<Session>, CodingError> {
+    async fn list(&self, rights: Rights, wanted: Wanted) -> Result<Reply<Session>, ApiError> {
         let (id, skip) = (wanted.id.map(|id| self.written_as(id)), wanted.skip);
         let wanted = sessions::Wanted {
             agent: wanted.agent,
@@ -216,7 +217,7 @@ impl Agents {
         words: String,
         agent: Option<AgentKind>,
         (skip, limit): (Option<usize>, usize),
-    ) -> Result<Reply<Hit>, CodingError> {
+    ) -> Result<Reply<Hit>, ApiError> {
         let limit = limit.min(PAGE_MAX).saturating_add(skip.unwrap_or(0));
         let search = move |all: &Sessions, now| {
             let visible: Visible<'_> = &|agent, folder| rights.covers(Access::Read, agent, folder);
@@ -231,7 +232,7 @@ impl Agents {
     pub(crate) async fn note_present(
         &self,
         mut sessions: Vec<&mut Session>,
-    ) -> Result<(), CodingError> {
+    ) -> Result<(), ApiError> {
         let (open, turns) = (self.in_terminals().await?, self.look(|all, _| all.turns()).await?);
         let runs = self.runs.list(usize::MAX);
         for session in &mut sessions {
@@ -251,7 +252,7 @@ impl Agents {
         agent: AgentKind,
         id: String,
         page: Page,
-    ) -> Result<Transcript, CodingError> {
+    ) -> Result<Transcript, ApiError> {
         let wanted = id.clone();
         let found = self.look(move |all, now| all.read(agent, &wanted, page, now)).await?;
         let mut found = found.ok_or_else(|| no_session(agent, &id))?;
@@ -334,18 +335,18 @@ pub(crate) fn shortened(mut run: Run) -> Run {
     run
 }
 
-pub(crate) fn json(answer: &impl Serialize) -> Result<Value, CodingError> {
-    serde_json::to_value(answer).map_err(|error| CodingError::new(Reason::Failed, error))
+pub(crate) fn json(answer: &impl Serialize) -> Result<Value, ApiError> {
+    serde_json::to_value(answer).map_err(ApiError::internal)
 }
 
-pub(crate) fn no_session(agent: AgentKind, id: &str) -> CodingError {
+pub(crate) fn no_session(agent: AgentKind, id: &str) -> ApiError {
     let id: String = id.chars().take(64).collect();
-    CodingError::new(Reason::NoSession, format!("{agent} has no session {id:?} on this machine"))
+    ApiError::because(Reason::NoSession, format!("{agent} has no session {id:?} on this machine"))
 }
 
-fn no_run(id: &str) -> CodingError {
+fn no_run(id: &str) -> ApiError {
     let id: String = id.chars().take(64).collect();
-    CodingError::new(
+    ApiError::because(
         Reason::NoRun,
         format!("this machine knows no run {id:?}: the last 50 are kept"),
     )

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use nexus_agents::sessions::Listing;
+use nexus_contract::ApiError;
 use nexus_contract::agents::Session;
-use nexus_contract::coding::{CodingError, SessionList};
+use nexus_contract::coding::SessionList;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -41,7 +42,7 @@ impl Agents {
         (by, machine, insists): (&str, Option<&str>, bool),
         limit: usize,
         question: impl Fn(usize, usize) -> Question,
-    ) -> Result<(Vec<T>, Vec<String>), CodingError> {
+    ) -> Result<(Vec<T>, Vec<String>), ApiError> {
         let name = machine.map_or_else(|| self.name(), str::to_owned);
         let (mut found, wanted) = (Vec::new(), limit.saturating_add(1));
         loop {
@@ -75,7 +76,7 @@ impl Agents {
         self: &Arc<Self>,
         asker: (&str, Option<&str>, bool),
         wanted: &Wanted,
-    ) -> Result<SessionList, CodingError> {
+    ) -> Result<SessionList, ApiError> {
         let page =
             |skip, limit| Question::Sessions(Wanted { skip: Some(skip), limit, ..wanted.clone() });
         let (mut sessions, left_out) =

@@ -9,14 +9,14 @@ use futures::future::join_all;
 use nexus_contract::agents::{AgentKind, Hit, Session, SessionStatus};
 use nexus_contract::audit::AuditEntry;
 use nexus_contract::browsers::PERSON;
-use nexus_contract::coding::{
-    AgentMachine, AgentsView, CodingError, Reason, SearchResult, SessionList,
-};
+use nexus_contract::coding::{AgentMachine, AgentsView, SearchResult, SessionList};
+use nexus_contract::error::coding::PeerError;
 use nexus_contract::moving::MOVE_LIMIT;
+use nexus_contract::{ApiError, Hint, Reason};
 use nexus_domain::{NodeId, agents};
 use nexus_node_core::peer;
 use nexus_node_format::{join_names, time};
-use nexus_raft::{MemberState, MemberStatus};
+use nexus_raft::{AskError, MemberState, MemberStatus};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -78,7 +78,7 @@ impl Asked {
 
 impl Agents {
     /// Returns the machine of this name or id; `None` if it is this one.
-    pub(crate) fn member(&self, name: Option<&str>) -> Result<Option<MemberStatus>, CodingError> {
+    pub(crate) fn member(&self, name: Option<&str>) -> Result<Option<MemberStatus>, ApiError> {
         let Some(name) = name.filter(|name| !name.is_empty()) else { return Ok(None) };
         let members = self.cluster.local_status().members;
         if let Some(member) = called(&members, name) {
@@ -87,7 +87,7 @@ impl Agents {
         let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
         let names = join_names(&names, "and");
         let text = format!("there is no machine {name:?}: there are {names}");
-        Err(CodingError::new(Reason::NoDevice, text))
+        Err(ApiError::because(Reason::NoDevice, text))
     }
 
     /// Asks another machine.
@@ -95,12 +95,12 @@ impl Agents {
         &self,
         member: &MemberStatus,
         asked: Asked,
-    ) -> Result<Value, CodingError> {
+    ) -> Result<Value, ApiError> {
         let name = &member.name;
         if matches!(member.state, MemberState::Asleep | MemberState::Down) {
             let word = if member.state == MemberState::Asleep { "asleep" } else { "away" };
             let text = format!("{name} is {word}: wake it, or start its node, first");
-            return Err(CodingError::new(Reason::DeviceOffline, text));
+            return Err(ApiError::because(Reason::DeviceOffline, text));
         }
         let is_order = matches!(asked.question, Question::Send { .. });
         // A machine that goes away meanwhile ends its connection long before.
@@ -113,13 +113,13 @@ impl Agents {
             // It may have arrived; under the same id it is done once.
             answer = put().await;
         }
-        let answer = answer.map_err(|text| unanswered(name, &text))?;
-        let answer: Result<Value, CodingError> =
+        let answer = answer.map_err(|error| unanswered(name, &error))?;
+        let answer: Result<Value, PeerError> =
             serde_json::from_slice(&answer).map_err(|error| {
                 let text = format!("the answer of {name} cannot be read: {error}");
-                CodingError::new(Reason::NotSupported, text)
+                ApiError::because(Reason::NotSupported, text)
             })?;
-        answer
+        Ok(answer?)
     }
 
     /// Answers what another member asks.
@@ -140,7 +140,9 @@ impl Agents {
             let entry = AuditEntry { by, ..audit::answered(entry, &answer) };
             self.note(entry, self.door.name(from), self.name());
         }
-        serde_json::to_vec(&answer).map(Bytes::from).map_err(|error| error.to_string())
+        serde_json::to_vec(&answer.map_err(PeerError::from))
+            .map(Bytes::from)
+            .map_err(|error| error.to_string())
     }
 
     /// Lists the sessions of all machines, with what each has. Of one that does not answer, there
@@ -171,13 +173,13 @@ impl Agents {
             let said = match tokio::time::timeout(limit, answers).await {
                 Ok((Ok(view), Ok(sessions))) => Ok((view, sessions)),
                 // Some may send or approve there, and not read.
-                Ok((Ok(view), Err(error))) if error.code == Reason::NotAllowed => {
+                Ok((Ok(view), Err(error))) if error.is(Reason::NotAllowed) => {
                     Ok((view, SessionList::default()))
                 }
                 Ok((Err(error), _) | (_, Err(error))) => Err(error),
                 Err(_elapsed) => {
                     let text = format!("{} does not answer in time", member.name);
-                    Err(CodingError::new(Reason::DeviceOffline, text))
+                    Err(ApiError::because(Reason::DeviceOffline, text))
                 }
             };
             (member, said)
@@ -208,7 +210,7 @@ impl Agents {
         &self,
         list: &mut SessionList,
         member: &MemberStatus,
-        said: Result<(AgentsView, Vec<Session>), CodingError>,
+        said: Result<(AgentsView, Vec<Session>), ApiError>,
         (by, wanted): (&str, &Wanted),
     ) {
         let is_own = member.id == self.cluster.node();
@@ -222,7 +224,7 @@ impl Agents {
                 (said, None)
             }
             // Somebody else may have asked for it, and it may have been taken back.
-            Err(error) if error.code == Reason::DeviceOffline && self.may_see(member.id, by) => {
+            Err(error) if error.is(Reason::DeviceOffline) && self.may_see(member.id, by) => {
                 let mut said = known.0.get(&member.id).cloned().unwrap_or_default();
                 let (id, copies) = (wanted.id.as_deref(), &self.copies);
                 let mut kept = copies.kept_for(&member.name, id);
@@ -254,8 +256,8 @@ impl Agents {
         list.machines.push(AgentMachine {
             is_this: is_own,
             as_of: (trouble.is_some() && said.at > 0).then(|| time::text(said.at)),
-            is_refused: trouble.as_ref().is_some_and(|error| error.code == Reason::NotAllowed),
-            trouble: trouble.map(|error| error.message),
+            is_refused: trouble.as_ref().is_some_and(|error| error.is(Reason::NotAllowed)),
+            trouble: trouble.map(|error| error.to_string()),
             ..AgentMachine::of(member.name.clone(), said.view)
         });
     }
@@ -287,7 +289,7 @@ impl Agents {
             let found = self.fetch_pages::<Hit>((by, Some(&member.name), false), limit, page);
             let late = |_elapsed| {
                 let text = format!("{} does not answer in time", member.name);
-                CodingError::new(Reason::DeviceOffline, text)
+                ApiError::because(Reason::DeviceOffline, text)
             };
             let found = tokio::time::timeout(ANSWER_LIMIT, found).await.map_err(late).flatten();
             (member, found)
@@ -337,14 +339,19 @@ fn called<'a>(members: &'a [MemberStatus], name: &str) -> Option<&'a MemberStatu
     by_name.or_else(|| members.iter().find(|member| name.parse() == Ok(member.id)))
 }
 
-/// Returns the refusal for a machine that has given no answer, by the words for why not.
-fn unanswered(name: &str, text: &str) -> CodingError {
-    tracing::debug!(name, "no answer about agents: {text}");
-    let (reason, why) = match text.contains("older nexus") || text.contains("cannot answer that") {
-        true => (Reason::NotSupported, format!("{text}; type `nexus upgrade` there")),
-        false => (Reason::DeviceOffline, "try again".to_owned()),
-    };
-    CodingError::new(reason, format!("{name} does not answer now: {why}"))
+/// Returns the error for a machine that did not answer.
+fn unanswered(name: &str, error: &AskError) -> ApiError {
+    tracing::debug!(name, "no answer about agents: {error}");
+    let text = format!("{name} does not answer now");
+    match error {
+        AskError::Unsupported(why) => {
+            ApiError::because(Reason::NotSupported, format!("{text}: {why}"))
+                .with_hint(Hint::Upgrade { machine: name.to_owned() })
+        }
+        AskError::Failed(_) => {
+            ApiError::because(Reason::DeviceOffline, format!("{text}: try again"))
+        }
+    }
 }
 
 /// Leaves out what stayed behind of sessions that have moved, if they are listed where they go on.
@@ -376,8 +383,9 @@ mod tests {
 
     #[test]
     fn a_machine_that_lacks_a_question_is_told_from_one_that_is_silent() {
-        let older = unanswered("desk", "it runs nexus 0.4.0, which cannot answer that");
-        assert!(older.code == Reason::NotSupported && older.message.contains("nexus upgrade"));
-        assert_eq!(unanswered("desk", "the connection was lost").code, Reason::DeviceOffline);
+        let older = unanswered("desk", &AskError::Unsupported("it runs nexus 0.4.0".into()));
+        assert!(older.is(Reason::NotSupported) && older.to_string().contains("nexus upgrade"));
+        let silent = unanswered("desk", &AskError::Failed("the connection was lost".into()));
+        assert!(silent.is(Reason::DeviceOffline));
     }
 }

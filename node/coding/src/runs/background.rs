@@ -1,8 +1,8 @@
 //! `/background` has a conversation go on in a new session, which has no file before its first
 //! message. As long as that one runs, it is meant by whoever names the old one.
 
+use nexus_contract::ApiError;
 use nexus_contract::agents::AgentKind;
-use nexus_contract::coding::{CodingError, Reason};
 
 use crate::Agents;
 use crate::queries::local::own_part;
@@ -28,11 +28,11 @@ impl Agents {
     }
 
     /// Has a session that is to move get its conversation back, if nothing was said since.
-    pub(crate) async fn recall(&self, agent: AgentKind, id: &str) -> Result<(), CodingError> {
+    pub(crate) async fn recall(&self, agent: AgentKind, id: &str) -> Result<(), ApiError> {
         let Some(next) = self.successor(agent, id) else { return Ok(()) };
         if self.is_written(&next) {
             let text = format!("this conversation goes on in the background as {next}: move that");
-            return Err(CodingError::new(Reason::Usage, text));
+            return Err(ApiError::invalid(text));
         }
         self.presence.assign(&key(agent, id), &key(agent, id));
         self.close(agent, &next).await;

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use nexus_contract::Reason;
 use nexus_contract::agents::{Run, RunEventKind};
-use nexus_contract::coding::{Followed, Reason};
+use nexus_contract::coding::Followed;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
@@ -97,7 +98,7 @@ impl Agents {
                     found.run.device = Some(of.machine.clone()).filter(|name| !name.is_empty());
                     return Some(found);
                 }
-                Err(error) if error.code == Reason::DeviceOffline => {
+                Err(error) if error.is(Reason::DeviceOffline) => {
                     tokio::time::sleep(AGAIN).await;
                 }
                 Err(_refused) => break,

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use nexus_contract::agents::{Run, RunStatus};
-use nexus_contract::coding::{CodingError, Followed, Reason};
+use nexus_contract::coding::Followed;
+use nexus_contract::error::coding::CodingCode;
+use nexus_contract::{ApiError, Reason};
 use tokio::time::timeout;
 
 use super::submit::remember;
@@ -85,11 +87,11 @@ impl Agents {
         let asked = Asked::new(&by, Question::Run { id: run.id.clone(), after }, false);
         let answer = async {
             let member = self.member(Some(&machine))?;
-            let member = member.ok_or_else(|| CodingError::new(Reason::NoDevice, "it is gone"))?;
+            let member = member.ok_or_else(|| ApiError::because(Reason::NoDevice, "it is gone"))?;
             crate::read::<Followed>(self.ask_member(&member, asked).await?)
         };
         let answer = answer.await.map(|found| found.run);
-        let is_away = answer.as_ref().is_err_and(|error| error.code == Reason::DeviceOffline);
+        let is_away = answer.as_ref().is_err_and(|error| error.is(Reason::DeviceOffline));
         let now = Duration::from_millis(self.clock.wall_millis()).as_secs_f64();
         self.sent.send_if_modified(|all| {
             if let Some(sent) = all.iter_mut().find(|sent| sent.run.id == run.id) {
@@ -103,16 +105,15 @@ impl Agents {
 }
 
 /// Has the record here say what the machine of a run has answered.
-fn take_in(known: &mut Run, answer: Result<Run, CodingError>, now: f64) {
+fn take_in(known: &mut Run, answer: Result<Run, ApiError>, now: f64) {
     match answer {
         // Two answers may overtake each other.
         _ if known.ended_at.is_some() => {}
         Ok(run) => *known = shortened(run),
         Err(error) => {
-            let code = error.to_json().get("code").and_then(|it| it.as_str().map(str::to_owned));
-            known.error = format!("{error} ({})", code.unwrap_or_default());
+            known.error = format!("{error} ({})", CodingCode::of(&error));
             // The run itself goes on without the link.
-            if error.code != Reason::DeviceOffline {
+            if !error.is(Reason::DeviceOffline) {
                 (known.status, known.ended_at) = (RunStatus::Failed, Some(now));
             }
         }

@@ -5,8 +5,8 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use futures::future::join_all;
+use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, Session};
-use nexus_contract::coding::{CodingError, Reason};
 use serde_json::Value;
 
 use crate::{Agents, Asked, Asker, Question};
@@ -44,7 +44,7 @@ impl Agents {
         asker: Asker<'_>,
         agent: AgentKind,
         id: &str,
-    ) -> Result<Claimed<'_>, CodingError> {
+    ) -> Result<Claimed<'_>, ApiError> {
         *nexus_rt::lock(&self.claim.0) = Some((agent, id.to_owned()));
         let claimed = Claimed(&self.claim);
         // Of a session that has moved, the log says whose it is.
@@ -70,7 +70,7 @@ impl Agents {
             "{0} has this session too, and works in it now: send your message to {0}, or wait",
             other.name
         );
-        Err(CodingError::new(Reason::Busy, text))
+        Err(ApiError::busy(text))
     }
 }
 

@@ -9,8 +9,9 @@ use nexus_agents::confinement::Protected;
 use nexus_agents::runs::{Order, Prior, RunError};
 use nexus_agents::sessions::{FRESH, Origin};
 use nexus_contract::agents::{AgentKind, Freedom, Run, Session, SessionStatus};
-use nexus_contract::coding::{CodingError, Reason, SendRequest};
+use nexus_contract::coding::SendRequest;
 use nexus_contract::rights::Access;
+use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_domain::NodeId;
 use nexus_node_format::time;
 
@@ -47,7 +48,7 @@ impl Agents {
         asker: Asker<'_>,
         id: String,
         order: SendRequest,
-    ) -> Result<Run, CodingError> {
+    ) -> Result<Run, ApiError> {
         // One at a time, so that an order that comes again finds its run.
         let mut begun = self.begun.lock().await;
         let rights = self.door.check(asker, &[Access::Send])?;
@@ -75,7 +76,7 @@ impl Agents {
 
     /// Checks that a conversation here does not work for a guest, who would come to all that this
     /// machine may do through it.
-    pub(crate) fn check_not_for_guest(&self, caller: &str) -> Result<(), CodingError> {
+    pub(crate) fn check_not_for_guest(&self, caller: &str) -> Result<(), ApiError> {
         let session = self.presence.session_of(caller);
         // Only Codex names its conversation in any case.
         let is_unknown = caller.starts_with("mcp-");
@@ -86,7 +87,7 @@ impl Agents {
         if self.of_others().any(|(run, rights)| may_be(&run) && !rights.has(Access::Steer)) {
             let text = "this call may come from an agent that works for a machine with single \
                         rights here, and such an agent uses no others: go on without them";
-            return Err(CodingError::new(Reason::NotAllowed, text));
+            return Err(ApiError::because(Reason::NotAllowed, text));
         }
         Ok(())
     }
@@ -104,7 +105,7 @@ impl Agents {
 
     /// Checks the limits of guests: conversations, and machines that do not steer here. Such a
     /// machine counts as one, whatever names it gives.
-    fn check_room(&self, asker: Asker<'_>, rights: &Rights) -> Result<(), CodingError> {
+    fn check_room(&self, asker: Asker<'_>, rights: &Rights) -> Result<(), ApiError> {
         let steers = rights.has(Access::Steer);
         if steers && asker.is_person() {
             return Ok(());
@@ -121,7 +122,7 @@ impl Agents {
         } else {
             return Ok(());
         };
-        Err(CodingError::new(Reason::Busy, text))
+        Err(ApiError::busy(text))
     }
 
     /// Returns how long ago a time of the records is, or how far ahead after the clock was set.
@@ -135,7 +136,7 @@ impl Agents {
         asker: Asker<'_>,
         rights: &Rights,
         request: SendRequest,
-    ) -> Result<Run, CodingError> {
+    ) -> Result<Run, ApiError> {
         let (agent, endpoint) = self.called(&request.agent)?;
         let session_id = request.session_id.filter(|id| !id.is_empty());
         // An agent that reads only must not have another one do more.
@@ -226,7 +227,7 @@ impl Agents {
         agent: AgentKind,
         session: Option<&str>,
         workspace: Option<&str>,
-    ) -> Result<Vec<String>, CodingError> {
+    ) -> Result<Vec<String>, ApiError> {
         let mut folders = Vec::new();
         if let Some(named) = workspace.map(Path::new) {
             // One that is missing is refused as that later, if what is above it is allowed.
@@ -243,9 +244,9 @@ impl Agents {
     }
 
     /// Returns where a session comes from, if it can go on here.
-    async fn origin(&self, agent: AgentKind, id: &str) -> Result<Origin, CodingError> {
+    async fn origin(&self, agent: AgentKind, id: &str) -> Result<Origin, ApiError> {
         if let Some(why) = self.closed(agent, &self.latest(agent, id.to_owned())) {
-            return Err(CodingError::new(Reason::Busy, why));
+            return Err(ApiError::busy(why));
         }
         let mut origin = self.origin_of(agent, id).await?;
         self.note_present(vec![&mut origin.session]).await?;
@@ -255,7 +256,7 @@ impl Agents {
                  conversation {}:{id}, which gets your message there, or close it first",
                 agent.id()
             );
-            return Err(CodingError::new(Reason::Busy, text));
+            return Err(ApiError::busy(text));
         }
         Ok(origin)
     }
@@ -297,14 +298,17 @@ pub(crate) fn remember<T>(all: &mut VecDeque<T>, new: T) {
     all.truncate(ORDERS_MAX);
 }
 
-fn refused(error: RunError) -> CodingError {
-    let reason = match error {
-        RunError::NoProgram(_) => Reason::NotInstalled,
-        RunError::TooLong(_) => Reason::TooLarge,
-        RunError::NoSession(_) => Reason::NoSession,
-        RunError::Outside(_) => Reason::NotAllowed,
-        RunError::TooManyLive | RunError::TooManyWaiting | RunError::Stopping => Reason::Busy,
-        RunError::NoText(_) | RunError::NoFolder(_) | RunError::OtherUser(_) => Reason::Usage,
-    };
-    CodingError::new(reason, error)
+fn refused(error: RunError) -> ApiError {
+    match error {
+        RunError::NoProgram(_) => ApiError::because(Reason::NotInstalled, error),
+        RunError::TooLong(_) => ApiError::new(ErrorCode::TooLarge, error),
+        RunError::NoSession(_) => ApiError::because(Reason::NoSession, error),
+        RunError::Outside(_) => ApiError::because(Reason::NotAllowed, error),
+        RunError::TooManyLive | RunError::TooManyWaiting | RunError::Stopping => {
+            ApiError::busy(error)
+        }
+        RunError::NoText(_) | RunError::NoFolder(_) | RunError::OtherUser(_) => {
+            ApiError::invalid(error)
+        }
+    }
 }

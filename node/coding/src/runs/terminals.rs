@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use nexus_adapter::{hook as client, process};
 use nexus_agents::terminals;
+use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, SessionStatus};
-use nexus_contract::coding::{CodingError, Stopped};
+use nexus_contract::coding::Stopped;
 use nexus_contract::hook::{HookAnswer, POST_TOOL_USE_FAILURE, Process};
 use nexus_domain::command::Client;
 use nexus_node_core::hook::{Kind, ParsedHook};
@@ -115,7 +116,7 @@ impl Agents {
     }
 
     /// Returns the sessions that are open where nobody else can write as their user.
-    pub(crate) async fn in_terminals(&self) -> Result<BTreeSet<String>, CodingError> {
+    pub(crate) async fn in_terminals(&self) -> Result<BTreeSet<String>, ApiError> {
         let (mut open, shared) = self.look(|all, _| (all.open(), all.in_background())).await?;
         open.retain(|session| !shared.contains_key(session));
         let codex: BTreeSet<_> = self.terminals.codex().into_keys().collect();
@@ -126,7 +127,7 @@ impl Agents {
     }
 
     /// Returns whether somebody works in a session now.
-    pub(crate) async fn is_working(&self, agent: AgentKind, id: &str) -> Result<bool, CodingError> {
+    pub(crate) async fn is_working(&self, agent: AgentKind, id: &str) -> Result<bool, ApiError> {
         if self.runs.is_live(agent, id) || self.sessions.is_busy(agent, id) == Some(true) {
             return Ok(true);
         }
@@ -142,7 +143,7 @@ impl Agents {
         &self,
         asker: Asker<'_>,
         (agent, id): (AgentKind, &str),
-    ) -> Result<Stopped, CodingError> {
+    ) -> Result<Stopped, ApiError> {
         let stopped = self.is_working(agent, id).await?;
         if stopped && !self.runs.interrupt(agent, id).await {
             self.terminals.halt(id, asker.by);

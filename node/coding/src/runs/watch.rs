@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, Transcript};
-use nexus_contract::coding::{CodingError, Followed};
+use nexus_contract::coding::Followed;
 
 use crate::{Agents, Question};
 
@@ -43,7 +44,7 @@ pub enum Follows {
 impl Agents {
     /// Returns when there may be something new.
     pub async fn news(self: &Arc<Self>, by: &str, of: &Follows) {
-        let asked: Result<(), CodingError> = match of {
+        let asked: Result<(), ApiError> = match of {
             Follows::Runs => {
                 let mut runs = self.runs.changes();
                 // Nobody tells what happens elsewhere, or in a terminal.

@@ -14,7 +14,7 @@ use data_encoding::HEXLOWER;
 use nexus_agents::handover::{self, Manifest};
 use nexus_agents::sessions::Sessions;
 use nexus_contract::agents::AgentKind;
-use nexus_contract::coding::{CodingError, Reason};
+use nexus_contract::{ApiError, Reason};
 use nexus_domain::NodeId;
 use nexus_node_core::peer;
 use nexus_node_format::to_u64;
@@ -72,7 +72,7 @@ impl Parcels {
         (agent, id): (AgentKind, String),
         conversation: String,
         known: Vec<String>,
-    ) -> Result<Packed, CodingError> {
+    ) -> Result<Packed, ApiError> {
         let ticket = HEXLOWER.encode(&nexus_rt::unique_bytes::<16>());
         let (folder, file) = (self.folder.clone(), self.file(&ticket));
         let packing = move || {
@@ -141,7 +141,7 @@ pub(super) async fn fetch(
     node: NodeId,
     packed: &Packed,
     to: &Path,
-) -> Result<(), CodingError> {
+) -> Result<(), ApiError> {
     if let Some(folder) = to.parent() {
         std::fs::create_dir_all(folder).map_err(failed)?;
         check_space(free_bytes(folder), packed.bytes)?;
@@ -152,12 +152,9 @@ pub(super) async fn fetch(
     while from < packed.bytes {
         let part = PeerRequest::Parcel { ticket: packed.ticket.clone(), from };
         let part = peer::put(cluster, node, &part, PART_LIMIT).await;
-        let part = part.map_err(|text| CodingError::new(Reason::DeviceOffline, text))?;
+        let part = part.map_err(|text| ApiError::because(Reason::DeviceOffline, text))?;
         if part.is_empty() {
-            return Err(CodingError::new(
-                Reason::Failed,
-                "the session archive is incomplete: try again",
-            ));
+            return Err(ApiError::internal("the session archive is incomplete: try again"));
         }
         file.write_all(&part).map_err(failed)?;
         from = from.saturating_add(to_u64(part.len()));
@@ -172,7 +169,7 @@ fn free_bytes(folder: &Path) -> Option<u64> {
 }
 
 /// Checks that an archive of this size leaves the reserve free. Unknown free space passes.
-fn check_space(free: Option<u64>, bytes: u64) -> Result<(), CodingError> {
+fn check_space(free: Option<u64>, bytes: u64) -> Result<(), ApiError> {
     let needed = bytes.saturating_mul(COPIES).saturating_add(RESERVE_BYTES);
     let Some(free) = free.filter(|free| *free < needed) else { return Ok(()) };
     let text = format!(
@@ -181,12 +178,12 @@ fn check_space(free: Option<u64>, bytes: u64) -> Result<(), CodingError> {
         free / 1_000_000,
         needed.div_ceil(1_000_000),
     );
-    Err(CodingError::new(Reason::Failed, text))
+    Err(ApiError::internal(text))
 }
 
 /// Says why something cannot be packed or put into place.
-pub(crate) fn failed(error: impl std::error::Error) -> CodingError {
-    CodingError::new(Reason::Failed, nexus_rt::error_chain(&error))
+pub(crate) fn failed(error: impl std::error::Error) -> ApiError {
+    ApiError::internal(nexus_rt::error_chain(&error))
 }
 
 #[cfg(test)]
@@ -196,7 +193,7 @@ mod tests {
     #[test]
     fn an_archive_that_would_fill_the_disk_is_refused() {
         assert_eq!(check_space(Some(RESERVE_BYTES + 4_000), 1_000), Ok(()));
-        let error = check_space(Some(1_000_000_000), 500_000_000).unwrap_err().message;
+        let error = check_space(Some(1_000_000_000), 500_000_000).unwrap_err().to_string();
         assert!(error.contains("1000 MB are free and 2269 MB are needed"), "{error}");
     }
 }

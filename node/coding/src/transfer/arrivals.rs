@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use nexus_agents::handover::{self, Placed};
 use nexus_agents::sessions::{Abroad, Answer, NewFolder};
+use nexus_contract::ApiError;
 use nexus_contract::agents::AgentKind;
-use nexus_contract::coding::{CodingError, Reason};
 use nexus_domain::NodeId;
 use nexus_domain::command::{Client, Status};
 use nexus_node_core::caller;
@@ -83,7 +83,7 @@ impl Arrivals {
         agent: AgentKind,
         id: &str,
         from: NodeId,
-    ) -> Result<(), CodingError> {
+    ) -> Result<(), ApiError> {
         self.0.try_change(|noted| {
             noted.touch(&key(agent, id));
             noted.awaited.insert(key(agent, id), from);
@@ -110,7 +110,7 @@ impl Agents {
         parcel: PathBuf,
         folder: Option<String>,
         conversation: &str,
-    ) -> Result<Placed, CodingError> {
+    ) -> Result<Placed, ApiError> {
         self.catch_up().await?;
         let before = self.answers_in(agent, id).await?;
         let mut parents = Vec::new();
@@ -168,7 +168,7 @@ impl Agents {
     }
 
     /// Refuses a move into a work tree while a session other than `moving` has a turn there.
-    async fn check_no_agent_works_in(&self, root: &Path, moving: &str) -> Result<(), CodingError> {
+    async fn check_no_agent_works_in(&self, root: &Path, moving: &str) -> Result<(), ApiError> {
         let runs = self.runs.list(usize::MAX).into_iter().filter(|run| run.ended_at.is_none());
         let mut working: Vec<_> =
             runs.map(|run| (run.agent, run.session_id, run.workspace)).collect();
@@ -193,7 +193,7 @@ impl Agents {
             root.display(),
             self.name(),
         );
-        Err(CodingError::new(Reason::Busy, text))
+        Err(ApiError::busy(text))
     }
 }
 

@@ -11,9 +11,9 @@ use std::time::Duration;
 use nexus_adapter::hook::closed;
 use nexus_agents::handover::Placed;
 use nexus_contract::agents::{AgentKind, Session, SessionStatus};
-use nexus_contract::coding::{CodingError, Reason};
 use nexus_contract::moving::{CopyList, CopyView};
 use nexus_contract::rights::Access;
+use nexus_contract::{ApiError, Reason};
 use nexus_domain::NodeId;
 use nexus_node_format::time;
 use serde::{Deserialize, Serialize};
@@ -144,7 +144,7 @@ impl Agents {
         asker: Asker<'_>,
         (agent, id): (AgentKind, &str),
         on: Option<String>,
-    ) -> Result<(), CodingError> {
+    ) -> Result<(), ApiError> {
         let by = asker.by;
         let before = self.copies.sent(agent, id);
         let Some(on) = on.filter(|on| !on.is_empty()) else {
@@ -161,10 +161,10 @@ impl Agents {
         };
         let Some(member) = self.member(Some(&on))? else {
             let text = "the session is on that machine: name another one for the copy";
-            return Err(CodingError::new(Reason::Usage, text));
+            return Err(ApiError::invalid(text));
         };
         if let Some(why) = self.closed(agent, id) {
-            return Err(CodingError::new(Reason::Busy, why));
+            return Err(ApiError::busy(why));
         }
         // Once this machine is away, nobody could allow that any more.
         if self.door.check(Asker { node: member.id, by, insists: false }, &[Access::Steer]).is_err()
@@ -174,7 +174,7 @@ impl Agents {
                 "{there} could not take the session over while {here} is away. Type on {here} \
                  first: nexus agents allow {there} steer"
             );
-            return Err(CodingError::new(Reason::NotAllowed, text));
+            return Err(ApiError::because(Reason::NotAllowed, text));
         }
         let title = self.origin_of(agent, id).await?.session.title;
         let sent = Sent {
@@ -208,7 +208,7 @@ impl Agents {
         self: &Arc<Self>,
         agent: AgentKind,
         id: &str,
-    ) -> Result<(), CodingError> {
+    ) -> Result<(), ApiError> {
         let _one_at_a_time = self.copying.lock().await;
         self.end_forbidden_copies();
         let Some(Sent { on, by, state: CopyState::Active, .. }) = self.copies.sent(agent, id)
@@ -330,7 +330,7 @@ impl Agents {
         from: &str,
         packed: &Packed,
         session: Session,
-    ) -> Result<(), CodingError> {
+    ) -> Result<(), ApiError> {
         let key = key(session.agent, &session.id);
         let member = self.member(Some(from))?.ok_or_else(own_parcel)?;
         check_room(&self.copies.noted.read().kept, &key)?;
@@ -368,7 +368,7 @@ impl Agents {
         &self,
         (agent, id): (AgentKind, &str),
         folder: Option<String>,
-    ) -> Result<Placed, CodingError> {
+    ) -> Result<Placed, ApiError> {
         let file = self.copies.file(&key(agent, id));
         let kept = self.copies.noted.read().kept.get(&key(agent, id)).cloned();
         let kept = kept.ok_or_else(|| no_session(agent, id))?;
@@ -379,17 +379,17 @@ impl Agents {
 }
 
 /// The answer to a machine that offers its own sessions to itself.
-pub(super) fn own_parcel() -> CodingError {
-    CodingError::new(Reason::Usage, "the session is on this machine already")
+pub(super) fn own_parcel() -> ApiError {
+    ApiError::invalid("the session is on this machine already")
 }
 
-fn check_room<T>(copies: &BTreeMap<String, T>, key: &str) -> Result<(), CodingError> {
+fn check_room<T>(copies: &BTreeMap<String, T>, key: &str) -> Result<(), ApiError> {
     if copies.len() < COPIES_MAX || copies.contains_key(key) {
         return Ok(());
     }
     let text =
         format!("a machine has {COPIES_MAX} copies at most: end one that `nexus move` lists");
-    Err(CodingError::new(Reason::Busy, text))
+    Err(ApiError::busy(text))
 }
 
 #[cfg(test)]
@@ -400,6 +400,6 @@ mod tests {
     fn a_full_machine_renews_its_copies_and_takes_no_other() {
         let copies = (0..COPIES_MAX).map(|number| (number.to_string(), ())).collect();
         assert_eq!(check_room(&copies, "7"), Ok(()));
-        assert_eq!(check_room(&copies, "new").unwrap_err().code, Reason::Busy);
+        assert_eq!(check_room(&copies, "new").unwrap_err().code, nexus_contract::ErrorCode::Busy);
     }
 }

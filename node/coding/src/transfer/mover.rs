@@ -9,8 +9,9 @@ use std::sync::Arc;
 
 use nexus_agents::handover::Placed;
 use nexus_contract::agents::{AgentKind, Run, RunStatus, Transcript};
-use nexus_contract::coding::{AgentsView, CodingError, Reason, SendRequest};
+use nexus_contract::coding::{AgentsView, SendRequest};
 use nexus_contract::moving::{CopyList, CopyView, MoveRequest, Moved};
+use nexus_contract::{ApiError, ErrorCode, Hint, Reason};
 use nexus_domain::command::agents::AgentCommand;
 use nexus_domain::{Command, NodeId, board};
 use nexus_node_core::caller::{CallerState, person_caller};
@@ -63,7 +64,7 @@ impl Mover {
     ///
     /// # Errors
     /// If it cannot; then it goes on where it was.
-    pub async fn move_session(&self, by: &str, request: MoveRequest) -> Result<Moved, CodingError> {
+    pub async fn move_session(&self, by: &str, request: MoveRequest) -> Result<Moved, ApiError> {
         let (mover, by, token) = (self.clone(), by.to_owned(), self.context.jobs.token());
         let (answer, answered) = oneshot::channel();
         self.context.jobs.spawn("move of a session", async move {
@@ -73,12 +74,11 @@ impl Mover {
                 answer.send(moved).ok();
             }
         });
-        let stops =
-            |_gone| CodingError::new(Reason::Busy, "this node stops: move the session again");
+        let stops = |_gone| ApiError::busy("this node stops: move the session again");
         answered.await.map_err(stops).flatten()
     }
 
-    async fn move_now(&self, by: &str, request: &MoveRequest) -> Result<Moved, CodingError> {
+    async fn move_now(&self, by: &str, request: &MoveRequest) -> Result<Moved, ApiError> {
         let (agent, id) = (request.agent, request.session_id.as_str());
         let listed = self.machine(request.device.as_deref())?;
         let to = self.machine(Some(&request.to))?;
@@ -99,25 +99,25 @@ impl Mover {
         Move { mover: self, by, request, from, to }.run(holder.id).await
     }
 
-    fn machine(&self, name: Option<&str>) -> Result<MemberStatus, CodingError> {
+    fn machine(&self, name: Option<&str>) -> Result<MemberStatus, ApiError> {
         if let Some(member) = self.agents.member(name)? {
             return Ok(member);
         }
         let members = self.context.cluster.local_status().members;
         let own = members.into_iter().find(|member| member.id == self.context.cluster.node());
         let text = "this machine is no member of a cluster yet: try again in a moment";
-        own.ok_or_else(|| CodingError::new(Reason::NoDevice, text))
+        own.ok_or_else(|| ApiError::because(Reason::NoDevice, text))
     }
 }
 
 impl Move<'_> {
     /// Does it; `holder` is the machine that the log names, or that has always had the session.
-    async fn run(&self, holder: NodeId) -> Result<Moved, CodingError> {
+    async fn run(&self, holder: NodeId) -> Result<Moved, ApiError> {
         let (agent, id) = self.session();
         let (from, to) = (&self.from, &self.to);
         if from.id == to.id && holder == to.id {
             let text = format!("the session is on {} already: name another machine", to.name);
-            return Err(CodingError::new(Reason::Usage, text));
+            return Err(ApiError::invalid(text));
         }
         let look =
             Question::Session { agent, id: id.clone(), before: None, limit: Some(0), since: None };
@@ -132,7 +132,7 @@ impl Move<'_> {
                 running = found.runs.into_iter().find(|run| run.status == RunStatus::Running);
                 self.check_endpoint(found.session.endpoint).await.map(|()| None)?
             }
-            Err(error) if error.code == Reason::DeviceOffline => Some(self.copy(&error).await?),
+            Err(error) if error.is(Reason::DeviceOffline) => Some(self.copy(&error).await?),
             Err(error) => return Err(error),
         };
         let has_task = self.check_task()?;
@@ -161,7 +161,7 @@ impl Move<'_> {
     }
 
     /// Checks that the session can go on there with the model that it has: no key goes along.
-    async fn check_endpoint(&self, endpoint: Option<String>) -> Result<(), CodingError> {
+    async fn check_endpoint(&self, endpoint: Option<String>) -> Result<(), ApiError> {
         let Some(name) = endpoint else { return Ok(()) };
         let (to, question) = (&self.to.name, Question::Overview { fresh: false });
         let view: AgentsView = self.mover.agents.ask(self.by, Some(to), question).await?;
@@ -174,12 +174,12 @@ impl Move<'_> {
 
     /// Returns whether the session was started for a task in progress, and checks that this can go
     /// along.
-    fn check_task(&self) -> Result<bool, CodingError> {
+    fn check_task(&self) -> Result<bool, ApiError> {
         let (agent, id) = self.session();
         let read = self.mover.context.cluster.read_local(|view| {
             Ok((board::started_for(view, agent.id(), &id)?, board::workshops(view)?))
         });
-        let (task, workshops) = read.map_err(|error| CodingError::new(Reason::Failed, error))?;
+        let (task, workshops) = read.map_err(ApiError::internal)?;
         let Some(started) = task.and_then(|task| task.work?.started) else { return Ok(false) };
         if workshops.get(&self.to.id).and_then(|it| it.offer_for(&started.project)).is_some() {
             return Ok(true);
@@ -189,11 +189,11 @@ impl Move<'_> {
              offer` in that repository there, then move it",
             started.project, self.to.name
         );
-        Err(CodingError::new(Reason::Usage, text))
+        Err(ApiError::invalid(text))
     }
 
     /// Finds the copy from which a session goes on whose machine is away.
-    async fn copy(&self, away: &CodingError) -> Result<CopyView, CodingError> {
+    async fn copy(&self, away: &ApiError) -> Result<CopyView, ApiError> {
         let (from, to) = (&self.from.name, &self.to.name);
         let list: CopyList = self.ask(&self.to, Step::Copies).await?;
         let is_it = |copy: &CopyView| {
@@ -204,18 +204,18 @@ impl Move<'_> {
                 "{away}; {to} keeps no copy of the session. If {from} is gone for good, remove it \
                  from the cluster: then the session goes on from what another machine has of it"
             );
-            CodingError::new(Reason::DeviceOffline, text)
+            ApiError::because(Reason::DeviceOffline, text)
         })
     }
 
-    async fn take_copy(&self, copy: CopyView) -> Result<Moved, CodingError> {
+    async fn take_copy(&self, copy: CopyView) -> Result<Moved, ApiError> {
         let ((agent, id), folder) = (self.session(), self.request.folder.clone());
         let moved = self.place(Step::TakeCopy { agent, id, folder }).await?;
         Ok(Moved { as_of: copy.as_of, ..moved })
     }
 
     /// Has the session rest, and brings it over; `work` gets what was ended for that.
-    async fn bring(&self, work: &mut Work) -> Result<Moved, CodingError> {
+    async fn bring(&self, work: &mut Work) -> Result<Moved, ApiError> {
         let (agent, id) = self.session();
         let left: Left = self
             .ask(&self.from, Step::Leave { agent, id: id.clone(), keeps_senders: true })
@@ -232,7 +232,7 @@ impl Move<'_> {
         Ok(Moved { left_out, ..self.place(Step::Take { from, packed, folder }).await? })
     }
 
-    async fn place(&self, step: Step) -> Result<Moved, CodingError> {
+    async fn place(&self, step: Step) -> Result<Moved, ApiError> {
         let placed: Placed = self.ask(&self.to, step).await?;
         let set_aside = placed.set_aside.map(|folder| folder.display().to_string());
         let (notes, left_out) = (placed.notes, placed.left_out);
@@ -240,7 +240,7 @@ impl Move<'_> {
     }
 
     /// Gives the session back, and returns the error with where the session is now.
-    async fn undo(&self, error: &CodingError, work: Work) -> CodingError {
+    async fn undo(&self, error: &ApiError, work: Work) -> ApiError {
         let (from, id) = (&self.from.name, &self.request.session_id);
         let now = if self.give_back(self.to.id).await.is_err() {
             format!("Nobody can write to the session until: nexus move {id} --to {from}")
@@ -249,7 +249,7 @@ impl Move<'_> {
         } else {
             format!("The session stays on {from}")
         };
-        CodingError::new(error.code, format!("{error}. {now}"))
+        error.wrap(format!("{error}. {now}"))
     }
 
     /// Resumes the interrupted turn and the waiting prompts. Prompts of other senders need those
@@ -292,7 +292,7 @@ impl Move<'_> {
     }
 
     /// Has the session go on where its files are.
-    async fn give_back(&self, holder: NodeId) -> Result<(), CodingError> {
+    async fn give_back(&self, holder: NodeId) -> Result<(), ApiError> {
         let (agent, id) = self.session();
         self.hand_over(holder, self.from.id).await?;
         // One that is away reads it in the log.
@@ -301,24 +301,31 @@ impl Move<'_> {
     }
 
     /// Has the log say where the session goes on.
-    async fn hand_over(&self, from: NodeId, to: NodeId) -> Result<(), CodingError> {
+    async fn hand_over(&self, from: NodeId, to: NodeId) -> Result<(), ApiError> {
         let (agent, session) = self.session();
         let agent = agent.id().to_owned();
         let command = Command::Agents(AgentCommand::HandOver { agent, session, from, to });
         let caller = CallerState::Known(person_caller(self.by));
         let call = Call { id_is_optional: true, ..Call::new("nexus move", caller) };
         let done = self.mover.context.propose(&call, command).await;
-        done.map(drop).map_err(|error| CodingError::new(Reason::Busy, error.error.message))
+        done.map(drop).map_err(|failed| {
+            // Programs know every failure of this step as `busy`; the reason tells them apart.
+            let error = failed.error.with_code(ErrorCode::Busy);
+            if error.is(Reason::NotAllowed) && error.field() == Some("node") {
+                return error.with_hint(Hint::GrantSteer { to: self.mover.agents.name() });
+            }
+            error
+        })
     }
 
     async fn ask<T: DeserializeOwned>(
         &self,
         machine: &MemberStatus,
         step: Step,
-    ) -> Result<T, CodingError> {
+    ) -> Result<T, ApiError> {
         let answer = self.mover.agents.ask(self.by, Some(&machine.name), Question::Move(step));
-        answer.await.map_err(|error| match error.code == Reason::Failed {
-            true => CodingError::new(error.code, format!("on {}: {error}", machine.name)),
+        answer.await.map_err(|error| match error.code == ErrorCode::Internal {
+            true => error.wrap(format!("on {}: {error}", machine.name)),
             false => error,
         })
     }

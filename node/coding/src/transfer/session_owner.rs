@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use nexus_adapter::hook::closed;
 use nexus_contract::agents::{AgentKind, Session};
-use nexus_contract::coding::{CodingError, Reason};
+use nexus_contract::{ApiError, Reason};
 use nexus_domain::{NodeId, agents};
 use nexus_node_config::folder::write_whole;
 use nexus_node_core::machines::Machines;
@@ -25,8 +25,8 @@ impl Agents {
     }
 
     /// Returns the folder of a conversation that was moved here; `None` while it is on its way.
-    pub(crate) async fn arrived_in(&self, id: &str) -> Result<Option<PathBuf>, CodingError> {
-        let lost = || CodingError::new(Reason::NoSession, format!("{id} has no folder here"));
+    pub(crate) async fn arrived_in(&self, id: &str) -> Result<Option<PathBuf>, ApiError> {
+        let lost = || ApiError::because(Reason::NoSession, format!("{id} has no folder here"));
         let (agent, session) = crate::usage::session(id).ok_or_else(lost)?;
         if self.closed(agent, &session).is_some() {
             return Ok(None);

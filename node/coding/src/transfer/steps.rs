@@ -7,8 +7,8 @@ use futures::future::BoxFuture;
 use nexus_agents::handover::{self, Offer, Placed};
 use nexus_agents::sessions::Origin;
 use nexus_agents::terminals;
+use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, Freedom, Run, RunStatus};
-use nexus_contract::coding::{CodingError, Reason};
 use nexus_domain::NodeId;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -57,7 +57,7 @@ impl Agents {
         self: &'a Arc<Self>,
         asker: Asker<'a>,
         step: Step,
-    ) -> BoxFuture<'a, Result<Value, CodingError>> {
+    ) -> BoxFuture<'a, Result<Value, ApiError>> {
         Box::pin(async move {
             match step {
                 Step::Await { agent, id, from } => {
@@ -105,7 +105,7 @@ impl Agents {
         agent: AgentKind,
         id: &str,
         from: NodeId,
-    ) -> Result<(), CodingError> {
+    ) -> Result<(), ApiError> {
         self.catch_up().await?;
         if self.closed(agent, id).is_some() {
             self.close(agent, id).await;
@@ -117,12 +117,12 @@ impl Agents {
     }
 
     /// Waits until this machine knows where the log has each session now.
-    pub(crate) async fn catch_up(&self) -> Result<(), CodingError> {
+    pub(crate) async fn catch_up(&self) -> Result<(), ApiError> {
         if self.cluster.ready(LOG_LIMIT).await {
             return Ok(());
         }
         let text = format!("{} reaches no majority: `nexus status` says whom to wake", self.name());
-        Err(CodingError::new(Reason::Busy, text))
+        Err(ApiError::busy(text))
     }
 
     /// Fetches a session, and puts it where it goes on.
@@ -131,7 +131,7 @@ impl Agents {
         from: &str,
         packed: &Packed,
         folder: Option<String>,
-    ) -> Result<Placed, CodingError> {
+    ) -> Result<Placed, ApiError> {
         let member = self.member(Some(from))?.ok_or_else(own_parcel)?;
         let file = self.parcels.arriving(packed);
         fetch(&self.cluster, member.id, packed, &file).await?;
@@ -148,7 +148,7 @@ impl Agents {
         agent: AgentKind,
         id: &str,
         keeps_senders: bool,
-    ) -> Result<Left, CodingError> {
+    ) -> Result<Left, ApiError> {
         self.catch_up().await?;
         self.mark(agent, id);
         self.recall(agent, id).await?;
@@ -179,7 +179,7 @@ impl Agents {
     }
 
     /// Waits until nobody works in a session, and its program has written everything down.
-    async fn rest(&self, agent: AgentKind, id: &str) -> Result<(), CodingError> {
+    async fn rest(&self, agent: AgentKind, id: &str) -> Result<(), ApiError> {
         let until = Instant::now() + REST_LIMIT;
         let mut written = None;
         while Instant::now() < until {
@@ -196,10 +196,10 @@ impl Agents {
             tokio::time::sleep(LOOK).await;
         }
         let text = "the agent does not end its turn: stop it at its keyboard, then try again";
-        Err(CodingError::new(Reason::Busy, text))
+        Err(ApiError::busy(text))
     }
 
-    async fn offer(&self, agent: AgentKind, id: &str) -> Result<Offer, CodingError> {
+    async fn offer(&self, agent: AgentKind, id: &str) -> Result<Offer, ApiError> {
         let folder = self.origin_of(agent, id).await?.folder;
         let sessions = Arc::clone(&self.sessions);
         let offer = move || {
@@ -216,12 +216,12 @@ impl Agents {
         on: &str,
         agent: AgentKind,
         id: &str,
-    ) -> Result<Vec<String>, CodingError> {
+    ) -> Result<Vec<String>, ApiError> {
         let offer = self.offer(agent, id).await?;
         self.ask(by, Some(on), Question::Move(Step::Know(offer))).await
     }
 
-    async fn known_here(&self, offer: Offer) -> Result<Vec<String>, CodingError> {
+    async fn known_here(&self, offer: Offer) -> Result<Vec<String>, ApiError> {
         let sessions = Arc::clone(&self.sessions);
         let look =
             move || handover::known_commits(&offer.destination(sessions.homes()), &offer.commits);
@@ -234,7 +234,7 @@ impl Agents {
         agent: AgentKind,
         id: String,
         known: Vec<String>,
-    ) -> Result<Packed, CodingError> {
+    ) -> Result<Packed, ApiError> {
         let conversation = self.presence.speaks_for(&key(agent, &id));
         let packed =
             self.parcels.pack(Arc::clone(&self.sessions), (agent, id), conversation, known).await?;
@@ -251,7 +251,7 @@ impl Agents {
         self: &Arc<Self>,
         sender: &Sender,
         question: Question,
-    ) -> Result<Value, CodingError> {
+    ) -> Result<Value, ApiError> {
         let entry = audit::of_question(&question);
         let answer = Box::pin(self.answer(sender.asker(), question)).await;
         if let Some(mut entry) = entry {
@@ -262,11 +262,7 @@ impl Agents {
     }
 
     /// Returns where a session comes from, whoever has it open.
-    pub(crate) async fn origin_of(
-        &self,
-        agent: AgentKind,
-        id: &str,
-    ) -> Result<Origin, CodingError> {
+    pub(crate) async fn origin_of(&self, agent: AgentKind, id: &str) -> Result<Origin, ApiError> {
         let wanted = id.to_owned();
         let found = self.look(move |all, _| all.origin(agent, &wanted)).await?;
         found.ok_or_else(|| no_session(agent, id))

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use nexus_agents::worktrees::{Left, Worktree};
 use nexus_contract::agents::{Freedom, Run, RunStatus};
-use nexus_contract::coding::{AgentsView, CodingError, Followed, Reason, SendRequest, Stopped};
+use nexus_contract::coding::{AgentsView, Followed, SendRequest, Stopped};
+use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_domain::board::{self, Started};
 use nexus_domain::command::board::{Evidence, Offer, Sighting};
 use nexus_domain::limits::team;
@@ -72,7 +73,7 @@ impl Worker {
         let Some(run) = self
             .work(of, (&workshop.by, &offer.agent), order)
             .await
-            .map_err(|error| error.message)?
+            .map_err(|error| error.to_string())?
         else {
             return Ok(None);
         };
@@ -134,7 +135,7 @@ impl Worker {
         of: &Assignment,
         (by, agent): (&str, &str),
         order: SendRequest,
-    ) -> Result<Option<Run>, CodingError> {
+    ) -> Result<Option<Run>, ApiError> {
         let Some(mut run) = self.begin(of, (by, agent), order).await? else { return Ok(None) };
         let (mut owner, mut told) = (of.work.owner.clone(), (0, Instant::now()));
         while self.stands(of) {
@@ -161,7 +162,7 @@ impl Worker {
         of: &Assignment,
         (by, agent): (&str, &str),
         mut order: SendRequest,
-    ) -> Result<Option<Run>, CodingError> {
+    ) -> Result<Option<Run>, ApiError> {
         let known: AgentsView =
             self.agents.ask(by, None, Question::Overview { fresh: false }).await?;
         let is_it = |run: &Run| {
@@ -175,9 +176,9 @@ impl Worker {
         self.agents.task_authors.expect(&order.text, &of.task.created_by);
         while self.stands(of) {
             match self.agents.ask(by, None, Question::send(None, order.clone())).await {
-                Err(CodingError { code: Reason::Busy, .. }) => sleep(PAUSE).await,
+                Err(error) if error.code == ErrorCode::Busy => sleep(PAUSE).await,
                 // It died before it had written anything down.
-                Err(CodingError { code: Reason::NoSession, .. }) if order.session_id.is_some() => {
+                Err(error) if error.is(Reason::NoSession) && order.session_id.is_some() => {
                     // The offer's agent, not the program in which that runs: it may have an
                     // endpoint of its own.
                     (order.session_id, order.agent) = (None, agent.to_owned());

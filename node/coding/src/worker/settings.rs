@@ -48,7 +48,11 @@ impl Worker {
     /// If the settings are invalid, or the log refuses them.
     pub async fn set_workshop(&self, request: WorkshopRequest) -> Result<WorkshopList, ApiError> {
         if !people::is_person(&request.by) {
-            return Err(wrong("by: is no person; give person:NAME".into()));
+            return Err(ApiError::of_field(
+                ErrorCode::InvalidArguments,
+                "by",
+                "is no person; give person:NAME",
+            ));
         }
         let call = Call::new("nexus task", CallerState::Known(person_caller(&request.by)));
         if let Some(offer) = request.offer {
@@ -86,9 +90,8 @@ impl Worker {
             // An offer can be ended after its folder is gone.
             None if most == 0 => PathBuf::from(folder),
             None => {
-                return Err(wrong(format!(
-                    "folder: {folder} is in no git repository with a commit; give one"
-                )));
+                let text = format!("{folder} is in no git repository with a commit; give one");
+                return Err(ApiError::invalid(text).with_field("folder"));
             }
         };
         if most > 0 {

@@ -87,7 +87,7 @@ impl Worker {
     ) -> Result<Option<Worktree>, String> {
         let known = of.work.owner.as_ref().zip(of.work.base.clone());
         let (owner, base) = known.ok_or("where its agent began is not known")?;
-        let folder = self.agents.arrived_in(owner).await.map_err(|error| error.message)?;
+        let folder = self.agents.arrived_in(owner).await.map_err(|error| error.to_string())?;
         let Some(folder) = folder else { return Ok(None) };
         let tree = Worktree { folder, ..tree };
         self.with_git(move || tree.adopt(&base).map(|()| Some(tree))).await

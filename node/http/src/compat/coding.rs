@@ -18,16 +18,17 @@ use nexus_contract::approvals::{
 use nexus_contract::audit::{Audit, PATH_AUDIT};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::{
-    AgentsView, CodingError, Followed, InterruptRequest, PATH_CODING, PATH_CODING_EVENTS,
-    PATH_INTERRUPT, PATH_RUNS, PATH_SEARCH, PATH_SEND, PATH_SESSIONS, PATH_SOCKET, PATH_STOP_RUN,
-    Reason, SearchResult, SendRequest, SessionList, StopRequest, Stopped,
+    AgentsView, Followed, InterruptRequest, PATH_CODING, PATH_CODING_EVENTS, PATH_INTERRUPT,
+    PATH_RUNS, PATH_SEARCH, PATH_SEND, PATH_SESSIONS, PATH_SOCKET, PATH_STOP_RUN, SearchResult,
+    SendRequest, SessionList, StopRequest, Stopped,
 };
 use nexus_contract::endpoints::{EndpointView, PATH_ENDPOINTS};
+use nexus_contract::error::coding::{self, CodingCode};
 use nexus_contract::http::{Body, Done};
 use nexus_contract::moving::{CopyList, CopyRequest, MoveRequest, Moved, PATH_COPIES, PATH_MOVE};
 use nexus_contract::rights::{GrantList, GrantRequest, PATH_GRANTS, PATH_RIGHTS, RightsRequest};
 use nexus_contract::usage::{DAYS, PATH_SPENT, PATH_USAGE, Per, Spent, UsageReport};
-use nexus_contract::{ApiError, ErrorCode, json};
+use nexus_contract::{ApiError, Reason, json};
 use nexus_node_coding::{Question, RUNS, Step, Wanted};
 use nexus_node_format::time;
 use serde_json::Value;
@@ -71,21 +72,23 @@ pub(crate) fn routes() -> Router<Arc<Shared>> {
         .route(&format!("{PATH_CODING}/{{action}}"), any(unknown_action))
 }
 
-/// A refusal, with the codes of nanoMuse, or one that all paths have.
-pub(super) enum Refusal {
-    Coding(CodingError),
-    Other(ApiError),
-}
-
-impl From<CodingError> for Refusal {
-    fn from(error: CodingError) -> Self {
-        Self::Coding(error)
-    }
+/// An error response of these routes.
+enum Refusal {
+    /// An error of the coding agents, reported with the codes of nanoMuse.
+    Coding(ApiError),
+    /// An error that is reported with the general codes, like those of all other routes.
+    General(ErrorResponse),
 }
 
 impl From<ApiError> for Refusal {
     fn from(error: ApiError) -> Self {
-        Self::Other(error)
+        Self::Coding(error)
+    }
+}
+
+impl From<ErrorResponse> for Refusal {
+    fn from(error: ErrorResponse) -> Self {
+        Self::General(error)
     }
 }
 
@@ -93,11 +96,11 @@ impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
         match self {
             Self::Coding(error) => {
-                let status = StatusCode::from_u16(error.code.status());
+                let status = StatusCode::from_u16(CodingCode::of(&error).status());
                 let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-                (status, Json(error.to_json())).into_response()
+                (status, Json(coding::body(&error))).into_response()
             }
-            Self::Other(error) => ErrorResponse(error).into_response(),
+            Self::General(error) => error.into_response(),
         }
     }
 }
@@ -161,7 +164,7 @@ impl QueryParams for Params {
 }
 
 impl Params {
-    fn agent(&self) -> Result<Option<AgentKind>, CodingError> {
+    fn agent(&self) -> Result<Option<AgentKind>, ApiError> {
         self.agent.as_deref().map(agent_kind).transpose()
     }
 
@@ -170,16 +173,14 @@ impl Params {
     }
 }
 
-fn agent_kind(name: &str) -> Result<AgentKind, CodingError> {
-    name.parse().map_err(|text: String| CodingError::new(Reason::UnknownAgent, text))
+fn agent_kind(name: &str) -> Result<AgentKind, ApiError> {
+    name.parse().map_err(|text: String| ApiError::because(Reason::UnknownAgent, text))
 }
 
-/// Parses a body of one of nanoMuse's paths, whose code for a wrong one is `usage`.
-fn parse_order<T: Body>(body: Result<Bytes, BytesRejection>) -> Result<T, Refusal> {
-    parse_body(body).map_err(|error| match error.code == ErrorCode::BadRequest {
-        true => CodingError::new(Reason::Usage, error.message).into(),
-        false => error.into(),
-    })
+/// Parses the body of a route that nanoMuse does not have. On nanoMuse's own routes, `parse_body`
+/// is called directly, so that an invalid body gets the code `usage`.
+fn parse_general<T: Body>(body: Result<Bytes, BytesRejection>) -> Result<T, ErrorResponse> {
+    Ok(parse_body(body)?)
 }
 
 fn given(value: String) -> Option<String> {
@@ -249,8 +250,8 @@ async fn session(
 /// Returns the session that a path names.
 fn named(
     path: Result<Path<(String, String)>, PathRejection>,
-) -> Result<(AgentKind, String), CodingError> {
-    let no_text = |_words| CodingError::new(Reason::NoSession, "the path is not UTF-8");
+) -> Result<(AgentKind, String), ApiError> {
+    let no_text = |_words| ApiError::because(Reason::NoSession, "the path is not UTF-8");
     let Path((agent, id)) = path.map_err(no_text)?;
     Ok((agent_kind(&agent)?, id))
 }
@@ -261,7 +262,7 @@ async fn search(
 ) -> Result<Json<SearchResult>, Refusal> {
     if params.words.trim().is_empty() {
         let text = "words are missing: give words=TEXT";
-        return Err(CodingError::new(Reason::Usage, text).into());
+        return Err(ApiError::invalid(text).into());
     }
     let (agent, limit, by) = (params.agent()?, params.limit(), asker(params.by));
     let agents = &shared.node.agents;
@@ -290,7 +291,7 @@ async fn send(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<Run>, Refusal> {
-    let mut request: SendRequest = parse_order(body)?;
+    let mut request: SendRequest = parse_body(body)?;
     request.check_lengths()?;
     let (by, device) = (asker(request.by.take()), request.device.take());
     let agents = &shared.node.agents;
@@ -309,9 +310,9 @@ async fn stop(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<Stopped>, Refusal> {
-    let StopRequest { run, device, by } = parse_order(body)?;
+    let StopRequest { run, device, by } = parse_body(body)?;
     if run.trim().is_empty() {
-        return Err(CodingError::new(Reason::Usage, "run is empty: give the id of one").into());
+        return Err(ApiError::invalid("run is empty: give the id of one").into());
     }
     let agents = &shared.node.agents;
     Ok(Json(agents.ask(&asker(by), device.as_deref(), Question::Stop { run }).await?))
@@ -321,7 +322,7 @@ async fn interrupt(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<Stopped>, Refusal> {
-    let InterruptRequest { agent, session_id: id, close, device, by } = parse_body(body)?;
+    let InterruptRequest { agent, session_id: id, close, device, by } = parse_general(body)?;
     let question = Question::Interrupt { agent, id, close };
     Ok(Json(shared.node.agents.ask(&asker(by), device.as_deref(), question).await?))
 }
@@ -341,7 +342,7 @@ async fn move_session(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<Moved>, Refusal> {
-    let mut request: MoveRequest = parse_body(body)?;
+    let mut request: MoveRequest = parse_general(body)?;
     let by = asker(request.by.take());
     Ok(Json(shared.node.mover.move_session(&by, request).await?))
 }
@@ -359,7 +360,7 @@ async fn copy(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<CopyList>, Refusal> {
-    let CopyRequest { agent, session_id: id, device, on, by } = parse_body(body)?;
+    let CopyRequest { agent, session_id: id, device, on, by } = parse_general(body)?;
     let (by, agents) = (asker(by), &shared.node.agents);
     let copy = Question::Move(Step::Copy { agent, id, on });
     agents.ask::<Value>(&by, device.as_deref(), copy).await?;
@@ -371,7 +372,7 @@ async fn run(
     path: Result<Path<String>, PathRejection>,
     Query(params): Query<Params>,
 ) -> Result<Json<Followed>, Refusal> {
-    let id = crate::respond::path_segment(path, "run")?;
+    let id = crate::respond::path_segment(path, "run").map_err(ErrorResponse)?;
     let question = Question::Run { id, after: params.after };
     let (by, device) = (asker(params.by), params.device);
     let mut found: Followed = shared.node.agents.ask(&by, device.as_deref(), question).await?;
@@ -384,8 +385,8 @@ async fn audit(
     Query(params): Query<Params>,
 ) -> Result<Json<Audit>, Refusal> {
     if params.device.is_some() {
-        let text = "device: each machine keeps its own notes; ask there";
-        return Err(CodingError::new(Reason::Usage, text).into());
+        let text = "each machine keeps its own notes; ask there";
+        return Err(ApiError::invalid(text).with_field("device").into());
     }
     let limit = params.limit.unwrap_or(SESSIONS).min(AUDIT_MAX);
     Ok(Json(Audit { entries: shared.node.agents.audit(limit).await? }))
@@ -394,10 +395,10 @@ async fn audit(
 async fn unknown_action() -> Refusal {
     let text = "nothing of this name is done with coding agents: there are sessions, search, send, \
                 stop, interrupt, move, events, rights, approvals and audit";
-    CodingError::new(Reason::UnknownAction, text).into()
+    ApiError::because(Reason::UnknownAction, text).into()
 }
 
-async fn grants(State(shared): State<Arc<Shared>>) -> Result<Json<GrantList>, Refusal> {
+async fn grants(State(shared): State<Arc<Shared>>) -> Result<Json<GrantList>, ErrorResponse> {
     Ok(Json(shared.node.grants.grants()?))
 }
 
@@ -410,18 +411,18 @@ async fn grant(
     let has = |name: &&&str| fields.as_ref().is_some_and(|fields| fields.get(**name).is_some());
     if let Some(name) = ["rights", "agents", "folders", "seconds"].iter().find(has) {
         let text = format!("{name} is no field here, and nothing was changed: POST {PATH_RIGHTS}");
-        return Err(CodingError::new(Reason::Usage, text).into());
+        return Err(ApiError::invalid(text).into());
     }
-    let mut request = RightsRequest::from(parse_body::<GrantRequest>(body)?);
+    let mut request = RightsRequest::from(parse_general::<GrantRequest>(body)?);
     let by = asker(request.by.take());
-    Ok(Json(shared.node.grants.grant(&by, request, None).await?))
+    Ok(Json(shared.node.grants.grant(&by, request, None).await.map_err(ErrorResponse)?))
 }
 
 async fn rights(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
-) -> Result<Json<GrantList>, Refusal> {
-    let mut request: RightsRequest = parse_body(body)?;
+) -> Result<Json<GrantList>, ErrorResponse> {
+    let mut request: RightsRequest = parse_general(body)?;
     let by = asker(request.by.take());
     Ok(Json(shared.node.grants.grant(&by, request, None).await?))
 }
@@ -429,7 +430,7 @@ async fn rights(
 async fn approvals(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
-) -> Result<Json<ApprovalList>, Refusal> {
+) -> Result<Json<ApprovalList>, ErrorResponse> {
     let (approver, by) = (&shared.node.approver, asker(params.by));
     let waiting = approver.approvals(&by)?;
     Ok(Json(ApprovalList { approvals: approver.with_contents(&by, waiting).await }))
@@ -438,8 +439,8 @@ async fn approvals(
 async fn answer(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
-) -> Result<Json<Done>, Refusal> {
-    let mut request: AnswerRequest = parse_body(body)?;
+) -> Result<Json<Done>, ErrorResponse> {
+    let mut request: AnswerRequest = parse_general(body)?;
     let by = asker(request.by.take());
     let answered = shared.node.approver.answer(&by, request, None).await?;
     let text = format!("{} on {} has your answer", answered.agent, answered.device);
@@ -449,8 +450,8 @@ async fn answer(
 async fn away(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
-) -> Result<Json<Done>, Refusal> {
-    let AwayRequest { away } = parse_body(body)?;
+) -> Result<Json<Done>, ErrorResponse> {
+    let AwayRequest { away } = parse_general(body)?;
     shared.node.agents.approvals.set_away(away);
     Ok(Json(Done::new(match away {
         true => "Codex asks on the pages first, until `nexus agents back`; a key shows its dialog",
@@ -462,16 +463,16 @@ async fn add_endpoint(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<EndpointView>, Refusal> {
-    Ok(Json(shared.node.agents.add_endpoint(parse_body(body)?).await?))
+    Ok(Json(shared.node.agents.add_endpoint(parse_general(body)?).await?))
 }
 
 async fn remove_endpoint(
     State(shared): State<Arc<Shared>>,
     path: Result<Path<String>, PathRejection>,
 ) -> Result<Json<Done>, Refusal> {
-    let name = crate::respond::path_segment(path, "name")?;
+    let name = crate::respond::path_segment(path, "name").map_err(ErrorResponse)?;
     shared.node.agents.remove_endpoint(&name)?;
-    shared.node.worker.end_offers(&name).await?;
+    shared.node.worker.end_offers(&name).await.map_err(ErrorResponse)?;
     Ok(Json(Done::new(format!("{name} is removed; its sessions can still be read"))))
 }
 

@@ -9,7 +9,7 @@ use nexus_contract::http::{Done, StoredAsset};
 use nexus_contract::projects::{
     UploadProjectAssetInput, UploadProjectAssetOutput, check_file_name,
 };
-use nexus_contract::{ApiError, ErrorCode, ReadMarks, ids};
+use nexus_contract::{ApiError, ErrorCode, Listing, ReadMarks, Violation, ids};
 use nexus_domain::command::ProjectCommand;
 use nexus_domain::command::projects::UploadTarget;
 use nexus_domain::command::revisions::{Expected, Revision};
@@ -25,8 +25,8 @@ use super::uploads::{self, Payload, Source, Timeouts};
 
 /// How many bytes of an asset are read at once.
 const PART_BYTES: u64 = 256 * 1024;
-/// What to do if an asset does not exist.
-const REMEDY: &str = "get_project lists a project's assets";
+/// The hint for an id that does not exist.
+const LISTING: Listing = Listing::Assets;
 
 /// Names a file of a project.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,7 +50,7 @@ impl AssetPath {
 
     fn project_not_found(&self, marks: &ReadMarks) -> ApiError {
         let what = format!("project {}", self.project);
-        errors::not_found_as_of(marks, "projectId", &what, super::projects::REMEDY)
+        errors::not_found_as_of(marks, "projectId", &what, super::projects::LISTING)
     }
 }
 
@@ -84,9 +84,9 @@ pub(crate) async fn upload_project_asset(
         input;
     let expected = revisions::expected(call, expected_updated_at.as_deref())?;
     let bytes = BASE64.decode(base64_content.as_bytes()).map_err(|_words| {
-        let what = "base64Content: its last characters do not make a whole byte; give base64 with \
+        let what = "its last characters do not make a whole byte; give base64 with \
                     padding, as in RFC 4648";
-        ApiError::invalid_arguments(call.tool, what)
+        ApiError::invalid_arguments(call.tool, Violation::new("base64Content", what))
     })?;
     drop(base64_content);
     let path = AssetPath { project: project_id, name: file_name };
@@ -258,7 +258,7 @@ pub async fn delete_asset(
             return path.project_not_found(&ReadMarks::default());
         }
         let what = format!("asset {} of project {}", path.name, path.project);
-        errors::explain_not_found(error, "fileName", &what, REMEDY)
+        errors::explain_not_found(error, "fileName", &what, LISTING)
     })?;
     let done = format!("{kept} of project {} is deleted", path.project);
     write_marks(&committed).stamp(&Done::new(done))
@@ -282,7 +282,7 @@ pub async fn asset(context: &Context, path: &AssetPath) -> Result<FoundAsset, Ap
         (Some(asset), _) => Ok(FoundAsset { asset, marks }),
         (None, true) => {
             let what = format!("asset {name} of project {project}");
-            Err(errors::not_found_as_of(&marks, "fileName", &what, REMEDY))
+            Err(errors::not_found_as_of(&marks, "fileName", &what, LISTING))
         }
         (None, false) => Err(path.project_not_found(&marks)),
     }

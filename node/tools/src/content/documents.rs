@@ -5,7 +5,7 @@ use nexus_contract::documents::{
     GetGlobalStrategyOutput, ListGlobalDocsInput, ListGlobalDocsOutput, SyncGlobalDocInput,
     SyncGlobalDocOutput, UpdateGlobalStrategyInput, UpdateGlobalStrategyOutput,
 };
-use nexus_contract::{ApiError, ReadMarks};
+use nexus_contract::{ApiError, Listing, ReadMarks};
 use nexus_domain::command::revisions::Revision;
 use nexus_domain::documents::{self, Document};
 use nexus_domain::{DocumentCommand, Reply, limits};
@@ -15,8 +15,8 @@ use nexus_raft::Committed;
 
 use super::{revisions, uploads};
 
-/// What to do if a document does not exist.
-const REMEDY: &str = "list_global_docs shows the existing documents";
+/// The hint for an id that does not exist.
+const LISTING: Listing = Listing::Documents;
 
 /// `sync_global_doc`.
 pub(crate) async fn sync_global_doc(
@@ -137,7 +137,7 @@ pub fn entry(document: &Document) -> DocumentEntry {
 }
 
 fn document_not_found(marks: &ReadMarks, field: &str, id: &str) -> ApiError {
-    errors::not_found_as_of(marks, field, &format!("document {id}"), REMEDY)
+    errors::not_found_as_of(marks, field, &format!("document {id}"), LISTING)
 }
 
 /// Checks that the log has answered that a text was written.

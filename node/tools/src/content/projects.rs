@@ -6,12 +6,12 @@
 pub mod manifest;
 mod topology;
 
-use nexus_contract::ApiError;
 use nexus_contract::projects::{
     AssetEntry, GetProjectInput, GetProjectOutput, HostDeleteProjectInput, ProjectChangedOutput,
     ProjectFound, RenameProjectInput, RenameProjectOutput, SearchProjectsInput,
     SearchProjectsOutput, SyncProjectAssetsInput, UpdateProjectInput,
 };
+use nexus_contract::{ApiError, Listing};
 use nexus_domain::command::projects::Content;
 use nexus_domain::command::revisions::Revision;
 use nexus_domain::command::{Command, ProjectCommand};
@@ -24,8 +24,8 @@ pub(crate) use topology::get_global_topology;
 use super::documents::expect_written;
 use super::{assets, revisions, uploads};
 
-/// What to do if a project does not exist.
-pub(crate) const REMEDY: &str = "search_projects finds the existing projects";
+/// The hint for an id that does not exist.
+pub(crate) const LISTING: Listing = Listing::Projects;
 
 /// `sync_project_assets`.
 pub(crate) async fn sync_project_assets(
@@ -127,7 +127,12 @@ pub(crate) async fn get_project(
         .await?;
     let marks = context.marks(call, &fresh);
     let Some((project, internal_docs, assets)) = fresh.value else {
-        return Err(errors::not_found_as_of(&marks, "projectId", &format!("project {id}"), REMEDY));
+        return Err(errors::not_found_as_of(
+            &marks,
+            "projectId",
+            &format!("project {id}"),
+            LISTING,
+        ));
     };
     marks.stamp(&GetProjectOutput {
         last_updated: time::text(project.updated_at),
@@ -159,7 +164,7 @@ async fn propose(
 ) -> Result<Committed, ApiError> {
     let outcome = context.propose(call, command).await;
     outcome
-        .map_err(|error| errors::explain_not_found(error, field, &format!("project {id}"), REMEDY))
+        .map_err(|error| errors::explain_not_found(error, field, &format!("project {id}"), LISTING))
 }
 
 fn answer_change<T: serde::Serialize>(

@@ -42,7 +42,7 @@ mod source;
 use std::time::Duration;
 
 use ids::AttemptIds;
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, ErrorCode, Hint};
 use nexus_domain::command::projects::{Content, UploadTarget};
 use nexus_domain::command::{Command, ProjectCommand};
 use nexus_domain::{Rejection, Reply, bodies, clock, limits};
@@ -194,9 +194,9 @@ impl Uploader<'_> {
                 Err(error) => return Err(self.nothing_stored(error)),
             }
         }
-        let text = "requestId: every upload of this call was given up, and nothing was stored: \
+        let text = "every upload of this call was given up, and nothing was stored: \
                     call again with a new request id";
-        Err(ApiError::new(ErrorCode::RequestExpired, text))
+        Err(ApiError::new(ErrorCode::RequestExpired, text).with_field("requestId"))
     }
 
     /// Begins an upload, or finds the one that this request id began before.
@@ -394,18 +394,17 @@ impl Uploader<'_> {
             self.write_failed(error)
         };
         // The caller knows the bytes by the name of their field.
-        if let Some(what) = error.message.strip_prefix("size: ") {
-            error.message = format!("{}: {what}", self.payload.field);
+        if error.field() == Some("size") {
+            error = error.with_field(self.payload.field);
         }
         self.with_retry_id(error)
     }
 
     /// Adds the request id to repeat the call with, if the error is temporary.
-    fn with_retry_id(&self, mut error: ApiError) -> ApiError {
+    fn with_retry_id(&self, error: ApiError) -> ApiError {
         match self.call.request_id {
             Some(id) if error.code.is_retryable() => {
-                error.message.push_str(&format!("; use request id {id} again"));
-                error.with_request_id(id)
+                error.with_hint(Hint::Resume { request_id: id.to_owned() }).with_request_id(id)
             }
             Some(_) | None => error,
         }

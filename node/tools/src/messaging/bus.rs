@@ -61,7 +61,7 @@ impl Failure {
 
 impl From<ApiError> for Failure {
     fn from(error: ApiError) -> Self {
-        Self::new(error.status(), &error.message)
+        Self::new(error.status(), &error.to_string())
     }
 }
 

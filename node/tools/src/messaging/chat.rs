@@ -11,7 +11,7 @@ use nexus_contract::chat::{
     SendMessageInput, SendMessageOutput,
 };
 use nexus_contract::mail::Receipt;
-use nexus_contract::{ApiError, ErrorCode, ReadMarks};
+use nexus_contract::{ApiError, ErrorCode, ReadMarks, Violation};
 use nexus_domain::command::{self, ChatCommand};
 use nexus_domain::conversations::{self, caller_row};
 use nexus_domain::reply::IdRange;
@@ -22,7 +22,7 @@ use nexus_node_core::{Call, Context, ToolOutput, ToolResult, errors, write_marks
 use nexus_node_format::time;
 use nexus_raft::{Committed, View};
 
-use super::meetings::{REMEDY, explain_error, reasons};
+use super::meetings::{LISTING, explain_error, reasons};
 use super::posting::{self, Posted, when_sent};
 use super::{gates, rooms, unread};
 use crate::pagination;
@@ -42,8 +42,8 @@ pub(crate) async fn send_message(
     let meeting_id = meeting_id.as_deref().map(rooms::spelled);
     let is_draft = draft == Some(true);
     if is_draft && meeting_id.as_deref() == Some(GLOBAL) {
-        let what = "meetingId: is global, and a draft needs a meeting; give the id of one";
-        return Err(ApiError::invalid_arguments(call.tool, what));
+        let what = "is global, and a draft needs a meeting; give the id of one";
+        return Err(ApiError::invalid_arguments(call.tool, Violation::new("meetingId", what)));
     }
     let with_mentions = text.contains('@').then(|| text.clone());
     let posted = if is_draft {
@@ -240,7 +240,7 @@ impl ReadSource {
     /// Returns the error for a meeting that is not in the state that was read.
     fn not_found(&self, marks: &ReadMarks) -> ApiError {
         let what = format!("meeting {}", self.meeting_id().unwrap_or_default());
-        errors::not_found_as_of(marks, "meetingId", &what, REMEDY)
+        errors::not_found_as_of(marks, "meetingId", &what, LISTING)
     }
 
     fn output(

@@ -12,7 +12,7 @@ use nexus_contract::mail::{
     DirectMessage, ReadInput, ReadOutput, Receipt, Recipient, ReplyInput, SendInput, Sender,
     SentOutput,
 };
-use nexus_contract::{ApiError, ErrorCode, ReadMarks};
+use nexus_contract::{ApiError, ErrorCode, Hint, Listing, ReadMarks};
 use nexus_domain::command::mail::MailCommand;
 use nexus_domain::command::{self, Client};
 use nexus_domain::conversations::{self, CallerRow, caller_row};
@@ -66,26 +66,26 @@ pub(crate) async fn send(context: &Context, call: &Call<'_>, input: SendInput) -
 pub(crate) async fn reply(context: &Context, call: &Call<'_>, input: ReplyInput) -> ToolResult {
     require_conversation(call)?;
     let ReplyInput { message_id, text, expects_reply, wake } = input;
-    let unknown = || errors::not_found("messageId", &message_to_caller(&message_id), REMEDY);
+    let unknown = || errors::not_found("messageId", &message_to_caller(&message_id), LISTING);
     let message = parse_message_id(&message_id).ok_or_else(unknown)?;
     let to = Address::Answer(message);
     let post = Post { to, text, category: None, expects_reply, wake, notify_when_idle: false };
     let posted = posting::post(context, call, post).await.map_err(|error| {
         // The log uses this code for two things: the message, and its sender.
         if error.missing() == Some(Thing::Sender) {
-            let text = format!(
-                "messageId: the sender of {message_id} is gone for good; peers shows who is there"
-            );
+            let text = format!("the sender of {message_id} is gone for good");
             ApiError::new(ErrorCode::NotFound, text)
+                .with_field("messageId")
+                .with_hint(Listing::Peers)
         } else {
-            errors::explain_not_found(error, "messageId", &message_to_caller(&message_id), REMEDY)
+            errors::explain_not_found(error, "messageId", &message_to_caller(&message_id), LISTING)
         }
     })?;
     posted_output(context, call, posted, wake).await
 }
 
-/// What to do if a message does not exist.
-const REMEDY: &str = "read returns the ids of messages sent to you";
+/// The hint for an id that does not exist.
+const LISTING: Listing = Listing::ReceivedMessages;
 
 fn message_to_caller(id: &str) -> String {
     format!("message {id} to this conversation")
@@ -184,8 +184,8 @@ async fn read_again(
         .await?;
     let marks = context.marks(call, &fresh);
     let (message, remaining) = fresh.value.ok_or_else(|| {
-        let remedy = "a text is kept for a day after it was read";
-        errors::not_found_as_of(&marks, "messageId", &message_to_caller(message_id), remedy)
+        let hint = Hint::text("a text is kept for a day after it was read");
+        errors::not_found_as_of(&marks, "messageId", &message_to_caller(message_id), hint)
     })?;
     marks.stamp(&ReadOutput { messages: vec![message], remaining })
 }
@@ -405,19 +405,17 @@ fn recipient(row: &CallerRow, machines: &Machines) -> Recipient {
 async fn recipient_not_found(context: &Context, to: &str) -> Result<ApiError, ApiError> {
     // Names never have a colon, and ids of conversations always do.
     if to.contains(':') {
-        let remedy = "peers shows the existing conversations; with includeOffline, also those \
-                      that left recently";
-        return Ok(errors::not_found("to", &format!("conversation {to}"), remedy));
+        return Ok(errors::not_found("to", &format!("conversation {to}"), Listing::AllPeers));
     }
     let fresh = context.read(|view| namesakes(view, to)).await?;
-    let remedy = if fresh.value.is_empty() {
-        "peers shows who is there".to_owned()
+    let hint = if fresh.value.is_empty() {
+        Listing::Peers.into()
     } else {
         let ids = fresh.value.join(", ");
-        format!("offline conversations can be reached by id: {ids}")
+        Hint::text(format!("offline conversations can be reached by id: {ids}"))
     };
-    let text = format!("to: no conversation that is online or asleep is called {to}; {remedy}");
-    Ok(ApiError::new(ErrorCode::NotFound, text))
+    let text = format!("no conversation that is online or asleep is called {to}");
+    Ok(ApiError::new(ErrorCode::NotFound, text).with_field("to").with_hint(hint))
 }
 
 /// Returns the ids of conversations that had this name until they went offline, the most recent

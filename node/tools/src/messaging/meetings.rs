@@ -11,17 +11,19 @@ use nexus_contract::meetings::{
     MeetingInput, MeetingStatus, Mode, Place, Since, StartMeetingInput, StartMeetingOutput,
 };
 use nexus_contract::tool::Tool as _;
-use nexus_contract::{ApiError, ErrorCode, ReadMarks};
+use nexus_contract::{ApiError, Listing, ReadMarks};
 use nexus_domain::command::{Client, meetings as command};
 use nexus_domain::meetings::{self, Phase};
+use nexus_domain::rejection::Thing;
 use nexus_domain::{Command, Fault, MeetingCommand, Reply};
 use nexus_node_core::caller::CallerState;
+use nexus_node_core::errors::WriteError;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Call, Context, ToolResult, errors, write_marks};
 use nexus_raft::{Committed, View};
 
-/// What to do if a meeting does not exist.
-pub(crate) const REMEDY: &str = "list_meetings shows the existing meetings";
+/// The hint for an id that does not exist.
+pub(crate) const LISTING: Listing = Listing::Meetings;
 
 /// How many bytes one list of meetings may have, so that a model can still read it. A single
 /// meeting may have hundreds of members and objections; the first one is always returned.
@@ -39,7 +41,7 @@ pub(crate) async fn list_meetings(
     let (page, mut machines) = fresh.value;
     let page = page.as_ref().ok_or_else(|| {
         let what = format!("meeting {}", input.before.as_deref().unwrap_or_default());
-        errors::not_found_as_of(&marks, "before", &what, REMEDY)
+        errors::not_found_as_of(&marks, "before", &what, LISTING)
     })?;
     if is_stale {
         machines.mark_down(&context.cluster.local_status().members);
@@ -63,7 +65,7 @@ pub async fn meeting(context: &Context, id: &str) -> Result<(Meeting, ReadMarks)
     let marks = context.marks(&call, &fresh);
     let (found, machines) = fresh.value;
     let found = found.ok_or_else(|| {
-        errors::not_found_as_of(&marks, "meetingId", &format!("meeting {id}"), REMEDY)
+        errors::not_found_as_of(&marks, "meetingId", &format!("meeting {id}"), LISTING)
     })?;
     Ok((view::meeting(&found, &machines), marks))
 }
@@ -182,13 +184,6 @@ pub(crate) async fn leave_meeting(
     write_marks(&committed).stamp(&LeaveMeetingOutput { ok: true, meeting_id })
 }
 
-/// What can be done with a meeting that is already in the state that the call wants: the end of the
-/// error, and the advice to add.
-const ALREADY_DONE: [(&str, &str); 2] = [
-    ("is active already", "; talk in it (send_message), or end it (end_meeting)"),
-    ("is archived already", "; read it (read_messages), or reopen it (reopen_meeting)"),
-];
-
 /// Proposes a command about a meeting. Returns the id of the meeting too.
 async fn propose(
     context: &Context,
@@ -271,23 +266,18 @@ fn delivery(client: Client, mode: Mode) -> Delivery {
     }
 }
 
-/// Adds the field and the remedy to an error about a meeting. With an empty id, the meeting is the
+/// Adds the field and the hint to an error about a meeting. With an empty id, the meeting is the
 /// default one, and the error itself names it.
-pub(crate) fn explain_error(error: impl Into<ApiError>, meeting: &str) -> ApiError {
-    let error = error.into();
-    if error.code == ErrorCode::NotFound {
-        return errors::not_found("meetingId", &format!("meeting {meeting}"), REMEDY);
-    }
-    let mut error = errors::prefix_field(error, "meetingId", "meeting");
-    let remedy = ALREADY_DONE.iter().find(|(is, _)| error.message.ends_with(is));
-    if let Some((_, remedy)) = remedy {
-        error.message.push_str(remedy);
-    }
-    error
+pub(crate) fn explain_error(error: WriteError, meeting: &str) -> ApiError {
+    let error = error.with_field_if_about(Thing::Meeting, "meetingId");
+    errors::explain_not_found(error, "meetingId", &format!("meeting {meeting}"), LISTING)
 }
 
 #[cfg(test)]
 mod tests {
+    use nexus_domain::Rejection;
+    use nexus_raft::ProposeError;
+
     use super::*;
 
     #[test]
@@ -305,17 +295,20 @@ mod tests {
 
     #[test]
     fn a_refusal_names_the_field_once() {
-        let refusal = |code, text: &str| explain_error(ApiError::new(code, text), "m-1").message;
+        let refusal = |rejection| {
+            let error = WriteError::new("t", ProposeError::Rejected(rejection));
+            explain_error(error, "m-1").to_string()
+        };
         for (text, expected) in [
             ("meeting m-1: has ended; reopen it", "meetingId: meeting m-1: has ended; reopen it"),
             ("meetingId: no meeting is active", "meetingId: no meeting is active"),
             ("meetings: the cluster keeps 10,000", "meetings: the cluster keeps 10,000"),
             ("caller: takes part in 128", "caller: takes part in 128"),
         ] {
-            assert_eq!(refusal(ErrorCode::Conflict, text), expected);
+            assert_eq!(refusal(Rejection::Conflict { what: text.to_owned() }), expected);
         }
         assert_eq!(
-            refusal(ErrorCode::NotFound, "meeting m-1 does not exist"),
+            refusal(Rejection::NotFound { thing: Some(Thing::Meeting), id: "m-1".to_owned() }),
             "meetingId: meeting m-1 does not exist; list_meetings shows the existing meetings"
         );
     }

@@ -287,7 +287,9 @@ async fn send_one(context: &Context, message: &QueuedMessage) -> Option<End> {
         Ok(Ok(committed)) => Some(End::Sent { message: number_of(&committed.reply) }),
         Ok(Err(ProposeError::Rejected(rejection))) => end_of(&rejection),
         Ok(Err(_)) => None,
-        Err(error) => (!error.code.is_retryable()).then_some(End::Refused { why: error.message }),
+        Err(error) => {
+            (!error.code.is_retryable()).then_some(End::Refused { why: error.to_string() })
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use nexus_contract::http::{ReceiptList, ReceiptView};
 use nexus_contract::mail::Receipt;
 use nexus_contract::receipts::ReceiptsInput;
-use nexus_contract::{ApiError, ErrorCode, ReadMarks, ids};
+use nexus_contract::{ApiError, ErrorCode, Listing, ReadMarks, ids};
 use nexus_domain::mail::{self, ReceiptState};
 use nexus_domain::{Fault, limits};
 use nexus_node_core::caller::CallerState;
@@ -18,8 +18,8 @@ use super::posting::when_sent;
 
 /// How many are listed unless the caller says otherwise.
 const LIMIT_DEFAULT: usize = 20;
-/// What to do if a message was not sent.
-const REMEDY: &str = "send and reply return the ids of sent messages";
+/// The hint for an id that does not exist.
+const LISTING: Listing = Listing::SentMessages;
 /// The error for an invalid limit.
 pub const LIMIT_ERROR: &str = "limit is not a number of receipts: give 1 to 200";
 
@@ -92,7 +92,7 @@ async fn find(context: &Context, call: &Call<'_>, query: &ReceiptQuery) -> ToolR
         && let Some(message) = &query.message
     {
         let what = format!("message {message} of {}", query.of);
-        return Err(errors::not_found_as_of(&marks, "message", &what, REMEDY));
+        return Err(errors::not_found_as_of(&marks, "message", &what, LISTING));
     }
     let is_first_page = message.is_none() && before.is_none();
     let unsent = queued
@@ -114,7 +114,7 @@ fn parse_id(field: &str, query: &ReceiptQuery) -> Result<Option<u64>, ApiError> 
 
 fn message_not_found(field: &str, message: &str, of: &str) -> ApiError {
     let what = format!("message {message} of {of}");
-    errors::not_found(field, &what, REMEDY)
+    errors::not_found(field, &what, LISTING)
 }
 
 fn receipt_view(receipt: &mail::Receipt) -> ReceiptView {

@@ -2,9 +2,9 @@
 
 pub mod view;
 
-use nexus_contract::ApiError;
 use nexus_contract::board::{Action, BoardInput, BoardOutput, Risk};
 use nexus_contract::tasks::{CreateTaskInput, CreateTaskOutput, Task};
+use nexus_contract::{ApiError, Violation};
 use nexus_domain::board::{self, Stage};
 use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::{Evidence, Move, Plan};
@@ -95,9 +95,10 @@ pub(crate) async fn board(
             if action == Action::HandIn
                 && matches!(reply, Reply::Moved { stage: Stage::InProgress, .. })
             {
-                let what = "files, diff, output: nothing shows that it is done, so it stays yours; \
-                            do it, then give what you have changed or what the tests print";
-                return Ok(Err(ApiError::invalid_arguments(call.tool, what)));
+                let what = "nothing shows that it is done, so it stays yours; do it, then give \
+                            what you have changed or what the tests print";
+                let violation = Violation::new("files, diff, output", what);
+                return Ok(Err(ApiError::invalid_arguments(call.tool, violation)));
             }
             let Some(task) = whole(view, id)? else {
                 return Ok(Err(errors::missing(Thing::Task, id)));

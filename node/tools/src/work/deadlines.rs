@@ -1,7 +1,7 @@
 //! Arguments that give a time or a duration.
 
 use jiff::tz::TimeZone;
-use nexus_contract::ApiError;
+use nexus_contract::{ApiError, Violation};
 use nexus_domain::command::board::When;
 use nexus_node_core::{Call, Context};
 use nexus_node_format::when::{millis, moment};
@@ -15,14 +15,15 @@ pub(crate) fn parse_at(context: &Context, call: &Call<'_>, given: &str) -> Resul
         Some(at) => return Ok(at),
     };
     let right = "give 20m, 15:30, tomorrow 9:00, or 2027-01-31 09:00";
-    Err(ApiError::invalid_arguments(call.tool, format!("at: {given:?} {fault}; {right}")))
+    let violation = Violation::new("at", format!("{given:?} {fault}; {right}"));
+    Err(ApiError::invalid_arguments(call.tool, violation))
 }
 
 /// Reads a field with a length of time, in milliseconds.
 pub(crate) fn length(call: &Call<'_>, field: &str, given: &str) -> Result<u64, ApiError> {
     millis(&given.trim().to_lowercase()).ok_or_else(|| {
-        let what = format!("{field}: {given:?} is no length of time; give 90s, 20m, 2h or 1d");
-        ApiError::invalid_arguments(call.tool, what)
+        let what = format!("{given:?} is no length of time; give 90s, 20m, 2h or 1d");
+        ApiError::invalid_arguments(call.tool, Violation::new(field, what))
     })
 }
 

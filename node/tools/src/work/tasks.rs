@@ -9,10 +9,11 @@ use nexus_contract::tasks::{
     ListTasksOutput, Progress, Task, TaskStatus, UpdateTaskInput, invalid_task_time,
 };
 use nexus_contract::validate::Violation;
-use nexus_contract::{ApiError, ReadMarks};
+use nexus_contract::{ApiError, Listing, ReadMarks};
 use nexus_domain::command::tasks as command;
 use nexus_domain::command::tasks::{Expected, Metadata, TaskChange, TaskCommand};
 use nexus_domain::conversations::caller_row;
+use nexus_domain::rejection::Thing;
 use nexus_domain::{Command, Fault, Read, Rejection, Reply, tasks};
 use nexus_node_core::errors::{self, WriteError};
 use nexus_node_core::{Call, Context, ToolResult, names};
@@ -25,8 +26,8 @@ use super::board;
 /// How many characters of the path to a metadata field an error shows. Field names there may be as
 /// long as the metadata itself.
 const FIELD_CHARS_MAX: usize = 100;
-/// What to do if a task does not exist.
-const REMEDY: &str = "list_tasks shows the existing tasks";
+/// The hint for an id that does not exist.
+const LISTING: Listing = Listing::Tasks;
 
 /// `create_task`.
 pub(crate) async fn create_task(
@@ -49,8 +50,7 @@ pub(crate) async fn create_task(
     };
     let changed = propose(context, call, command).await.map_err(|error| {
         let what = format!("meeting {}", meeting.as_deref().unwrap_or_default());
-        let remedy = "list_meetings shows the existing meetings; or leave it out";
-        errors::explain_not_found(error, "source_meeting_id", &what, remedy)
+        errors::explain_not_found(error, "source_meeting_id", &what, Listing::Meetings)
     })?;
     let create = |_unknown, by: &Signature| {
         Some(tasks::Task {
@@ -115,7 +115,7 @@ pub(crate) async fn get_task(
     let fresh = context.read(|view| whole(view, id)).await?;
     let marks = context.marks(call, &fresh);
     let task = fresh.value.ok_or_else(|| {
-        errors::not_found_as_of(&marks, "taskId", &format!("task {}", input.task_id), REMEDY)
+        errors::not_found_as_of(&marks, "taskId", &format!("task {}", input.task_id), LISTING)
     })?;
     marks.stamp(&task)
 }
@@ -321,7 +321,7 @@ pub(crate) fn parse_task_id(field: &str, id: &str) -> Result<u64, ApiError> {
 }
 
 fn task_not_found(field: &str, id: &str) -> ApiError {
-    errors::not_found(field, &format!("task {id}"), REMEDY)
+    errors::not_found(field, &format!("task {id}"), LISTING)
 }
 
 fn expected(
@@ -354,8 +354,8 @@ fn explain_error(
         }
         _ => "taskId",
     };
-    let error = errors::explain_not_found(error.error, "taskId", &format!("task {id}"), REMEDY);
-    errors::prefix_field(error, field, "task")
+    let error = error.with_field_if_about(Thing::Task, field);
+    errors::explain_not_found(error, "taskId", &format!("task {id}"), LISTING)
 }
 
 /// Converts metadata for the log. Its names and texts are shown like any other text, so they must

@@ -2,11 +2,11 @@
 
 use maud::html;
 use nexus_contract::agents::{AgentKind, Freedom, Run};
-use nexus_contract::coding::{AgentsView, Reason, SendRequest, Stopped};
+use nexus_contract::coding::{AgentsView, SendRequest, Stopped};
 use nexus_contract::mail::{Send, SendInput};
 use nexus_contract::moving::{MoveRequest, Moved};
 use nexus_contract::rights::{Access, GrantQuestion, RightsRequest};
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_node_coding::{Question, Step};
 use serde_json::Value;
 
@@ -39,10 +39,10 @@ async fn ask(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let question = Question::Overview { fresh: false };
     match agents.ask::<AgentsView>(visit.person, Some(machine), question).await {
         Ok(_) => Ok(Outcome::Go(visit.address.path())),
-        Err(error) if error.code == Reason::NotAllowed => {
-            Ok(Outcome::Say(html! { p { (error.message) } }))
+        Err(error) if error.is(Reason::NotAllowed) => {
+            Ok(Outcome::Say(html! { p { (error.to_string()) } }))
         }
-        Err(error) => Err(error.into()),
+        Err(error) => Err(error),
     }
 }
 
@@ -71,7 +71,7 @@ async fn send(
 ) -> Result<Run, ApiError> {
     let agents = &visit.node().agents;
     let order = Question::send(form.request("run"), request);
-    Ok(agents.ask(visit.person, Some(machine), order).await?)
+    agents.ask(visit.person, Some(machine), order).await
 }
 
 /// Sends the next message of a session, or stops a run.

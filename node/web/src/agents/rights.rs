@@ -96,7 +96,11 @@ pub(super) fn request(form: &Form) -> Result<Option<RightsRequest>, ApiError> {
         _ => return Ok(None),
     };
     if request.rights.is_empty() {
-        return Err(invalid("rights: choose one at least".to_owned()));
+        return Err(ApiError::of_field(
+            ErrorCode::InvalidArguments,
+            "rights",
+            "choose one at least",
+        ));
     }
     // A limit that was filled in counts, whichever button is pressed.
     request.agents = AgentKind::ALL.into_iter().filter(|agent| form.is_on(agent.id())).collect();

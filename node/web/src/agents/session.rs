@@ -28,7 +28,7 @@ pub(crate) async fn one(visit: &Visit<'_>, place: &str) -> Result<View, ApiError
     visit.follow(Follows::Runs);
     let body = html! {
         h1 { "Not to be seen now" }
-        p { (refused.message) }
+        (crate::error::render(&refused, visit.address))
         (take_over(visit, place))
         p { a href=(super::link(&["agents"])) { "All agents" } }
     };
@@ -77,7 +77,7 @@ async fn ask<T: serde::de::DeserializeOwned>(
     machine: &str,
     question: Question,
 ) -> Result<T, ApiError> {
-    Ok(visit.node().agents.ask(visit.person, Some(machine), question).await?)
+    visit.node().agents.ask(visit.person, Some(machine), question).await
 }
 
 async fn session(

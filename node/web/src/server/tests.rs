@@ -57,11 +57,11 @@ fn bad_bodies_say_where_they_are_bad() {
     ] {
         let error = call(text).unwrap_err();
         assert_eq!(error.code, ErrorCode::BadRequest);
-        assert!(error.message.contains(what), "{text}: {}", error.message);
+        assert!(error.to_string().contains(what), "{text}: {error}");
     }
     let deep = "[".repeat(10_000);
     let error = parse_body::<ToolCall>(Ok(Bytes::from(deep))).unwrap_err();
-    assert!(error.message.contains("recursion limit"), "{}", error.message);
+    assert!(error.to_string().contains("recursion limit"), "{error}");
     assert!(call("{\"tool\": \"x\", \"more\": 1}").is_ok());
 }
 

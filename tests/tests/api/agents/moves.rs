@@ -293,3 +293,18 @@ async fn a_move_is_refused_while_another_agent_works_in_the_target_folder() {
     let moved = moved.await;
     assert!(moved.stderr.contains("from branch hotfix to branch main"), "{moved}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_without_the_steer_permission_is_a_permission_error() {
+    let team = Team::found().await;
+    let _ended = team.desk.nexus(&["agents", "allow", "sofa", "read"]).await.good();
+    let take = ["move", "5f0c", "--on", "desk", "--to", "sofa"];
+    let refused = team.sofa.nexus(&take).await;
+    let expected = "error: permission denied: you may not steer the agents of desk; ask a person \
+                    there\nhint: on that machine, run `nexus agents allow sofa steer`\n";
+    assert!(refused.code() == 1 && refused.stderr.ends_with(expected), "{refused}");
+    let refused = team.sofa.nexus(&[&take[..], &["--json"]].concat()).await;
+    let body: Value = serde_json::from_str(&refused.stdout).unwrap();
+    assert_eq!(body["code"], "busy", "{refused}");
+    assert_eq!(body["details"]["reason"], "not_allowed", "{refused}");
+}

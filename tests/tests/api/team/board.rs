@@ -17,7 +17,7 @@ async fn tasks_are_delivered_in_order_and_teach_a_principle() {
     has(&node.nexus(&["task", "depend", "1", "2"]).await.stderr, "cycle");
     has(
         &node.nexus(&["task", "add", "x", "-a", " "]).await.stderr,
-        "criteria[0]: is only white space",
+        "--accept: is only white space",
     );
     assert!(one.letters().await.is_empty());
     anna(&node, &["task", "confirm", "1"]).await;

@@ -20,7 +20,7 @@ fn refusal(spec: &ToolSpec, arguments: &Value) -> String {
         .expect_err(&format!("{} accepts {arguments:.300}", spec.name));
     assert_eq!(error.code, ErrorCode::InvalidArguments);
     let start = format!("Invalid arguments for {}: ", spec.name);
-    error.message.strip_prefix(&start).unwrap_or_else(|| panic!("{error}")).to_owned()
+    error.to_string().strip_prefix(&start).unwrap_or_else(|| panic!("{error}")).to_owned()
 }
 
 #[test]

@@ -10,7 +10,7 @@ fn refusal(tool: &str, arguments: Value) -> String {
         .expect_err(&format!("{tool} accepts {arguments:.300}"));
     assert_eq!(error.code, ErrorCode::InvalidArguments);
     let start = format!("Invalid arguments for {tool}: ");
-    error.message.strip_prefix(&start).unwrap_or_else(|| panic!("{error}")).to_owned()
+    error.to_string().strip_prefix(&start).unwrap_or_else(|| panic!("{error}")).to_owned()
 }
 
 fn refused(table: &[(&str, Value, &str)]) {

@@ -13,7 +13,7 @@ use nexus_domain::projects::{self, Edge, Summary, Surroundings, Topology};
 use nexus_node_core::{Call, Context, ToolResult, errors};
 use nexus_node_format::{time, to_u64};
 
-use super::{REMEDY, manifest};
+use super::{LISTING, manifest};
 
 /// How many bytes the texts of all projects in an answer may have, and how many those of all
 /// relations. A client takes that much in one answer; for a model it is a long read.
@@ -35,7 +35,12 @@ pub(crate) async fn get_global_topology(
     let fresh = context.read(|view| projects::surroundings(view, id)).await?;
     let marks = context.marks(call, &fresh);
     let Some(found) = fresh.value else {
-        return Err(errors::not_found_as_of(&marks, "projectId", &format!("project {id}"), REMEDY));
+        return Err(errors::not_found_as_of(
+            &marks,
+            "projectId",
+            &format!("project {id}"),
+            LISTING,
+        ));
     };
     marks.stamp(&project_topology(found))
 }

@@ -4,8 +4,8 @@
 //! read from a state that includes it. If this node does not get that state in time, the stance is
 //! applied to what it knows, and the answer says how old that is.
 
-use nexus_contract::ApiError;
 use nexus_contract::meetings::{Opinion, StanceInput, StanceOutput};
+use nexus_contract::{ApiError, Listing};
 use nexus_domain::command::meetings as command;
 use nexus_domain::meetings::{self, Approvals, StanceNote};
 use nexus_domain::rejection::Thing;
@@ -74,13 +74,11 @@ pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInpu
 
 /// Adds the field to an error, which is either about the meeting or about the proposal in it.
 fn explain_stance_error(error: WriteError, meeting: &str, proposal: u64) -> ApiError {
-    let message = format!("message {proposal}");
     if error.missing() == Some(Thing::Proposal) {
-        let what = format!("{message} of meeting {meeting}");
-        let remedy = "read_messages shows the meeting's messages; a stance is taken on a PROPOSAL";
-        return errors::not_found("messageId", &what, remedy);
+        let what = format!("message {proposal} of meeting {meeting}");
+        return errors::not_found("messageId", &what, Listing::Proposals);
     }
-    explain_error(errors::prefix_field(error.into(), "messageId", &message), meeting)
+    explain_error(error.with_field_if_about(Thing::Message, "messageId"), meeting)
 }
 
 /// Applies a stance to the approvals that this node knew before.
@@ -120,7 +118,6 @@ fn insert_sorted<T>(list: &mut Vec<T>, item: T, id: impl Fn(&T) -> &String) {
 
 #[cfg(test)]
 mod tests {
-    use nexus_contract::ErrorCode;
     use nexus_domain::Rejection;
 
     use super::*;
@@ -178,40 +175,30 @@ mod tests {
 
     #[test]
     fn a_refusal_names_the_meeting_or_the_message() {
-        let refusal = |code, text: &str| {
-            let thing = Some(Thing::Proposal);
-            let rejection = text
-                .starts_with("proposal ")
-                .then(|| Rejection::NotFound { thing, id: "7".to_owned() });
-            let error = WriteError { error: ApiError::new(code, text), rejection };
-            explain_stance_error(error, "m", 7).message
-        };
-        for (code, text, expected) in [
+        let missing = |thing, id: &str| Rejection::NotFound { thing: Some(thing), id: id.into() };
+        let conflict = |what: &str| Rejection::Conflict { what: what.into() };
+        for (rejection, expected) in [
             (
-                ErrorCode::NotFound,
-                "meeting m does not exist",
+                missing(Thing::Meeting, "m"),
                 "meetingId: meeting m does not exist; list_meetings shows the existing meetings",
             ),
             (
-                ErrorCode::NotFound,
-                "proposal 7 does not exist",
+                missing(Thing::Proposal, "7"),
                 "messageId: message 7 of meeting m does not exist; read_messages shows the \
                  meeting's messages; a stance is taken on a PROPOSAL",
             ),
             (
-                ErrorCode::Full,
-                "message 7: has 500 stances, the most there may be; publish the proposal again",
-                "messageId: message 7: has 500 stances, the most there may be; publish the \
-                 proposal again",
+                Rejection::Full { what: "message 7: has 500 stances".into() },
+                "messageId: message 7: has 500 stances",
             ),
             (
-                ErrorCode::Conflict,
-                "messageId: message 7 is not a PROPOSAL, which a stance needs",
+                conflict("messageId: message 7 is not a PROPOSAL, which a stance needs"),
                 "messageId: message 7 is not a PROPOSAL, which a stance needs",
             ),
-            (ErrorCode::Conflict, "meeting m: has ended", "meetingId: meeting m: has ended"),
+            (conflict("meeting m: has ended"), "meetingId: meeting m: has ended"),
         ] {
-            assert_eq!(refusal(code, text), expected);
+            let error = WriteError::new("stance", nexus_raft::ProposeError::Rejected(rejection));
+            assert_eq!(explain_stance_error(error, "m", 7).to_string(), expected);
         }
     }
 }

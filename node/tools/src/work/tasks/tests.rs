@@ -91,7 +91,7 @@ fn only_a_number_as_it_is_shown_is_the_id_of_a_task() {
         let error = parse_task_id("before", wrong).unwrap_err();
         assert_eq!(error.code, ErrorCode::NotFound);
         let text = format!("before: task {wrong} does not exist; list_tasks shows the");
-        assert!(error.message.starts_with(&text), "{}", error.message);
+        assert!(error.to_string().starts_with(&text), "{error}");
     }
 }
 
@@ -106,7 +106,7 @@ fn metadata_with_control_characters_is_refused_by_its_field() {
     ] {
         let error = checked_metadata(&call, given.as_object().cloned()).unwrap_err();
         let says = format!("Invalid arguments for create_task: {says}");
-        assert!(error.message.starts_with(&says), "{}", error.message);
+        assert!(error.to_string().starts_with(&says), "{error}");
     }
     for good in [json!({}), json!({"a\tb": "c\r\nd", "e": [null, true, 1.5, " ", ""]})] {
         let taken = checked_metadata(&call, good.as_object().cloned()).unwrap().unwrap();
@@ -134,10 +134,10 @@ fn what_a_task_was_taken_for_is_named() {
     ] {
         let error = WriteError::new("t", ProposeError::Rejected(changed.clone()));
         let error = explain_error(error, "7", given);
-        assert_eq!(error.message, format!("{field}: {changed}"), "{given:?}");
+        assert_eq!(error.to_string(), format!("{field}: {changed}"), "{given:?}");
     }
     let other = WriteError::from(ApiError::new(ErrorCode::Busy, "full"));
-    assert_eq!(explain_error(other, "7", (None, None)).message, "full");
+    assert_eq!(explain_error(other, "7", (None, None)).to_string(), "full");
 }
 
 #[test]

@@ -1,0 +1,152 @@
+//! Typed hints: the next step after an error.
+//!
+//! `Display` words a hint for models, with tool names. The CLI and the web UI match on the same
+//! enums, so a new variant does not compile until all three can render it.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// The next step after an error.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case", rename_all_fields = "camelCase")]
+pub enum Hint {
+    /// List what exists.
+    List {
+        /// The list to look at.
+        of: Listing,
+    },
+    /// The call may have been executed. Repeating it under the same request id is safe.
+    Repeat {
+        /// The call's request id.
+        request_id: String,
+    },
+    /// An upload was interrupted. It continues under the same request id.
+    Resume {
+        /// The call's request id.
+        request_id: String,
+    },
+    /// Upgrade nexus on a machine.
+    Upgrade {
+        /// The machine's name.
+        machine: String,
+    },
+    /// Have the machine that the message names grant the `steer` permission.
+    GrantSteer {
+        /// The machine that needs the permission.
+        to: String,
+    },
+    /// The meeting is active already: use it or end it.
+    MeetingActive,
+    /// The meeting is archived already: read it or reopen it.
+    MeetingArchived,
+    /// Advice that is the same for every reader.
+    Text {
+        /// The advice, in lower case and without a full stop.
+        text: String,
+    },
+}
+
+/// A list in which a caller finds valid ids.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Listing {
+    /// All tasks.
+    Tasks,
+    /// The tasks on the board.
+    BoardTasks,
+    /// The agents and people that are online.
+    Peers,
+    /// The agents and people, including those that are offline.
+    AllPeers,
+    /// Decisions.
+    Decisions,
+    /// The caller's pending reminders.
+    Reminders,
+    /// Lessons and principles.
+    Lessons,
+    /// Rooms.
+    Rooms,
+    /// Meetings.
+    Meetings,
+    /// The proposals in a meeting.
+    Proposals,
+    /// Documents.
+    Documents,
+    /// Projects.
+    Projects,
+    /// The files of a project.
+    Assets,
+    /// Direct messages to the caller.
+    ReceivedMessages,
+    /// Direct messages from the caller.
+    SentMessages,
+    /// Invites.
+    Invites,
+}
+
+impl Hint {
+    /// Returns advice that is the same for every reader.
+    pub fn text(text: impl Into<String>) -> Self {
+        Self::Text { text: text.into() }
+    }
+}
+
+impl From<Listing> for Hint {
+    fn from(of: Listing) -> Self {
+        Self::List { of }
+    }
+}
+
+impl fmt::Display for Hint {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::List { of } => out.write_str(of.for_models()),
+            Self::Repeat { request_id } => write!(
+                out,
+                "repeat it with request id {request_id}, which has one effect, or check whether it \
+                 was done"
+            ),
+            Self::Resume { request_id } => write!(out, "use request id {request_id} again"),
+            Self::Upgrade { machine } => write!(out, "type `nexus upgrade` on {machine}"),
+            Self::GrantSteer { to } => {
+                write!(out, "`nexus agents allow {to} steer` on that machine grants the permission")
+            }
+            Self::MeetingActive => {
+                out.write_str("talk in it (send_message), or end it (end_meeting)")
+            }
+            Self::MeetingArchived => {
+                out.write_str("read it (read_messages), or reopen it (reopen_meeting)")
+            }
+            Self::Text { text } => out.write_str(text),
+        }
+    }
+}
+
+impl Listing {
+    const fn for_models(self) -> &'static str {
+        match self {
+            Self::Tasks => "list_tasks shows the existing tasks",
+            Self::BoardTasks => "board with action list shows them",
+            Self::Peers => "peers shows who is there",
+            Self::AllPeers => {
+                "peers shows the existing conversations; with includeOffline, also those that left \
+                 recently"
+            }
+            Self::Decisions => "decide with action list shows the existing ones",
+            Self::Reminders => "remind without arguments shows yours to come",
+            Self::Lessons => "principles with action list shows the existing ones",
+            Self::Rooms => "room with action list shows the rooms",
+            Self::Meetings => "list_meetings shows the existing meetings",
+            Self::Proposals => {
+                "read_messages shows the meeting's messages; a stance is taken on a PROPOSAL"
+            }
+            Self::Documents => "list_global_docs shows the existing documents",
+            Self::Projects => "search_projects finds the existing projects",
+            Self::Assets => "get_project lists a project's assets",
+            Self::ReceivedMessages => "read returns the ids of messages sent to you",
+            Self::SentMessages => "send and reply return the ids of sent messages",
+            Self::Invites => "`nexus invite list` shows the invites",
+        }
+    }
+}

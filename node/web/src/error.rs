@@ -1,0 +1,120 @@
+//! Renders errors for the web UI: form labels in place of argument names, and links in place of
+//! tool names.
+
+use maud::{Markup, html};
+use nexus_contract::{ApiError, Hint, Listing};
+
+use crate::address::{Address, link};
+
+/// Renders an error that occurred on the page at `address`.
+pub(crate) fn render(error: &ApiError, address: &Address) -> Markup {
+    let text = error.describe(|field| label(&address.parts(), field).map(str::to_owned));
+    html! {
+        p.bad { (capitalized(&text)) }
+        @if let Some(hint) = error.hint().and_then(hint) { p.quiet { (hint) } }
+    }
+}
+
+/// Returns the label of the form control from which a page fills a tool's argument.
+fn label(page: &[&str], field: &str) -> Option<&'static str> {
+    Some(match (page, field) {
+        (["tasks"], "title") => "What is to be done",
+        (["tasks"], "text") => "Details",
+        (["tasks"], "criteria") => "Accepted when",
+        (["tasks"], "owner") => "For whom",
+        (["tasks"], "approver") => "Who accepts it",
+        (["tasks"], "project") => "Project",
+        (["tasks"], "source_meeting_id" | "room") => "Only for members of the room",
+        (["tasks"], "depends_on") => "After the tasks",
+        (["tasks"], "max_tokens" | "tokens") => "Ask me after so many tokens",
+        (["tasks", _], "owner") => "To whom",
+        (["tasks", _], "output" | "result_uri" | "error_message") => "Result",
+        (["tasks", _], "max_tokens" | "tokens") => "New limit",
+        (["chat" | "meetings", ..], "message") | (["conversations", _], "text") => "Message",
+        (["meetings"], "topic") => "Start a meeting about",
+        (["meetings", _], "summary") => "What came out of it",
+        (["meetings", _], "note") => "Why",
+        (["meetings", _], "to") => "Whom",
+        (["decisions"], "question") => "Question",
+        (["decisions"], "options") => "Options",
+        (["decisions"], "room") => "Room",
+        (["decisions"], "within") => "Time to vote",
+        (["decisions"], "percent") => "Per cent who must agree",
+        (["documents"], "docId") => "Name in links",
+        (["documents", ..], "title") => "Title",
+        (["documents", ..], "content") => "Text",
+        (["agents"], "seconds") => "For how long",
+        (["agents"], "folders") => "Only in these folders",
+        _ => return None,
+    })
+}
+
+fn hint(hint: &Hint) -> Option<Markup> {
+    Some(match hint {
+        Hint::List { of } => {
+            let (section, text) = listing(*of)?;
+            html! { a href=(link(&[section])) { (text) } }
+        }
+        Hint::Repeat { .. } => html! { "Check whether it was done before you try again." },
+        Hint::Resume { .. } => html! { "Try again." },
+        Hint::Upgrade { machine } => html! {
+            "Run " code { "nexus upgrade" } " on " (machine) ". "
+            a href=(link(&["machines"])) { "All machines" }
+        },
+        Hint::GrantSteer { to } => html! {
+            "On that machine, open Agents and allow " (to) " to steer."
+        },
+        Hint::MeetingActive | Hint::MeetingArchived => html! { "Reload the page." },
+        Hint::Text { text } => html! { (capitalized(text)) },
+    })
+}
+
+/// Returns the section that has a list, and the text of the link to it.
+fn listing(of: Listing) -> Option<(&'static str, &'static str)> {
+    Some(match of {
+        Listing::Tasks | Listing::BoardTasks => ("tasks", "All tasks"),
+        Listing::Peers | Listing::AllPeers | Listing::ReceivedMessages | Listing::SentMessages => {
+            ("conversations", "All conversations")
+        }
+        Listing::Decisions | Listing::Lessons => ("decisions", "All decisions and principles"),
+        Listing::Rooms => ("chat", "All rooms"),
+        Listing::Meetings | Listing::Proposals => ("meetings", "All meetings"),
+        Listing::Documents => ("documents", "All documents"),
+        Listing::Projects | Listing::Assets => ("projects", "All projects"),
+        Listing::Invites => ("machines", "All machines and invites"),
+        Listing::Reminders => return None,
+    })
+}
+
+fn capitalized(text: &str) -> String {
+    let mut letters = text.chars();
+    letters.next().map_or_else(String::new, |first| first.to_uppercase().chain(letters).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use nexus_contract::testing::sample_errors;
+
+    use super::*;
+
+    #[test]
+    fn errors_are_rendered_with_form_labels_and_links() {
+        let address = Address::of(&"/tasks".parse().unwrap());
+        let rendered = sample_errors().map(|error| render(&error, &address).into_string());
+        insta::assert_snapshot!(rendered.join("\n").replace("</p><p", "</p>\n  <p"), @r#"
+        <p class="bad">Task 7 does not exist</p>
+          <p class="quiet"><a href="/tasks">All tasks</a></p>
+        <p class="bad">After the tasks: board task 9 does not exist</p>
+          <p class="quiet"><a href="/tasks">All tasks</a></p>
+        <p class="bad">Accepted when: is empty; What is to be done: is missing</p>
+        <p class="bad">You may not steer the agents of desk</p>
+          <p class="quiet">On that machine, open Agents and allow laptop to steer.</p>
+        <p class="bad">No answer came in time</p>
+          <p class="quiet">Check whether it was done before you try again.</p>
+        <p class="bad">No majority of the voters answers</p>
+        <p class="bad">Desk runs an older nexus</p>
+          <p class="quiet">Run <code>nexus upgrade</code> on desk. <a href="/machines">All machines</a></p>
+        <p class="bad">Rate limit exceeded: retry after 3s</p>
+        "#);
+    }
+}
