@@ -1,23 +1,21 @@
-//! A small value that is kept in memory and persisted as JSON in a private file.
-//!
-//! A damaged file is set aside and reported, as [`StateFile`] describes.
+//! A value that is kept in memory behind a lock, and written to a [`JsonFile`] on every change.
 
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard};
 
 use nexus_contract::ApiError;
-use nexus_rt::state_file::StateFile;
+use nexus_rt::JsonFile;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// The value and its file.
 #[derive(Debug)]
-pub(crate) struct JsonFile<T> {
-    file: StateFile,
+pub(crate) struct Persisted<T> {
+    file: JsonFile<T>,
     value: Mutex<T>,
 }
 
-impl<T: Clone + Default + Serialize + DeserializeOwned> JsonFile<T> {
+impl<T: Clone + Default + Serialize + DeserializeOwned> Persisted<T> {
     /// Loads the value. Starts with the default if the file is missing or had to be set aside.
     pub(crate) fn open(path: PathBuf) -> Self {
         Self::open_or_else(path, || {})
@@ -25,16 +23,8 @@ impl<T: Clone + Default + Serialize + DeserializeOwned> JsonFile<T> {
 
     /// Loads the value like [`Self::open`], and calls `on_damage` before a file is set aside.
     pub(crate) fn open_or_else(path: PathBuf, on_damage: impl FnOnce()) -> Self {
-        let file = StateFile::new(path);
-        // An editor may have added a byte order mark.
-        let parse = |bytes: &[u8]| {
-            serde_json::from_slice::<T>(bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes))
-        };
-        let value = file.try_load(parse).unwrap_or_else(|why| {
-            on_damage();
-            file.set_aside(&why);
-            None
-        });
+        let file = JsonFile::new(path);
+        let value = file.load_or_else(on_damage);
         Self { file, value: Mutex::new(value.unwrap_or_default()) }
     }
 
@@ -72,8 +62,7 @@ impl<T: Clone + Default + Serialize + DeserializeOwned> JsonFile<T> {
     }
 
     fn write(&self, value: &T) -> Result<(), ApiError> {
-        let json = serde_json::to_vec(value).map_err(std::io::Error::other);
-        json.and_then(|json| self.file.save(&json)).map_err(|error| {
+        self.file.save(value).map_err(|error| {
             let text = format!("cannot write {}: {error}", self.file.path().display());
             ApiError::internal(text)
         })

@@ -25,7 +25,7 @@ use access::remote_approval::Admissions;
 use access::{revocation, task_authors};
 use approvals::pending::Approvals;
 use approvals::prompts::People;
-use json_file::JsonFile;
+use json_file::Persisted;
 use nexus_agents::endpoints::Endpoint;
 use nexus_agents::programs::Programs;
 use nexus_agents::runs::Runs;
@@ -71,7 +71,7 @@ pub struct Agents {
     sessions: Arc<Sessions>,
     programs: Arc<Programs>,
     /// The models that were added, by their names.
-    endpoints: JsonFile<BTreeMap<String, Endpoint>>,
+    endpoints: Persisted<BTreeMap<String, Endpoint>>,
     runs: Runs,
     /// The latest orders, each with its run.
     begun: tokio::sync::Mutex<VecDeque<Begun>>,
@@ -154,7 +154,7 @@ impl Agents {
             presence,
             sessions,
             programs,
-            endpoints: JsonFile::open(data.join("coding/endpoints.json")),
+            endpoints: Persisted::open(data.join("coding/endpoints.json")),
             runs,
             begun: tokio::sync::Mutex::default(),
             sent: watch::Sender::default(),

@@ -18,8 +18,7 @@ pub use message::Post;
 pub use message::QueuedMessage;
 pub use message::Sender;
 use nexus_node_config::folder::{FolderError, failed, write_whole};
-use nexus_rt::state_file::StateFile;
-use nexus_rt::{Jobs, lock};
+use nexus_rt::{Jobs, JsonFile, lock};
 use tokio::sync::watch;
 
 /// The folder's name, in `local/`.
@@ -337,11 +336,8 @@ fn read_all(folder: &Path) -> BTreeMap<u64, QueuedMessage> {
         let Some(number) = name.strip_suffix(".json").and_then(|number| number.parse().ok()) else {
             continue;
         };
-        let parse = |bytes: &[u8]| {
-            let text = str::from_utf8(bytes).map_err(|error| error.to_string())?;
-            QueuedMessage::from_json(number, text)
-        };
-        messages.extend(StateFile::new(path).load(parse).map(|message| (number, message)));
+        let message = JsonFile::<QueuedMessage>::new(path).load();
+        messages.extend(message.map(|message| (number, QueuedMessage { number, ..message })));
     }
     messages
 }

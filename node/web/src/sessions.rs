@@ -14,8 +14,7 @@ use data_encoding::HEXLOWER;
 use nexus_contract::ApiError;
 use nexus_contract::browsers::{BrowserList, BrowserView};
 use nexus_node_format::time;
-use nexus_rt::state_file::StateFile;
-use nexus_rt::{Clock, Jobs};
+use nexus_rt::{Clock, Jobs, JsonFile};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
@@ -116,7 +115,7 @@ impl Inner {
 /// The browsers of this machine's people.
 #[derive(Debug)]
 pub(crate) struct Browsers {
-    file: StateFile,
+    file: JsonFile<Vec<Browser>>,
     cookie: String,
     clock: Arc<dyn Clock>,
     jobs: Jobs,
@@ -128,8 +127,8 @@ pub(crate) struct Browsers {
 impl Browsers {
     /// Loads the sessions. `token` is this machine's, and makes the cookie's name.
     pub(crate) fn open(data: &Path, token: &str, clock: Arc<dyn Clock>, jobs: Jobs) -> Self {
-        let file = StateFile::new(data.join(FILE));
-        let browsers = file.load(|bytes| serde_json::from_slice::<Vec<Browser>>(bytes));
+        let file = JsonFile::new(data.join(FILE));
+        let browsers = file.load();
         let own: String = hash(token).chars().take(8).collect();
         let inner = Mutex::new(Inner { browsers: browsers.unwrap_or_default(), links: Vec::new() });
         let saving = tokio::sync::Mutex::default();
@@ -313,9 +312,9 @@ impl Browsers {
     /// If the file cannot be written.
     pub(crate) async fn save(&self) -> Result<(), ApiError> {
         let _one_at_a_time = self.saving.lock().await;
-        let text = serde_json::to_vec(&self.lock().0.browsers);
+        let browsers = self.lock().0.browsers.clone();
         let file = self.file.clone();
-        let write = move || file.save(&text?);
+        let write = move || file.save(&browsers);
         let saved = self.jobs.blocking("save browsers", write).await;
         saved.map_err(std::io::Error::other).flatten().map_err(|error| {
             ApiError::internal(format!("cannot save {FILE}: {}", nexus_rt::error_chain(&error)))

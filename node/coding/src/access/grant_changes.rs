@@ -20,12 +20,12 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 use super::grants::{ALL, Grants, command, of_log, to_log};
-use crate::json_file::JsonFile;
+use crate::json_file::Persisted;
 
 /// The expiries that are not in the log, by grantee: a node id, a person, or all.
 #[derive(Debug)]
 pub(super) struct Lent {
-    all: JsonFile<BTreeMap<String, Loan>>,
+    all: Persisted<BTreeMap<String, Loan>>,
     /// Set from finding a damaged file until the grants it may have limited are revoked.
     is_lost: AtomicBool,
     /// Keeps `is_lost` across a restart.
@@ -83,7 +83,7 @@ impl Lent {
     pub(crate) fn open(folder: &Path) -> Self {
         let lost_marker = StateFile::new(folder.join("lent.lost"));
         let mut is_lost = lost_marker.path().exists();
-        let all = JsonFile::open_or_else(folder.join("lent.json"), || {
+        let all = Persisted::open_or_else(folder.join("lent.json"), || {
             is_lost = true;
             if let Err(error) = lost_marker.save(b"") {
                 tracing::error!("cannot write {}: {error}", lost_marker.path().display());

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::archives::failed;
 use super::copies::{self, key};
 use crate::Agents;
-use crate::json_file::JsonFile;
+use crate::json_file::Persisted;
 use crate::queries::local::own_part;
 
 /// How many sessions are noted: years of moves. Beyond that, the one that came first is forgotten.
@@ -27,7 +27,7 @@ const STAYS_MAX: usize = 1_000;
 
 /// What a machine notes of them.
 #[derive(Debug)]
-pub(crate) struct Arrivals(JsonFile<Noted>);
+pub(crate) struct Arrivals(Persisted<Noted>);
 
 /// Sessions, as `claude:ID`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -63,10 +63,10 @@ impl Arrivals {
         // Version 0.3 has noted them with the copies.
         let former = folder.join("copies").join(copies::FILE);
         let is_former = !file.exists() && former.exists();
-        let stored = JsonFile::open(file);
+        let stored = Persisted::open(file);
         if is_former {
             stored.change(|noted: &mut Noted| {
-                noted.clone_from(&JsonFile::<Noted>::open(former).read());
+                noted.clone_from(&Persisted::<Noted>::open(former).read());
             });
         }
         Self(stored)

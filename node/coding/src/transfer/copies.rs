@@ -21,7 +21,7 @@ use serde_json::Value;
 
 use super::archives::{Packed, fetch};
 use crate::access::revocation::Sender;
-use crate::json_file::JsonFile;
+use crate::json_file::Persisted;
 use crate::queries::local::{no_session, own_part};
 use crate::queries::question::Step;
 use crate::{Agents, Asker, Question};
@@ -38,7 +38,7 @@ pub(super) const FILE: &str = "copies.json";
 #[derive(Debug)]
 pub(crate) struct Copies {
     folder: PathBuf,
-    noted: JsonFile<Noted>,
+    noted: Persisted<Noted>,
 }
 
 /// Sessions, as `claude:ID`.
@@ -96,7 +96,7 @@ pub(crate) fn key(agent: AgentKind, id: &str) -> String {
 impl Copies {
     /// Reads what was noted before the last stop.
     pub(crate) fn open(folder: PathBuf) -> Self {
-        Self { noted: JsonFile::open(folder.join(FILE)), folder }
+        Self { noted: Persisted::open(folder.join(FILE)), folder }
     }
 
     fn file(&self, key: &str) -> PathBuf {

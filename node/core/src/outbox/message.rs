@@ -152,9 +152,4 @@ impl QueuedMessage {
     pub fn to_json(&self) -> std::io::Result<String> {
         serde_json::to_string_pretty(self).map_err(std::io::Error::other)
     }
-
-    pub(super) fn from_json(number: u64, text: &str) -> Result<Self, String> {
-        let message: Self = serde_json::from_str(text).map_err(|error| error.to_string())?;
-        Ok(Self { number, ..message })
-    }
 }

@@ -128,7 +128,7 @@ async fn a_recovered_folder_takes_them_over() {
 #[test]
 fn a_file_of_the_first_outbox_is_read_for_ever() {
     let text = include_str!("../../golden/outbox-1.json");
-    let message = QueuedMessage::from_json(7, text).unwrap();
+    let message = QueuedMessage { number: 7, ..serde_json::from_str(text).unwrap() };
     assert_eq!((message.id(), message.waits()), ("queued-7".to_owned(), true));
     assert_eq!(message.to, Address::Conversation("claude:b".to_owned()));
     assert_eq!(message.post.text, "two\nlines, \"ü\"");

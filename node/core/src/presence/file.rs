@@ -6,9 +6,10 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 
 use nexus_domain::command::{Client, Status};
-use nexus_rt::state_file::StateFile;
+use nexus_rt::JsonFile;
 use serde::{Deserialize, Serialize};
 
 use super::bindings::SavedBindings;
@@ -141,24 +142,23 @@ impl SavedReport {
 
 /// The file in a data folder.
 #[derive(Clone, Debug)]
-pub(super) struct PresenceFile(StateFile);
+pub(super) struct PresenceFile(Arc<JsonFile<SavedState>>);
 
 impl PresenceFile {
     /// Returns the file of a data folder.
     pub(super) fn at(data: &Path) -> Self {
-        Self(StateFile::new(data.join("local").join(FILE)))
+        Self(Arc::new(JsonFile::new(data.join("local").join(FILE))))
     }
 
     /// Reads the file. Returns the default if it is missing or had to be set aside as damaged.
     pub(super) fn read(&self) -> SavedState {
-        self.0.load(|bytes| serde_json::from_slice::<SavedState>(bytes)).unwrap_or_default()
+        self.0.load().unwrap_or_default()
     }
 
     /// Replaces the file as a whole: readers see either the old or the new one, even if the process
     /// is killed.
     pub(super) fn write(&self, state: &SavedState) {
-        let json = serde_json::to_vec(state).map_err(std::io::Error::other);
-        if let Err(error) = json.and_then(|json| self.0.save_unsynced(&json)) {
+        if let Err(error) = self.0.save_unsynced(state) {
             tracing::warn!(path = %self.0.path().display(), %error, "file cannot be written");
         }
     }
