@@ -221,7 +221,7 @@ fn hint_for_former(error: &clap::Error) -> Option<&'static str> {
 /// Has a thread of the allocator give back what has not been used for a second. Whatever ends soon
 /// does without it, since it takes time to start.
 fn give_memory_back() {
-    #[cfg(not(windows))]
+    #[cfg(target_os = "linux")]
     if let Err(error) = tikv_jemalloc_ctl::background_thread::write(true) {
         tracing::debug!(%error, "memory that is not used is kept");
     }

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 /// What RocksDB and we take and give back at any rate costs less here, and what is not needed any
 /// more goes back to the system (decision 33).
-#[cfg(not(windows))]
+#[cfg(target_os = "linux")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

@@ -24,6 +24,7 @@ use nexus_contract::limits;
 use nexus_contract::rights::Terms;
 use nexus_discovery::Seed;
 use nexus_domain::command::Timing;
+use nexus_rt::platform;
 pub use settings::Settings;
 pub use settings::SettingsError;
 
@@ -305,7 +306,7 @@ impl Config {
             stance_reminder_minutes: settings.stance_reminder_minutes.unwrap_or(REMINDER_DEFAULT),
             max_auto_turns: settings.max_auto_turns.unwrap_or(0),
             backups: settings.backups.unwrap_or(BACKUPS_DEFAULT),
-            portable: settings.portable.unwrap_or_else(has_battery),
+            portable: settings.portable.unwrap_or_else(platform::has_battery),
             keeps_votes: settings.keeps_votes,
             outbox: settings.outbox,
             tools: settings.tools,
@@ -362,30 +363,14 @@ fn host_name() -> String {
     if name.is_empty() { "node".to_owned() } else { name }
 }
 
-/// Returns what tells this machine from others: its machine id, and its network namespace, since
-/// containers of one image share the first.
+/// Returns the machine id with the network namespace, since containers of one image share the id.
 fn host_id() -> String {
-    let machine = ["/etc/machine-id", "/var/lib/dbus/machine-id"]
-        .into_iter()
-        .filter_map(|path| std::fs::read_to_string(path).ok())
-        .map(|text| text.trim().to_owned())
-        .find(|text| !text.is_empty())
+    let machine = platform::machine_id()
         .unwrap_or_else(|| gethostname::gethostname().to_string_lossy().into_owned());
-    match std::fs::read_link("/proc/self/ns/net") {
-        Ok(namespace) => format!("{machine}/{}", namespace.display()),
-        Err(_no_namespaces_here) => machine,
+    match platform::network_namespace() {
+        Some(namespace) => format!("{machine}/{namespace}"),
+        None => machine,
     }
-}
-
-/// Returns whether this machine has a battery of its own, as laptops do. Those of mice and headsets
-/// are listed in the same place.
-fn has_battery() -> bool {
-    let Ok(supplies) = std::fs::read_dir("/sys/class/power_supply") else { return false };
-    supplies.filter_map(Result::ok).any(|supply| {
-        let says = |file: &str| std::fs::read_to_string(supply.path().join(file)).ok();
-        let is = |file: &str, word: &str| says(file).is_some_and(|text| text.trim() == word);
-        is("type", "Battery") && !is("scope", "Device")
-    })
 }
 
 /// Returns the instance id that the environment gives (`NEXUS_INSTANCE_ID`), if any.

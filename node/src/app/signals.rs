@@ -45,15 +45,11 @@ impl Signals {
     }
 }
 
-/// Returns whether the node was started to outlive its terminal, as `nohup` does: to listen for the
-/// signal would undo that. Where the system does not say, the signal keeps its meaning.
+/// Returns whether the node was started to outlive its terminal, as with `nohup`. A handler would
+/// undo that, so none is installed if the answer is unknown.
 #[cfg(unix)]
 fn ignores_hangup() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let ignored = ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    // The first bit is that of signal 1, SIGHUP.
-    ignored.is_none_or(|mask| mask & 1 == 1)
+    nexus_rt::platform::ignores_hangup().unwrap_or(true)
 }
 
 #[cfg(unix)]

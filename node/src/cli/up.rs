@@ -65,6 +65,9 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
         out.warning(warning);
     }
     let mut signals = Signals::listen();
+    if let Err(error) = nexus_rt::platform::raise_open_file_limit() {
+        tracing::warn!("cannot raise the limit of open files: {error}");
+    }
     let stop = CancellationToken::new();
     let built = {
         let mut build = pin!(App::build(config, out, stop.clone()));
