@@ -139,6 +139,7 @@ enum Verb {
     /// Show or set the total size limit for project files
     Quota(quota::QuotaArgs),
     /// Measure writes, start-up and memory on this machine
+    #[command(hide = true)]
     Bench(bench::BenchArgs),
     /// Run one node of a benchmark
     #[command(hide = true, name = bench::NODE_VERB)]
