@@ -13,6 +13,15 @@ const LIBRARIES: [(&str, &str); 2] =
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
+    if std::env::var_os("CARGO_CFG_TARGET_OS").is_some_and(|system| system == "macos") {
+        // macOS shows this file's text when it asks the user to allow access to the local network.
+        let plist = concat!(env!("CARGO_MANIFEST_DIR"), "/Info.plist");
+        println!("cargo::rerun-if-changed={plist}");
+        for argument in ["-sectcreate", "__TEXT", "__info_plist", plist] {
+            println!("cargo::rustc-link-arg-bin=nexus=-Xlinker");
+            println!("cargo::rustc-link-arg-bin=nexus={argument}");
+        }
+    }
     // The options below are those of ELF linkers; Apple's linker refuses them.
     if std::env::var_os("CARGO_CFG_TARGET_OS").is_none_or(|system| system != "linux") {
         return;

@@ -15,12 +15,14 @@ use crate::runs::support::{Machine, gone, order};
 const STAYS: &str = "sleep 300 & echo $! > child; echo $$ > pid; wait";
 
 /// Returns the group, the session and the terminal of a process.
+#[cfg(target_os = "linux")]
 fn place(process: &str) -> Vec<String> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat")).unwrap();
     let fields = stat.rsplit_once(')').unwrap().1.split_whitespace();
     fields.skip(2).take(3).map(str::to_owned).collect()
 }
 
+#[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_program_leads_a_session_of_its_own_without_a_terminal() {
     for agent in AgentKind::ALL {
@@ -106,9 +108,7 @@ async fn no_moment_of_a_start_lets_a_stopped_program_escape() {
         assert!(machine.runs.stop(&run.id));
         assert_eq!(machine.ended(&run.id).await.status, RunStatus::Stopped);
         let mark = format!("NEXUS_RUN={}", run.id);
-        for process in fs::read_dir("/proc").unwrap().flatten() {
-            let environment = fs::read(process.path().join("environ")).unwrap_or_default();
-            assert!(!String::from_utf8_lossy(&environment).contains(&mark), "after {turns}");
-        }
+        let processes = nexus_rt::process_table::own_processes(Some(mark)).await;
+        assert!(!processes.iter().any(|process| process.is_marked), "after {turns}");
     }
 }

@@ -186,8 +186,7 @@ pub(crate) fn further(text: &str) -> Order {
 
 /// Returns whether a process has ended.
 pub(crate) fn is_gone(process: &str) -> bool {
-    let stat = fs::read_to_string(format!("/proc/{}/stat", process.trim())).unwrap_or_default();
-    stat.rsplit_once(')').is_none_or(|(_, after)| after.trim_start().starts_with('Z'))
+    process.trim().parse().ok().and_then(nexus_rt::platform::process_start).is_none()
 }
 
 pub(crate) async fn gone(process: &str) {
