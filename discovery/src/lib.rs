@@ -13,12 +13,13 @@
 //! `local/peers`.
 //!
 //! In reading order: [`directory`], [`record`], [`seeds`], [`interfaces`], then the sources
-//! [`mdns`] and [`memory`].
+//! [`mdns`] and `memory`.
 
 mod address_changes;
 pub mod directory;
 pub mod interfaces;
 pub mod mdns;
+#[cfg(any(test, feature = "testing"))]
 pub mod memory;
 pub mod record;
 pub mod seeds;
@@ -56,6 +57,7 @@ pub enum Lan {
     /// By multicast DNS.
     Mdns(mdns::Options),
     /// Inside the process, for tests.
+    #[cfg(any(test, feature = "testing"))]
     Memory(memory::Lan),
 }
 
@@ -101,6 +103,7 @@ impl Discovery {
                 let job = mdns::run(options, intent.subscribe(), sink.clone(), token);
                 jobs.spawn("discovery mdns", job);
             }
+            #[cfg(any(test, feature = "testing"))]
             Lan::Memory(lan) => {
                 jobs.spawn(
                     "discovery memory",

@@ -12,12 +12,16 @@ mod runs;
 mod temporary;
 mod terms;
 
+#[cfg(feature = "testing")]
+pub(crate) use crate::agents::approvals::timer;
 pub use crate::agents::approvals::{Answer, Approval, approval, approvals, waiting};
-pub(crate) use crate::agents::approvals::{close_all, expire, timer};
+pub(crate) use crate::agents::approvals::{close_all, expire};
 pub use crate::agents::holders::{Holder, holder};
 pub use crate::agents::permissions::{Grant, grants, level, level_at, permissions, permits};
+pub(crate) use crate::agents::temporary::expire_grant;
+#[cfg(feature = "testing")]
+pub(crate) use crate::agents::temporary::first_expiry;
 pub use crate::agents::temporary::{TemporaryGrant, temporary_grants};
-pub(crate) use crate::agents::temporary::{expire_grant, first_expiry};
 use crate::command::AgentCommand;
 use crate::context::{Context, Stop};
 use crate::entry::NodeId;

@@ -29,7 +29,9 @@ mod workshops;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-pub(crate) use crate::board::card::{forget, index_keys};
+pub(crate) use crate::board::card::forget;
+#[cfg(feature = "testing")]
+pub(crate) use crate::board::card::index_keys;
 pub use crate::board::handing::{WORKTREES, is_in_project};
 pub(crate) use crate::board::handing::{hand_out, look_again, note_status};
 pub(crate) use crate::board::leases::expire;

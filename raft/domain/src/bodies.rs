@@ -27,7 +27,9 @@ use crate::rejection::Rejection;
 use crate::store::{Fault, Read, Store};
 use crate::{limits, tables};
 
-pub(crate) use crate::bodies::sweeps::{Sweep, discard, sweep, sweep_project};
+#[cfg(feature = "testing")]
+pub(crate) use crate::bodies::sweeps::Sweep;
+pub(crate) use crate::bodies::sweeps::{discard, sweep, sweep_project};
 pub(crate) use crate::bodies::uploads::{
     Beginning, abandon, asset_full, begin, chunk, close, complete, expire_upload,
 };

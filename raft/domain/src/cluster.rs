@@ -16,10 +16,14 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+pub(crate) use crate::cluster::invites::expire_invite;
+#[cfg(feature = "testing")]
+pub(crate) use crate::cluster::invites::timers;
 pub use crate::cluster::invites::{Invite, InviteState, invite, invites};
-pub(crate) use crate::cluster::invites::{expire_invite, timers};
 pub use crate::cluster::refound::{NewCluster, refound};
-pub(crate) use crate::cluster::removal::{continue_removal, removed_node};
+pub(crate) use crate::cluster::removal::continue_removal;
+#[cfg(feature = "testing")]
+pub(crate) use crate::cluster::removal::removed_node;
 pub use crate::cluster::signers::{FormerAuthority, Signers, signers};
 pub(crate) use crate::cluster::voters::Voters;
 pub use crate::cluster::voters::voters;

@@ -26,7 +26,7 @@
 //!    meetings is derived from their rows by [`meetings::news`]. On these stand [`rooms`],
 //!    [`board`], [`decisions`], [`reminders`] and [`principles`], which tell whom it concerns by
 //!    mail; [`bus`] lets the agents of 0xAgent take part in them.
-//! 6. [`codec`], [`digest`], [`limits`], [`invariants`]: encoding, comparison between nodes,
+//! 6. [`codec`], [`digest`], [`limits`], `invariants`: encoding, comparison between nodes,
 //!    bounds, and what must always hold; `names` and `texts`: formats that families share.
 //!
 //! # How to add a command
@@ -42,7 +42,7 @@
 //!    fixed order, then all writes, and then adds the events that wake waiters. It depends on
 //!    nothing but its `Context`. If something is due later, add a `DueKind` and a line in `fire`
 //!    ([`system`]). Add queries for whoever reads the result.
-//! 4. Add to [`invariants`] what must hold between its rows and others.
+//! 4. Add to `invariants` what must hold between its rows and others.
 //! 5. Test it: one script for each situation, including every refusal, in
 //!    `tests/scripts/<family>/`; `tests/domain/script/` defines the words of the scripts. Teach
 //!    `testing::Sequence` and `tests/domain/common` to generate the command, and list it in
@@ -87,6 +87,7 @@ pub mod due;
 pub mod entry;
 pub mod event;
 pub mod events;
+#[cfg(feature = "testing")]
 pub mod invariants;
 mod keys;
 pub mod limits;
@@ -124,7 +125,9 @@ pub use entry::{Actor, Answered, Entry, NodeId, Proposal, RequestId, Stamp};
 pub use event::Event;
 pub use rejection::Rejection;
 pub use reply::Reply;
-pub use store::{Direction, Fault, KeyRange, MemoryStore, Overlay, Read, Store};
+#[cfg(feature = "testing")]
+pub use store::MemoryStore;
+pub use store::{Direction, Fault, KeyRange, Overlay, Read, Store};
 
 /// The state version of a cluster that was never upgraded.
 pub const FIRST_VERSION: u32 = 1;

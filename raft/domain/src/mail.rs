@@ -29,9 +29,10 @@ use crate::limits;
 pub(crate) use crate::mail::commands::{run, tell};
 pub(crate) use crate::mail::ends::{report_unread, sweep_inbox};
 pub(crate) use crate::mail::inbox::{
-    Inbox, arm_unread_timer, follow_reader, forget, is_empty, mark_arrived, report, wanted_timer,
-    wanted_wait,
+    Inbox, arm_unread_timer, follow_reader, forget, is_empty, mark_arrived, report,
 };
+#[cfg(feature = "testing")]
+pub(crate) use crate::mail::inbox::{wanted_timer, wanted_wait};
 use crate::reply::IdRange;
 use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::tables::{self, Table};

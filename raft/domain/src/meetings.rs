@@ -30,6 +30,7 @@ use crate::chat;
 use crate::command::meetings::{Approver, MeetingCommand, Mode, Opinion};
 use crate::command::{Category, Room};
 use crate::context::{Context, Stop};
+#[cfg(feature = "testing")]
 pub(crate) use crate::meetings::approvals::stances_on;
 pub use crate::meetings::approvals::{Approvals, StanceNote};
 pub(crate) use crate::meetings::drafts::remind;

@@ -139,10 +139,12 @@ impl<R: Read + ?Sized> Read for &R {
 
 /// A store in memory, for tests and simulation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[cfg(feature = "testing")]
 pub struct MemoryStore {
     rows: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
+#[cfg(feature = "testing")]
 impl MemoryStore {
     /// Returns all rows in order.
     pub fn rows(&self) -> impl Iterator<Item = (&Vec<u8>, &Vec<u8>)> {
@@ -160,6 +162,7 @@ impl MemoryStore {
     }
 }
 
+#[cfg(feature = "testing")]
 impl Read for MemoryStore {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
         Ok(self.rows.get(key).cloned())
@@ -178,6 +181,7 @@ impl Read for MemoryStore {
     }
 }
 
+#[cfg(feature = "testing")]
 impl Store for MemoryStore {
     fn put(&mut self, key: &[u8], value: Vec<u8>) -> Result<(), Fault> {
         self.rows.insert(key.to_owned(), value);

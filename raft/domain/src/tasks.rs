@@ -20,7 +20,9 @@ use crate::limits;
 use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::tables;
 pub(crate) use crate::tasks::commands::{Wanted, answer, later, new, run, set_status};
-pub(crate) use crate::tasks::ends::{expire, save, timer};
+#[cfg(feature = "testing")]
+pub(crate) use crate::tasks::ends::timer;
+pub(crate) use crate::tasks::ends::{expire, save};
 
 /// A task.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -6,6 +6,7 @@
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
+#[cfg(feature = "testing")]
 use super::memory::{MemoryReceiver, MemorySender};
 use super::quic::{QuicReceiver, QuicSender};
 
@@ -65,6 +66,7 @@ pub struct FrameSender {
 #[derive(Debug)]
 enum Sink {
     Quic(QuicSender),
+    #[cfg(feature = "testing")]
     Memory(MemorySender),
 }
 
@@ -73,6 +75,7 @@ impl FrameSender {
         Self { sink: Sink::Quic(sender), limit, writing: false }
     }
 
+    #[cfg(feature = "testing")]
     pub(crate) fn memory(sender: MemorySender, limit: usize) -> Self {
         Self { sink: Sink::Memory(sender), limit, writing: false }
     }
@@ -103,6 +106,7 @@ impl FrameSender {
         self.writing = true;
         match &mut self.sink {
             Sink::Quic(sender) => sender.write(&mut pieces(&[], frames)).await?,
+            #[cfg(feature = "testing")]
             Sink::Memory(sender) => sender.send(frames).await?,
         }
         self.writing = false;
@@ -113,6 +117,7 @@ impl FrameSender {
     pub fn finish(&mut self) {
         match &mut self.sink {
             Sink::Quic(sender) => sender.finish(),
+            #[cfg(feature = "testing")]
             Sink::Memory(sender) => sender.finish(),
         }
     }
@@ -121,6 +126,7 @@ impl FrameSender {
     pub fn abort(&mut self) {
         match &mut self.sink {
             Sink::Quic(sender) => sender.abort(),
+            #[cfg(feature = "testing")]
             Sink::Memory(sender) => sender.abort(),
         }
     }
@@ -135,6 +141,7 @@ pub struct FrameReceiver {
 #[derive(Debug)]
 enum Source {
     Quic(QuicReceiver),
+    #[cfg(feature = "testing")]
     Memory(MemoryReceiver),
 }
 
@@ -143,6 +150,7 @@ impl FrameReceiver {
         Self { source: Source::Quic(receiver) }
     }
 
+    #[cfg(feature = "testing")]
     pub(crate) fn memory(receiver: MemoryReceiver) -> Self {
         Self { source: Source::Memory(receiver) }
     }
@@ -154,6 +162,7 @@ impl FrameReceiver {
     pub async fn recv(&mut self) -> Option<Result<Bytes, StreamError>> {
         match &mut self.source {
             Source::Quic(receiver) => receiver.recv().await.transpose(),
+            #[cfg(feature = "testing")]
             Source::Memory(receiver) => receiver.recv().await.transpose(),
         }
     }

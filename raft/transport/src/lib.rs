@@ -13,13 +13,14 @@
 //! - lanes do not wait for one another, and the length of a frame is checked before memory is
 //!   allocated for it.
 //!
-//! [`quic`] is the real transport, [`memory`] an in-process network with faults for tests;
+//! [`quic`] is the real transport, `memory` an in-process network with faults for tests;
 //! [`detour`] leads either of them around broken links. [`identity`] says who a node is.
 
 pub mod detour;
 pub mod frame;
 mod hello;
 pub mod identity;
+#[cfg(feature = "testing")]
 pub mod memory;
 pub mod quic;
 

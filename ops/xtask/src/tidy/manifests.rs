@@ -12,7 +12,7 @@ use crate::{Finding, Tree};
 const ARROWS: &[(&str, &[&str])] = &[
     ("nexus-domain", &["nexus-domain"]),
     ("nexus-rt", &[]),
-    ("nexus-transport", &["nexus-rt"]),
+    ("nexus-transport", &["nexus-transport", "nexus-rt"]),
     ("nexus-raft", &["nexus-transport", "nexus-domain", "nexus-rt"]),
     ("nexus-discovery", &["nexus-rt"]),
     ("nexus-contract", &["nexus-contract", "nexus-domain"]),

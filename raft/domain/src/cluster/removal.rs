@@ -55,6 +55,7 @@ pub(super) fn forget(context: &mut Context<'_, impl Store>, node: NodeId) -> Res
 }
 
 /// Returns the node whose removal a timer continues; for the invariants.
+#[cfg(feature = "testing")]
 pub(crate) fn removed_node(name: &str) -> Option<NodeId> {
     Walk::read(name).map(|walk| walk.node)
 }

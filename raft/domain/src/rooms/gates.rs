@@ -295,6 +295,7 @@ impl Voice {
 
 impl Round {
     /// Returns whether it has kept its bounds; for the invariants.
+    #[cfg(feature = "testing")]
     pub(crate) fn is_bounded(&self) -> bool {
         self.earlier.iter().chain([&self.messages]).all(|count| *count <= team::ROUND_MAX)
             && u32::try_from(self.speakers.len()).is_ok_and(|count| count <= self.messages)
