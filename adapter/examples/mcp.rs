@@ -3,9 +3,9 @@
 //! It looks for the node in `NEXUS_ROOT` (default: the working directory) or at `NEXUS_ENDPOINT`.
 
 use nexus_adapter::EndpointSource;
-use nexus_adapter::hook::Surroundings;
 use nexus_adapter::stdio::{Options, serve};
 use nexus_contract::catalog::ToolSet;
+use nexus_vendors::hooks::Environment;
 
 #[expect(clippy::disallowed_methods, reason = "an example has no configuration")]
 fn variable(name: &str) -> Option<String> {
@@ -21,7 +21,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         token: variable("NEXUS_TOKEN"),
     };
     let instance = variable("NEXUS_INSTANCE_ID");
-    let around = Surroundings::default();
+    let around = Environment::default();
     serve(Options::for_this_process(endpoint, instance, ToolSet::All, around)?).await?;
     Ok(())
 }

@@ -10,15 +10,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use nexus_contract::http::Caller;
 use nexus_contract::limits::ID_CHARS_MAX;
 use nexus_contract::{ApiError, Violation, ids};
+use nexus_vendors::hooks::CallIdentity;
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 
-/// The key in `_meta` under which Claude Code gives the id of a tool use.
-const CLAUDE_TOOL_USE_ID: &str = "claudecode/toolUseId";
-/// The key under which Codex gives the id of its conversation.
-const CODEX_SESSION_ID: &str = "sessionId";
-/// The key under which Codex gives the id of the call.
-const CODEX_CALL_ID: &str = "callId";
 /// Programs without hooks that name their conversation in `_meta`: the key, and the program.
 const OTHERS: [(&str, &str); 3] = [
     ("ai.opencode/sessionID", "opencode"),
@@ -33,7 +28,7 @@ pub(crate) const INSTANCE_ID: &str = "instanceId";
 /// What a request's `_meta` says about who calls.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Claim {
-    /// The conversation, if Claude Code or Codex names it.
+    /// The conversation, if an agent with hooks names it.
     pub caller: Option<Caller>,
     /// The conversation, as `PROGRAM:ID`, if another client names it.
     pub conversation: Option<String>,
@@ -50,29 +45,21 @@ pub fn claim(meta: &Map<String, Value>) -> Claim {
             && u32::try_from(text.chars().count()).is_ok_and(|count| count <= ID_CHARS_MAX);
         fits.then(|| text.to_owned())
     };
-    if let Some(tool_use_id) = text(CLAUDE_TOOL_USE_ID) {
-        return Claim {
-            call_id: Some(tool_use_id.clone()),
-            caller: Some(Caller::Claude { tool_use_id }),
-            conversation: None,
-        };
-    }
-    match text(CODEX_SESSION_ID) {
-        Some(session_id) => Claim {
-            call_id: text(CODEX_CALL_ID).map(|call_id| format!("{session_id}/{call_id}")),
-            caller: Some(Caller::Codex { session_id }),
-            conversation: None,
-        },
+    match nexus_vendors::all_hooks().find_map(|hooks| hooks.identify_call(&text)) {
+        Some(CallIdentity { caller, call_id }) => {
+            Claim { caller: Some(caller), call_id, conversation: None }
+        }
         None => Claim { caller: None, call_id: None, conversation: other_conversation(meta) },
     }
 }
 
 /// Returns whether an MCP client, by its `clientInfo`, is known to name a session in its calls.
 pub(crate) fn has_sessions(name: &str, version: &str) -> bool {
-    const PREFIXES: [&str; 4] = ["claude-code", "codex", "visual studio code", "code - oss"];
+    const PREFIXES: [&str; 2] = ["visual studio code", "code - oss"];
     let name = name.to_ascii_lowercase();
     let major = version.split('.').next().and_then(|major| major.parse::<u32>().ok());
-    PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+    let with_hooks = nexus_vendors::all_hooks().map(|hooks| hooks.info().mcp_client);
+    with_hooks.chain(PREFIXES).any(|prefix| name.starts_with(prefix))
         || (name == "opencode" && major.is_some_and(|major| major >= 2))
 }
 

@@ -7,19 +7,14 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use nexus_rt::{Clock as _, SystemClock};
-use serde_json::{Value, json};
-
-use crate::install::{self, Client, Setup};
+use nexus_vendors::VendorRef;
+use nexus_vendors::install::{self, Setup};
+use serde_json::json;
 
 /// How long the MCP server may take to answer the first request: clients wait about as long.
 const ANSWER_MILLIS: u64 = 10_000;
 /// How often to look whether it has.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
-/// What a client's desktop program keeps of MCP servers, below the home folder.
-const DESKTOP: [&str; 2] = [
-    "Library/Application Support/Claude/claude_desktop_config.json",
-    ".config/Claude/claude_desktop_config.json",
-];
 
 /// How bad something is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,13 +57,13 @@ impl Finding {
 
 /// Looks at a client whose configuration is in that folder. What `nexus install` would mend there
 /// is for the caller to say.
-pub fn client(client: Client, folder: &Path, setup: &Setup) -> Vec<Finding> {
-    let title = client.title();
+pub fn client(client: VendorRef, folder: &Path, setup: &Setup) -> Vec<Finding> {
+    let title = client.name();
     let plan = match install::install(client, folder, setup) {
         Ok(plan) => plan,
         Err(error) => {
             let text = format!("{title}: {}", nexus_rt::error_chain(&error));
-            let cure = format!("see to that, then nexus install {}", client.as_str());
+            let cure = format!("see to that, then nexus install {}", client.id());
             return vec![Finding::bad(text, cure)];
         }
     };
@@ -77,12 +72,8 @@ pub fn client(client: Client, folder: &Path, setup: &Setup) -> Vec<Finding> {
         found.push(Finding::good(format!("{title} is connected, in {}", folder.display())));
         found.push(server(title, setup));
     }
-    if client == Client::Codex {
-        found.extend(trust(folder));
-    }
-    if client == Client::Claude {
-        found.extend(desktop(&setup.home));
-    }
+    let problems = client.installer().diagnose(folder, &setup.home).into_iter();
+    found.extend(problems.map(|problem| Finding::bad(problem.text, problem.fix)));
     found
 }
 
@@ -140,40 +131,16 @@ fn pause() {
     std::thread::sleep(LOOK_EVERY);
 }
 
-/// Codex runs no hook that its user did not trust.
-fn trust(folder: &Path) -> Option<Finding> {
-    let untrusted = install::untrusted(folder).ok()?;
-    (untrusted > 0).then(|| {
-        let text = format!(
-            "Codex runs {untrusted} of the hooks of nexus only after you have trusted them: until \
-             then its conversations hear of nothing"
-        );
-        Finding::bad(text, "start codex, and choose \"Trust all and continue\"")
-    })
-}
-
-/// Claude's desktop program passes its own servers on to Claude Code, without saying which
-/// conversation calls.
-fn desktop(home: &Path) -> Option<Finding> {
-    let has_nexus = |path: &&str| {
-        let text = std::fs::read(home.join(path)).unwrap_or_default();
-        let settings: Value = serde_json::from_slice(&text).unwrap_or_default();
-        settings.pointer("/mcpServers/n2n-nexus").is_some()
-    };
-    let file = home.join(DESKTOP.iter().copied().find(has_nexus)?);
-    let text = format!(
-        "{} has the MCP server n2n-nexus: in the desktop program's Code tabs, direct messages fail",
-        file.display()
-    );
-    Some(Finding::bad(text, "take that entry out, and start the desktop program again"))
-}
-
 #[cfg(test)]
 mod tests {
+    use nexus_contract::agents::AgentKind;
+
     use super::*;
 
     #[test]
     fn what_is_installed_is_tried() {
+        let vendor = |agent| nexus_vendors::of(agent).unwrap();
+        let (claude, codex) = (vendor(AgentKind::Claude), vendor(AgentKind::Codex));
         let home = tempfile::tempdir().unwrap();
         let setup = Setup {
             home: home.path().into(),
@@ -181,23 +148,23 @@ mod tests {
             environment: std::collections::BTreeMap::default(),
         };
         let folder = home.path().join(".claude");
-        assert!(client(Client::Claude, &folder, &setup).is_empty(), "there is nothing to try");
-        for step in &install::install(Client::Claude, &folder, &setup).unwrap().steps {
+        assert!(client(claude, &folder, &setup).is_empty(), "there is nothing to try");
+        for step in &install::install(claude, &folder, &setup).unwrap().steps {
             step.apply().unwrap();
         }
-        let desktop = home.path().join(DESKTOP[1]);
+        let desktop = home.path().join(".config/Claude/claude_desktop_config.json");
         std::fs::create_dir_all(desktop.parent().unwrap()).unwrap();
         std::fs::write(&desktop, r#"{"mcpServers": {"n2n-nexus": {}}}"#).unwrap();
-        let found = client(Client::Claude, &folder, &setup);
+        let found = client(claude, &folder, &setup);
         let grades: Vec<Grade> = found.iter().map(|finding| finding.grade).collect();
         assert_eq!(grades, [Grade::Good, Grade::Bad, Grade::Bad], "{found:?}");
         assert!(found[1].text.contains("does not answer"), "{found:?}");
 
         let folder = home.path().join(".codex");
-        for step in &install::install(Client::Codex, &folder, &setup).unwrap().steps {
+        for step in &install::install(codex, &folder, &setup).unwrap().steps {
             step.apply().unwrap();
         }
-        let found = client(Client::Codex, &folder, &setup);
+        let found = client(codex, &folder, &setup);
         assert!(found.iter().any(|finding| finding.text.contains("trusted")), "{found:?}");
     }
 }

@@ -3,8 +3,9 @@
 
 use std::path::PathBuf;
 
+use nexus_vendors::hooks::Environment;
+
 use crate::endpoint::{self, EndpointSource};
-use crate::hook::Surroundings;
 
 /// Returns a variable, without the white space around it. A blank one is an unset one: shells and
 /// service files cannot always leave a variable out.
@@ -38,17 +39,10 @@ pub(crate) fn node(data: Option<PathBuf>, endpoint: Option<String>) -> Option<En
     is_usable.then_some(EndpointSource { data, endpoint, token })
 }
 
-/// Returns what clients tell the programs that they start.
-pub fn surroundings() -> Surroundings {
-    let path = |key| variable(key).map(PathBuf::from);
-    Surroundings {
-        home: path("HOME"),
-        claude_dir: path("CLAUDE_CONFIG_DIR"),
-        claude_process: variable("CLAUDE_PID").and_then(|id| id.parse().ok()),
-        claude_session: variable("CLAUDE_CODE_SESSION_ID"),
-        claude_unattended: variable("CLAUDE_CODE_SESSION_ATTENDED").as_deref() == Some("0"),
-        codex_home: path("CODEX_HOME"),
-        codex_command: variable("NEXUS_CODEX_COMMAND"),
+/// Returns this process's environment, for the hooks of a vendor.
+pub fn current() -> Environment {
+    Environment {
+        variable,
         parent: rustix::process::getppid().and_then(|id| id.as_raw_nonzero().get().try_into().ok()),
     }
 }

@@ -8,23 +8,19 @@
 
 mod ask;
 pub mod closed;
-#[cfg(unix)]
-mod codex_server;
 mod event;
 mod http;
 mod output;
 pub mod permission;
 mod program;
 mod wait;
-mod wake;
 
 use std::io::{Read, Write};
-use std::path::PathBuf;
 use std::time::Duration;
 
-use nexus_contract::conversations::ClientKind;
 use nexus_contract::hook::{HookAnswer, HookCall, INTERRUPT, SESSION_END, WaitKind};
 use nexus_contract::http::PATH_HOOK;
+use nexus_vendors::hooks::{Environment, Hooks};
 
 use crate::endpoint::EndpointSource;
 use http::Connection;
@@ -52,49 +48,18 @@ pub enum Mode {
     Ask,
 }
 
-/// What clients tell their hooks by the environment.
-#[derive(Debug, Clone, Default)]
-pub struct Surroundings {
-    /// The user's home.
-    pub home: Option<PathBuf>,
-    /// Claude Code's folder, if the user moved it.
-    pub claude_dir: Option<PathBuf>,
-    /// The process of Claude Code.
-    pub claude_process: Option<u32>,
-    /// The conversation with which Claude Code started this program.
-    pub claude_session: Option<String>,
-    /// Whether nobody sits in front of Claude Code.
-    pub claude_unattended: bool,
-    /// Codex's folder, if the user moved it.
-    pub codex_home: Option<PathBuf>,
-    /// The command that runs Codex.
-    pub codex_command: Option<String>,
-    /// The process that started this one.
-    pub parent: Option<u32>,
-}
-
-impl Surroundings {
-    pub(crate) fn claude_folder(&self) -> Option<PathBuf> {
-        self.claude_dir.clone().or_else(|| Some(self.home.as_ref()?.join(".claude")))
-    }
-
-    fn codex_folder(&self) -> Option<PathBuf> {
-        self.codex_home.clone().or_else(|| Some(self.home.as_ref()?.join(".codex")))
-    }
-}
-
 /// How a client wants to be told that its hook has news: see [`wait::Outcome`].
 pub use wait::Outcome;
 
 /// A run of `nexus hook`.
 #[derive(Debug)]
 pub struct Hook {
-    /// The program whose hook this is.
-    pub client: ClientKind,
+    /// The hooks of the agent that started this process.
+    pub hooks: &'static dyn Hooks,
     /// How to find the node.
     pub node: EndpointSource,
-    /// What the client tells otherwise.
-    pub surroundings: Surroundings,
+    /// This process's environment.
+    pub environment: Environment,
 }
 
 impl Hook {
@@ -110,11 +75,11 @@ impl Hook {
 
     /// Reports one event, prints the answer, and waits if the answer says so.
     fn event(&self, input: impl Read, output: &mut impl Write) -> Outcome {
-        let Some(input) = event::read(input, self.client, &self.surroundings) else {
+        let Some(input) = event::read(input, self.hooks, &self.environment) else {
             return Outcome::Done;
         };
         let limit = if input.hook_event_name == SESSION_END { END_LIMIT } else { LIMIT };
-        let call = HookCall { client: self.client, input };
+        let call = HookCall { client: self.hooks.info().agent, input };
         let Some(answer) = self
             .post::<_, HookAnswer>(PATH_HOOK, &call, limit)
             .or_else(|| closed::answer(&self.node.data, &call.input))
@@ -129,11 +94,13 @@ impl Hook {
             Some(WaitKind::Listen) => self.listen(&call.input, output),
             Some(WaitKind::Idle)
                 if call.input.hook_event_name == INTERRUPT
-                    && !wake::can_wake_interrupted(&self.surroundings, &call.input.session_id) =>
+                    && !self
+                        .hooks
+                        .can_wake_interrupted(&self.environment, &call.input.session_id) =>
             {
                 Outcome::Done
             }
-            Some(WaitKind::Idle) => wake::start_waiting(&call.input),
+            Some(WaitKind::Idle) => wait::spawn_waiter(&call.input),
             Some(WaitKind::Monitor) | None => Outcome::Done,
         }
     }

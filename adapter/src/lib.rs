@@ -14,22 +14,20 @@
 //! 4. The result is returned as structured content and as the same JSON in text; an error is
 //!    returned as text that begins with its code.
 //!
-//! [`install`] is what connects a client in the first place: it changes the client's settings.
+//! [`hook`] is the program that agents run at each step of a turn. Everything that differs between
+//! agents, including the installers, is in `nexus_vendors`.
 //!
 //! Only [`environment`] reads the environment: callers pass what they found there in
 //! [`stdio::Options`] and [`endpoint::EndpointSource`].
 
 pub mod caller;
-pub mod claude_status;
 pub mod client;
-pub mod codex_status;
 pub mod doctor;
 pub mod endpoint;
 pub mod environment;
 #[cfg(feature = "conformance")]
 mod fixtures;
 pub mod hook;
-pub mod install;
 mod lost_responses;
 pub mod process;
 mod prompts;

@@ -7,13 +7,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use nexus_contract::catalog::ToolSet;
+use nexus_vendors::hooks::Environment;
 use rmcp::serve_server;
 use rmcp::service::{QuitReason, ServerInitializeError};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::client::RETRY_FOR;
 use crate::endpoint::EndpointSource;
-use crate::hook::Surroundings;
 use crate::server::Server;
 use crate::stdio_backend::StdioBackend;
 use crate::wire;
@@ -34,7 +34,7 @@ pub struct Options {
     /// The tools that are listed and may be called.
     pub tool_set: ToolSet,
     /// What the client tells by the environment.
-    pub surroundings: Surroundings,
+    pub environment: Environment,
 }
 
 impl Options {
@@ -46,7 +46,7 @@ impl Options {
         endpoint: EndpointSource,
         id: Option<String>,
         tool_set: ToolSet,
-        surroundings: Surroundings,
+        environment: Environment,
     ) -> std::io::Result<Self> {
         Ok(Self {
             endpoint,
@@ -55,7 +55,7 @@ impl Options {
             hostname: gethostname::gethostname().to_string_lossy().into_owned(),
             retry_for: RETRY_FOR,
             tool_set,
-            surroundings,
+            environment,
         })
     }
 }

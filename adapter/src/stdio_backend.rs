@@ -21,15 +21,24 @@ pub(crate) struct StdioBackend {
     process: Process,
     /// The client that started this process.
     client_process: Option<String>,
+    /// The session that was current when the client started this process.
+    client_session: Option<String>,
 }
 
 impl StdioBackend {
     /// Creates the backend without connecting: the node may be down.
     pub(crate) fn new(options: Options) -> Self {
         let node = LocalNode::new(options.endpoint.clone());
-        let client = options.surroundings.claude_process.and_then(crate::process::find);
+        let host = options.environment.host();
+        let client = host.process.and_then(crate::process::find);
         let client_process = client.map(|client| client.to_string());
-        Self { node, options, process: Process::random(), client_process }
+        Self {
+            node,
+            options,
+            process: Process::random(),
+            client_process,
+            client_session: host.session,
+        }
     }
 }
 
@@ -61,7 +70,7 @@ impl Backend for StdioBackend {
             cwd: Some(cwd.display().to_string()),
             client_name: client,
             client_process: self.client_process.clone(),
-            client_session: self.options.surroundings.claude_session.clone(),
+            client_session: self.client_session.clone(),
             ..ToolCall::default()
         })
     }

@@ -11,8 +11,8 @@ use std::path::Path;
 
 use nexus_agents::changes::changes;
 use nexus_agents::handover::{pack, place};
-use nexus_agents::homes::Homes;
 use nexus_agents::sessions::Sessions;
+use nexus_vendors::Homes;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();

@@ -11,8 +11,9 @@ use std::process::Command;
 use std::time::{Duration, Instant, SystemTime};
 use std::{fs, io};
 
-use nexus_agents::homes::Homes;
 use nexus_agents::sessions::Sessions;
+use nexus_contract::agents::AgentKind;
+use nexus_vendors::Homes;
 use serde_json::{Value, json};
 
 const SESSIONS: usize = 200;
@@ -28,7 +29,8 @@ fn main() -> io::Result<()> {
         None => generate(generated.path()).map(|()| generated.path().to_owned())?,
     };
     let homes = Homes::find(&home, |_| None);
-    let folders = [homes.claude.join("projects"), homes.codex.join("sessions")];
+    let folders =
+        [homes.of(AgentKind::Claude).join("projects"), homes.of(AgentKind::Codex).join("sessions")];
     for word in WORDS {
         let mut rg = Command::new("rg");
         rg.args(["--no-config", "--no-ignore", "--count", "-iF", "-g", "*.jsonl", word]);

@@ -10,8 +10,8 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
-use nexus_agents::homes::Homes;
 use nexus_agents::sessions::{Sessions, Wanted};
+use nexus_vendors::Homes;
 use serde_json::{Value, json};
 
 const SESSIONS: usize = 1000;

@@ -20,7 +20,6 @@ mod left_behind;
 mod parcel;
 mod place;
 mod repository;
-mod rollouts;
 mod session;
 mod shadow;
 mod snapshot;
@@ -32,15 +31,16 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use nexus_contract::agents::AgentKind;
+use nexus_vendors::Homes;
+use nexus_vendors::transfer::{Transfer, TransferError};
 use serde::{Deserialize, Serialize};
 
 use crate::git::GitError;
-use crate::homes::Homes;
 use crate::sessions::Sessions;
 use repository::Repository;
 use state::State;
 
-/// The newest archive format that can be read. It adds Codex threads that span several files.
+/// The newest archive format that can be read. It adds sessions that span several files.
 pub const FORMAT: u32 = 2;
 /// The format of all other archives, which every version can read.
 const FIRST_FORMAT: u32 = 1;
@@ -119,7 +119,8 @@ pub struct Placed {
 #[derive(Debug, thiserror::Error)]
 pub enum HandoverError {
     /// The program keeps its sessions in another way.
-    #[error("sessions of {0} cannot be handed over: only those of Claude Code and Codex can")]
+    #[error("sessions of {0} cannot be handed over: only those of {able} can",
+        able = nexus_vendors::names_with(|vendor| vendor.transfer().is_some(), " and "))]
     Agent(AgentKind),
     /// There is none with this id.
     #[error("{agent} has no session {id:?} here: take an id that `nexus sessions` shows")]
@@ -141,53 +142,12 @@ pub enum HandoverError {
         /// Out of which folder.
         home: PathBuf,
     },
-    /// The archive has missing or unexpected content.
-    #[error("the session archive is damaged or incomplete ({0}): try the move again")]
-    Damaged(String),
+    /// The archive is damaged, or the vendor refuses the move.
+    #[error(transparent)]
+    Transfer(#[from] TransferError),
     /// A newer nexus has made the parcel.
     #[error("the session archive has format {0}, but this nexus reads {FORMAT}: upgrade it")]
     Newer(u32),
-    /// A file with earlier turns of a rewound or forked Codex thread is missing.
-    #[error(
-        "the history of session {session} is incomplete: Codex's file of rollout {rollout} is \
-         missing or cut off. Restore it, and upgrade nexus on the machine that has the session"
-    )]
-    Lineage {
-        /// The session's id.
-        session: String,
-        /// The id in the name of the missing file.
-        rollout: String,
-    },
-    /// The move would change the history of another Codex thread on this machine.
-    #[error(
-        "Codex session {thread} on the target machine {why}: move that session here or delete it \
-         there with `codex delete {thread}`, then try again"
-    )]
-    Conflict {
-        /// The other thread.
-        thread: String,
-        /// How it is affected.
-        why: &'static str,
-    },
-    /// Codex's database cannot be told about the new file of a rewound thread.
-    #[error(
-        "Codex would resume session {thread} from its old copy on the target machine ({why}): \
-         install sqlite3 there, or delete that copy with `codex delete {thread}`"
-    )]
-    Switch {
-        /// The thread.
-        thread: String,
-        /// The error of sqlite3.
-        why: String,
-    },
-    /// A program has the session open on this machine.
-    #[error("a program has session {session} open here: {how}, then try again")]
-    Open {
-        /// Its id.
-        session: String,
-        /// How to close it.
-        how: &'static str,
-    },
     /// The folder on this machine cannot take the files.
     #[error("{} {why}; or name another folder", folder.display())]
     Folder {
@@ -269,12 +229,13 @@ pub fn pack(
     to: &Path,
 ) -> Result<Manifest, HandoverError> {
     let homes = sessions.homes();
+    let (transfer, _) = rules(homes, agent)?;
     let (origin, parts) = session::find(sessions, agent, id)?;
     let beside = to.parent().filter(|folder| !folder.as_os_str().is_empty());
     let scratch = scratch(beside.unwrap_or(Path::new(".")))?;
     let folder = origin.folder.unwrap_or_else(|| homes.user.clone());
     let mut manifest = Manifest {
-        format: session::format(agent, &parts),
+        format: session::format(transfer, &parts),
         agent,
         session: id.to_owned(),
         title: origin.session.title,
@@ -308,13 +269,17 @@ impl Manifest {
         Some(self.format).filter(|format| *format > FIRST_FORMAT)
     }
 
-    /// Returns the Codex threads that the session was forked from, whose files travel with it.
+    /// Returns the sessions that the session was forked from, whose files travel with it.
     #[must_use]
     pub fn parents(&self) -> std::collections::BTreeSet<String> {
-        let threads = self.files.keys().filter_map(|name| session::codex_ids(name));
-        let parents =
-            threads.filter(|(id, _)| self.agent == AgentKind::Codex && *id != self.session);
-        parents.map(|(id, _)| id.to_owned()).collect()
+        let transfer = nexus_vendors::of(self.agent).and_then(|vendor| vendor.transfer());
+        let names: Vec<_> = self.session_files().collect();
+        transfer.map(|transfer| transfer.parents(&self.session, &names)).unwrap_or_default()
+    }
+
+    /// Returns the vendor's names for the session's files, sorted.
+    fn session_files(&self) -> impl Iterator<Item = &str> {
+        self.files.keys().filter_map(|name| name.strip_prefix(session::FOLDER))
     }
 
     /// Returns whether the files of the folder are in the parcel, and not the session alone.
@@ -364,6 +329,15 @@ pub fn target_folder(
 pub fn is_in_work_tree(folder: &Path, root: &Path) -> bool {
     let is_nested = |top: PathBuf| top != root && top.starts_with(root);
     place::real(folder).starts_with(root) && !crate::git::top_folder(folder).is_some_and(is_nested)
+}
+
+/// Returns an agent's transfer rules, and its configuration folder.
+fn rules(homes: &Homes, agent: AgentKind) -> Result<(&'static dyn Transfer, &Path), HandoverError> {
+    Ok((homes.vendor(agent).transfer().ok_or(HandoverError::Agent(agent))?, homes.of(agent)))
+}
+
+fn damaged(what: impl ToString) -> HandoverError {
+    TransferError::Damaged(what.to_string()).into()
 }
 
 /// Makes a folder that is gone when it is dropped.

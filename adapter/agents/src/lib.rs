@@ -1,28 +1,22 @@
-//! Coding agents on this machine: Claude Code, Codex and Cursor.
+//! Engines for the coding agents on this machine. They know no vendor.
 //!
-//! What their programs write and print is known nowhere else. Those formats are their makers' own
-//! affair and change every week: whatever is not understood is passed over, and nothing of theirs
-//! is ever written, locked, renamed or deleted. Only a session that was handed over is put among
-//! their files, and Codex's database is told which of them is the current one.
+//! File formats, flags and protocols come from `nexus_vendors`. The engines never write, lock,
+//! rename or delete an agent's files, except to put a moved session among them.
 //!
-//! 1. [`homes`]: where the programs keep their files.
-//! 2. [`sessions`]: what they have written down, for lists, transcripts and searches.
-//! 3. [`programs`]: which of them are installed, and how many run.
-//! 4. [`runs`]: a message given to one of them, and what comes of it.
-//! 5. [`handover`]: a session and its folder, moved to another machine.
-//! 6. [`changes`]: what has changed in a folder since its last commit; [`worktrees`]: a folder for
-//!    a task. Files in a user's folder are deleted only through `preserve`.
-//! 7. [`terminals`]: the programs that have a session open in front of somebody.
-//! 8. [`endpoints`]: other models, which work in Codex.
-//! 9. `drivers`: how each program is spoken to; [`confinement`]: the restrictions of a run.
+//! 1. [`sessions`]: lists, transcripts, searches and token counts.
+//! 2. [`programs`]: installed agents, and their running processes.
+//! 3. [`runs`]: prompts that nexus gives to an agent; [`confinement`]: the restrictions of a run.
+//! 4. [`handover`]: moves a session and its folder to another machine.
+//! 5. [`changes`]: uncommitted changes in a folder; [`worktrees`]: a folder for each task. Files in
+//!    a user's folder are deleted only through `preserve`.
+//! 6. [`terminals`]: stops agents that run in a user's terminal.
+//! 7. [`endpoints`]: added models, behind a local relay.
 
 pub mod changes;
 pub mod confinement;
-mod drivers;
 pub mod endpoints;
 mod git;
 pub mod handover;
-pub mod homes;
 mod preserve;
 pub mod programs;
 pub mod runs;

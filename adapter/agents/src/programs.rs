@@ -13,13 +13,13 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use nexus_contract::agents::{Agent, AgentKind};
+use nexus_vendors::{Homes, Info, VendorRef};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader};
 use tokio::process::Command;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
-use crate::homes::Homes;
 use find::Search;
 use identity::Identities;
 
@@ -49,7 +49,7 @@ pub struct Programs {
 #[derive(Debug, Default)]
 struct Seen {
     installed: Option<(Instant, Vec<Agent>)>,
-    running: Option<(Instant, [u32; 3])>,
+    running: Option<(Instant, Vec<u32>)>,
 }
 
 impl Programs {
@@ -66,7 +66,9 @@ impl Programs {
         // Held while looking, so that several readers look once.
         let mut seen = self.seen.lock().await;
         if fresh {
-            self.identities.forget_strangers();
+            let shared = |vendor: VendorRef| vendor.info().shared_name.as_ref();
+            let names: Vec<_> = self.homes.vendors().filter_map(shared).collect();
+            self.identities.forget_unmatched(&names);
         }
         let young = |at: &Instant, limit| !fresh && at.elapsed() < limit;
         let known = seen.installed.take().filter(|(at, _)| young(at, INSTALLED_FOR));
@@ -74,13 +76,13 @@ impl Programs {
             Some(known) => known,
             None => (Instant::now(), self.look().await),
         };
-        let counted = seen.running.filter(|(at, _)| young(at, COUNTED_FOR));
+        let counted = seen.running.take().filter(|(at, _)| young(at, COUNTED_FOR));
         let (counted_at, running) = match counted {
             Some(counted) => counted,
-            None => (Instant::now(), processes::count(&processes::own().await)),
+            None => (Instant::now(), processes::count(&self.homes, &processes::own().await)),
         };
-        for (agent, running) in agents.iter_mut().zip(running) {
-            agent.running = if agent.installed { running } else { 0 };
+        for (agent, running) in agents.iter_mut().zip(&running) {
+            agent.running = if agent.installed { *running } else { 0 };
         }
         seen.running = Some((counted_at, running));
         seen.installed = Some((at, agents.clone()));
@@ -89,8 +91,9 @@ impl Programs {
 
     /// Returns where the program of an agent is, as far as that is known without starting any.
     pub fn cli(&self, kind: AgentKind) -> Option<PathBuf> {
-        let is_it = |program: &PathBuf| self.identities.is_cursor(program) == Some(true);
-        self.search.program(kind).or_else(|| self.search.doubtful(kind).into_iter().find(is_it))
+        let info = self.info(kind);
+        let is_it = |program: &PathBuf| self.is_identified(info, program) == Some(true);
+        self.search.program(info).or_else(|| self.search.ambiguous(info).into_iter().find(is_it))
     }
 
     /// Returns where the program of an agent is. One whose name others use too is first asked whose
@@ -102,28 +105,29 @@ impl Programs {
         let ask = |program: PathBuf| async move {
             self.identities.ask(&program, &self.path_for(&program), self.user_home()).await;
         };
-        futures::future::join_all(self.search.doubtful(kind).into_iter().map(ask)).await;
+        let ambiguous = self.search.ambiguous(self.info(kind));
+        futures::future::join_all(ambiguous.into_iter().map(ask)).await;
         self.cli(kind)
     }
 
     /// Returns whether the program of an agent is there, or one that was not asked yet whose it is.
     pub(crate) fn may_have(&self, kind: AgentKind) -> bool {
-        let may_be = |program: &PathBuf| self.identities.is_cursor(program) != Some(false);
-        self.search.program(kind).is_some() || self.search.doubtful(kind).iter().any(may_be)
+        let info = self.info(kind);
+        let may_be = |program: &PathBuf| self.is_identified(info, program) != Some(false);
+        self.search.program(info).is_some() || self.search.ambiguous(info).iter().any(may_be)
     }
 
-    /// Returns where the programs keep their files.
+    fn is_identified(&self, info: &Info, program: &Path) -> Option<bool> {
+        self.identities.matches(info.shared_name.as_ref()?, program)
+    }
+
+    fn info(&self, kind: AgentKind) -> &'static Info {
+        self.homes.vendor(kind).info()
+    }
+
+    /// Returns the vendors and their configuration folders.
     pub(crate) fn homes(&self) -> &Homes {
         &self.homes
-    }
-
-    /// Returns the folder in which an agent keeps its files.
-    pub(crate) fn home_of(&self, kind: AgentKind) -> &Path {
-        match kind {
-            AgentKind::Claude => &self.homes.claude,
-            AgentKind::Codex => &self.homes.codex,
-            AgentKind::Cursor => &self.homes.cursor,
-        }
     }
 
     /// Returns the user's home.
@@ -142,16 +146,13 @@ impl Programs {
     }
 
     async fn look(&self) -> Vec<Agent> {
-        let [claude, codex, cursor] = AgentKind::ALL;
-        let (claude, codex, cursor) =
-            tokio::join!(self.agent(claude), self.agent(codex), self.agent(cursor));
-        vec![claude, codex, cursor]
+        let agents = self.homes.vendors().map(|vendor| self.agent(vendor.kind()));
+        futures::future::join_all(agents.collect::<Vec<_>>()).await
     }
 
     async fn agent(&self, id: AgentKind) -> Agent {
         let cli = self.find(id).await;
-        let folder = if id == AgentKind::Codex { "sessions" } else { "projects" };
-        let sessions = self.home_of(id).join(folder);
+        let sessions = self.homes.of(id).join(self.info(id).sessions_folder);
         let sessions = sessions.is_dir().then_some(sessions);
         let text = |path: PathBuf| path.to_string_lossy().into_owned();
         let version = match &cli {
@@ -228,7 +229,7 @@ mod tests {
             [(1, (true, true)), (2, (true, false)), (58, (true, false)), (60, (false, false))]
         {
             let at = Instant::now() - Duration::from_secs(age);
-            let (installed, running) = (Some((at, agents.clone())), Some((at, [u32::MAX; 3])));
+            let (installed, running) = (Some((at, agents.clone())), Some((at, vec![u32::MAX; 3])));
             *programs.seen.lock().await = Seen { installed, running };
             let claude = programs.agents(false).await.remove(0);
             assert_eq!((claude.installed, claude.running == u32::MAX), believed, "{age}");

@@ -25,22 +25,22 @@ mod order;
 mod process;
 mod record;
 mod shared;
+mod terminal;
 mod typed;
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use nexus_contract::agents::{AgentKind, Run, RunEvent, RunStatus};
 use nexus_rt::{Clock, Jobs, lock};
+pub use nexus_vendors::driver::Decision;
+use nexus_vendors::driver::ServerRequest;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 
-pub use crate::drivers::Decision;
-use crate::drivers::{self, Ask};
 use crate::programs::Programs;
 use board::{Board, Task};
 use conversation::Word;
@@ -106,8 +106,8 @@ struct Shared {
     clock: Arc<dyn Clock>,
     limits: Limits,
     answers: OnceLock<Arc<dyn Answers>>,
-    /// Whether what agents ask in terminals is heard now.
-    hears: AtomicBool,
+    /// The agents whose shared server is being watched for approval requests.
+    watched: Mutex<BTreeSet<AgentKind>>,
 }
 
 impl Runs {
@@ -138,8 +138,9 @@ impl Runs {
         let earlier = file.load();
         let board = Mutex::default();
         let (changes, answers) = (watch::Sender::new(0), OnceLock::new());
-        let hears = AtomicBool::new(false);
-        let shared = Shared { board, file, changes, programs, jobs, clock, limits, answers, hears };
+        let watched = Mutex::default();
+        let shared =
+            Shared { board, file, changes, programs, jobs, clock, limits, answers, watched };
         let runs = Self(Arc::new(shared));
         for run in earlier {
             runs.take_over(run);
@@ -191,10 +192,8 @@ impl Runs {
         tracing::info!(run = id, agent = order.agent.id(), by = order.by, "a message for an agent");
         let stop = shared.jobs.token().child_token();
         let task = Task { run: id, order, folder, stop, words: mpsc::channel(WORDS_MAX) };
-        if run.agent == AgentKind::Codex {
-            // The run may go on in a terminal's server, and asks there.
-            self.hear_terminals(run.agent);
-        }
+        // The run may continue in a shared server, which reports approval requests separately.
+        self.watch_approvals(run.agent);
         let mut begun = run.clone();
         let task = lock(&shared.board).add(run, task)?;
         match task {
@@ -231,7 +230,7 @@ impl Runs {
 
     /// Returns the sessions that are open in the server which the terminals of a program share.
     pub async fn shared(&self, agent: AgentKind) -> BTreeSet<String> {
-        shared::sessions(&self.0.programs, drivers::of(agent)).await.unwrap_or_default()
+        shared::sessions(&self.0.programs, agent).await.unwrap_or_default()
     }
 
     /// Ends the turn that goes on in a session, whoever has begun it; returns whether something was
@@ -244,14 +243,15 @@ impl Runs {
             (Some(run), _) => self.stop(&run),
             (None, Some(typed)) => typed.interrupt().await,
             (None, None) => {
-                shared::order(&self.0.programs, agent, session, Ask::Interrupt(session)).await
+                shared::order(&self.0.programs, agent, session, ServerRequest::Interrupt(session))
+                    .await
             }
         }
     }
 
     /// Ends the commands that a session has left running in a server that terminals share.
     pub async fn end_commands(&self, agent: AgentKind, session: &str) {
-        shared::order(&self.0.programs, agent, session, Ask::EndCommands(session)).await;
+        shared::order(&self.0.programs, agent, session, ServerRequest::EndCommands(session)).await;
     }
 
     /// Ends the program of a session that runs in the background; returns whether there was one.
@@ -270,7 +270,8 @@ impl Runs {
         work: impl Future<Output = T>,
     ) -> T {
         let programs = &self.0.programs;
-        let was_open = shared::order(programs, agent, session, Ask::Archive(session)).await;
+        let was_open =
+            shared::order(programs, agent, session, ServerRequest::Archive(session)).await;
         let done = work.await;
         if was_open {
             shared::take_up(programs, agent, session).await;
@@ -278,14 +279,15 @@ impl Runs {
         done
     }
 
-    /// Has others answer what agents ask in terminals that share a server. It is called when one
-    /// of them may have begun; one that is heard already is not heard twice.
-    pub fn hear_terminals(&self, agent: AgentKind) {
+    /// Forwards the approval requests of the terminals that share the agent's server. Does nothing
+    /// if the agent has no such server, or if it is being watched already.
+    pub fn watch_approvals(&self, agent: AgentKind) {
         let shared = Arc::clone(&self.0);
-        if !shared.hears.swap(true, Ordering::Relaxed) {
+        let has_server = shared.programs.homes().vendor(agent).driver().server().is_some();
+        if has_server && lock(&shared.watched).insert(agent) {
             self.0.jobs.spawn("questions in terminals", async move {
-                shared::pass_wishes(&shared, agent).await;
-                shared.hears.store(false, Ordering::Relaxed);
+                shared::forward_approvals(&shared, agent).await;
+                lock(&shared.watched).remove(&agent);
             });
         }
     }
@@ -406,7 +408,8 @@ impl Shared {
     }
 
     fn environment(&self, agent: AgentKind, program: &Path) -> Vec<(OsString, OsString)> {
-        let mut environment = environment::of_agent(agent, std::env::vars_os());
+        let mut environment =
+            environment::of_agent(self.programs.homes(), agent, std::env::vars_os());
         environment.push(("PATH".into(), self.programs.path_for(program)));
         environment
     }

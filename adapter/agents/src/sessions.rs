@@ -4,28 +4,16 @@
 //! is found only by an id that is the name of a file in its program's folder. What the programs
 //! have in databases is not read.
 
-mod beside;
-pub(crate) mod claude;
-pub(crate) mod codex;
-pub(crate) mod cursor;
-pub(crate) mod files;
+mod describe;
 mod known;
 mod ledger;
-pub(crate) mod lineage;
 mod lines;
-mod notes;
-mod open;
-pub(crate) mod reader;
 mod scan;
 mod search;
-pub(crate) mod slug;
-pub(crate) mod source;
+mod segments;
 mod spent;
 mod talk;
-mod text;
 mod threads;
-mod tool_output;
-mod value;
 
 #[cfg(test)]
 mod tests;
@@ -37,14 +25,14 @@ use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
 use nexus_contract::agents::{AgentKind, Session, SessionMessage, Transcript};
+use nexus_vendors::Homes;
+pub use nexus_vendors::sessions::Answer;
+use nexus_vendors::sessions::files::{self, SessionFile};
+use nexus_vendors::sessions::{Activity, OpenSession};
 
-use crate::drivers;
-use crate::homes::Homes;
-use beside::Beside;
-pub use beside::FRESH;
-use files::Found;
+use describe::Describer;
+pub use describe::FRESH;
 use known::{Cache, Known};
-pub use ledger::Answer;
 use ledger::Ledgers;
 use scan::Depth;
 pub use spent::Abroad;
@@ -132,7 +120,7 @@ impl Sessions {
     /// Has a session be about another folder than its file says. What is returned outlives this
     /// value by [`Self::restore_folders`].
     pub fn set_folder(&self, agent: AgentKind, id: &str, folder: &Path) -> Option<NewFolder> {
-        let stated = self.known(agent, id, Depth::Summary)?.scan.notes.folder.clone();
+        let stated = self.known(agent, id, Depth::Summary)?.scan.metadata.folder.clone();
         let new = NewFolder { stated, folder: folder.display().to_string() };
         nexus_rt::lock(&self.folders).insert(id.to_owned(), new.clone());
         Some(new)
@@ -149,41 +137,56 @@ impl Sessions {
         &self.homes
     }
 
-    /// Returns the ids of Claude Code's sessions that a program has open now. Codex sees to that
-    /// itself.
+    /// Returns the open sessions of the agents that publish them, with the agent of each.
+    pub fn open_by_agent(&self) -> Vec<(AgentKind, OpenSession)> {
+        let of = |agent| self.open_of(agent).into_iter().map(move |open| (agent, open));
+        self.agents().flat_map(of).collect()
+    }
+
+    /// Returns the ids of those sessions.
     pub fn open(&self) -> BTreeSet<String> {
-        open::of_claude(&self.homes.claude)
+        self.all_open().map(|open| open.id).collect()
     }
 
-    /// Returns those of them that run in the background, where anybody can type, with the names
-    /// that their program has for them there.
+    /// Returns the open sessions that run in the background, each with its job name.
     pub fn in_background(&self) -> BTreeMap<String, String> {
-        open::jobs(&self.homes.claude)
+        self.all_open().filter_map(|open| Some((open.id, open.background_job?))).collect()
     }
 
-    /// Returns whether a program has a session open that says what it does, and then whether a turn
-    /// goes on there.
+    /// Returns whether a turn is in progress in a session; `None` if no process reports it.
     #[must_use]
     pub fn is_busy(&self, agent: AgentKind, session: &str) -> Option<bool> {
-        drivers::of(agent).reader().turns(&self.homes).remove(session)
+        busy_by_session(self.open_of(agent)).remove(session)
     }
 
-    /// Returns the same of all such sessions.
+    /// Returns [`Self::is_busy`] for all sessions that report it.
     #[must_use]
     pub fn turns(&self) -> BTreeMap<String, bool> {
-        let of = |agent| drivers::of(agent).reader().turns(&self.homes);
-        AgentKind::ALL.into_iter().flat_map(of).collect()
+        busy_by_session(self.all_open())
     }
 
-    /// Returns whether Claude Code says that a session waits for an answer on its screen.
+    /// Returns true if a session reports that it waits for the answer to a dialog.
     #[must_use]
     pub fn shows_dialog(&self, session: &str) -> bool {
-        open::shows_dialog(&self.homes.claude, session)
+        self.all_open().any(|open| open.id == session && open.activity == Some(Activity::Waiting))
     }
 
-    /// Returns the processes of Claude Code that have a session open, and when their turns began.
+    /// Returns the processes that have a session open, each with the start of its current state.
     pub fn processes(&self, session: &str) -> BTreeMap<i32, u64> {
-        open::processes(&self.homes.claude, session)
+        let own = self.all_open().filter(|open| open.id == session);
+        own.map(|open| (open.process, open.since)).collect()
+    }
+
+    fn agents(&self) -> impl Iterator<Item = AgentKind> {
+        self.homes.vendors().map(|vendor| vendor.kind())
+    }
+
+    fn open_of(&self, agent: AgentKind) -> Vec<OpenSession> {
+        self.homes.vendor(agent).sessions().open_sessions(self.homes.of(agent))
+    }
+
+    fn all_open(&self) -> impl Iterator<Item = OpenSession> {
+        self.agents().flat_map(|agent| self.open_of(agent))
     }
 
     /// Returns sessions, those first in which something was written last.
@@ -210,7 +213,7 @@ impl Sessions {
                 && is_visible(agent, folder)
         };
         let is_picky = workspace.is_some() || visible.is_some();
-        let beside = Beside::new(&self.homes, &self.folders);
+        let describer = Describer::new(&self.homes, &self.folders);
         let mut files = self.files(wanted.agent);
         files.retain(|file| file.id.starts_with(begin));
         let mut files = files.as_slice();
@@ -220,13 +223,13 @@ impl Sessions {
             let together = if is_picky { missing.max(TOGETHER) } else { missing };
             let (some, later) = files.split_at(together.min(files.len()));
             files = later;
-            let some = if is_picky { &self.about(&fits, some, &beside) } else { some };
+            let some = if is_picky { &self.about(&fits, some, &describer) } else { some };
             let known = self.known.read_all(some, Depth::Summary);
             let failed = some.iter().zip(&known).filter(|(_, known)| known.is_none());
             unreadable
-                .extend(failed.filter_map(|(it, _)| self.unreadable(it, &beside, &is_visible)));
-            let known = known.iter().flatten().filter(|known| !known.scan.notes.is_hidden);
-            let read = known.map(|known| beside.session(&known.file, &known.scan, now));
+                .extend(failed.filter_map(|(it, _)| self.unreadable(it, &describer, &is_visible)));
+            let known = known.iter().flatten().filter(|known| !known.scan.metadata.is_hidden);
+            let read = known.map(|known| describer.session(&known.file, &known.scan, now));
             // Its last lines may name another folder.
             sessions.extend(read.filter(|session| is_visible(session.agent, &session.workspace)));
         }
@@ -245,7 +248,7 @@ impl Sessions {
     ) -> Option<Transcript> {
         let known = self.known(agent, id, Depth::Whole)?;
         let mut session =
-            Beside::new(&self.homes, &self.folders).session(&known.file, &known.scan, now);
+            Describer::new(&self.homes, &self.folders).session(&known.file, &known.scan, now);
         let (first, transcript) = messages(&known, page)?;
         session.truncated |= first > 0;
         let last_turn = self.last_turn(&known.file);
@@ -258,7 +261,7 @@ impl Sessions {
         let known = self.known(agent, id, Depth::Summary)?;
         let file = &known.file;
         let session =
-            Beside::new(&self.homes, &self.folders).session(file, &known.scan, file.modified);
+            Describer::new(&self.homes, &self.folders).session(file, &known.scan, file.modified);
         let folder = Some(PathBuf::from(&session.workspace)).filter(|folder| folder.is_absolute());
         let (_, last) = messages(&known, Page { before: None, limit: 2 })?;
         Some(Origin { file: file.path.clone(), folder, session, last })
@@ -267,11 +270,11 @@ impl Sessions {
     /// Returns the titles of sessions, in the same order; an empty one for each that is not there.
     #[must_use]
     pub fn titles(&self, sessions: &[(AgentKind, String)]) -> Vec<String> {
-        let (beside, files) = (Beside::new(&self.homes, &self.folders), self.files(None));
+        let (describer, files) = (Describer::new(&self.homes, &self.folders), self.files(None));
         let title = |(agent, id): &(AgentKind, String)| {
-            let file = files.iter().find(|file| file.agent == *agent && file.id == *id)?;
+            let file = files.iter().find(|file| file.agent() == *agent && file.id == *id)?;
             let known = self.known.read(file, Depth::Summary)?;
-            Some(beside.session(file, &known.scan, file.modified).title)
+            Some(describer.session(file, &known.scan, file.modified).title)
         };
         sessions.iter().map(|session| title(session).unwrap_or_default()).collect()
     }
@@ -283,57 +286,76 @@ impl Sessions {
     }
 
     /// Returns the files of sessions, the newest ones first.
-    fn files(&self, agent: Option<AgentKind>) -> Vec<Found> {
-        let agents =
-            AgentKind::ALL.into_iter().filter(|kind| agent.is_none_or(|only| only == *kind));
-        let mut files: Vec<_> = agents.flat_map(|agent| files::all(&self.homes, agent)).collect();
+    fn files(&self, agent: Option<AgentKind>) -> Vec<SessionFile> {
+        let agents = self.agents().filter(|kind| agent.is_none_or(|only| only == *kind));
+        let mut files: Vec<_> =
+            agents.flat_map(|agent| segments::current(&self.homes, agent)).collect();
         // Of equal times, the order of the programs and of their ids stays.
         files.sort_by_key(|file| Reverse(file.modified));
         files
     }
 
-    fn file(&self, agent: AgentKind, id: &str) -> Option<Found> {
+    fn file(&self, agent: AgentKind, id: &str) -> Option<SessionFile> {
         if !files::is_id(id) {
             return None;
         }
-        if agent == AgentKind::Codex {
-            // A rewind continues the thread in a new file.
-            return files::of_thread(&self.homes, id).into_iter().next();
+        if let Some(files) = segments::of_session(&self.homes, agent, id) {
+            // A rewind continues the session in a new file, so the cached one may be outdated.
+            return files.into_iter().next();
         }
-        let known = self.known.get(agent, id).and_then(|known| known.file.again());
-        known.or_else(|| files::all(&self.homes, agent).into_iter().find(|file| file.id == id))
+        let known = self.known.get(agent, id).and_then(|known| known.file.refreshed());
+        known.or_else(|| {
+            segments::current(&self.homes, agent).into_iter().find(|file| file.id == id)
+        })
     }
 
     /// Names a session that could not be read, unless it is hidden or not visible.
     fn unreadable(
         &self,
-        file: &Found,
-        beside: &Beside<'_>,
+        file: &SessionFile,
+        describer: &Describer<'_>,
         visible: Visible<'_>,
     ) -> Option<String> {
         let known = self.known.read(file, Depth::Head);
-        let notes = known.as_ref().map(|known| &known.scan.notes);
-        let folder = beside.folder(file, notes.map_or("", |notes| &notes.folder));
-        let is_shown = !notes.is_some_and(|notes| notes.is_hidden) && visible(file.agent, &folder);
+        let metadata = known.as_ref().map(|known| &known.scan.metadata);
+        let folder = describer.folder(file, metadata.map_or("", |metadata| &metadata.folder));
+        let is_shown =
+            !metadata.is_some_and(|metadata| metadata.is_hidden) && visible(file.agent(), &folder);
         // A session that was deleted meanwhile is not missing.
-        (is_shown && file.path.exists()).then(|| format!("{}:{}", file.agent.id(), file.id))
+        (is_shown && file.path.exists()).then(|| format!("{}:{}", file.agent().id(), file.id))
     }
 
     fn known(&self, agent: AgentKind, id: &str, depth: Depth) -> Option<Arc<Known>> {
         let known = self.known.read(&self.file(agent, id)?, depth)?;
-        Some(known).filter(|known| !known.scan.notes.is_hidden)
+        Some(known).filter(|known| !known.scan.metadata.is_hidden)
     }
 
     /// Returns those of the files whose folder fits, by their first lines.
-    fn about(&self, fits: Visible<'_>, files: &[Found], beside: &Beside<'_>) -> Vec<Found> {
-        let about = |file: &Found| {
-            let is_named = drivers::of(file.agent).reader().names_folder();
+    fn about(
+        &self,
+        fits: Visible<'_>,
+        files: &[SessionFile],
+        describer: &Describer<'_>,
+    ) -> Vec<SessionFile> {
+        let about = |file: &SessionFile| {
+            let is_named = file.reader().records_folder();
             let known = is_named.then(|| self.known.read(file, Depth::Head)).flatten();
-            let noted = known.map(|known| known.scan.notes.folder.clone()).unwrap_or_default();
-            fits(file.agent, &beside.folder(file, &noted))
+            let noted = known.map(|known| known.scan.metadata.folder.clone()).unwrap_or_default();
+            fits(file.agent(), &describer.folder(file, &noted))
         };
         files.iter().filter(|file| about(file)).cloned().collect()
     }
+}
+
+/// Returns for each session whether any of its processes is in a turn.
+fn busy_by_session(open: impl IntoIterator<Item = OpenSession>) -> BTreeMap<String, bool> {
+    let mut busy = BTreeMap::new();
+    for OpenSession { id, activity, .. } in open {
+        if let Some(activity) = activity {
+            *busy.entry(id).or_default() |= activity != Activity::Idle;
+        }
+    }
+    busy
 }
 
 fn length(message: &SessionMessage) -> usize {

@@ -1,7 +1,7 @@
-//! Programs that have a session open in front of somebody, and how they are ended from elsewhere.
+//! Stops agents that run in a user's terminal.
 //!
-//! Claude Code takes no order from outside. But a command that it runs can be ended as from any
-//! shell, and its hooks can end the turn after that (the node answers them).
+//! Such an agent takes no commands from outside. Its shell commands can be killed like any others,
+//! and the node can then end the turn through its hooks.
 
 use std::collections::BTreeMap;
 
@@ -11,20 +11,18 @@ use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use crate::programs::processes;
 use crate::sessions::Sessions;
 
-/// How the shell of a command is known: it reads this, which Claude Code has written down before.
-const SHELL: &str = "/shell-snapshots/";
-/// How that of nexus is known which wakes the conversation.
-const MONITOR: &str = " claude --monitor";
-
-/// Ends the commands of the turn that goes on in a session; returns how many there were. What an
-/// earlier turn has left running stays: that may be a server.
+/// Kills the commands of the current turn of a session; returns how many there were. Commands of
+/// earlier turns stay, because they may be servers.
 pub async fn end_commands(sessions: &Sessions, agent: AgentKind, session: &str) -> usize {
+    let Some(shell) = sessions.homes().vendor(agent).info().process.tool_shell else { return 0 };
+    // The hook that wakes the session runs in such a shell too.
+    let monitor = format!(" {} --monitor", agent.id());
     let programs = programs(sessions, agent, session).await;
     let of_session = processes::own().await.into_iter().filter(|process| {
         // The start time is rounded down twice.
         let is_of_turn = |began: &u64| process.started + 1 >= *began;
         let is_command =
-            process.says(SHELL) && !process.says(MONITOR) && process.group == process.id;
+            process.says(shell) && !process.says(&monitor) && process.group == process.id;
         is_command && programs.get(&process.parent).is_some_and(is_of_turn)
     });
     let groups: Vec<_> = of_session.filter_map(|process| Pid::from_raw(process.group)).collect();
@@ -40,31 +38,33 @@ pub async fn close(sessions: &Sessions, agent: AgentKind, session: &str) -> bool
 
 /// Returns the processes that have a session open and are verified to be the agent.
 async fn programs(sessions: &Sessions, agent: AgentKind, session: &str) -> BTreeMap<i32, u64> {
-    match agent {
-        AgentKind::Claude => {
-            let (mut named, all) = (sessions.processes(session), processes::own().await);
-            named.retain(|id, _| all.iter().any(|process| process.id == *id && process.is(agent)));
-            named
-        }
-        // Nothing tells which of their processes has which session.
-        AgentKind::Codex | AgentKind::Cursor => BTreeMap::new(),
+    let mut named = sessions.processes(session);
+    if !named.is_empty() {
+        let (homes, all) = (sessions.homes(), processes::own().await);
+        named.retain(|id, _| all.iter().any(|it| it.id == *id && it.is(homes, agent)));
     }
+    named
 }
 
-/// Asks the process of Codex to end that a hook has named, unless it is a server, which has the
-/// sessions of others too; returns whether it was asked.
-pub async fn close_codex(id: u32) -> bool {
+/// Terminates an agent's process that a hook has named; returns whether it got the signal. A server
+/// is left alone, because it hosts other sessions too.
+pub async fn close_process(sessions: &Sessions, agent: AgentKind, id: u32) -> bool {
+    let homes = sessions.homes();
+    let server = homes.vendor(agent).info().process.server_argument;
     let mut all = processes::own().await.into_iter();
     let found = all.find(|process| u32::try_from(process.id) == Ok(id));
-    let found = found.filter(|process| process.is(AgentKind::Codex) && !process.says("app-server"));
+    let found = found.filter(|process| {
+        process.is(homes, agent) && !server.is_some_and(|argument| process.says(argument))
+    });
     let program = found.and_then(|process| Pid::from_raw(process.id));
     program.is_some_and(|program| kill_process(program, Signal::TERM).is_ok())
 }
 
 #[cfg(test)]
 mod tests {
+    use nexus_vendors::Homes;
+
     use super::*;
-    use crate::homes::Homes;
 
     #[tokio::test]
     async fn a_process_that_is_not_the_agent_gets_no_signal() {
@@ -77,6 +77,6 @@ mod tests {
         std::fs::write(folder.join("1.json"), stale).unwrap();
         let sessions = Sessions::new(Homes::find(home.path(), |_| None));
         assert!(!close(&sessions, AgentKind::Claude, "s").await);
-        assert!(!close_codex(id).await);
+        assert!(!close_process(&sessions, AgentKind::Codex, id).await);
     }
 }

@@ -14,10 +14,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::marks::is_false;
 
-/// A program that works for people on code.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
+/// The id of a coding agent, as JSON and tool schemas spell it.
+///
+/// Ask the agent's vendor (`nexus_vendors`) for a capability instead of matching on this type.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum AgentKind {
     /// Claude Code.
@@ -26,30 +26,49 @@ pub enum AgentKind {
     Codex,
     /// Cursor.
     Cursor,
+    /// An agent that is not part of the API: it works within a process, but is never parsed.
+    #[serde(skip)]
+    Unpublished(&'static AgentName),
+}
+
+/// The names of an [`AgentKind::Unpublished`].
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct AgentName {
+    /// The lower-case id, such as `claude`.
+    pub id: &'static str,
+    /// The display name, such as `Claude Code`.
+    pub name: &'static str,
 }
 
 impl AgentKind {
-    /// All of them.
+    /// The agents that the API accepts.
     pub const ALL: [Self; 3] = [Self::Claude, Self::Codex, Self::Cursor];
 
-    /// Returns its id: `claude`, `codex` or `cursor`.
+    /// Returns the id: `claude`, `codex` or `cursor`.
     #[must_use]
     pub fn id(self) -> &'static str {
-        match self {
-            Self::Claude => "claude",
-            Self::Codex => "codex",
-            Self::Cursor => "cursor",
-        }
+        self.names().id
     }
 
-    /// Returns what people call it.
+    /// Returns the display name.
     #[must_use]
     pub fn name(self) -> &'static str {
+        self.names().name
+    }
+
+    fn names(self) -> &'static AgentName {
         match self {
-            Self::Claude => "Claude Code",
-            Self::Codex => "Codex",
-            Self::Cursor => "Cursor",
+            Self::Claude => &AgentName { id: "claude", name: "Claude Code" },
+            Self::Codex => &AgentName { id: "codex", name: "Codex" },
+            Self::Cursor => &AgentName { id: "cursor", name: "Cursor" },
+            Self::Unpublished(names) => names,
         }
+    }
+}
+
+impl Serialize for AgentKind {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.id())
     }
 }
 

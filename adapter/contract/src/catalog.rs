@@ -1,5 +1,7 @@
 //! The only list of tools, and the subsets that a client can be shown.
 
+mod guide;
+
 use std::sync::LazyLock;
 
 use serde_json::Value;

@@ -14,16 +14,6 @@ use crate::validate::Violation;
 /// The tools of this family. [`Listen`] is listed with the direct messages.
 pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[ToolSpec::of::<Peers>, ToolSpec::of::<SetProfile>];
 
-/// A program whose hooks tell what its conversations do.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum ClientKind {
-    /// Claude Code.
-    Claude,
-    /// Codex.
-    Codex,
-}
-
 /// The program that a conversation runs in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]

@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::conversations::ClientKind;
+use crate::agents::AgentKind;
 use crate::http::Body;
 use crate::schema;
 
@@ -38,7 +38,7 @@ pub const SESSION_END: &str = "SessionEnd";
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct HookCall {
     /// The program.
-    pub client: ClientKind,
+    pub client: AgentKind,
     /// What the program wrote to the hook's standard input.
     pub input: HookInput,
 }
@@ -137,7 +137,7 @@ pub enum WaitKind {
 #[serde(rename_all = "camelCase")]
 pub struct WaitCall {
     /// The program.
-    pub client: ClientKind,
+    pub client: AgentKind,
     /// The program's id for the conversation. A monitor may know only an earlier one: if `process`
     /// has begun another conversation since, that one counts.
     pub session_id: String,
@@ -200,7 +200,7 @@ pub struct HeardConversation {
     /// Its id.
     pub id: String,
     /// Its program.
-    pub client: ClientKind,
+    pub client: AgentKind,
     /// Whether a turn is going on.
     pub is_working: bool,
     /// What waits for its news, if anything does.

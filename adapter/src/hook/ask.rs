@@ -7,9 +7,7 @@
 use std::io::{Read, Write};
 use std::time::{Duration, UNIX_EPOCH};
 
-use nexus_contract::agents::AgentKind;
 use nexus_contract::approvals::{AskAnswer, AskCall, PATH_ASK};
-use nexus_contract::conversations::ClientKind;
 use nexus_contract::hook::WAIT_SECONDS;
 use nexus_rt::{Backoff, Clock as _, SystemClock};
 use serde::Deserialize;
@@ -43,8 +41,9 @@ struct Event {
 impl Hook {
     /// Asks the node for an answer until there is one, or nobody needs it any more.
     pub(super) fn ask(&self, input: impl Read, output: &mut impl Write) -> Outcome {
+        let (info, host) = (self.hooks.info(), self.hooks.host(&self.environment));
         // Nobody sees a dialog there, and the client would wait.
-        if self.client == ClientKind::Claude && self.surroundings.claude_unattended {
+        if host.is_unattended {
             return Outcome::Done;
         }
         let mut text = Vec::new();
@@ -53,7 +52,7 @@ impl Hook {
         let Some(event) = event else { return Outcome::Done };
         let call = AskCall {
             id: data_encoding::HEXLOWER.encode(&nexus_rt::unique_bytes::<8>()),
-            agent: AgentKind::Claude,
+            agent: info.agent,
             session_id: event.session_id,
             cwd: event.cwd,
             tool: event.tool_name,
@@ -61,14 +60,14 @@ impl Hook {
             input: whole_or_null(event.tool_input),
             idle_seconds: None,
         };
-        if self.client == ClientKind::Codex {
-            if let Some(text) = self.ask_while_away(AskCall { agent: AgentKind::Codex, ..call }) {
+        if info.delays_dialog {
+            if let Some(text) = self.ask_while_away(call) {
                 // A client that has gone needs no answer.
                 writeln!(output, "{text}").and_then(|()| output.flush()).ok();
             }
             return Outcome::Done;
         }
-        let client = self.surroundings.claude_process.and_then(process::find);
+        let client = host.process.and_then(process::find);
         let until = SystemClock.boot_millis().saturating_add(ASK_MILLIS);
         let limit = Duration::from_secs(WAIT_SECONDS).saturating_add(SLACK);
         let mut pause = Backoff::new(PAUSE.0, PAUSE.1);
@@ -101,7 +100,7 @@ impl Hook {
 
     /// Asks for as long as the node takes the user to be away, and no key is pressed.
     fn ask_while_away(&self, mut call: AskCall) -> Option<Value> {
-        let client = self.surroundings.parent?;
+        let client = self.environment.parent?;
         let pressed = last_key(client)?;
         call.idle_seconds = Some((SystemClock.wall_millis() / 1_000).saturating_sub(pressed));
         let until = SystemClock.boot_millis().saturating_add(ASK_MILLIS);

@@ -1,43 +1,26 @@
 //! What a client tells its hook: read from standard input, and completed with what the client says
 //! elsewhere.
 
-use std::fs::File;
-use std::io::{Read, Seek as _, SeekFrom};
-use std::path::{Path, PathBuf};
+use std::io::Read;
+use std::path::PathBuf;
 
-use nexus_contract::conversations::ClientKind;
 use nexus_contract::hook::{
     HookInput, INTERRUPT, POST_TOOL_USE, POST_TOOL_USE_FAILURE, SESSION_START, STOP,
     USER_PROMPT_SUBMIT,
 };
+use nexus_vendors::hooks::{Details, Environment, Hooks};
 use serde::Deserialize;
 use serde::de::{Deserializer, Error, IgnoredAny, SeqAccess, Visitor};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-use super::{NOTICE, Surroundings};
-use crate::{claude_status, process};
+use super::NOTICE;
+use crate::process;
 
 /// How many bytes of an event are read: results of tools come along, and may be long.
 const EVENT_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Bytes of a prompt that are read: enough to recognise one that a program wrote.
 const PROMPT_BYTES_MAX: usize = 1024;
-/// How many bytes at the end of a file are searched for a title.
-const TAIL_BYTES: u64 = 64 * 1024;
-/// How many bytes at the beginning of Codex's record say how the program was started.
-const HEAD_BYTES: u64 = 2 * 1024;
-/// How the prompt of a turn begins that Claude Code opens for a program in the background.
-const TASK_NOTIFICATION: &str = "<task-notification>";
-/// The source of a start with a copy of what was said in another session.
-const FORK: &str = "fork";
-/// Claude Code names a branch of a session after its first prompt, followed by this.
-const BRANCH_SUFFIX: &str = " (Branch";
-/// The file in a Claude Code session's folder that records who set its title.
-const TITLE_FILE: &str = "custom-title.json";
-/// Authors in [`TITLE_FILE`] that stand for a title which the user chose.
-const USER_AUTHORS: [&str; 5] = ["user", "command", "hook", "collision", "carried"];
-/// What Codex's record says of a program that runs without a terminal.
-const CODEX_EXEC: &str = "\"source\":\"exec\"";
 
 /// An event as the client writes it. Fields that do not count here are skipped.
 #[derive(Debug, Default, Deserialize)]
@@ -62,8 +45,8 @@ struct Event {
 /// Reads the event, and adds what the node wants to know of the client; `None` if this is no event.
 pub(super) fn read(
     input: impl Read,
-    client: ClientKind,
-    surroundings: &Surroundings,
+    hooks: &dyn Hooks,
+    environment: &Environment,
 ) -> Option<HookInput> {
     let mut text = Vec::new();
     input.take(EVENT_BYTES_MAX).read_to_end(&mut text).ok()?;
@@ -74,25 +57,21 @@ pub(super) fn read(
     let name = event.hook_event_name.as_str();
     let is_prompt = name == USER_PROMPT_SUBMIT;
     let prompt = event.prompt.unwrap_or_default().0;
-    let automatic = is_prompt.then(|| is_automatic(client, &prompt));
-    let process = surroundings.claude_process.filter(|_| client == ClientKind::Claude);
-    let mut about = About { process, ..About::default() };
-    // The other events come with every use of a tool, and none of this has changed by then.
-    if [SESSION_START, USER_PROMPT_SUBMIT, STOP, INTERRUPT].contains(&name) {
-        let transcript = event.transcript_path.as_deref();
-        about = match client {
-            ClientKind::Claude => About::claude(surroundings, transcript),
-            ClientKind::Codex => About::codex(surroundings, transcript),
-        };
-    }
+    let prompt = prompt.trim_start();
+    let automatic =
+        is_prompt.then(|| prompt.starts_with(NOTICE) || hooks.is_generated_prompt(prompt));
+    // The other events come with every tool call, and the details have not changed by then.
+    let about = if [SESSION_START, USER_PROMPT_SUBMIT, STOP, INTERRUPT].contains(&name) {
+        hooks.details(environment, event.transcript_path.as_deref())
+    } else {
+        Details { process: hooks.host(environment).process, ..Details::default() }
+    };
     let has_run = [POST_TOOL_USE, POST_TOOL_USE_FAILURE].contains(&name);
-    let is_copy = client == ClientKind::Claude && event.source.as_deref() == Some(FORK);
+    let continued = |source: &str| hooks.continued_session(environment, source, &event.session_id);
     Some(HookInput {
-        continued_session: is_copy
-            .then(|| claude_status::sent_to_background(surroundings, &event.session_id))
-            .flatten(),
+        continued_session: event.source.as_deref().and_then(continued),
         automatic,
-        unattended: about.unattended.then_some(true),
+        unattended: about.is_unattended.then_some(true),
         process: event.process.or_else(|| Some(process::find(about.process?)?.to_string())),
         status_file: about.status_file,
         title: about.title,
@@ -109,94 +88,10 @@ pub(super) fn read(
     })
 }
 
-/// What a client says about itself and a conversation, besides the event.
-#[derive(Debug, Default)]
-struct About {
-    title: Option<String>,
-    unattended: bool,
-    process: Option<u32>,
-    status_file: Option<String>,
-}
-
-impl About {
-    fn claude(surroundings: &Surroundings, transcript: Option<&Path>) -> Self {
-        let process = surroundings.claude_process;
-        // After the user has interrupted a turn, no hook tells so, but this file does.
-        let status_file = || {
-            let name = format!("{}.json", process?);
-            let file = surroundings.claude_folder()?.join("sessions").join(name);
-            file.into_os_string().into_string().ok()
-        };
-        Self {
-            title: claude_title(transcript),
-            unattended: surroundings.claude_unattended,
-            process,
-            status_file: status_file(),
-        }
-    }
-
-    fn codex(surroundings: &Surroundings, transcript: Option<&Path>) -> Self {
-        Self {
-            // Codex generates thread names from the first prompt, and its index does not tell
-            // those from names that the user chose.
-            title: None,
-            unattended: is_codex_exec(transcript),
-            // Codex starts its hooks itself.
-            process: surroundings.parent,
-            // After an error of the model's API, no hook tells that the turn has ended, but this
-            // file does.
-            status_file: transcript.and_then(Path::to_str).map(str::to_owned),
-        }
-    }
-}
-
 /// Returns what tells one use of a tool from another.
 pub(super) fn fingerprint(input: &Value) -> String {
     let hash = Sha256::digest(input.to_string());
     data_encoding::HEXLOWER.encode(hash.get(..8).unwrap_or_default())
-}
-
-/// Returns whether a program wrote a prompt, and not the user.
-fn is_automatic(client: ClientKind, prompt: &str) -> bool {
-    let prompt = prompt.trim_start();
-    let is_task = client == ClientKind::Claude && prompt.starts_with(TASK_NOTIFICATION);
-    is_task || prompt.starts_with(NOTICE)
-}
-
-/// Returns the title that the user gave a Claude Code session.
-///
-/// Every machine in the cluster sees a title, so one that was generated from the prompts is never
-/// returned. Claude Code repeats the title near the end of its transcript.
-fn claude_title(transcript: Option<&Path>) -> Option<String> {
-    let transcript = transcript?;
-    let lines = tail(transcript)?;
-    let title = lines.lines().rev().filter(|line| line.contains("\"custom-title\""));
-    let title = title
-        .filter_map(|line| serde_json::from_str::<Value>(line).ok())
-        .find_map(|line| line.get("customTitle")?.as_str().map(str::to_owned))?;
-    // Older versions write no such file.
-    let record = tail(&transcript.with_extension("").join(TITLE_FILE));
-    let record = record.and_then(|text| serde_json::from_str::<Value>(&text).ok());
-    let author = record.as_ref().and_then(|record| record.get("by")?.as_str());
-    let is_chosen = author.is_none_or(|author| USER_AUTHORS.contains(&author));
-    (is_chosen && !title.contains(BRANCH_SUFFIX)).then_some(title)
-}
-
-fn is_codex_exec(transcript: Option<&Path>) -> bool {
-    let Some(mut file) = transcript.and_then(|path| File::open(path).ok()) else { return false };
-    let mut head = Vec::new();
-    file.by_ref().take(HEAD_BYTES).read_to_end(&mut head).is_ok()
-        && String::from_utf8_lossy(&head).contains(CODEX_EXEC)
-}
-
-/// Returns the last lines of a file, which may be very long.
-fn tail(path: &Path) -> Option<String> {
-    let mut file = File::open(path).ok()?;
-    let length = file.metadata().ok()?.len();
-    file.seek(SeekFrom::Start(length.saturating_sub(TAIL_BYTES))).ok()?;
-    let mut text = Vec::new();
-    file.take(TAIL_BYTES).read_to_end(&mut text).ok()?;
-    Some(String::from_utf8_lossy(&text).into_owned())
 }
 
 /// The beginning of a text, however broken: people paste half an emoji, and JSON can carry it.
@@ -235,18 +130,27 @@ impl<'de> Visitor<'de> for BeginningVisitor {
 
 #[cfg(test)]
 mod tests {
+    use nexus_contract::agents::AgentKind;
+
     use super::*;
 
-    fn read_text(client: ClientKind, text: &str) -> Option<HookInput> {
-        read(text.as_bytes(), client, &Surroundings::default())
+    fn read_text(client: AgentKind, text: &str) -> Option<HookInput> {
+        read(text.as_bytes(), nexus_vendors::hooks_of(client).unwrap(), &Environment::default())
     }
 
     #[test]
     fn what_is_no_event_is_none() {
         for text in ["", "{", "[]", "7", "{}", r#"{"session_id": "s"}"#, r#"{"session_id": 7}"#] {
-            assert_eq!(read_text(ClientKind::Claude, text), None, "{text}");
+            assert_eq!(read_text(AgentKind::Claude, text), None, "{text}");
         }
-        assert_eq!(read(&b"\xff\xfe"[..], ClientKind::Codex, &Surroundings::default()), None);
+        assert_eq!(
+            read(
+                &b"\xff\xfe"[..],
+                nexus_vendors::hooks_of(AgentKind::Codex).unwrap(),
+                &Environment::default()
+            ),
+            None
+        );
     }
 
     #[test]
@@ -257,7 +161,7 @@ mod tests {
             let input = read_text(client, &text).unwrap_or_else(|| panic!("{prompt}"));
             (input.automatic, input.title)
         };
-        use ClientKind::{Claude, Codex};
+        use AgentKind::{Claude, Codex};
         let notice = format!("\"{NOTICE} 1 new message\"");
         for (client, prompt, automatic) in [
             (Claude, "\"mend it\"", false),
@@ -274,32 +178,15 @@ mod tests {
     }
 
     #[test]
-    fn only_titles_that_the_user_chose_are_reported() {
+    fn generated_thread_names_are_not_reported() {
         let folder = tempfile::tempdir().unwrap();
-        let transcript = folder.path().join("s.jsonl");
-        let title = |lines: &[&str]| {
-            std::fs::write(&transcript, lines.join("\n")).unwrap();
-            claude_title(Some(&transcript))
-        };
-        let generated = r#"{"type":"ai-title","aiTitle":"Migrate with password hunter2"}"#;
-        let branch = r#"{"type":"custom-title","customTitle":"use password hunter2 (Branch 2)"}"#;
-        let given = r#"{"type":"custom-title","customTitle":"given","sessionId":"s"}"#;
-        assert_eq!(title(&[generated]), None);
-        assert_eq!(title(&[given, branch]), None);
-        assert_eq!(title(&[given, generated, "{\"half\": "]).as_deref(), Some("given"));
-        std::fs::create_dir(folder.path().join("s")).unwrap();
-        for (author, expected) in [("user", Some("given")), ("auto", None), ("host", None)] {
-            let record = serde_json::json!({"customTitle": "given", "by": author});
-            std::fs::write(folder.path().join("s").join(TITLE_FILE), record.to_string()).unwrap();
-            assert_eq!(title(&[given]).as_deref(), expected, "{author}");
-        }
-
         let index = r#"{"id":"s","thread_name":"Migrate with password hunter2"}"#;
         std::fs::write(folder.path().join("session_index.jsonl"), index).unwrap();
-        let surroundings =
-            Surroundings { codex_home: Some(folder.path().into()), ..Surroundings::default() };
-        let stop = br#"{"hook_event_name": "Stop", "session_id": "s"}"#;
-        assert_eq!(read(&stop[..], ClientKind::Codex, &surroundings).unwrap().title, None);
+        let stop = serde_json::json!({
+            "hook_event_name": "Stop", "session_id": "s",
+            "transcript_path": folder.path().join("rollout.jsonl"),
+        });
+        assert_eq!(read_text(AgentKind::Codex, &stop.to_string()).unwrap().title, None);
     }
 
     #[test]
@@ -312,7 +199,7 @@ mod tests {
             let text = serde_json::json!({
                 "hook_event_name": "Stop", "session_id": "s", "transcript_path": record,
             });
-            read_text(ClientKind::Codex, &text.to_string()).unwrap().unattended
+            read_text(AgentKind::Codex, &text.to_string()).unwrap().unattended
         };
         assert_eq!((told("exec"), told("cli")), (Some(true), None));
     }

@@ -5,25 +5,20 @@ use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use nexus_contract::conversations::ClientKind;
+use nexus_contract::agents::AgentKind;
 use nexus_rt::terminal;
 
 use super::{Hook, Mode, Outcome};
 use crate::environment;
 
-/// The exit code with which Claude Code opens a turn with what stands on standard error.
+/// The exit code with which an agent opens a turn with what stands on standard error.
 const WAKE: u8 = 2;
-
-const USAGE: &str = "\
-usage: nexus-hook claude|codex [--wait | --monitor | --ask] [--data DIR]
-
-Claude Code runs this at each step of a turn. It does what `nexus hook` does, and starts sooner.";
 
 /// A command line of `nexus hook`.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Start {
     /// The program whose hook this is.
-    pub client: ClientKind,
+    pub client: AgentKind,
     /// What is to be done.
     pub mode: Mode,
     /// The node's data folder, if it is not the one of the environment.
@@ -36,11 +31,7 @@ impl Start {
     /// Reads what `nexus install` writes after the command, without the parser for all verbs, which
     /// would take a good part of the time that a client waits. `None` leaves it to that parser.
     pub fn parse(mut words: impl Iterator<Item = OsString>) -> Option<Self> {
-        let client = match words.next()?.to_str()? {
-            "claude" => ClientKind::Claude,
-            "codex" => ClientKind::Codex,
-            _ => return None,
-        };
+        let client = nexus_vendors::hooks_by_id(words.next()?.to_str()?)?.info().agent;
         let mut start = Self { client, mode: Mode::Event, data: None, endpoint: None };
         while let Some(word) = words.next() {
             match (word.to_str()?, start.mode) {
@@ -57,10 +48,11 @@ impl Start {
     /// Runs the hook. Whatever goes wrong, the client goes on.
     #[must_use]
     pub fn run(self) -> ExitCode {
-        let Some(node) = environment::node(self.data, self.endpoint) else {
+        let node = environment::node(self.data, self.endpoint);
+        let Some((hooks, node)) = nexus_vendors::hooks_of(self.client).zip(node) else {
             return ExitCode::SUCCESS;
         };
-        let hook = Hook { client: self.client, node, surroundings: environment::surroundings() };
+        let hook = Hook { hooks, node, environment: environment::current() };
         match hook.run(self.mode, std::io::stdin().lock(), &mut std::io::stdout().lock()) {
             Outcome::Done => ExitCode::SUCCESS,
             Outcome::Wake(text) => {
@@ -80,11 +72,20 @@ pub fn main() -> ExitCode {
         return start.run();
     }
     if words().any(|word| word == "-h" || word == "--help") {
-        writeln!(std::io::stdout().lock(), "{USAGE}").ok();
+        writeln!(std::io::stdout().lock(), "{}", usage()).ok();
         return ExitCode::SUCCESS;
     }
-    writeln!(std::io::stderr().lock(), "{USAGE}").ok();
+    writeln!(std::io::stderr().lock(), "{}", usage()).ok();
     ExitCode::FAILURE
+}
+
+fn usage() -> String {
+    let agents: Vec<_> = nexus_vendors::all_hooks().map(|hooks| hooks.info().agent.id()).collect();
+    format!(
+        "usage: nexus-hook {} [--wait | --monitor | --ask] [--data DIR]\n\n\
+         Agents run this at each step of a turn. It does what `nexus hook` does, and starts sooner.",
+        agents.join("|")
+    )
 }
 
 #[cfg(test)]
@@ -97,7 +98,7 @@ mod tests {
         let start = |client, mode, data: Option<&str>| {
             Some(Start { client, mode, data: data.map(PathBuf::from), endpoint: None })
         };
-        use ClientKind::{Claude, Codex};
+        use AgentKind::{Claude, Codex};
         for (line, read) in [
             ("claude", start(Claude, Mode::Event, None)),
             ("codex --data /x", start(Codex, Mode::Event, Some("/x"))),

@@ -3,15 +3,16 @@
 //! second.
 
 use std::io::{Read, Write};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use nexus_contract::conversations::ClientKind;
 use nexus_contract::hook::{HookInput, Process, WAIT_SECONDS, WaitAnswer, WaitCall, WaitKind};
 use nexus_contract::http::PATH_WAIT;
 use nexus_rt::{Backoff, Clock as _, SystemClock};
+use nexus_vendors::hooks::Wake;
 
 use super::http::Connection;
-use super::{Hook, event, output, wake};
+use super::{Hook, event, output};
 use crate::process;
 
 /// How long the end of a turn is held while the conversation listens: less than the ten minutes
@@ -52,7 +53,7 @@ impl Pace {
 pub enum Outcome {
     /// Nothing is left to do: exit code 0.
     Done,
-    /// Claude Code is to open a turn with this text: it goes to standard error, with exit code 2.
+    /// The agent is to open a turn with this text: it goes to standard error, with exit code 2.
     Wake(String),
 }
 
@@ -76,7 +77,7 @@ impl<'a> Wait<'a> {
         millis: u64,
     ) -> Self {
         let call = WaitCall {
-            client: hook.client,
+            client: hook.hooks.info().agent,
             session_id: session.to_owned(),
             kind,
             waiter: data_encoding::HEXLOWER.encode(&nexus_rt::unique_bytes::<8>()),
@@ -143,7 +144,7 @@ impl Hook {
 
     /// Waits after the end of a turn, and opens the next one with the news.
     pub(super) fn wait_idle(&self, input: impl Read) -> Outcome {
-        let Some(event) = event::read(input, self.client, &self.surroundings) else {
+        let Some(event) = event::read(input, self.hooks, &self.environment) else {
             return Outcome::Done;
         };
         // It must be able to end, and would not before its hooks have.
@@ -154,13 +155,15 @@ impl Hook {
         let mut wait = Wait::new(self, WaitKind::Idle, session, process, IDLE_MILLIS);
         let mut retry = Backoff::new(RETRY.0, RETRY.1);
         while let Some((text, number)) = wait.next() {
-            if self.client == ClientKind::Claude {
+            let outcome =
+                match self.hooks.wake(&self.environment, wait.client.as_ref(), session, &text) {
+                    Wake::ByExitCode => Some(Outcome::Wake(text)),
+                    Wake::Delivered => Some(Outcome::Done),
+                    Wake::Failed => None,
+                };
+            if let Some(outcome) = outcome {
                 wait.finish(number);
-                return Outcome::Wake(text);
-            }
-            if wake::codex(&self.surroundings, wait.client.as_ref(), session, &text) {
-                wait.finish(number);
-                return Outcome::Done;
+                return outcome;
             }
             wait.call.failed = Some(number);
             wait.ask();
@@ -172,8 +175,9 @@ impl Hook {
 
     /// Prints news for as long as the client runs, each in one line.
     pub(super) fn monitor(&self, output: &mut impl Write) -> Outcome {
-        let Some(session) = &self.surroundings.claude_session else { return Outcome::Done };
-        let process = self.surroundings.claude_process.and_then(process::find);
+        let host = self.hooks.host(&self.environment);
+        let Some(session) = &host.session else { return Outcome::Done };
+        let process = host.process.and_then(process::find);
         let process = process.map(|process| process.to_string());
         let kind = WaitKind::Monitor;
         let mut wait = Wait::new(self, kind, session, process.as_deref(), u64::MAX);
@@ -191,6 +195,25 @@ impl Hook {
     }
 }
 
+/// Spawns a process that waits for news in place of this one, for agents that block on hooks.
+pub(super) fn spawn_waiter(event: &HookInput) -> Outcome {
+    let start = || -> std::io::Result<()> {
+        let mut command = Command::new(std::env::current_exe()?);
+        command.args(std::env::args_os().skip(1)).arg("--wait");
+        // Ctrl-C in the agent's terminal is not meant for it.
+        std::os::unix::process::CommandExt::process_group(&mut command, 0);
+        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        let mut waiting = command.spawn()?;
+        if let Some(input) = &mut waiting.stdin {
+            input.write_all(&serde_json::to_vec(event)?)?;
+        }
+        Ok(())
+    };
+    // Without it, the conversation sees its news at the next prompt.
+    start().ok();
+    Outcome::Done
+}
+
 #[expect(
     clippy::disallowed_methods,
     reason = "this program has no runtime, and nothing else to do"
@@ -203,7 +226,6 @@ pub(super) fn sleep(time: Duration) {
 mod tests {
     use super::*;
     use crate::endpoint::EndpointSource;
-    use crate::hook::Surroundings;
 
     #[test]
     fn a_monitor_never_says_more_than_its_client_shows() {
@@ -228,8 +250,8 @@ mod tests {
         assert_eq!((LISTEN_MILLIS, IDLE_MILLIS), (590_000, 3_600_000));
         let folder = tempfile::tempdir().unwrap();
         let node = EndpointSource::folder(folder.path());
-        let surroundings = Surroundings::default();
-        let hook = Hook { client: ClientKind::Claude, node, surroundings };
+        let (hooks, environment) = (nexus_vendors::all_hooks().next().unwrap(), Default::default());
+        let hook = Hook { hooks, node, environment };
         for kind in [WaitKind::Listen, WaitKind::Idle] {
             assert_eq!(Wait::new(&hook, kind, "s", None, 0).next(), None, "its time is over");
         }

@@ -10,12 +10,12 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use nexus_adapter::hook::Surroundings;
 use nexus_adapter::stdio::{self, Options};
 use nexus_adapter::{EndpointSource, proof};
 use nexus_contract::catalog::ToolSet;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_rt::Jobs;
+use nexus_vendors::hooks::Environment;
 use serde_json::{Value, json};
 use tokio::io::{
     AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream, Lines, ReadHalf, WriteHalf,
@@ -176,7 +176,7 @@ pub(crate) fn options(data: &Path) -> Options {
         hostname: "desk".into(),
         retry_for: LIMIT,
         tool_set: ToolSet::All,
-        surroundings: Surroundings::default(),
+        environment: Environment::default(),
     }
 }
 

@@ -1,144 +1,203 @@
-//! What nexus asks of a program of coding agents, and what each of them says to that.
+//! Running a turn: an agent's command line, and the protocol on its standard input and output.
 //!
-//! Everything that is true of one program only stands in its driver: how its sessions are listed
-//! and read, how it is started for a turn, how it is told something, and what its lines mean. A
-//! line that is not understood says nothing: new kinds come with every release.
+//! Drivers translate between lines and [`Event`]s. `nexus_agents::runs` owns processes, sockets and
+//! timeouts. Unknown lines produce no event, because every release adds new kinds.
 
-mod claude;
-mod codex;
-mod codex_exec;
-mod cursor;
-mod said;
+mod confinement;
+pub(crate) mod events;
 
 #[cfg(test)]
 mod tests;
 
 use std::ffi::OsString;
 use std::fmt::Debug;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
-use nexus_contract::agents::{AgentKind, Freedom};
+use nexus_contract::agents::Freedom;
 use serde_json::Value;
 
-use crate::confinement::Confinement;
-use crate::programs::Programs;
-use crate::sessions::reader::Reader;
-pub(crate) use claude::background::Background;
-pub(crate) use codex::provider;
-pub use said::Decision;
-pub(crate) use said::{Said, Wish};
+pub use confinement::{Confinement, Sandbox};
+pub use events::{ApprovalRequest, Decision, Event};
 
-/// A message for an agent, in a session or for a new one.
+/// A prompt, and the settings to run it with.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Turn<'a> {
-    /// The session that goes on.
-    pub(crate) session: Option<&'a str>,
-    /// The folder in which the agent works.
-    pub(crate) folder: &'a Path,
-    /// What it may do without asking.
-    pub(crate) freedom: Freedom,
-    /// The message.
-    pub(crate) text: &'a str,
-    /// Whether others speak with the same program: then it asks them what they may do.
-    pub(crate) is_shared: bool,
+pub struct Turn<'a> {
+    /// The session to resume; `None` starts a new one.
+    pub session: Option<&'a str>,
+    /// The working directory.
+    pub folder: &'a Path,
+    /// The permission mode.
+    pub freedom: Freedom,
+    /// The prompt.
+    pub text: &'a str,
+    /// True if the turn runs in a [`SharedServer`], where the session keeps its own permissions.
+    pub is_shared: bool,
     /// Restrictions that override the settings of the owner and of the folder.
-    pub(crate) confinement: Option<&'a Arc<Confinement>>,
+    pub confinement: Option<&'a Arc<Confinement>>,
 }
 
-/// What a server is asked that terminals share.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ask<'a> {
-    /// Which sessions are open there: it names them, and the talk is over.
-    Open,
-    /// To end the turn that goes on in a session.
-    Interrupt(&'a str),
-    /// To end the commands that a session has left running.
-    EndCommands(&'a str),
-    /// To put a session among the old ones, which is the only way to have it closed.
-    Archive(&'a str),
-    /// To take it from there again; a terminal that had it opens it then.
-    Unarchive(&'a str),
-    /// What the agents in all terminals wait for, from now on.
-    Wishes,
-}
-
-/// A program of coding agents.
-pub(crate) trait AgentDriver: Debug + Sync {
-    /// Returns what lists and reads its sessions.
-    fn reader(&self) -> &'static dyn Reader;
-
-    /// Returns the arguments with which the program is started for a turn.
+/// Runs turns of one agent.
+pub trait Driver: Debug + Sync {
+    /// Returns the command-line arguments for a turn.
     fn arguments(&self, turn: &Turn<'_>) -> Vec<OsString>;
+
+    /// Returns the protocol state for a turn.
+    fn protocol(&self, turn: &Turn<'_>) -> Box<dyn Protocol>;
 
     /// Returns true if the driver enforces a [`Confinement`].
     fn can_confine(&self) -> bool {
         false
     }
 
-    /// Begins to speak with the program.
-    fn talk(&self, turn: &Turn<'_>) -> Box<dyn Talk>;
+    /// Prepares a sandbox that hides the folder `hidden` from the agent's commands.
+    ///
+    /// # Errors
+    /// If a file of the sandbox cannot be written.
+    fn sandbox(&self, _confinement: &Confinement, _hidden: &Path) -> io::Result<Sandbox> {
+        Ok(Sandbox::default())
+    }
 
-    /// Returns whether an error of the program says that it does not know the session.
+    /// Returns true if the agent fails when it is asked to resume a session that it does not have.
+    /// Otherwise a session is resumed only if its file was found.
+    fn rejects_unknown_sessions(&self) -> bool {
+        false
+    }
+
+    /// Returns true if an error message of the agent means that the session does not exist.
     fn is_unknown_session(&self, _error: &str) -> bool {
         false
     }
 
-    /// Returns the socket of a server that its terminals share, if one may be there.
-    fn socket(&self, _programs: &Programs) -> Option<PathBuf> {
+    /// Returns the driver for versions of the agent that do not support this protocol.
+    fn fallback(&self) -> Option<&'static dyn Driver> {
         None
     }
 
-    /// Begins to speak with that server about something else than a turn.
-    fn ask(&self, _what: Ask<'_>) -> Option<Box<dyn Talk>> {
+    /// Returns true if an error message of the agent means that it does not support this protocol.
+    fn is_unsupported(&self, _error: &str) -> bool {
+        false
+    }
+
+    /// Returns true if the `done` event of a run carries the whole answer, as API clients expect.
+    fn repeats_answer_at_end(&self) -> bool {
+        false
+    }
+
+    /// Returns the server that the agent's terminals can share.
+    fn server(&self) -> Option<&'static dyn SharedServer> {
         None
     }
 
-    /// Returns another way to the same program, for a version that does not understand this one.
-    fn otherwise(&self) -> Option<&'static dyn AgentDriver> {
+    /// Returns the terminal interface of the agent's background sessions.
+    fn background(&self) -> Option<&'static BackgroundUi> {
         None
     }
 }
 
-/// What is said between nexus and a program during one turn.
-///
-/// What the program is told are lines for its standard input.
-pub(crate) trait Talk: Debug + Send {
-    /// Returns what it is told at the begin; nothing if it reads nothing at all.
-    fn begin(&mut self) -> Option<String> {
+/// The state of one exchange with an agent. Methods return lines for the agent's standard input.
+pub trait Protocol: Debug + Send {
+    /// Returns the first line; `None` if the agent reads no input.
+    fn start(&mut self) -> Option<String> {
         None
     }
 
-    /// Takes in what the program has printed.
-    fn hear(&mut self, line: &Value) -> Vec<Said>;
+    /// Handles a line of the agent's output.
+    fn on_line(&mut self, line: &Value) -> Vec<Event>;
 
-    /// Returns what adds a message to the turn that goes on; nothing if it takes none.
-    fn add(&mut self, _text: &str) -> Option<String> {
+    /// Returns the line that adds a message to the current turn, if that is possible.
+    fn steer(&mut self, _text: &str) -> Option<String> {
         None
     }
 
-    /// Returns what ends the turn and leaves the session whole; nothing if only a signal does.
+    /// Returns the line that ends the turn cleanly; `None` if only a signal ends it.
     fn interrupt(&mut self) -> Option<String> {
         None
     }
 
-    /// Returns what answers a [`Wish`] of the program.
+    /// Returns the line that answers an [`ApprovalRequest`].
     fn answer(&mut self, _id: &str, _decision: &Decision) -> Option<String> {
+        None
+    }
+
+    /// Returns the working directory of a tool call, if its input names one.
+    fn tool_folder(&self, _input: &Value) -> Option<PathBuf> {
         None
     }
 }
 
-/// Returns the driver of a program.
-pub(crate) fn of(agent: AgentKind) -> &'static dyn AgentDriver {
-    match agent {
-        AgentKind::Claude => &claude::Claude,
-        AgentKind::Codex => &codex::Codex,
-        AgentKind::Cursor => &cursor::Cursor,
-    }
+/// A local server that hosts the sessions of several terminals, behind a `WebSocket`.
+pub trait SharedServer: Sync {
+    /// Returns the Unix socket below the agent's configuration folder, if it exists.
+    fn socket(&self, home: &Path) -> Option<PathBuf>;
+
+    /// Returns the protocol state for a request.
+    fn request(&self, request: ServerRequest<'_>) -> Box<dyn Protocol>;
 }
 
-/// Reads a line of a program's output; none if it is not an object in JSON.
-pub(crate) fn object(line: &str) -> Option<Value> {
+/// A request to a [`SharedServer`], other than a turn. The text is a session id.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ServerRequest<'a> {
+    /// Lists the open sessions, as [`Event::Session`]s.
+    ListOpen,
+    /// Interrupts the current turn.
+    Interrupt(&'a str),
+    /// Kills the commands that the session left running.
+    EndCommands(&'a str),
+    /// Archives the session, which closes its file.
+    Archive(&'a str),
+    /// Restores an archived session. A terminal that showed it opens it again.
+    Unarchive(&'a str),
+    /// Reports the approval requests of all terminals until the connection closes.
+    WatchApprovals,
+}
+
+/// The subcommands and keys of a background session, which nexus drives like a user's terminal.
+#[derive(Debug)]
+pub struct BackgroundUi {
+    /// The subcommand that shows a background job in a terminal.
+    pub attach: &'static str,
+    /// The subcommand that ends a background job.
+    pub stop: &'static str,
+    /// Text that appears on the screen once the session accepts keys.
+    pub prompt: &'static str,
+    /// The key that stashes another user's draft until the next message is sent.
+    pub stash_key: &'static str,
+    /// The key that interrupts the turn.
+    pub interrupt_key: &'static str,
+    /// First characters that make a message a command for the agent itself.
+    pub command_prefixes: &'static [char],
+    /// Longest single paste that reaches the model as text, not as an attachment.
+    pub paste_characters_max: usize,
+}
+
+/// Support for models behind an OpenAI-compatible API.
+pub trait Endpoints: Sync {
+    /// Returns the leading arguments that point the agent at a relay. Changes no settings.
+    fn arguments(&self, relay: &ModelRelay<'_>) -> Vec<OsString>;
+}
+
+/// A local relay that serves the Responses API for an added model during one run.
+#[derive(Debug, Clone, Copy)]
+pub struct ModelRelay<'a> {
+    /// The name under which the model was added.
+    pub name: &'a str,
+    /// The model's name at its endpoint.
+    pub model: &'a str,
+    /// The relay's port on the loopback address.
+    pub port: u16,
+    /// The environment variable that holds the relay's token.
+    pub token_variable: &'a str,
+    /// The relay's timeout for one answer.
+    pub answer_timeout: Duration,
+    /// The size of the model's context window, if known.
+    pub context_tokens: Option<u32>,
+}
+
+/// Parses a line of an agent's output; `None` if it is not a JSON object.
+pub fn parse_line(line: &str) -> Option<Value> {
     let line = line.trim_start();
     if line.starts_with('{') { serde_json::from_str(line).ok() } else { None }
 }

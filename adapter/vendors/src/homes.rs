@@ -1,41 +1,63 @@
-//! Where the programs keep their files.
+//! The vendors in use, each with its configuration folder.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-/// Takes the place of the user's home, for tests.
+use nexus_contract::agents::AgentKind;
+
+use crate::VendorRef;
+
+/// Overrides the user's home and all vendor variables, for tests.
 pub const ENV_HOME: &str = "NEXUS_AGENTS_HOME";
 
-/// The folders of the programs.
+/// The vendors that the engines work with, and their configuration folders.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Homes {
-    /// The user's.
+    /// The user's home.
     pub user: PathBuf,
-    /// Claude Code's: `~/.claude`.
-    pub claude: PathBuf,
-    /// Codex's: `~/.codex`.
-    pub codex: PathBuf,
-    /// Cursor's: `~/.cursor`.
-    pub cursor: PathBuf,
+    vendors: Vec<(VendorRef, PathBuf)>,
 }
 
 impl Homes {
-    /// Finds them, given the user's home and the environment: for a test there is another home;
-    /// else the programs' own variables count.
+    /// Finds the folders of all registered vendors.
     pub fn find(home: &Path, environment: impl Fn(&str) -> Option<OsString>) -> Self {
+        Self::for_vendors(crate::all(), home, environment)
+    }
+
+    /// Finds the folders of the given vendors. [`ENV_HOME`] wins over a vendor's own variable.
+    pub fn for_vendors(
+        vendors: impl IntoIterator<Item = VendorRef>,
+        home: &Path,
+        environment: impl Fn(&str) -> Option<OsString>,
+    ) -> Self {
         let set = |name: &str| environment(name).filter(|value| !value.is_empty());
         let test = set(ENV_HOME).map(PathBuf::from);
-        let of = |variable: &str, folder: &str| match &test {
-            Some(home) => home.join(folder),
-            None => set(variable).map_or_else(|| home.join(folder), PathBuf::from),
-        };
         let user = test.as_deref().unwrap_or(home).to_owned();
-        Self {
-            claude: of("CLAUDE_CONFIG_DIR", ".claude"),
-            codex: of("CODEX_HOME", ".codex"),
-            cursor: user.join(".cursor"),
-            user,
-        }
+        let with_folder = |vendor: VendorRef| {
+            let chosen = vendor.info().home_variable.filter(|_| test.is_none()).and_then(set);
+            (vendor, chosen.map_or_else(|| vendor.default_home(&user), PathBuf::from))
+        };
+        Self { vendors: vendors.into_iter().map(with_folder).collect(), user }
+    }
+
+    /// Returns the vendors, in display order.
+    pub fn vendors(&self) -> impl Iterator<Item = VendorRef> + Clone {
+        self.vendors.iter().map(|(vendor, _)| *vendor)
+    }
+
+    /// Returns the vendor of an agent.
+    pub fn vendor(&self, agent: AgentKind) -> VendorRef {
+        self.entry(agent).0
+    }
+
+    /// Returns the configuration folder of an agent.
+    pub fn of(&self, agent: AgentKind) -> &Path {
+        &self.entry(agent).1
+    }
+
+    fn entry(&self, agent: AgentKind) -> &(VendorRef, PathBuf) {
+        let entry = self.vendors.iter().find(|(vendor, _)| vendor.kind() == agent);
+        entry.expect("every agent that the API accepts is registered")
     }
 }
 
@@ -43,19 +65,19 @@ impl Homes {
 mod tests {
     use super::*;
 
+    fn folders(environment: impl Fn(&str) -> Option<OsString>) -> [String; 3] {
+        let homes = Homes::find(Path::new("/home/x"), environment);
+        AgentKind::ALL.map(|agent| homes.of(agent).display().to_string())
+    }
+
     #[test]
-    fn a_test_home_wins_over_the_programs_own_variables() {
-        let home = Path::new("/home/x");
-        let plain = Homes::find(home, |_| None);
-        assert_eq!(plain.codex, Path::new("/home/x/.codex"));
-        let moved = Homes::find(home, |name| (name != ENV_HOME).then(|| format!("/{name}").into()));
-        assert_eq!(moved.claude, Path::new("/CLAUDE_CONFIG_DIR"));
-        assert_eq!((moved.codex, moved.cursor), ("/CODEX_HOME".into(), plain.cursor.clone()));
-        let both = |name: &str| (name != "CLAUDE_CONFIG_DIR").then(|| format!("/{name}").into());
-        let test = Homes::find(home, both);
-        assert_eq!(test.codex, Path::new("/NEXUS_AGENTS_HOME/.codex"));
-        assert_eq!(test.cursor, Path::new("/NEXUS_AGENTS_HOME/.cursor"));
-        let empty = Homes::find(home, |_| Some(OsString::new()));
-        assert_eq!(empty, plain);
+    fn the_test_home_overrides_vendor_variables() {
+        let plain = ["/home/x/.claude", "/home/x/.codex", "/home/x/.cursor"];
+        assert_eq!(folders(|_| None), plain);
+        assert_eq!(folders(|_| Some(OsString::new())), plain);
+        let moved = folders(|name| (name != ENV_HOME).then(|| format!("/{name}").into()));
+        assert_eq!(moved, ["/CLAUDE_CONFIG_DIR", "/CODEX_HOME", "/home/x/.cursor"]);
+        let test = folders(|name| Some(format!("/{name}").into()));
+        assert_eq!(test, [".claude", ".codex", ".cursor"].map(|it| format!("/{ENV_HOME}/{it}")));
     }
 }

@@ -1,82 +1,108 @@
-//! What `nexus install` gives a client, and `nexus uninstall` takes away again.
+//! `nexus install` and `nexus uninstall`: the [`Installer`] trait, and editors for settings files.
 //!
-//! A conversation gets the tools from an MCP server, and its news from hooks, which also tell the
-//! node what it does; a skill says how to use all that. Each client has its own file here; how the
-//! files of its user are changed is in `files`.
+//! An agent gets its tools from an MCP server, its messages from hooks, and instructions from a
+//! skill. `files` explains how the user's files are edited safely.
 //!
-//! First everything is read and worked out, then written: a [`Plan`] that cannot be made whole
-//! changes nothing, and showing it is the same as doing it, up to the last step. What is installed
-//! names the program by a path that outlives an upgrade, and its text stays the same from version
-//! to version, because Codex asks its user again about every hook that changed.
+//! A [`Plan`] is computed completely before anything is written, so a failed plan changes nothing
+//! and a dry run shows exactly what a real run does. Installed entries use a path that survives
+//! upgrades, and their text never changes between versions: an agent may ask its user to review
+//! every changed hook.
 
-mod claude;
-mod codex;
 mod command_line;
-mod cursor;
-mod doubled;
-mod files;
-mod folder;
-mod hooks;
-mod json;
+pub(crate) mod duplicates;
+pub(crate) mod files;
+pub(crate) mod folder;
+pub(crate) mod hooks;
+pub(crate) mod json;
+mod known_folders;
 mod leftovers;
-mod places;
-mod servers;
-mod skill;
-mod tables;
+mod mcp_json;
+pub(crate) mod servers;
+pub(crate) mod skill;
+pub(crate) mod toml_edit;
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
-pub use doubled::Doubled;
-use files::Becomes;
+use crate::VendorRef;
+pub use duplicates::{Duplicate, UserServers, duplicates};
 pub use files::Outcome;
+use files::Restoration;
 pub use hooks::quick_program;
+pub use known_folders::{known_folders, remember_folder};
 pub use leftovers::{Leftover, leftovers};
+pub use mcp_json::McpJson;
 
-/// A program whose conversations can use nexus.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Client {
-    /// Claude Code.
-    Claude,
-    /// Codex.
-    Codex,
-    /// Cursor.
-    Cursor,
+/// Connects one agent to nexus. `folder` is a configuration folder of the agent.
+pub trait Installer: Sync {
+    /// Returns the names of the agent's settings files.
+    fn layout(&self) -> &Layout;
+
+    /// Plans the installation.
+    ///
+    /// # Errors
+    /// If a file that has to change cannot be read or parsed.
+    fn install(&self, folder: &Path, setup: &Setup) -> Result<Plan, InstallError>;
+
+    /// Plans the removal. `home` is the user's home.
+    ///
+    /// # Errors
+    /// If a file that has to change cannot be read or parsed.
+    fn uninstall(&self, folder: &Path, home: &Path) -> Result<Plan, InstallError>;
+
+    /// Finds the MCP servers of nexus in the user's own settings.
+    ///
+    /// # Errors
+    /// If those settings cannot be read or parsed.
+    fn user_servers(&self, folder: &Path, setup: &Setup) -> Result<UserServers, InstallError> {
+        UserServers::in_file(&folder.join(self.layout().servers), setup)
+    }
+
+    /// Finds problems that `nexus install` cannot fix. `home` is the user's home.
+    fn diagnose(&self, _folder: &Path, _home: &Path) -> Vec<Problem> {
+        Vec::new()
+    }
 }
 
-impl Client {
-    /// All of them.
-    pub const ALL: [Self; 3] = [Self::Claude, Self::Codex, Self::Cursor];
+/// The settings files of an agent, relative to its configuration folder.
+#[derive(Debug)]
+pub struct Layout {
+    /// The file with the user's MCP server entry, in JSON or, by its extension, TOML.
+    pub servers: &'static str,
+    /// The file with a project's MCP servers, relative to the project.
+    pub project_servers: &'static str,
+    /// True if the agent treats two servers as one by their command line, not only by name.
+    pub merges_servers_by_command: bool,
+    /// Files with hooks that `nexus install` edits.
+    pub hook_files: &'static [&'static str],
+    /// Files with hooks that only the user edits.
+    pub user_hook_files: &'static [&'static str],
+    /// Files with the user's instructions for the model.
+    pub instruction_files: &'static [&'static str],
+}
 
-    /// Returns the word for it on the command line, which is the name of its program too.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Claude => "claude",
-            Self::Codex => "codex",
-            Self::Cursor => "cursor",
+impl Layout {
+    /// Returns the layout of an agent that has MCP servers only.
+    pub const fn servers(servers: &'static str, project_servers: &'static str) -> Self {
+        Self {
+            servers,
+            project_servers,
+            merges_servers_by_command: false,
+            hook_files: &[],
+            user_hook_files: &[],
+            instruction_files: &[],
         }
     }
+}
 
-    /// Returns its name.
-    pub fn title(self) -> &'static str {
-        match self {
-            Self::Claude => "Claude Code",
-            Self::Codex => "Codex",
-            Self::Cursor => "Cursor",
-        }
-    }
-
-    /// Returns its configuration folder, if its user did not choose another.
-    pub fn folder(self, home: &Path) -> PathBuf {
-        home.join(format!(".{}", self.as_str()))
-    }
-
-    /// Returns whether it has been used here or can be started.
-    pub fn is_there(self, home: &Path, search_path: &OsStr) -> bool {
-        self.folder(home).is_dir()
-            || std::env::split_paths(search_path).any(|on| on.join(self.as_str()).is_file())
-    }
+/// A problem in an agent's setup that the user has to fix.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Problem {
+    /// The description.
+    pub text: String,
+    /// The fix.
+    pub fix: &'static str,
 }
 
 /// What is the same for all clients.
@@ -101,18 +127,18 @@ pub struct Plan {
 
 impl Plan {
     /// Adds what takes the entries out of a file, and `what` they are.
-    fn take_out(
+    pub(crate) fn remove_entries(
         &mut self,
         path: &Path,
         entries: &dyn files::Entries,
         what: &str,
     ) -> Result<(), InstallError> {
-        let out = files::take_out(path, entries)?;
+        let out = files::remove_entries(path, entries)?;
         if let Some(change) = out.change {
-            let done = match out.becomes {
-                Becomes::AsBefore => "gets back what it was before nexus".to_owned(),
-                Becomes::Restored => "gets back what nexus had taken out of it".to_owned(),
-                Becomes::Bare => format!("loses {what} of nexus"),
+            let done = match out.restoration {
+                Restoration::AsBefore => "gets back what it was before nexus".to_owned(),
+                Restoration::Restored => "gets back what nexus had taken out of it".to_owned(),
+                Restoration::Stripped => format!("loses {what} of nexus"),
             };
             self.steps.push(change.step(done, format!("take out {what} of nexus")));
         }
@@ -220,13 +246,9 @@ fn place(at: Option<(usize, usize)>) -> String {
 ///
 /// # Errors
 /// When a file that has to be changed cannot be read or understood.
-pub fn install(client: Client, folder: &Path, setup: &Setup) -> Result<Plan, InstallError> {
+pub fn install(client: VendorRef, folder: &Path, setup: &Setup) -> Result<Plan, InstallError> {
     check_home(&setup.home)?;
-    let mut plan = match client {
-        Client::Claude => claude::install(folder, setup),
-        Client::Codex => codex::install(folder, setup),
-        Client::Cursor => cursor::install(folder, setup),
-    }?;
+    let mut plan = client.installer().install(folder, setup)?;
     leftovers::remove_instructions(&mut plan, client, folder)?;
     Ok(plan)
 }
@@ -235,54 +257,11 @@ pub fn install(client: Client, folder: &Path, setup: &Setup) -> Result<Plan, Ins
 ///
 /// # Errors
 /// When a file that has to be changed cannot be read or understood.
-pub fn uninstall(client: Client, folder: &Path, home: &Path) -> Result<Plan, InstallError> {
+pub fn uninstall(client: VendorRef, folder: &Path, home: &Path) -> Result<Plan, InstallError> {
     check_home(home)?;
-    let mut plan = match client {
-        Client::Claude => claude::uninstall(folder, home),
-        Client::Codex => codex::uninstall(folder),
-        Client::Cursor => cursor::uninstall(folder),
-    }?;
+    let mut plan = client.installer().uninstall(folder, home)?;
     leftovers::restore_instructions(&mut plan, client, folder)?;
     Ok(plan)
-}
-
-/// Returns the folders of a client that were connected without being the usual one.
-pub fn noted(client: Client, home: &Path) -> Vec<PathBuf> {
-    places::noted(client, home)
-}
-
-/// Notes that the client whose configuration is in that folder is connected, or is not any more.
-///
-/// # Errors
-/// When the note cannot be written.
-pub fn note(
-    client: Client,
-    folder: &Path,
-    home: &Path,
-    is_connected: bool,
-) -> Result<Outcome, InstallError> {
-    places::note(client, folder, home, is_connected)
-}
-
-/// Returns the servers by which conversations in a project have the tools of nexus twice.
-///
-/// # Errors
-/// When the user's own settings cannot be read or understood.
-pub fn doubled(
-    client: Client,
-    folder: &Path,
-    setup: &Setup,
-    project: &Path,
-) -> Result<Vec<Doubled>, InstallError> {
-    doubled::all(client, folder, setup, project)
-}
-
-/// Returns how many of our hooks Codex does not run yet, because its user has not trusted them.
-///
-/// # Errors
-/// When a file cannot be read or understood.
-pub fn untrusted(codex: &Path) -> Result<usize, InstallError> {
-    codex::untrusted(codex)
 }
 
 fn check_home(home: &Path) -> Result<(), InstallError> {

@@ -1,79 +1,159 @@
-//! What a driver knows of its program's files. What is kept of them, and how the sessions of all
-//! programs become one list, is the same for all.
+//! Reading an agent's session files: the [`SessionReader`] trait, and helpers to implement it.
+//!
+//! A reader lists files and parses single lines. `nexus_agents::sessions` does the rest for all
+//! vendors: damaged lines, caching, paging and search.
 
-use std::collections::BTreeMap;
+pub mod files;
+mod ledger;
+pub mod lineage;
+mod lookup;
+mod metadata;
+pub mod slug;
+pub mod source;
+pub mod text;
+mod tool_output;
+pub(crate) mod turns;
+pub(crate) mod value;
+
 use std::io;
+use std::path::Path;
 
-use super::beside::Beside;
-use super::files::Found;
-use super::ledger::Ledger;
-use super::notes::{Notes, Said};
-use super::tool_output::ToolOutput;
-use crate::homes::Homes;
+use files::SessionFile;
+pub use ledger::{Answer, Ledger};
+use lineage::Reference;
+pub use lookup::Lookup;
+pub use metadata::{Metadata, Position, Record};
+pub use tool_output::ToolOutput;
 
-/// Lists and reads the sessions of one program.
-pub(crate) trait Reader: Sync {
-    /// Returns the files of its sessions; one session can have several.
-    fn list(&self, homes: &Homes) -> Vec<Found>;
+/// Adds the token counts in one line of a file to a ledger.
+pub type UsageParser = fn(&mut Ledger, &SessionFile, &[u8]) -> serde_json::Result<()>;
 
-    /// Takes notes of a line of such a file, and returns what is said in it.
-    fn read(&self, notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>>;
+/// Lists and parses the sessions of one agent. `home` is the agent's configuration folder.
+pub trait SessionReader: Sync {
+    /// Returns all session files. A session can have several.
+    fn list(&self, home: &Path) -> Vec<SessionFile>;
+
+    /// Parses one JSON line: updates the metadata, and returns the line's message, if any.
+    ///
+    /// # Errors
+    /// If the line is not valid JSON. The caller then tries to repair it.
+    fn parse(&self, metadata: &mut Metadata, line: &[u8]) -> serde_json::Result<Option<Record>>;
+
+    /// Returns the title and origin of a session as the agent itself shows them.
+    fn label(&self, _lookup: &Lookup<'_>, _file: &SessionFile, metadata: &Metadata) -> Label {
+        Label::from_metadata(metadata, "Untitled session")
+    }
+
+    /// Returns the working directory of a session, given the one that its lines record.
+    fn folder(&self, _lookup: &Lookup<'_>, _file: &SessionFile, recorded: &str) -> String {
+        recorded.to_owned()
+    }
+
+    /// Returns false if lines never record the working directory, so that a filter can skip them.
+    fn records_folder(&self) -> bool {
+        true
+    }
+
+    /// Returns true if the first line of a file is needed to parse the others.
+    fn has_header(&self) -> bool {
+        false
+    }
+
+    /// Returns true if the text of one assistant message can span several lines.
+    fn splits_messages(&self) -> bool {
+        false
+    }
 
     /// Returns the patterns of lines that a search can skip.
     fn tool_output(&self) -> Option<&ToolOutput> {
         None
     }
 
-    /// Returns how the program itself shows a session.
-    fn label(&self, beside: &Beside<'_>, file: &Found, notes: &Notes) -> Label;
-
-    /// Returns the folder that a session is about, given the one that its lines name.
-    fn folder(&self, beside: &Beside<'_>, file: &Found, noted: &str) -> String;
-
-    /// Returns whether lines name a folder at all: else they are not read to find it.
-    fn names_folder(&self) -> bool {
-        true
+    /// Returns the parser for token counts; `None` if the files have none.
+    fn usage_parser(&self) -> Option<UsageParser> {
+        None
     }
 
-    /// Notes what the answers have cost that were added to a file; fails if it does not say.
-    fn count(&self, _ledger: &mut Ledger, _file: &Found) -> io::Result<()> {
-        Err(io::ErrorKind::Unsupported.into())
-    }
-
-    /// Returns the files of agents that a session has started, if no list has them.
-    fn parts(&self, _file: &Found) -> Vec<Found> {
+    /// Returns the files of a session's subagents that [`Self::list`] leaves out.
+    fn subagents(&self, _file: &SessionFile) -> Vec<SessionFile> {
         Vec::new()
     }
 
-    /// Returns the files of subagents whose session only their lines name.
-    fn loose_parts(&self, _homes: &Homes) -> Vec<Found> {
+    /// Returns the subagent files that only their lines link to a session.
+    fn unlinked_subagents(&self, _home: &Path) -> Vec<SessionFile> {
         Vec::new()
     }
 
-    /// Returns the open sessions of which the program says whether a turn goes on there.
-    fn turns(&self, _homes: &Homes) -> BTreeMap<String, bool> {
-        BTreeMap::new()
+    /// Returns the files of one session; `None` if sessions never continue in a new file.
+    fn segments(&self, _home: &Path, _session: &str) -> Option<Vec<SessionFile>> {
+        None
+    }
+
+    /// Returns the reference to the file that holds the history before this one.
+    ///
+    /// # Errors
+    /// If the file cannot be read, or its reference has an unknown format.
+    fn base(&self, _file: &Path) -> io::Result<Option<Reference>> {
+        Ok(None)
+    }
+
+    /// Returns the sessions that running processes have open, if the agent publishes them.
+    fn open_sessions(&self, _home: &Path) -> Vec<OpenSession> {
+        Vec::new()
+    }
+
+    /// Returns whether a turn is in progress, from the tail of the status file that a hook named.
+    /// `None` if the file does not say.
+    fn is_working(&self, _tail: &[u8], _session: &str) -> Option<bool> {
+        None
     }
 }
 
-/// How a program shows a session.
-pub(crate) struct Label {
-    /// The title that it was given.
-    pub(super) named: String,
-    /// What one without any title is called.
-    pub(super) untitled: &'static str,
-    /// From where it was begun.
-    pub(super) source: String,
-    /// When, in seconds since 1970.
-    pub(super) created_at: Option<f64>,
-    /// Whether the program can go on with it.
-    pub(super) resumable: bool,
+/// The title and origin of a session.
+#[derive(Debug)]
+pub struct Label {
+    /// The title that the user chose.
+    pub user_title: String,
+    /// The title to show if there is no other.
+    pub untitled: &'static str,
+    /// The interface in which the session was started, such as `cli`.
+    pub source: String,
+    /// The start, in seconds since 1970.
+    pub created_at: Option<f64>,
+    /// True if the agent can resume the session.
+    pub resumable: bool,
 }
 
 impl Label {
-    /// Returns what the lines say.
-    pub(super) fn noted(notes: &Notes, untitled: &'static str) -> Self {
-        let (named, source) = (notes.named.clone(), notes.source.clone());
-        Self { named, untitled, source, created_at: notes.created_at, resumable: true }
+    /// Returns the label that the session's own lines give.
+    pub fn from_metadata(metadata: &Metadata, untitled: &'static str) -> Self {
+        let (user_title, source) = (metadata.user_title.clone(), metadata.source.clone());
+        Self { user_title, untitled, source, created_at: metadata.created_at, resumable: true }
     }
+}
+
+/// A session that a running process has open.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OpenSession {
+    /// The session's id.
+    pub id: String,
+    /// The process id.
+    pub process: i32,
+    /// The state of the turn, if the process reports it.
+    pub activity: Option<Activity>,
+    /// The start of that state, in seconds since 1970.
+    pub since: u64,
+    /// The name to attach by, if the session runs in the background.
+    pub background_job: Option<String>,
+}
+
+/// The state of an open session.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Activity {
+    /// No turn is in progress.
+    Idle,
+    /// A turn is in progress.
+    Busy,
+    /// A turn waits for the answer to a dialog.
+    Waiting,
 }

@@ -5,15 +5,17 @@ mod clients;
 mod clocks;
 
 use nexus_adapter::doctor::{Finding, Grade};
-use nexus_adapter::install::{self, Client, Setup};
 use nexus_adapter::{ClientError, LocalNode};
+use nexus_contract::agents::AgentKind;
 use nexus_contract::hook::HookStatus;
 use nexus_contract::http::{
     ClusterView, Health, MemberState, PATH_CLUSTER, PATH_HEALTH, PATH_HOOK, Role,
 };
 use nexus_node_config::VERSION;
+use nexus_vendors::install::{self, Setup};
 use serde_json::{Value, json};
 
+use crate::install::options::agent_parser;
 use crate::install::{environment, of_node};
 use crate::out::Out;
 use crate::{Exit, Failure, Local, end_it};
@@ -22,20 +24,13 @@ use crate::{Exit, Failure, Local, end_it};
 #[derive(Debug, clap::Args)]
 pub struct DoctorArgs {
     /// The client to look at [default: those that are found here]
-    #[arg(value_enum, value_name = "CLIENT")]
-    client: Option<Which>,
+    #[arg(value_name = "CLIENT", value_parser = agent_parser(|_| true))]
+    client: Option<AgentKind>,
     #[command(flatten)]
     local: Local,
     /// Print the answer as JSON
     #[arg(long)]
     pub json: bool,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum Which {
-    Claude,
-    Codex,
-    Cursor,
 }
 
 /// Looks, and says what is wrong. The exit code says whether anything does not work.
@@ -54,14 +49,12 @@ pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
         Setup { home: nexus_node_config::home()?, program, environment: environment(&local)? };
     // A folder that is gone is no project.
     let project = std::env::current_dir().unwrap_or_default();
-    for client in Client::ALL {
+    for client in nexus_vendors::all() {
         let is_meant = match args.client {
-            Some(Which::Claude) => client == Client::Claude,
-            Some(Which::Codex) => client == Client::Codex,
-            Some(Which::Cursor) => client == Client::Cursor,
+            Some(agent) => agent == client.kind(),
             None => {
-                client.is_there(&setup.home, &path)
-                    || !install::noted(client, &setup.home).is_empty()
+                client.is_present(&setup.home, &path)
+                    || !install::known_folders(client, &setup.home).is_empty()
             }
         };
         if is_meant {

@@ -2,20 +2,21 @@
 //! client never learns that it failed.
 
 use nexus_adapter::hook::{Mode, Start};
-use nexus_contract::conversations::ClientKind;
+use nexus_contract::agents::AgentKind;
 
 use crate::Local;
+use crate::install::options::agent_parser;
 
 /// Arguments of `nexus hook`.
 #[derive(Debug, clap::Args)]
 pub struct HookArgs {
     /// The client whose hook this is
-    #[arg(value_enum)]
-    client: Client,
+    #[arg(value_parser = agent_parser(|vendor| vendor.hooks().is_some()))]
+    client: AgentKind,
     /// Wait for news after the end of a turn, and open the next one with it
     #[arg(long)]
     wait: bool,
-    /// Print news for as long as Claude Code runs
+    /// Print news for as long as the client runs
     #[arg(long, conflicts_with = "wait")]
     monitor: bool,
     /// Wait for an answer to the dialog that the client shows
@@ -25,19 +26,9 @@ pub struct HookArgs {
     local: Local,
 }
 
-#[derive(Debug, Clone, Copy, clap::ValueEnum)]
-enum Client {
-    Claude,
-    Codex,
-}
-
 impl HookArgs {
     /// Returns what to run.
     pub fn start(self) -> Start {
-        let client = match self.client {
-            Client::Claude => ClientKind::Claude,
-            Client::Codex => ClientKind::Codex,
-        };
         let mode = match (self.wait, self.monitor, self.ask) {
             (true, _, _) => Mode::Wait,
             (_, true, _) => Mode::Monitor,
@@ -45,6 +36,6 @@ impl HookArgs {
             _ => Mode::Event,
         };
         let endpoint = self.local.given_endpoint();
-        Start { client, mode, data: self.local.data, endpoint }
+        Start { client: self.client, mode, data: self.local.data, endpoint }
     }
 }

@@ -3,11 +3,14 @@
 //! Each client is planned as a whole before anything of it is written, and one that cannot be
 //! connected does not keep the others from it.
 
+pub(crate) mod options;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use nexus_adapter::install::{self, Client, InstallError, Outcome, Plan, Setup, Step};
 use nexus_node_config::Folder;
+use nexus_vendors::VendorRef;
+use nexus_vendors::install::{self, InstallError, Outcome, Plan, Setup, Step};
 use serde_json::{Value, json};
 
 use crate::out::Out;
@@ -22,27 +25,14 @@ Examples:
 Nothing of others is touched: comments, order and white space of your settings stay, a link stays a
 link, and a file that was changed has a copy beside it, which ends with .before-nexus.";
 
-/// Which clients are meant.
-#[derive(Debug, Clone, Copy, clap::ValueEnum)]
-enum Which {
-    Claude,
-    Codex,
-    Cursor,
-    All,
-}
-
 /// What both verbs take.
 #[derive(Debug, clap::Args)]
 struct Choice {
     /// The client [default: those that are found here]
-    #[arg(value_name = "CLIENT")]
-    which: Option<Which>,
-    /// A configuration folder of Claude Code; can be given several times [default: ~/.claude]
-    #[arg(long, value_name = "DIR", env = "CLAUDE_CONFIG_DIR")]
-    claude_dir: Vec<PathBuf>,
-    /// A configuration folder of Codex; can be given several times [default: ~/.codex]
-    #[arg(long, value_name = "DIR", env = "CODEX_HOME")]
-    codex_dir: Vec<PathBuf>,
+    #[arg(value_name = "CLIENT", value_parser = options::agent_or_all())]
+    which: Option<String>,
+    #[command(flatten)]
+    folders: options::Folders,
     /// Show what would be done, and do nothing
     #[arg(long)]
     dry_run: bool,
@@ -128,7 +118,7 @@ enum Verb<'a> {
 }
 
 impl Verb<'_> {
-    fn plan(&self, client: Client, folder: &Path, home: &Path) -> Result<Plan, InstallError> {
+    fn plan(&self, client: VendorRef, folder: &Path, home: &Path) -> Result<Plan, InstallError> {
         match self {
             Self::Install(setup) => install::install(client, folder, setup),
             Self::Uninstall => install::uninstall(client, folder, home),
@@ -144,30 +134,30 @@ impl Verb<'_> {
     }
 
     /// Returns the folders that are meant if the user names none.
-    fn folders(&self, client: Client, home: &Path) -> Vec<PathBuf> {
+    fn folders(&self, client: VendorRef, home: &Path) -> Vec<PathBuf> {
         match self {
-            Self::Install(_) => vec![client.folder(home)],
+            Self::Install(_) => vec![client.default_home(home)],
             Self::Uninstall => connected_folders(client, home),
         }
     }
 
     /// Returns the other folders in which clients of these still have nexus.
-    fn left(&self, clients: &[(Client, PathBuf)], home: &Path) -> Vec<(Client, PathBuf)> {
-        let is_meant = |client: &Client| clients.iter().any(|(meant, _)| meant == client);
-        let noted = Client::ALL.into_iter().filter(is_meant).flat_map(|client| {
-            install::noted(client, home).into_iter().map(move |folder| (client, folder))
+    fn left(&self, clients: &[(VendorRef, PathBuf)], home: &Path) -> Vec<(VendorRef, PathBuf)> {
+        let is_meant = |client: &VendorRef| clients.iter().any(|(meant, _)| meant == client);
+        let noted = nexus_vendors::all().filter(is_meant).flat_map(|client| {
+            install::known_folders(client, home).into_iter().map(move |folder| (client, folder))
         });
-        let is_left = |left: &(Client, PathBuf)| !clients.contains(left);
+        let is_left = |left: &(VendorRef, PathBuf)| !clients.contains(left);
         let all = noted.filter(is_left).collect();
         if matches!(self, Self::Uninstall) { all } else { Vec::new() }
     }
 
     /// Returns what else the user should know, now that it is done.
-    fn closing(&self, client: Client, folder: &Path) -> Vec<String> {
+    fn closing(&self, client: VendorRef, folder: &Path) -> Vec<String> {
         let (Self::Install(setup), Ok(project)) = (self, std::env::current_dir()) else {
             return Vec::new();
         };
-        let doubled = install::doubled(client, folder, setup, &project).unwrap_or_default();
+        let doubled = install::duplicates(client, folder, setup, &project).unwrap_or_default();
         let of_project = doubled.iter().filter(|doubled| doubled.is_of_project);
         of_project.map(ToString::to_string).collect()
     }
@@ -175,9 +165,9 @@ impl Verb<'_> {
 
 /// Returns the folders in which a client may have something of nexus: those that were given to
 /// `nexus install`, and the usual one.
-pub(super) fn connected_folders(client: Client, home: &Path) -> Vec<PathBuf> {
-    let mut folders = install::noted(client, home);
-    let usual = client.folder(home);
+pub(super) fn connected_folders(client: VendorRef, home: &Path) -> Vec<PathBuf> {
+    let mut folders = install::known_folders(client, home);
+    let usual = client.default_home(home);
     if folders.is_empty() || usual.is_dir() {
         folders.insert(0, usual);
     }
@@ -204,22 +194,19 @@ pub(super) fn environment(local: &Local) -> Result<BTreeMap<String, String>, Fai
 
 impl Choice {
     /// Returns the clients that are meant, each with its folder.
-    fn clients(&self, verb: &Verb<'_>, home: &Path) -> Result<Vec<(Client, PathBuf)>, Failure> {
+    fn clients(&self, verb: &Verb<'_>, home: &Path) -> Result<Vec<(VendorRef, PathBuf)>, Failure> {
         let path = nexus_node_config::search_path();
-        let is_meant = |client: Client| match self.which {
-            Some(Which::All) => true,
-            Some(Which::Claude) => client == Client::Claude,
-            Some(Which::Codex) => client == Client::Codex,
-            Some(Which::Cursor) => client == Client::Cursor,
+        let is_meant = |client: VendorRef| match &self.which {
+            Some(which) => which == options::ALL || which == client.id(),
             None => {
-                !self.folders(client).is_empty()
-                    || client.is_there(home, &path)
-                    || verb.folders(client, home) != [client.folder(home)]
+                !self.folders.of(client).is_empty()
+                    || client.is_present(home, &path)
+                    || verb.folders(client, home) != [client.default_home(home)]
             }
         };
         let mut clients = Vec::new();
-        for client in Client::ALL.into_iter().filter(|client| is_meant(*client)) {
-            let given = self.folders(client);
+        for client in nexus_vendors::all().filter(|client| is_meant(*client)) {
+            let given = self.folders.of(client);
             for folder in &given {
                 let whole = std::path::absolute(folder).map_err(anyhow::Error::new)?;
                 clients.push((client, whole));
@@ -230,23 +217,14 @@ impl Choice {
             }
         }
         if clients.is_empty() {
-            let names = Client::ALL.map(Client::as_str).join(", ");
+            let names =
+                nexus_vendors::all().map(|vendor| vendor.id()).collect::<Vec<_>>().join(", ");
             return Err(Failure::Failed(anyhow::anyhow!(
                 "no client was found in {}; name the one that you will use: {names}",
                 home.display()
             )));
         }
         Ok(clients)
-    }
-
-    /// Returns the folders that the user named. An empty variable means none.
-    fn folders(&self, client: Client) -> Vec<&PathBuf> {
-        let given = match client {
-            Client::Claude => self.claude_dir.as_slice(),
-            Client::Codex => self.codex_dir.as_slice(),
-            Client::Cursor => &[],
-        };
-        given.iter().filter(|folder| !folder.as_os_str().is_empty()).collect()
     }
 
     /// Does for each client what is planned, and tells of it.
@@ -268,14 +246,14 @@ impl Choice {
                 is_whole = false;
                 let error = nexus_rt::error_chain(&error);
                 if out.is_json() {
-                    told.push(json!({"client": client.as_str(), "folder": folder, "error": error}));
+                    told.push(json!({"client": client.id(), "folder": folder, "error": error}));
                 } else {
-                    out.note(&format!("error: {}: {error}", client.title()));
+                    out.note(&format!("error: {}: {error}", client.name()));
                 }
             }
         }
         for (client, folder) in verb.left(&clients, home) {
-            let (title, word, folder) = (client.title(), client.as_str(), folder.display());
+            let (title, word, folder) = (client.name(), client.id(), folder.display());
             out.hint(&format!(
                 "{title} has nexus in {folder} too: nexus uninstall {word} --{word}-dir {folder}"
             ));
@@ -292,7 +270,7 @@ impl Choice {
     fn carry_out(
         &self,
         verb: &Verb<'_>,
-        client: Client,
+        client: VendorRef,
         folder: &Path,
         home: &Path,
     ) -> Result<(Plan, Vec<Outcome>), InstallError> {
@@ -305,15 +283,16 @@ impl Choice {
         }
         // It is noted first, so that whatever stops this half-way can be taken away again.
         let is_install = matches!(verb, Verb::Install(_));
-        let is_noted = !is_install || is_done(&install::note(client, folder, home, true));
+        let is_noted =
+            !is_install || is_done(&install::remember_folder(client, folder, home, true));
         let outcomes: Vec<Outcome> =
             plan.steps.iter().map(Step::apply).collect::<Result<_, InstallError>>()?;
         if !is_install && outcomes.iter().all(|outcome| *outcome == Outcome::Done) {
             // If it stays there, the next time finds nothing in that folder.
-            install::note(client, folder, home, false).ok();
+            install::remember_folder(client, folder, home, false).ok();
         }
         if !is_noted {
-            let (word, folder) = (client.as_str(), folder.display());
+            let (word, folder) = (client.id(), folder.display());
             plan.notes.push(format!(
                 "to take this away, you will have to name the folder, which could not be noted in \
                  your home: nexus uninstall {word} --{word}-dir {folder}"
@@ -332,7 +311,12 @@ fn is_done(outcome: &Result<Outcome, InstallError>) -> bool {
     matches!(outcome, Ok(Outcome::Done))
 }
 
-fn as_json(client: Client, folder: &Path, steps: &[(&Step, Outcome)], notes: &[String]) -> Value {
+fn as_json(
+    client: VendorRef,
+    folder: &Path,
+    steps: &[(&Step, Outcome)],
+    notes: &[String],
+) -> Value {
     let steps: Vec<Value> = steps
         .iter()
         .map(|(step, outcome)| {
@@ -340,11 +324,11 @@ fn as_json(client: Client, folder: &Path, steps: &[(&Step, Outcome)], notes: &[S
             json!({"path": step.path, "what": step.what, "byHand": by_hand})
         })
         .collect();
-    json!({"client": client.as_str(), "folder": folder, "steps": steps, "notes": notes})
+    json!({"client": client.id(), "folder": folder, "steps": steps, "notes": notes})
 }
 
 fn show(
-    client: Client,
+    client: VendorRef,
     folder: &Path,
     steps: &[(&Step, Outcome)],
     notes: &[String],
@@ -352,7 +336,7 @@ fn show(
     out: &mut Out,
 ) {
     if steps.is_empty() {
-        out.line(&format!("{} in {} {nothing}", client.title(), folder.display()));
+        out.line(&format!("{} in {} {nothing}", client.name(), folder.display()));
     }
     for (step, outcome) in steps {
         let path = step.path.display();

@@ -47,9 +47,13 @@ pub async fn run(args: McpArgs, out: &mut Out) -> Result<Exit, Failure> {
         Some(set) => set,
         None => Settings::read(&args.local.folder()?.settings()).map_err(anyhow::Error::new)?.tools,
     };
-    let options =
-        Options::for_this_process(args.local.source()?, id, set, nexus_node_config::surroundings())
-            .map_err(|error| anyhow::Error::new(error).context("the working directory is gone"))?;
+    let options = Options::for_this_process(
+        args.local.source()?,
+        id,
+        set,
+        nexus_adapter::environment::current(),
+    )
+    .map_err(|error| anyhow::Error::new(error).context("the working directory is gone"))?;
     stdio::serve(options).await.map_err(anyhow::Error::new)?;
     Ok(Exit::Done)
 }

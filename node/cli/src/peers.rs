@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use nexus_adapter::LocalNode;
-use nexus_adapter::install::{Client, noted};
 use nexus_contract::conversations::{PeersOutput, Profile, Status};
 use nexus_contract::http::PATH_PEERS;
 use nexus_node_format::time::local_text;
+use nexus_vendors::install::known_folders;
 use serde_json::{Map, Value};
 
 use crate::out::Out;
@@ -61,7 +61,8 @@ pub async fn run(args: PeersArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 /// Returns whether this user has connected a client.
 fn is_installed() -> bool {
-    let noted = |home: &Path| Client::ALL.iter().any(|client| !noted(*client, home).is_empty());
+    let noted =
+        |home: &Path| nexus_vendors::all().any(|vendor| !known_folders(vendor, home).is_empty());
     nexus_node_config::home().is_ok_and(|home| noted(&home))
 }
 

@@ -8,8 +8,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use manager::Manager;
-use nexus_adapter::install::program;
 use nexus_node_config::Folder;
+use nexus_vendors::install::program;
 use serde_json::json;
 use tokio::time::Instant;
 use unit::Unit;

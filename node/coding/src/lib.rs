@@ -30,7 +30,6 @@ use nexus_agents::endpoints::Endpoint;
 use nexus_agents::programs::Programs;
 use nexus_agents::runs::Runs;
 use nexus_agents::sessions::Sessions;
-use nexus_contract::agents::AgentKind;
 use nexus_contract::audit::AuditEntry;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::{ApiError, Reason};
@@ -50,7 +49,7 @@ use queries::remote::{Asked, Known};
 use runs::remote::Sent;
 use runs::shared_home::Claim;
 use runs::submit::Begun;
-use runs::terminals::{self, Terminals};
+use runs::terminals::Terminals;
 pub use runs::watch::Follows;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -243,13 +242,11 @@ impl Agents {
     pub fn hear(self: &Arc<Self>, event: &ParsedHook) {
         self.approvals.hear(event);
         self.terminals.hear(event);
-        let Some(agent) = terminals::agent(event.client()) else { return };
+        let agent = event.agent();
         if event.kind() == Kind::Prompt {
             self.mark(agent, event.session());
         }
-        if agent == AgentKind::Codex {
-            self.runs.hear_terminals(agent);
-        }
+        self.runs.watch_approvals(agent);
         if matches!(event.kind(), Kind::Stop | Kind::Interrupted | Kind::End) {
             self.renew_soon(agent, event.session());
         }

@@ -16,9 +16,13 @@ impl Agents {
     /// # Errors
     /// Why not; then nothing has changed.
     pub async fn add_endpoint(&self, request: EndpointRequest) -> Result<EndpointView, ApiError> {
-        if self.programs.cli(AgentKind::Codex).is_none() {
-            let text = "an added model works in Codex, which is not installed on this machine: run \
-                        `npm install -g @openai/codex`; it needs no login for this";
+        let host = nexus_vendors::endpoint_host();
+        if self.programs.cli(host.kind()).is_none() {
+            let (name, install) = (host.name(), host.info().install_command);
+            let text = format!(
+                "an added model works in {name}, which is not installed on this machine: run \
+                 `{install}`; it needs no login for this"
+            );
             return Err(ApiError::because(Reason::NotInstalled, text));
         }
         let endpoint = Endpoint::probe(request).await.map_err(|error| match error {
@@ -63,7 +67,7 @@ impl Agents {
     pub(crate) fn called(&self, name: &str) -> Result<(AgentKind, Option<String>), ApiError> {
         let (all, endpoint) = (self.endpoints.read(), name.trim().to_lowercase());
         if all.contains_key(&endpoint) {
-            return Ok((AgentKind::Codex, Some(endpoint)));
+            return Ok((nexus_vendors::endpoint_host().kind(), Some(endpoint)));
         }
         name.parse().map(|agent| (agent, None)).map_err(|mut text: String| {
             text.extend(all.keys().map(|name| format!(", or {name}")));
@@ -88,7 +92,7 @@ impl Agents {
     ) -> Result<Option<Box<Endpoint>>, ApiError> {
         let own = session.map_or(&named, |session| &session.endpoint);
         if named.is_some() && named != *own {
-            let own = own.as_deref().unwrap_or(AgentKind::Codex.id());
+            let own = own.as_deref().unwrap_or(nexus_vendors::endpoint_host().id());
             let text = format!("this session is one of {own}: name that, or begin a new session");
             return Err(ApiError::invalid(text));
         }

@@ -13,11 +13,8 @@ pub use folder::Folder;
 pub use folder::FolderError;
 pub use folder::Holder;
 pub(crate) use nexus_adapter::environment::is_discover;
-pub use nexus_adapter::environment::surroundings;
 pub use nexus_adapter::environment::token_given;
 use nexus_adapter::environment::variable as environment;
-use nexus_adapter::install::Client;
-use nexus_agents::homes::Homes;
 use nexus_agents::runs::Limits;
 use nexus_contract::catalog::ToolSet;
 use nexus_contract::limits;
@@ -25,6 +22,7 @@ use nexus_contract::rights::Terms;
 use nexus_discovery::Seed;
 use nexus_domain::command::Timing;
 use nexus_rt::platform;
+use nexus_vendors::{Homes, VendorRef};
 pub use settings::Settings;
 pub use settings::SettingsError;
 
@@ -384,13 +382,8 @@ pub fn search_path() -> std::ffi::OsString {
 }
 
 /// Returns the configuration folder of a client, if its user chose one.
-pub fn client_folder(client: Client) -> Option<PathBuf> {
-    match client {
-        Client::Claude => environment("CLAUDE_CONFIG_DIR"),
-        Client::Codex => environment("CODEX_HOME"),
-        Client::Cursor => None,
-    }
-    .map(PathBuf::from)
+pub fn client_folder(vendor: VendorRef) -> Option<PathBuf> {
+    vendor.info().home_variable.and_then(environment).map(PathBuf::from)
 }
 
 /// Returns the folders of the coding agents.

@@ -8,6 +8,7 @@
 
 use std::net::IpAddr;
 
+use nexus_contract::agents::AgentKind;
 use nexus_contract::board::Somebody;
 use nexus_contract::chat::Identity;
 use nexus_contract::http::{self, ToolCall};
@@ -94,7 +95,7 @@ pub fn resolve(
     let instance = instance(call, node)?;
     let conversation = match &call.caller {
         Some(http::Caller::Codex { session_id }) => {
-            let id = conversation_id("caller.sessionId", Client::Codex, session_id)?;
+            let id = conversation_id("caller.sessionId", AgentKind::Codex, session_id)?;
             Some((id, Client::Codex))
         }
         Some(http::Caller::Claude { tool_use_id }) => {
@@ -145,7 +146,7 @@ fn named_by_client(call: &ToolCall, conversations: &impl KnownConversations) -> 
     let told = call.client_process.as_deref().and_then(|process| conversations.run_by(process));
     told.or_else(|| {
         let session = call.client_session.as_deref()?;
-        let id = conversation_id("clientSession", Client::Claude, session).ok()?;
+        let id = conversation_id("clientSession", AgentKind::Claude, session).ok()?;
         Some(conversations.speaks_for(&id))
     })
 }
@@ -239,15 +240,25 @@ impl KnownConversations for Presence {
 ///
 /// # Errors
 /// Names the field if the id is invalid, and what would be right.
-pub fn conversation_id(field: &str, client: Client, given: &str) -> Result<String, Violation> {
+pub fn conversation_id(field: &str, agent: AgentKind, given: &str) -> Result<String, Violation> {
     ids::check_session(field, given)?;
-    let prefix = match client {
-        Client::Claude => "claude",
-        Client::Codex | Client::Instance | Client::Other => "codex",
-    };
-    let id = format!("{prefix}:{given}");
+    let id = format!("{}:{given}", agent.id());
     ids::check_session(field, &id)?;
     Ok(id)
+}
+
+/// The agents that the log has a variant for. Adding one takes a new state version.
+const LOGGED_AGENTS: [(AgentKind, Client); 2] =
+    [(AgentKind::Claude, Client::Claude), (AgentKind::Codex, Client::Codex)];
+
+/// Returns the log's name for an agent.
+pub fn log_client(agent: AgentKind) -> Client {
+    LOGGED_AGENTS.iter().find(|(known, _)| *known == agent).map_or(Client::Other, |(_, it)| *it)
+}
+
+/// Returns the agent that a client in the log stands for, if it is one.
+pub fn agent_of(client: Client) -> Option<AgentKind> {
+    LOGGED_AGENTS.iter().find(|(_, known)| *known == client).map(|(agent, _)| *agent)
 }
 
 /// Checks the id of a conversation whose program has no hooks: nobody gets the place of another

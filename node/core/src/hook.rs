@@ -36,8 +36,8 @@
 //! bound to nobody, it is its instance's; but if that instance had a conversation within the last
 //! 30 minutes, it is `CallerState::LostSession`, and is refused where it matters who calls.
 
+use nexus_contract::agents::AgentKind;
 use nexus_contract::approvals::QUESTION_TOOL;
-use nexus_contract::conversations::ClientKind;
 use nexus_contract::hook::{
     HookAnswer, HookCall, HookInput, INTERRUPT, POST_TOOL_BATCH, POST_TOOL_USE,
     POST_TOOL_USE_FAILURE, PRE_TOOL_USE, SESSION_END, SESSION_START, STOP, STOP_FAILURE,
@@ -46,6 +46,7 @@ use nexus_contract::hook::{
 use nexus_contract::{ApiError, ErrorCode, ids};
 use nexus_domain::command::{Client, Status};
 use nexus_domain::limits;
+use nexus_vendors::hooks::HookInfo;
 
 use crate::caller;
 use crate::presence::{Activity, HookEvent, Presence};
@@ -85,7 +86,7 @@ pub enum Kind {
 pub struct ParsedHook {
     /// The conversation's id.
     pub id: String,
-    client: Client,
+    hooks: &'static HookInfo,
     kind: Kind,
     /// The event's name, as this version writes it.
     name: &'static str,
@@ -103,9 +104,19 @@ impl ParsedHook {
         self.kind
     }
 
-    /// Returns the conversation's program.
+    /// Returns the facts about the hooks of the conversation's agent.
+    pub fn hooks(&self) -> &'static HookInfo {
+        self.hooks
+    }
+
+    /// Returns the conversation's agent.
+    pub fn agent(&self) -> AgentKind {
+        self.hooks.agent
+    }
+
+    /// Returns the log's name for that agent.
     pub fn client(&self) -> Client {
-        self.client
+        caller::log_client(self.agent())
     }
 
     /// Returns the conversation's working directory.
@@ -178,7 +189,7 @@ impl ParsedHook {
     /// Returns the conversation that goes on in this one, by the id of the session that had it.
     fn continued_conversation(&self) -> Option<String> {
         let earlier = self.input.continued_session.as_deref().filter(|_| self.starts_run())?;
-        caller::conversation_id("input.continued_session", self.client, earlier).ok()
+        caller::conversation_id("input.continued_session", self.agent(), earlier).ok()
     }
 
     /// Returns whether a client starts to run the conversation, for the first time or again.
@@ -187,11 +198,11 @@ impl ParsedHook {
     }
 
     /// Returns the use of a tool to bind to the conversation, if any. Calls of built-in tools never
-    /// reach a node, and Codex names its conversation with each call.
+    /// reach a node, and some agents name their conversation in each call.
     fn tool_use_to_bind(&self) -> Option<&str> {
         let is_mcp =
             self.input.tool_name.as_deref().is_none_or(|name| name.starts_with(MCP_PREFIX));
-        let binds = self.kind == Kind::BeforeTool && self.client == Client::Claude && is_mcp;
+        let binds = self.kind == Kind::BeforeTool && !self.hooks.names_session_in_calls && is_mcp;
         self.input.tool_use_id.as_deref().filter(|_| binds)
     }
 }
@@ -206,13 +217,14 @@ pub fn parse(call: &HookCall) -> Result<ParsedHook, ApiError> {
         let text = format!("body is invalid: {what}");
         ApiError::new(ErrorCode::BadRequest, text)
     };
-    let client = domain_client(*client);
-    let id = caller::conversation_id("input.session_id", client, &input.session_id).map_err(bad)?;
+    let hooks = hook_info(*client)?;
+    let id =
+        caller::conversation_id("input.session_id", *client, &input.session_id).map_err(bad)?;
     if let Some(tool_use) = &input.tool_use_id {
         ids::check_request("input.tool_use_id", tool_use).map_err(bad)?;
     }
     let (kind, name) = kind(&input.hook_event_name);
-    Ok(ParsedHook { id, client, kind, name, input: input.clone() })
+    Ok(ParsedHook { id, hooks, kind, name, input: input.clone() })
 }
 
 fn kind(name: &str) -> (Kind, &'static str) {
@@ -231,12 +243,17 @@ fn kind(name: &str) -> (Kind, &'static str) {
     known.into_iter().find(|(_, known)| *known == name).unwrap_or((Kind::Other, "other"))
 }
 
-/// Returns a client as the log calls it.
-pub fn domain_client(client: ClientKind) -> Client {
-    match client {
-        ClientKind::Claude => Client::Claude,
-        ClientKind::Codex => Client::Codex,
-    }
+/// Returns the facts about an agent's hooks.
+///
+/// # Errors
+/// If the agent has no hooks.
+pub fn hook_info(agent: AgentKind) -> Result<&'static HookInfo, ApiError> {
+    nexus_vendors::hooks_of(agent).map(|hooks| hooks.info()).ok_or_else(|| {
+        let ids: Vec<_> = nexus_vendors::all_hooks().map(|hooks| hooks.info().agent.id()).collect();
+        let ids = ids.join(", ");
+        let text = format!("body is invalid: client: {agent} has no hooks; give one of {ids}");
+        ApiError::new(ErrorCode::BadRequest, text)
+    })
 }
 
 /// Records an event, and returns the answer for the hook. `react` returns that answer, and the
@@ -265,7 +282,8 @@ pub fn handle(
     let (answer, status) = react(&event);
     let activity = status.map_or(activity, Activity::Status);
     let starts_run = event.starts_run();
-    let ParsedHook { id, client, input, .. } = event;
+    let client = event.client();
+    let ParsedHook { id, input, .. } = event;
     let cwd = caller::displayable_cwd(input.cwd);
     let title = input.title.as_deref().map(title).unwrap_or_default();
     presence.record_event(HookEvent { id, client, cwd, title, activity, starts_run });
@@ -282,7 +300,7 @@ fn title(given: &str) -> String {
 mod tests {
     use super::*;
 
-    fn read(client: ClientKind, name: &str, change: impl Fn(&mut HookInput)) -> ParsedHook {
+    fn read(client: AgentKind, name: &str, change: impl Fn(&mut HookInput)) -> ParsedHook {
         let mut input = HookInput {
             hook_event_name: name.to_owned(),
             session_id: "s-1".to_owned(),
@@ -294,7 +312,7 @@ mod tests {
     }
 
     fn claude(name: &str, source: Option<&str>) -> ParsedHook {
-        read(ClientKind::Claude, name, |input| input.source = source.map(str::to_owned))
+        read(AgentKind::Claude, name, |input| input.source = source.map(str::to_owned))
     }
 
     #[test]
@@ -327,7 +345,7 @@ mod tests {
             let name = name.map(str::to_owned);
             read(client, event, |input| input.tool_name.clone_from(&name))
         };
-        let (claude, codex) = (ClientKind::Claude, ClientKind::Codex);
+        let (claude, codex) = (AgentKind::Claude, AgentKind::Codex);
         for (client, event, name, binds) in [
             (claude, PRE_TOOL_USE, None, true),
             (claude, PRE_TOOL_USE, Some("mcp__n2n-nexus__send"), true),
@@ -340,6 +358,14 @@ mod tests {
             let bound = named(client, event, name);
             assert_eq!(bound.tool_use_to_bind(), binds.then_some("toolu_1"), "{event} {name:?}");
         }
+    }
+
+    #[test]
+    fn an_agent_without_hooks_is_refused() {
+        let call = HookCall { client: AgentKind::Cursor, input: HookInput::default() };
+        let error = parse(&call).unwrap_err();
+        assert_eq!(error.code, ErrorCode::BadRequest);
+        assert!(error.to_string().contains("Cursor has no hooks; give one of claude, codex"));
     }
 
     #[test]
@@ -364,7 +390,7 @@ mod tests {
                 tool_use_id: Some(tool_use_id.to_owned()),
                 ..HookInput::default()
             };
-            let error = parse(&HookCall { client: ClientKind::Claude, input }).unwrap_err();
+            let error = parse(&HookCall { client: AgentKind::Claude, input }).unwrap_err();
             assert_eq!(error.code, ErrorCode::BadRequest);
             assert!(error.to_string().starts_with(begins), "{error}");
         }

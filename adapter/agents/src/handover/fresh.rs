@@ -97,7 +97,7 @@ fn repository(
     }
     head(&git, manifest)?;
     let repository = repository_at(folder)?
-        .ok_or_else(|| HandoverError::Damaged("what it has of a repository is none".to_owned()))?;
+        .ok_or_else(|| super::damaged("what it has of a repository is none"))?;
     if manifest.commit.is_some() {
         repository.checkout.git.run(&["reset", "-q", "--hard"])?;
     }

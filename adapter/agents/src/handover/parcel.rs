@@ -14,7 +14,7 @@ use tar::{Archive, Builder, EntryType, Header};
 
 use super::session::Part;
 use super::state::BUNDLE;
-use super::{FORMAT, HandoverError, Manifest, at};
+use super::{FORMAT, HandoverError, Manifest, at, damaged};
 
 const MANIFEST: &str = "manifest.json";
 /// How long a manifest is at most: one names a session's files, of which there are hundreds.
@@ -80,7 +80,7 @@ pub(super) fn manifest(parcel: &Path) -> Result<Manifest, HandoverError> {
     let mut entries = archive.entries().map_err(damaged)?;
     let first = entries.next().transpose().map_err(damaged)?;
     let first = first.filter(|entry| *entry.path_bytes() == *MANIFEST.as_bytes());
-    let first = first.ok_or_else(|| HandoverError::Damaged("it has no manifest".to_owned()))?;
+    let first = first.ok_or_else(|| damaged("it has no manifest"))?;
     let mut text = Vec::new();
     first.take(MANIFEST_BYTES_MAX).read_to_end(&mut text).map_err(damaged)?;
     let Format { format } = serde_json::from_slice(&text).map_err(damaged)?;
@@ -131,8 +131,4 @@ pub(super) fn unpack(
 fn open(parcel: &Path) -> Result<BufReader<File>, HandoverError> {
     let file = File::open(parcel).map_err(at(parcel))?;
     Ok(BufReader::with_capacity(BUFFER_BYTES, file))
-}
-
-fn damaged(what: impl ToString) -> HandoverError {
-    HandoverError::Damaged(what.to_string())
 }

@@ -4,18 +4,20 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Component, Path, PathBuf};
 
+use nexus_vendors::Homes;
+use nexus_vendors::sessions::files::is_id;
+use nexus_vendors::transfer::Merge;
+
 use super::advance::Advance;
-use super::arrival::{self, Arrival, Older};
+use super::arrival::Arrival;
 use super::fresh::Fresh;
 use super::repository::Repository;
 use super::shadow::Shadow;
 use super::snapshot::Snapshot;
 use super::state::{BUNDLE, PLAIN, State};
-use super::{HandoverError, Manifest, Placed, at, parcel, scratch};
+use super::{HandoverError, Manifest, Placed, at, damaged, parcel, rules, scratch};
 use crate::git::GitError;
-use crate::homes::Homes;
 use crate::preserve::SetAside;
-use crate::sessions::files::is_id;
 
 /// What is to be done with the folder.
 enum Step {
@@ -38,11 +40,12 @@ pub(super) fn place(
     let root = root(&manifest, homes, folder)?;
     let below = manifest.folder.strip_prefix(&manifest.root).unwrap_or(Path::new(""));
     if !is_id(&manifest.session) || !is_plain(below) || !root.is_absolute() {
-        return Err(HandoverError::Damaged("its session or folder has no sound name".to_owned()));
+        return Err(damaged("its session or folder has no sound name"));
     }
     let folder = if below.as_os_str().is_empty() { root.clone() } else { root.join(below) };
-    arrival::check_closed(homes, &manifest)?;
-    let files = Arrival::new(homes, &manifest, &folder)?;
+    let (transfer, home) = rules(homes, manifest.agent)?;
+    transfer.check_closed(home, &manifest.session)?;
+    let files = Arrival::new((transfer, home), &manifest, &folder)?;
     fs::create_dir_all(&files.store).map_err(at(&files.store))?;
     let scratch = scratch(&files.store)?;
     let ready = |name: &str| {
@@ -51,8 +54,8 @@ pub(super) fn place(
         scratch.path().join(place.map_or(BUNDLE.to_owned(), |place| format!("{place}{packed}")))
     };
     parcel::unpack(parcel, &manifest, ready)?;
-    let Older { superfluous, went_on, unchanged, switches } =
-        files.older(homes, &manifest, ready)?;
+    let Merge { superfluous, diverged, unchanged, updates } =
+        files.merge((transfer, home), &manifest.session, ready)?;
     let step = match &manifest.state {
         Some(state) => step(&manifest, state, &root, scratch.path())?,
         None => Step::Done,
@@ -63,10 +66,10 @@ pub(super) fn place(
     // Files beside the session, such as those of its subagents, are replaced too.
     let replaced = files.places.iter().filter(|(name, place)| {
         let is_handled =
-            *place == files.main.1 || went_on.contains(place) || unchanged.contains(place);
+            *place == files.main.1 || diverged.contains(place) || unchanged.contains(place);
         !is_handled && would_lose(place, &ready(name))
     });
-    for (file, number) in went_on.iter().chain(replaced.map(|(_, place)| place)).zip(1..) {
+    for (file, number) in diverged.iter().chain(replaced.map(|(_, place)| place)).zip(1..) {
         let name = format!("{number}-{}", file.file_name().unwrap_or_default().display());
         kept.copy(file, Path::new(&name))?;
     }
@@ -83,7 +86,7 @@ pub(super) fn place(
     for (name, place) in files.places.iter().filter(|(_, place)| !unchanged.contains(place)) {
         fs::rename(ready(name), place).map_err(at(place))?;
     }
-    switches.iter().try_for_each(super::rollouts::Switch::apply)?;
+    updates.iter().try_for_each(|update| update.apply())?;
     for file in superfluous {
         fs::remove_file(&file).map_err(at(&file))?;
     }

@@ -6,19 +6,14 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use nexus_contract::agents::AgentKind;
+use nexus_vendors::sessions::files::{is_compressed, is_id};
+use nexus_vendors::transfer::Transfer;
 
-use super::rollouts::complete_lineage;
-use super::{FIRST_FORMAT, FORMAT, HandoverError, at};
-use crate::sessions::codex::file_ids;
-use crate::sessions::files::{self, is_id, is_packed};
-use crate::sessions::lineage::by_rollout;
+use super::{FIRST_FORMAT, FORMAT, HandoverError, at, rules};
 use crate::sessions::{Origin, Sessions};
 
 /// What the names of a session's files begin with in a parcel.
 pub(super) const FOLDER: &str = "session/";
-/// How deep the files beside a session lie at most, and how many there are.
-const DEPTH_MAX: usize = 8;
-const FILES_MAX: usize = 20_000;
 /// How much is read at once to find the end of a line.
 const BLOCK_BYTES: u64 = 64 * 1024;
 
@@ -54,79 +49,33 @@ pub(super) fn find(
     agent: AgentKind,
     id: &str,
 ) -> Result<(Origin, Vec<Part>), HandoverError> {
-    if agent == AgentKind::Cursor {
-        return Err(HandoverError::Agent(agent));
-    }
     let homes = sessions.homes();
+    let (transfer, home) = rules(homes, agent)?;
     let Some(origin) = sessions.origin(agent, id) else {
-        let home = match agent {
-            AgentKind::Codex => homes.codex.join("sessions"),
-            AgentKind::Claude | AgentKind::Cursor => homes.claude.join("projects"),
-        };
+        let home = home.join(homes.vendor(agent).info().sessions_folder);
         return Err(match is_id(id).then(|| link(&home, id, 3)).flatten() {
             Some(link) => HandoverError::Link { link, home },
             None => HandoverError::Session { agent, id: id.to_owned() },
         });
     };
-    let mut parts = Vec::new();
-    if agent == AgentKind::Claude {
-        add(&mut parts, &origin.file, format!("{FOLDER}{id}.jsonl"))?;
-        beside(&mut parts, &origin.file.with_extension(""), &format!("{FOLDER}{id}"), DEPTH_MAX)?;
-    } else {
-        let all = files::segments(homes, agent);
-        let mut own: Vec<_> = all.iter().filter(|file| file.id == id).cloned().collect();
-        let head =
-            own.first().ok_or_else(|| HandoverError::Session { agent, id: id.to_owned() })?;
-        let bases = complete_lineage(head, &by_rollout(all))?.bases;
-        own.extend(bases.into_iter().map(|base| base.file).filter(|file| file.id != id));
-        for file in own {
-            let name = file.path.strip_prefix(&homes.codex).ok().and_then(Path::to_str);
-            add(&mut parts, &file.path, format!("{FOLDER}{}", name.unwrap_or_default()))?;
-        }
-    }
-    Ok((origin, parts))
+    let files = transfer.files(home, id, &origin.file)?.into_iter();
+    let parts = files.map(|(name, path)| part(&path, format!("{FOLDER}{name}")));
+    Ok((origin, parts.collect::<Result<_, _>>()?))
 }
 
 /// Returns the oldest archive format that can hold these files.
-pub(super) fn format(agent: AgentKind, parts: &[Part]) -> u32 {
-    let is_segment = |part: &Part| codex_ids(&part.name).is_some_and(|(_, it)| !it.is_empty());
-    let has_lineage =
-        agent == AgentKind::Codex && (parts.len() > 1 || parts.iter().any(is_segment));
-    if has_lineage { FORMAT } else { FIRST_FORMAT }
+pub(super) fn format(transfer: &dyn Transfer, parts: &[Part]) -> u32 {
+    let names: Vec<_> = parts.iter().filter_map(|part| part.name.strip_prefix(FOLDER)).collect();
+    if transfer.has_lineage(&names) { FORMAT } else { FIRST_FORMAT }
 }
 
-/// Returns the thread and the segment of a Codex file, by its name in an archive.
-pub(super) fn codex_ids(name: &str) -> Option<(&str, &str)> {
-    file_ids(name.rsplit('/').next()?)
-}
-
-fn add(parts: &mut Vec<Part>, path: &Path, name: String) -> Result<(), HandoverError> {
+/// Describes a file for the archive, without an unfinished last line.
+fn part(path: &Path, name: String) -> Result<Part, HandoverError> {
     let mut part = Part::whole(path, name)?;
-    if !is_packed(path) && path.extension().is_some_and(|extension| extension == "jsonl") {
+    if !is_compressed(path) && path.extension().is_some_and(|extension| extension == "jsonl") {
         part.bytes = whole_lines(path, part.bytes).map_err(at(path))?;
     }
-    parts.push(part);
-    Ok(())
-}
-
-/// Adds the files in a folder; links are none.
-fn beside(
-    parts: &mut Vec<Part>,
-    folder: &Path,
-    name: &str,
-    depth: usize,
-) -> Result<(), HandoverError> {
-    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-        let (path, kind) = (entry.path(), entry.file_type().map_err(at(folder))?);
-        let Ok(file) = entry.file_name().into_string() else { continue };
-        let name = format!("{name}/{file}");
-        if kind.is_dir() && depth > 0 {
-            beside(parts, &path, &name, depth - 1)?;
-        } else if kind.is_file() && parts.len() < FILES_MAX {
-            add(parts, &path, name)?;
-        }
-    }
-    Ok(())
+    Ok(part)
 }
 
 /// Returns how long a file is up to the end of its last whole line: the next one may be half.

@@ -1,17 +1,16 @@
-//! Where the program of an agent is.
+//! Finds the binary of an agent.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::io::Read as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use nexus_contract::agents::AgentKind;
+use nexus_vendors::Info;
 
-/// The folders below a user's home in which the programs, or what installs them, put them.
-const INSTALL_FOLDERS: [&str; 12] = [
-    ".local/bin",
-    ".claude/local",
+/// The folder of native installers, relative to the user's home. Searched before the vendor's own.
+const LOCAL_FOLDER: &str = ".local/bin";
+/// The folders of package managers, relative to the user's home.
+const INSTALL_FOLDERS: [&str; 10] = [
     ".npm-global/bin",
     ".bun/bin",
     ".volta/bin",
@@ -34,31 +33,26 @@ pub(super) struct Search {
 }
 
 impl Search {
-    /// Returns the program of an agent, if its file shows that it is.
-    pub(super) fn program(&self, kind: AgentKind) -> Option<PathBuf> {
-        match kind {
-            AgentKind::Claude | AgentKind::Codex => self.find(kind.id(), |_| true),
-            AgentKind::Cursor => {
-                self.find("cursor-agent", |_| true).or_else(|| self.find("agent", is_cursor))
-            }
-        }
+    /// Returns the binary of an agent, if it can be identified without running it.
+    pub(super) fn program(&self, info: &Info) -> Option<PathBuf> {
+        self.all(info, info.binary).next().or_else(|| {
+            let shared = info.shared_name.as_ref()?;
+            self.all(info, shared.name).find(|program| (shared.matches_file)(program))
+        })
     }
 
-    /// Returns those that have its name, which others use too.
-    pub(super) fn doubtful(&self, kind: AgentKind) -> Vec<PathBuf> {
+    /// Returns the binaries that have the agent's shared name.
+    pub(super) fn ambiguous(&self, info: &Info) -> Vec<PathBuf> {
         let mut seen = BTreeSet::new();
-        let named = (kind == AgentKind::Cursor).then(|| self.all("agent")).into_iter().flatten();
+        let named = info.shared_name.iter().flat_map(|shared| self.all(info, shared.name));
         // A folder can be on the path and among the usual ones.
         named.filter(|program| seen.insert(program.clone())).collect()
     }
 
-    fn find(&self, name: &str, is_it: impl Fn(&Path) -> bool) -> Option<PathBuf> {
-        self.all(name).find(|program| is_it(program))
-    }
-
-    fn all(&self, name: &str) -> impl Iterator<Item = PathBuf> {
+    fn all(&self, info: &Info, name: &str) -> impl Iterator<Item = PathBuf> {
         let path = std::env::split_paths(&self.path).filter(|folder| folder.is_absolute());
-        let installed = INSTALL_FOLDERS.iter().map(|folder| self.home.join(folder));
+        let installed = [&[LOCAL_FOLDER], info.binary_folders, &INSTALL_FOLDERS].concat();
+        let installed = installed.into_iter().map(|folder| self.home.join(folder));
         path.chain(installed)
             .chain(self.node_versions())
             .map(move |folder| folder.join(name))
@@ -78,25 +72,17 @@ fn is_program(path: &Path) -> bool {
     path.metadata().is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
 }
 
-/// Returns whether a program called `agent` is Cursor's: it leads to `cursor-agent`, or is a script
-/// that names it. Then nothing has to be started to find out.
-fn is_cursor(program: &Path) -> bool {
-    const NAME: &str = "cursor-agent";
-    const SCRIPT_BYTES: u64 = 16_384;
-    if program.canonicalize().is_ok_and(|real| real.iter().any(|part| part == NAME)) {
-        return true;
-    }
-    let mut begin = Vec::new();
-    let read = std::fs::File::open(program)
-        .and_then(|file| file.take(SCRIPT_BYTES).read_to_end(&mut begin));
-    read.is_ok() && begin.starts_with(b"#!") && String::from_utf8_lossy(&begin).contains(NAME)
-}
-
 #[cfg(test)]
 mod tests {
     use std::fs::{Permissions, create_dir_all, set_permissions, write};
 
+    use nexus_contract::agents::AgentKind;
+
     use super::*;
+
+    fn info(agent: AgentKind) -> &'static Info {
+        nexus_vendors::of(agent).unwrap().info()
+    }
 
     fn install(folder: &Path, name: &str, text: &str) -> PathBuf {
         create_dir_all(folder).unwrap();
@@ -111,17 +97,17 @@ mod tests {
         let temporary = tempfile::tempdir().unwrap();
         let (bin, home) = (temporary.path().join("bin"), temporary.path().join("home"));
         let search = Search { path: bin.clone().into(), home: home.clone() };
-        assert_eq!(search.program(AgentKind::Claude), None);
+        assert_eq!(search.program(info(AgentKind::Claude)), None);
         let old = install(&home.join(".nvm/versions/node/v20.1.0/bin"), "codex", "");
-        assert_eq!(search.program(AgentKind::Codex), Some(old));
+        assert_eq!(search.program(info(AgentKind::Codex)), Some(old));
         let new = install(&home.join(".nvm/versions/node/v22.1.0/bin"), "codex", "");
-        assert_eq!(search.program(AgentKind::Codex), Some(new));
+        assert_eq!(search.program(info(AgentKind::Codex)), Some(new));
         let own = install(&home.join(".local/bin"), "codex", "");
-        assert_eq!(search.program(AgentKind::Codex), Some(own));
+        assert_eq!(search.program(info(AgentKind::Codex)), Some(own));
         let first = install(&bin, "codex", "");
-        assert_eq!(search.program(AgentKind::Codex), Some(first.clone()));
+        assert_eq!(search.program(info(AgentKind::Codex)), Some(first.clone()));
         set_permissions(&first, Permissions::from_mode(0o644)).unwrap();
-        assert_ne!(search.program(AgentKind::Codex), Some(first));
+        assert_ne!(search.program(info(AgentKind::Codex)), Some(first));
     }
 
     #[test]
@@ -130,28 +116,28 @@ mod tests {
         let (bin, home) = (temporary.path().join("bin"), temporary.path().join("home"));
         let search = Search { path: bin.clone().into(), home: home.clone() };
         let strange = install(&bin, "agent", "#!/bin/sh\necho 'Other Agent 3, with a cursor'\n");
-        assert_eq!(search.program(AgentKind::Cursor), None);
+        assert_eq!(search.program(info(AgentKind::Cursor)), None);
         std::fs::remove_file(&strange).unwrap();
         let real = install(&home.join("share/cursor-agent/versions/1"), "run", "");
         std::os::unix::fs::symlink(real, &strange).unwrap();
-        assert_eq!(search.program(AgentKind::Cursor), Some(strange.clone()));
+        assert_eq!(search.program(info(AgentKind::Cursor)), Some(strange.clone()));
         std::fs::remove_file(&strange).unwrap();
         install(&bin, "agent", "#!/bin/sh\nexec /opt/cursor-agent \"$@\"\n");
-        assert_eq!(search.program(AgentKind::Cursor), Some(strange));
+        assert_eq!(search.program(info(AgentKind::Cursor)), Some(strange));
         let named = install(&home.join(".local/bin"), "cursor-agent", "");
-        assert_eq!(search.program(AgentKind::Cursor), Some(named));
+        assert_eq!(search.program(info(AgentKind::Cursor)), Some(named));
     }
 
     #[test]
     fn each_folder_of_installers_is_searched_and_none_that_is_relative() {
-        for folder in INSTALL_FOLDERS {
+        for folder in INSTALL_FOLDERS.into_iter().chain([LOCAL_FOLDER, ".claude/local"]) {
             let home = tempfile::tempdir().unwrap();
             let program = install(&home.path().join(folder), "claude", "");
             let search = Search { path: "".into(), home: home.path().to_owned() };
-            assert_eq!(search.program(AgentKind::Claude), Some(program));
+            assert_eq!(search.program(info(AgentKind::Claude)), Some(program));
         }
         let search = Search { path: "tests/agents/runs".into(), home: "/nowhere".into() };
         assert!(is_program(Path::new("tests/agents/runs/fake-agent")));
-        assert_eq!(search.all("fake-agent").count(), 0);
+        assert_eq!(search.all(info(AgentKind::Claude), "fake-agent").count(), 0);
     }
 }

@@ -1,6 +1,6 @@
-//! Whether a program called `agent` is Cursor's, by what it says of itself.
+//! Identifies a binary with an ambiguous name by its `--version` and `--help` output.
 //!
-//! It may be anybody's: it gets none of our environment, and is asked once until its file changes.
+//! The binary may be anyone's, so it gets an empty environment and runs once until it changes.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -10,6 +10,7 @@ use std::sync::Mutex;
 use std::time::SystemTime;
 
 use nexus_rt::lock;
+use nexus_vendors::SharedName;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::process::Command;
@@ -17,52 +18,42 @@ use tokio::time::timeout;
 
 use super::{VERSION_BYTES_MAX, VERSION_LIMIT};
 
-/// How Cursor's program calls itself. The word alone is in the help of many others.
-const NAMES: [&str; 3] = ["cursor agent", "cursor-agent", "cursor cli"];
-/// In how many lines a program says what it is: further down, it may speak of others.
-const HEAD_LINES: usize = 3;
-
-/// The length of a file and when it was written: with another, it is another program.
+/// The size and modification time of a binary.
 type Stamp = (u64, SystemTime);
 
-/// What programs have answered; at most one entry for each folder that is searched.
+/// The output of the binaries that were run; at most one entry per searched folder and name.
 #[derive(Debug, Default)]
-pub(super) struct Identities(Mutex<BTreeMap<PathBuf, (Stamp, bool)>>);
+pub(super) struct Identities(Mutex<BTreeMap<PathBuf, (Stamp, Vec<String>)>>);
 
 impl Identities {
-    /// Returns whether a program has said that it is Cursor's; `None` if it was not asked.
-    pub(super) fn is_cursor(&self, program: &Path) -> Option<bool> {
-        let (asked, is_cursor) = *lock(&self.0).get(program)?;
-        (stamp(program) == Some(asked)).then_some(is_cursor)
+    /// Returns whether a binary identified itself as the agent; `None` if it has not been run.
+    pub(super) fn matches(&self, shared: &SharedName, program: &Path) -> Option<bool> {
+        let (asked, texts) = lock(&self.0).get(program)?.clone();
+        let is_match = || texts.iter().any(|text| (shared.matches_output)(text));
+        (stamp(program) == Some(asked)).then(is_match)
     }
 
-    /// Asks a program for its version and its help, unless that was done.
+    /// Runs a binary with `--version` and `--help`, unless its output is known.
     pub(super) async fn ask(&self, program: &Path, path: &OsStr, home: &Path) {
-        let Some(stamp) = stamp(program).filter(|_| self.is_cursor(program).is_none()) else {
+        let Some(stamp) = stamp(program) else { return };
+        if lock(&self.0).get(program).is_some_and(|(asked, _)| *asked == stamp) {
             return;
-        };
+        }
         let printed = |option| printed(program, option, path, home);
         let (version, help) = tokio::join!(printed("--version"), printed("--help"));
-        let is_cursor = version.iter().chain(&help).any(|text| names_cursor(text));
-        lock(&self.0).insert(program.to_owned(), (stamp, is_cursor));
+        lock(&self.0).insert(program.to_owned(), (stamp, [version, help].concat()));
     }
 
-    /// Has those asked again that did not name Cursor: they may only have been slow or broken.
-    pub(super) fn forget_strangers(&self) {
-        lock(&self.0).retain(|_, (_, is_cursor)| *is_cursor);
+    /// Forgets the binaries that matched no agent: they may only have been slow or broken.
+    pub(super) fn forget_unmatched(&self, names: &[&SharedName]) {
+        let is_match = |text: &String| names.iter().any(|shared| (shared.matches_output)(text));
+        lock(&self.0).retain(|_, (_, texts)| texts.iter().any(is_match));
     }
 }
 
 fn stamp(program: &Path) -> Option<Stamp> {
     let file = program.metadata().ok()?;
     Some((file.len(), file.modified().ok()?))
-}
-
-fn names_cursor(text: &str) -> bool {
-    let text = text.to_lowercase();
-    let mut head = text.lines().filter(|line| !line.trim().is_empty()).take(HEAD_LINES);
-    text.split_whitespace().next() == Some("cursor")
-        || head.any(|line| NAMES.iter().any(|name| line.contains(name)))
 }
 
 /// Returns the beginnings of a program's output and of its errors, as far as they came in time.
@@ -89,26 +80,5 @@ async fn read(from: Option<impl AsyncRead + Unpin>, into: &mut Vec<u8>) {
     if let Some(from) = from {
         // What was read before an error counts too.
         from.take(VERSION_BYTES_MAX).read_to_end(into).await.ok();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_text_names_cursor_only_where_a_program_says_what_it_is() {
-        for (text, is_cursor) in [
-            ("Cursor 1.2", true),
-            ("cursor-agent 2026.01.02", true),
-            ("Usage: agent [options] [prompt...]\n\n\n\nStart the Cursor Agent\n", true),
-            ("2026.01.02-abc", false),
-            ("Other Agent 3, with a cursor", false),
-            ("Usage: agent\n  --cursor N  where to go on", false),
-            ("Other Agent\nUsage: agent\nOptions:\n  --import  the rules of Cursor Agent", false),
-            ("", false),
-        ] {
-            assert_eq!(names_cursor(text), is_cursor, "{text}");
-        }
     }
 }

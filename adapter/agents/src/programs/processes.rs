@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nexus_contract::agents::AgentKind;
 use nexus_rt::process_table;
+use nexus_vendors::{Homes, VendorRef};
 
 /// The number of arguments that are searched. Later ones are input, such as a prompt.
 const WORDS: usize = 4;
@@ -19,6 +20,7 @@ pub(crate) struct Process {
     pub(crate) group: i32,
     /// The start time in seconds since 1970.
     pub(crate) started: u64,
+    executable: String,
     /// The names of its executable and of its command, which differ for scripts and links.
     names: [String; 2],
     /// The first arguments of its command line.
@@ -28,21 +30,17 @@ pub(crate) struct Process {
 impl From<process_table::Process> for Process {
     fn from(process: process_table::Process) -> Self {
         let process_table::Process { id, parent, group, started, .. } = process;
-        let executable = process.executable.to_string_lossy();
-        // The desktop app has the same name as the coding agent.
-        let names = match executable.contains("/Claude.app/") {
-            true => Default::default(),
-            false => [base_name(&executable), process.name.to_lowercase()],
-        };
+        let executable = process.executable.to_string_lossy().into_owned();
+        let names = [base_name(&executable), process.name.to_lowercase()];
         let words = process.arguments.into_iter().take(WORDS).collect();
-        Self { id, parent, group, started, names, words }
+        Self { id, parent, group, started, executable, names, words }
     }
 }
 
 impl Process {
     /// Returns true if the process is the program of this agent.
-    pub(crate) fn is(&self, kind: AgentKind) -> bool {
-        agent(self) == Some(kind)
+    pub(crate) fn is(&self, homes: &Homes, kind: AgentKind) -> bool {
+        agent(homes, self) == Some(kind)
     }
 
     /// Returns whether one of the first arguments contains the text.
@@ -56,58 +54,43 @@ pub(crate) async fn own() -> Vec<Process> {
     process_table::own_processes(None).await.into_iter().map(Process::from).collect()
 }
 
-/// Returns the start time of a process in clock ticks since boot. Only Linux has this unit.
-pub(crate) fn start_ticks(process: i32) -> Option<u64> {
-    let id = u32::try_from(process).ok().filter(|_| cfg!(target_os = "linux"))?;
-    nexus_rt::platform::process_start(id)
-}
-
 fn base_name(path: &str) -> String {
     path.rsplit('/').next().unwrap_or(path).to_lowercase()
 }
 
-/// Counts the processes of each agent, in the order of [`AgentKind::ALL`]. One that was started by
+/// Counts the processes of each agent, in the order of [`Homes::vendors`]. One that was started by
 /// another of the same agent, through whatever is between them, belongs to that one.
-pub(super) fn count(processes: &[Process]) -> [u32; 3] {
+pub(super) fn count(homes: &Homes, processes: &[Process]) -> Vec<u32> {
     let parents: BTreeMap<i32, i32> =
         processes.iter().map(|process| (process.id, process.parent)).collect();
-    AgentKind::ALL.map(|kind| {
-        let of_kind = processes.iter().filter(|process| agent(process) == Some(kind));
+    let count = |vendor: VendorRef| {
+        let of_kind = processes.iter().filter(|process| process.is(homes, vendor.kind()));
         let ids: BTreeSet<i32> = of_kind.clone().map(|process| process.id).collect();
         let first = of_kind.filter(|process| {
             let above = std::iter::successors(Some(process.parent), |id| parents.get(id).copied());
             !above.take(GENERATIONS_MAX).any(|id| ids.contains(&id))
         });
         u32::try_from(first.count()).unwrap_or(u32::MAX)
-    })
+    };
+    homes.vendors().map(count).collect()
 }
 
-fn agent(process: &Process) -> Option<AgentKind> {
-    // Cursor's program leaves these behind for the next time.
-    if process.words.iter().any(|word| word == "worker-server") {
-        return None;
-    }
-    process.names.iter().find_map(|name| by_name(name)).or_else(|| {
+fn agent(homes: &Homes, process: &Process) -> Option<AgentKind> {
+    let patterns = || homes.vendors().map(|vendor| (vendor.kind(), &vendor.info().process));
+    let by_name = |name: &str| {
+        let name = name.strip_suffix(".exe").unwrap_or(name);
+        patterns().find(|(_, pattern)| pattern.names.contains(&name))
+    };
+    let (kind, pattern) = process.names.iter().find_map(|name| by_name(name)).or_else(|| {
         let is_script = process.names.iter().any(|name| INTERPRETERS.contains(&name.as_str()));
         let mut arguments = process.words.iter().skip(1);
         let script = arguments.find(|word| !word.starts_with('-')).filter(|_| is_script)?;
-        let of_package = [
-            ("@anthropic-ai/claude-code/", AgentKind::Claude),
-            ("@openai/codex/", AgentKind::Codex),
-            ("cursor-agent", AgentKind::Cursor),
-        ];
-        let packaged = of_package.into_iter().find(|(package, _)| process.says(package));
-        packaged.map(|(_, kind)| kind).or_else(|| by_name(&base_name(script)))
-    })
-}
-
-fn by_name(name: &str) -> Option<AgentKind> {
-    match name.strip_suffix(".exe").unwrap_or(name) {
-        "claude" => Some(AgentKind::Claude),
-        "codex" => Some(AgentKind::Codex),
-        "cursor-agent" | "cursor" => Some(AgentKind::Cursor),
-        _ => None,
-    }
+        let packaged = patterns().find(|(_, it)| it.package.is_some_and(|path| process.says(path)));
+        packaged.or_else(|| by_name(&base_name(script)))
+    })?;
+    let is_helper = process.words.iter().any(|word| pattern.helper_argument == Some(word));
+    let is_unrelated = pattern.unrelated_path.is_some_and(|path| process.executable.contains(path));
+    (!is_helper && !is_unrelated).then_some(kind)
 }
 
 #[cfg(test)]
@@ -117,6 +100,10 @@ mod tests {
     use tokio::process::Command;
 
     use super::*;
+
+    fn homes() -> Homes {
+        Homes::find(std::path::Path::new("/h"), |_| None)
+    }
 
     fn process(id: i32, parent: i32, name: &str, arguments: &[&str]) -> Process {
         Process::from(process_table::Process {
@@ -130,12 +117,12 @@ mod tests {
     }
 
     /// Counts the agents in rows of PID, parent and command line.
-    fn table(rows: &str) -> [u32; 3] {
+    fn table(rows: &str) -> Vec<u32> {
         let row = |row: &str| {
             let fields: Vec<_> = row.split(' ').collect();
             process(fields[0].parse().unwrap(), fields[1].parse().unwrap(), "", &fields[2..])
         };
-        count(&rows.lines().map(row).collect::<Vec<_>>())
+        count(&homes(), &rows.lines().map(row).collect::<Vec<_>>())
     }
 
     #[test]
@@ -169,7 +156,7 @@ mod tests {
             process(10, 1, "MainThread", &["/bin/node", "/my disk/cursor-agent/index.js"]),
             process(11, 1, "edit", &["/opt/codex notes/edit"]),
         ];
-        assert_eq!(count(&all), [2, 1, 1]);
+        assert_eq!(count(&homes(), &all), [2, 1, 1]);
     }
 
     #[test]
@@ -185,14 +172,17 @@ mod tests {
             process(12, 1, "node", &["node", "/opt/cursor-agent-2/index.js"]),
             process(13, 1, "less", &["/usr/bin/less", "/opt/cursor-agent/index.js"]),
         ];
-        assert_eq!(count(&all), [1, 1, 2]);
+        assert_eq!(count(&homes(), &all), [1, 1, 2]);
     }
 
     #[test]
     fn the_file_of_a_program_counts_before_a_command_that_is_cut_or_another() {
         for command in ["claude", "codex-x86_64-un"] {
             let names = ["codex", command].map(str::to_owned);
-            assert_eq!(agent(&Process { names, ..Process::default() }), Some(AgentKind::Codex));
+            assert_eq!(
+                agent(&homes(), &Process { names, ..Process::default() }),
+                Some(AgentKind::Codex)
+            );
         }
     }
 
@@ -212,6 +202,6 @@ mod tests {
         let mut processes = own().await;
         let ids: Vec<_> = children.iter().map(|child| child.id().unwrap().cast_signed()).collect();
         processes.retain(|process| ids.contains(&process.id));
-        assert_eq!(count(&processes), [1, 2, 1]);
+        assert_eq!(count(&homes(), &processes), [1, 2, 1]);
     }
 }

@@ -1,10 +1,13 @@
 //! One run: what its program is told, and what comes of it.
 
+use std::ffi::OsString;
 use std::mem;
 use std::path::Path;
 use std::sync::Arc;
 
-use nexus_contract::agents::{AgentKind, Freedom};
+use nexus_contract::agents::Freedom;
+use nexus_vendors::VendorRef;
+use nexus_vendors::driver::{self, Confinement, Driver, Event, ModelRelay, Protocol};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -17,15 +20,12 @@ use super::process::{Ended, Launch, live};
 use super::record::Outcome;
 use super::shared;
 use super::typed::Typed;
-use crate::confinement::Confinement;
-use crate::drivers::{self, AgentDriver, Said, Talk, provider};
-use crate::endpoints::relay::Relay;
+use crate::confinement;
+use crate::endpoints::Endpoint;
+use crate::endpoints::relay::{ENV_TOKEN, Relay};
 
 /// How much of a program's output that is no JSON is kept.
 const PRINTED_CHARACTERS_MAX: usize = 300;
-
-/// How a server of Codex says that it has no such request.
-const NOT_UNDERSTOOD: &str = "Invalid request";
 
 /// What is noted where a session may get two ends.
 const IN_TURN: &str = "a turn in this session had not ended: if a program still works there, \
@@ -61,8 +61,7 @@ pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
         drop(work.words);
         return typed.run(&task, work.until).await;
     }
-    // Cursor takes any id, and answers without the history of that session.
-    let is_known = order.agent != AgentKind::Cursor;
+    let is_known = work.vendor().driver().rejects_unknown_sessions();
     if !order.prior.as_ref().map_or(is_known, |prior| prior.resumable) {
         again("the chat cannot be continued from here: this is a new one");
         return work.attempt(None, &continued()).await.outcome();
@@ -84,12 +83,16 @@ struct Work<'a> {
 }
 
 impl Work<'_> {
+    fn vendor(&self) -> VendorRef {
+        self.shared.programs.homes().vendor(self.task.order.agent)
+    }
+
     /// Goes on where a terminal has the session open, if that can be shared; else starts the
     /// program, and once more in another way if it does not understand the first one.
     async fn attempt(&mut self, session: Option<&str>, text: &str) -> Attempt {
-        let driver = drivers::of(self.task.order.agent);
+        let (agent, driver) = (self.task.order.agent, self.vendor().driver());
         if let Some(session) = session
-            && let Some(server) = shared::holding(&self.shared.programs, driver, session).await
+            && let Some(server) = shared::holding(&self.shared.programs, agent, session).await
         {
             if let Some(reason) = self.task.order.refuses_open() {
                 return Attempt::refused(driver, reason);
@@ -105,7 +108,7 @@ impl Work<'_> {
         let first = self.start(driver, session, text).await;
         // A version that old may pass over an endpoint, and ask its own model.
         match driver
-            .otherwise()
+            .fallback()
             .filter(|_| !first.understood() && self.task.order.endpoint.is_none())
         {
             Some(other) => self.start(other, session, text).await,
@@ -116,13 +119,13 @@ impl Work<'_> {
     async fn share(
         &mut self,
         server: shared::Server,
-        driver: &'static dyn AgentDriver,
+        driver: &'static dyn Driver,
         session: &str,
         text: &str,
     ) -> Attempt {
         let Self { shared, task, until, .. } = *self;
         let turn = self.turn(&task.folder, Some(session), text, true);
-        let (mut ear, input) = Ear::new(shared, task, driver.talk(&turn));
+        let (mut ear, input) = Ear::new(shared, task, driver.protocol(&turn));
         let others = Others { stop: &task.stop, words: &mut self.words };
         let limits = (&shared.limits, until);
         let ended = server
@@ -133,12 +136,12 @@ impl Work<'_> {
 
     async fn start(
         &mut self,
-        driver: &'static dyn AgentDriver,
+        driver: &'static dyn Driver,
         session: Option<&str>,
         text: &str,
     ) -> Attempt {
         let Self { shared, task, until, .. } = *self;
-        let agent = task.order.agent;
+        let (agent, vendor) = (task.order.agent, self.vendor());
         let Some(program) = shared.programs.find(agent).await else {
             return Attempt::refused(driver, format!("{agent} is not installed on this machine"));
         };
@@ -153,9 +156,9 @@ impl Work<'_> {
             Err(reason) => return Attempt::refused(driver, reason),
         };
         let turn = self.turn(&folder, session, text, false);
-        let turn = drivers::Turn { confinement: confinement.as_ref(), ..turn };
+        let turn = driver::Turn { confinement: confinement.as_ref(), ..turn };
         let arguments = driver.arguments(&turn);
-        let (mut ear, input) = Ear::new(shared, task, driver.talk(&turn));
+        let (mut ear, input) = Ear::new(shared, task, driver.protocol(&turn));
         let mut launch = Launch { run: &task.run, arguments, folder, program, environment, input };
         let others = Others { stop: &task.stop, words: &mut self.words };
         let limits = (&shared.limits, until);
@@ -164,7 +167,7 @@ impl Work<'_> {
                 return live(launch, others, limits, &mut ear).await;
             };
             let relay = Relay::open(endpoint).await?;
-            launch.arguments.splice(..0, provider::arguments(endpoint, relay.port));
+            launch.arguments.splice(..0, relay_arguments(vendor, endpoint, relay.port)?);
             launch.environment.extend(relay.environment());
             relay.during(Box::pin(live(launch, others, limits, &mut ear))).await
         };
@@ -176,7 +179,7 @@ impl Work<'_> {
     /// Prepares the restrictions that the run needs, or explains why it is refused.
     async fn confinement(
         &self,
-        driver: &dyn AgentDriver,
+        driver: &dyn Driver,
         program: &Path,
         folder: &Path,
     ) -> Result<Option<Arc<Confinement>>, String> {
@@ -191,13 +194,14 @@ impl Work<'_> {
             return Ok(None);
         }
         if is_strict && !driver.can_confine() {
+            let able = nexus_vendors::names_with(|vendor| vendor.driver().can_confine(), " or ");
             return Err(format!(
                 "this version of {agent} cannot be restricted, which read-only runs and runs for \
-                 others require: use Claude Code or a current Codex"
+                 others require: use a current version of {able}"
             ));
         }
-        let (home, path) = (programs.home_of(agent), programs.path_for(program));
-        let prepared = Confinement::prepare((agent, home), folder, protected, is_strict, &path);
+        let (home, path) = (programs.homes().of(agent), programs.path_for(program));
+        let prepared = confinement::prepare((driver, home), folder, protected, is_strict, &path);
         let confinement =
             prepared.await.map_err(|error| format!("{agent} cannot be started: {error}"))?;
         let is_sandboxed = confinement.has_sandbox && driver.can_confine();
@@ -213,10 +217,27 @@ impl Work<'_> {
         session: Option<&'a str>,
         text: &'a str,
         is_shared: bool,
-    ) -> drivers::Turn<'a> {
+    ) -> driver::Turn<'a> {
         let freedom = self.task.order.freedom;
-        drivers::Turn { session, folder, freedom, text, is_shared, confinement: None }
+        driver::Turn { session, folder, freedom, text, is_shared, confinement: None }
     }
+}
+
+/// Returns the arguments that point an agent at the relay of an added model.
+fn relay_arguments(
+    vendor: VendorRef,
+    endpoint: &Endpoint,
+    port: u16,
+) -> std::io::Result<Vec<OsString>> {
+    let unsupported = || std::io::Error::other("it does not support added models");
+    Ok(vendor.endpoints().ok_or_else(unsupported)?.arguments(&ModelRelay {
+        name: &endpoint.view.name,
+        model: &endpoint.view.model,
+        port,
+        token_variable: ENV_TOKEN,
+        answer_timeout: endpoint.answer_limit(),
+        context_tokens: endpoint.context_tokens,
+    }))
 }
 
 /// Listens to a program, for the run's record and its outcome.
@@ -232,10 +253,11 @@ impl<'a> Ear<'a> {
     fn new(
         shared: &'a Shared,
         task: &'a Task,
-        talk: Box<dyn Talk>,
+        protocol: Box<dyn Protocol>,
     ) -> (Self, Option<mpsc::UnboundedReceiver<String>>) {
         let (agent, words) = (task.order.agent, task.words.0.clone());
-        let (conversation, input) = Conversation::begin(agent, task.folder.clone(), talk, words);
+        let (conversation, input) =
+            Conversation::begin(agent, task.folder.clone(), protocol, words);
         (Self { shared, task, conversation, heard: Heard::default() }, input)
     }
 }
@@ -243,12 +265,12 @@ impl<'a> Ear<'a> {
 impl Listener for Ear<'_> {
     fn line(&mut self, line: &str) -> Turn {
         let mut waits = false;
-        match drivers::object(line) {
+        match driver::parse_line(line) {
             Some(object) => {
                 self.heard.is_json = true;
                 for said in self.conversation.hear(&object, self.shared, &self.task.stop) {
                     self.heard.note(&said);
-                    waits |= matches!(said, Said::Asks(_));
+                    waits |= matches!(said, Event::ApprovalRequested(_));
                     self.shared.change(&self.task.run, |record| record.hear(said));
                 }
             }
@@ -275,7 +297,7 @@ impl Listener for Ear<'_> {
 /// What one start of a program has come to.
 #[derive(Debug)]
 struct Attempt {
-    driver: &'static dyn AgentDriver,
+    driver: &'static dyn Driver,
     heard: Heard,
     ended: Result<Ended, String>,
 }
@@ -293,14 +315,16 @@ struct Heard {
 }
 
 impl Heard {
-    fn note(&mut self, said: &Said) {
+    fn note(&mut self, said: &Event) {
         match said {
-            Said::Session { .. } | Said::Tool { .. } | Said::Asks(_) => self.has_begun = true,
-            Said::Withdraws(_) | Said::Expects(_) | Said::Used(_) => {}
-            Said::Part(_) | Said::Message(_) | Said::Answer(_) => self.has_spoken = true,
-            Said::Trouble(text) => self.trouble.clone_from(text),
-            Said::Over(_) if self.over == Some(Ok(())) => {}
-            Said::Over(result) => {
+            Event::Session { .. } | Event::Tool { .. } | Event::ApprovalRequested(_) => {
+                self.has_begun = true;
+            }
+            Event::ApprovalWithdrawn(_) | Event::Send(_) | Event::Usage(_) => {}
+            Event::Delta(_) | Event::Message(_) | Event::Answer(_) => self.has_spoken = true,
+            Event::Warning(text) => self.trouble.clone_from(text),
+            Event::Finished(_) if self.over == Some(Ok(())) => {}
+            Event::Finished(result) => {
                 self.over = Some(result.as_ref().map(|_| ()).map_err(Clone::clone));
             }
         }
@@ -316,7 +340,7 @@ impl Heard {
 
 impl Attempt {
     /// One in which no program was told anything.
-    fn refused(driver: &'static dyn AgentDriver, reason: String) -> Self {
+    fn refused(driver: &'static dyn Driver, reason: String) -> Self {
         Self { driver, heard: Heard::default(), ended: Err(reason) }
     }
 
@@ -336,7 +360,7 @@ impl Attempt {
     /// Returns whether the program knows this way of being spoken to.
     fn understood(&self) -> bool {
         let is_foreign = match &self.heard.over {
-            Some(Err(error)) => error.starts_with(NOT_UNDERSTOOD),
+            Some(Err(error)) => self.driver.is_unsupported(error),
             Some(Ok(())) => false,
             None => self.ended.as_ref().is_ok_and(|ended| ended.why == Why::Exited),
         };

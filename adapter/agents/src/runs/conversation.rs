@@ -7,11 +7,11 @@ use std::pin::Pin;
 
 use nexus_contract::agents::AgentKind;
 use nexus_rt::CancellationToken;
+use nexus_vendors::driver::{ApprovalRequest, Decision, Event, Protocol};
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
 use super::Shared;
-use crate::drivers::{Decision, Said, Talk, Wish};
 
 /// A tool that an agent may only use if somebody allows it, or a question to its user.
 #[derive(Debug, Clone, PartialEq)]
@@ -49,7 +49,7 @@ pub(super) struct Conversation {
     agent: AgentKind,
     folder: PathBuf,
     session_id: String,
-    talk: Box<dyn Talk>,
+    protocol: Box<dyn Protocol>,
     /// What the program reads. Closed when the turn is over: then the program ends.
     lines: Option<mpsc::UnboundedSender<String>>,
     words: mpsc::Sender<Word>,
@@ -68,10 +68,10 @@ impl Conversation {
     pub(super) fn begin(
         agent: AgentKind,
         folder: PathBuf,
-        mut talk: Box<dyn Talk>,
+        mut protocol: Box<dyn Protocol>,
         words: mpsc::Sender<Word>,
     ) -> (Self, Option<mpsc::UnboundedReceiver<String>>) {
-        let (lines, reader) = match talk.begin() {
+        let (lines, reader) = match protocol.start() {
             Some(line) => {
                 let (lines, reader) = mpsc::unbounded_channel();
                 // The reader is here.
@@ -81,7 +81,7 @@ impl Conversation {
             None => (None, None),
         };
         let (session_id, open) = (String::new(), BTreeMap::new());
-        (Self { agent, folder, session_id, talk, lines, words, open }, reader)
+        (Self { agent, folder, session_id, protocol, lines, words, open }, reader)
     }
 
     /// Takes in a line of the program, and does what it waits for; the rest is returned.
@@ -90,21 +90,21 @@ impl Conversation {
         line: &Value,
         shared: &Shared,
         stop: &CancellationToken,
-    ) -> Vec<Said> {
-        let said = self.talk.hear(line);
+    ) -> Vec<Event> {
+        let said = self.protocol.on_line(line);
         for said in &said {
             match said {
-                Said::Session { id, .. } => id.clone_into(&mut self.session_id),
-                Said::Expects(line) => self.tell(Some(line.clone())),
-                Said::Asks(wish) => self.ask(shared, wish.clone(), stop),
-                Said::Withdraws(id) => self.withdraw(id),
-                Said::Over(_) => self.end(),
-                Said::Part(_)
-                | Said::Message(_)
-                | Said::Answer(_)
-                | Said::Tool { .. }
-                | Said::Used(_)
-                | Said::Trouble(_) => {}
+                Event::Session { id, .. } => id.clone_into(&mut self.session_id),
+                Event::Send(line) => self.tell(Some(line.clone())),
+                Event::ApprovalRequested(wish) => self.ask(shared, wish.clone(), stop),
+                Event::ApprovalWithdrawn(id) => self.withdraw(id),
+                Event::Finished(_) => self.end(),
+                Event::Delta(_)
+                | Event::Message(_)
+                | Event::Answer(_)
+                | Event::Tool { .. }
+                | Event::Usage(_)
+                | Event::Warning(_) => {}
             }
         }
         said
@@ -115,12 +115,12 @@ impl Conversation {
         match word {
             Word::Decided { id, decision } => {
                 self.withdraw(&id);
-                let line = self.talk.answer(&id, &decision);
+                let line = self.protocol.answer(&id, &decision);
                 self.tell(line);
                 None
             }
             Word::Add { text, taken } => {
-                let line = self.lines.as_ref().and_then(|_| self.talk.add(&text))?;
+                let line = self.lines.as_ref().and_then(|_| self.protocol.steer(&text))?;
                 self.tell(Some(line));
                 // Whoever has said it may have gone.
                 taken.send(()).ok();
@@ -131,7 +131,7 @@ impl Conversation {
 
     /// Asks the program to end its turn; returns whether it can be asked.
     pub(super) fn interrupt(&mut self) -> bool {
-        let line = self.lines.as_ref().and_then(|_| self.talk.interrupt());
+        let line = self.lines.as_ref().and_then(|_| self.protocol.interrupt());
         let can = line.is_some();
         self.tell(line);
         can
@@ -145,14 +145,12 @@ impl Conversation {
     }
 
     /// Has somebody decide.
-    fn ask(&mut self, shared: &Shared, wish: Wish, stop: &CancellationToken) {
+    fn ask(&mut self, shared: &Shared, wish: ApprovalRequest, stop: &CancellationToken) {
         let gone = stop.child_token();
         self.open.insert(wish.id.clone(), gone.clone());
         let own = || (self.session_id.clone(), self.folder.clone());
         let (session_id, folder) = wish.place.unwrap_or_else(own);
-        // Codex names the directory of a command, which may differ from that of the session.
-        let cwd = wish.input.get("cwd").and_then(Value::as_str);
-        let folder = cwd.filter(|_| self.agent == AgentKind::Codex).map_or(folder, PathBuf::from);
+        let folder = self.protocol.tool_folder(&wish.input).unwrap_or(folder);
         let asked =
             Asked { agent: self.agent, session_id, folder, tool: wish.tool, input: wish.input };
         let answer = shared.answers.get().map(|answers| answers.answer(asked));

@@ -3,6 +3,7 @@
 use std::ffi::{OsStr, OsString};
 
 use nexus_contract::agents::AgentKind;
+use nexus_vendors::Homes;
 
 /// Tells, in a process's environment, to which run it belongs.
 pub(super) const ENV_RUN: &str = "NEXUS_RUN";
@@ -23,17 +24,13 @@ const SECRET_PARTS: [&str; 10] = [
 /// These belong to other services, and to us.
 const FOREIGN: [&str; 7] = ["NEXUS_", "AWS_", "AZURE_", "GOOGLE_", "GH_", "GITHUB_", "NPM_"];
 const FOREIGN_NAMES: [&str; 2] = ["SSH_AUTH_SOCK", "GPG_AGENT_INFO"];
-/// What an agent says of itself to its children. A node that was started by one would pass it on,
-/// and then the program refuses to run, or takes itself for the other session.
-const NESTED: [&str; 4] =
-    ["CLAUDECODE", "CLAUDE_CODE_ENTRYPOINT", "CLAUDE_PROJECT_DIR", "CLAUDE_PID"];
-const NESTED_SESSION: &str = "CLAUDE_CODE_SESSION";
 /// Without these, a program does not find the keyring with its login; and the last one leads the
 /// agent's own `nexus` to this node.
 const NEEDED: [&str; 2] = ["DBUS_SESSION_BUS_ADDRESS", "NEXUS_ROOT"];
 
 /// Returns the environment of an agent, given ours.
 pub(super) fn of_agent(
+    homes: &Homes,
     agent: AgentKind,
     ours: impl Iterator<Item = (OsString, OsString)>,
 ) -> Vec<(OsString, OsString)> {
@@ -44,27 +41,27 @@ pub(super) fn of_agent(
             .and_then(|value| value.to_str())
             .is_some_and(|value| ["1", "true", "yes"].contains(&value.to_lowercase().as_str()))
     };
-    let mut own = match agent {
-        AgentKind::Claude => vec!["ANTHROPIC_", "CLAUDE_"],
-        AgentKind::Codex => vec!["OPENAI_", "CODEX_"],
-        AgentKind::Cursor => vec!["CURSOR_"],
-    };
-    if agent == AgentKind::Claude && is_set("CLAUDE_CODE_USE_BEDROCK") {
-        own.push("AWS_");
-    }
-    if agent == AgentKind::Claude && is_set("CLAUDE_CODE_USE_VERTEX") {
-        own.extend(["GOOGLE_", "GCLOUD_", "CLOUD_ML_REGION"]);
-    }
+    let rules = &homes.vendor(agent).info().environment;
+    let switched = rules.switches.iter().filter(|(switch, _)| is_set(switch));
+    let own: Vec<&str> =
+        switched.flat_map(|(_, prefixes)| *prefixes).chain(rules.prefixes).copied().collect();
+    // Any agent may have started the node.
+    let nested: Vec<&str> =
+        homes.vendors().flat_map(|vendor| vendor.info().environment.nested).copied().collect();
     let mut kept = ours;
-    kept.retain(|(name, _)| is_kept(name, &own));
+    kept.retain(|(name, _)| is_kept(name, &own, &nested));
     kept.extend([("NO_COLOR".into(), "1".into()), ("CI".into(), "1".into())]);
     kept
 }
 
-fn is_kept(name: &OsStr, own: &[&str]) -> bool {
+fn is_kept(name: &OsStr, own: &[&str], nested: &[&str]) -> bool {
     let name = name.to_string_lossy().to_uppercase();
     let begins = |with: &[&str]| with.iter().any(|begin| name.starts_with(begin));
-    if NESTED.contains(&name.as_str()) || name.starts_with(NESTED_SESSION) {
+    let matches = |pattern: &&str| match pattern.strip_suffix('*') {
+        Some(prefix) => name.starts_with(prefix),
+        None => name == *pattern,
+    };
+    if nested.iter().any(matches) {
         return false;
     }
     if NEEDED.contains(&name.as_str()) || name.starts_with("XDG_SESSION_") || begins(own) {
@@ -82,7 +79,9 @@ mod tests {
     fn kept(agent: AgentKind, names: &str) -> String {
         let ours = names.split(' ').map(|name| name.split_once('=').unwrap_or((name, "x")));
         let ours = ours.map(|(name, value)| (name.into(), value.into()));
-        let names = of_agent(agent, ours).into_iter().map(|(name, _)| name.into_string().unwrap());
+        let homes = Homes::find(std::path::Path::new("/h"), |_| None);
+        let names =
+            of_agent(&homes, agent, ours).into_iter().map(|(name, _)| name.into_string().unwrap());
         names
             .filter(|name| !["NO_COLOR", "CI"].contains(&name.as_str()))
             .collect::<Vec<_>>()

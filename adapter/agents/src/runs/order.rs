@@ -18,7 +18,7 @@ const FOLDER_UNKNOWN: &str = "this session is open in a folder that is not known
 pub struct Order {
     /// For whom.
     pub agent: AgentKind,
-    /// The model with which Codex works, if it is not its own.
+    /// The added model to use in place of the agent's own.
     pub endpoint: Option<Box<Endpoint>>,
     /// The message.
     pub text: String,
@@ -85,8 +85,7 @@ pub enum RunError {
     )]
     Outside(PathBuf),
     /// The program is not there.
-    #[error("{0} is not installed on this machine: run `{install}` there, then `{login}` to log in",
-        install = install(*.0), login = login(*.0))]
+    #[error("{0} is not installed on this machine{hint}", hint = install_hint(*.0))]
     NoProgram(AgentKind),
     /// The node is root, and the agent's files are not.
     #[error("{} belongs to another user: run the node as that user", .0.display())]
@@ -102,20 +101,11 @@ pub enum RunError {
     Stopping,
 }
 
-fn install(agent: AgentKind) -> &'static str {
-    match agent {
-        AgentKind::Claude => "npm install -g @anthropic-ai/claude-code",
-        AgentKind::Codex => "npm install -g @openai/codex",
-        AgentKind::Cursor => "curl https://cursor.com/install -fsS | bash",
-    }
-}
-
-fn login(agent: AgentKind) -> &'static str {
-    match agent {
-        AgentKind::Claude => "claude",
-        AgentKind::Codex => "codex login",
-        AgentKind::Cursor => "cursor-agent login",
-    }
+fn install_hint(agent: AgentKind) -> String {
+    let Some(info) = nexus_vendors::of(agent).map(|vendor| vendor.info()) else {
+        return String::new();
+    };
+    format!(": run `{}` there, then `{}` to log in", info.install_command, info.login_command)
 }
 
 impl Order {
@@ -134,7 +124,7 @@ impl Order {
         if !programs.may_have(self.agent) {
             return Err(RunError::NoProgram(self.agent));
         }
-        let files = programs.home_of(self.agent);
+        let files = programs.homes().of(self.agent);
         if belongs_to_another(files) {
             return Err(RunError::OtherUser(files.to_owned()));
         }

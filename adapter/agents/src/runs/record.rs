@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use nexus_contract::agents::{AgentKind, Phase, Run, RunEvent, RunEventKind, RunStatus};
+use nexus_contract::agents::{Phase, Run, RunEvent, RunEventKind, RunStatus};
+use nexus_vendors::VendorRef;
+use nexus_vendors::driver::Event;
 use tokio::sync::watch;
-
-use crate::drivers::Said;
 
 /// How many steps with tools are shown.
 const STEPS_MAX: usize = 12;
@@ -48,9 +48,9 @@ impl Record {
     }
 
     /// Takes in what the program says.
-    pub(super) fn hear(&mut self, said: Said) {
+    pub(super) fn hear(&mut self, said: Event) {
         match said {
-            Said::Session { id, model } => {
+            Event::Session { id, model } => {
                 self.run.resumed = !id.is_empty() && id == self.run.asked_session_id;
                 if !id.is_empty() {
                     self.run.session_id.clone_from(&id);
@@ -58,14 +58,14 @@ impl Record {
                 let event = self.event(RunEventKind::Started, String::new());
                 self.push(RunEvent { session_id: Some(id), model, ..event });
             }
-            Said::Part(text) => {
+            Event::Delta(text) => {
                 self.begin_message();
                 self.run.output.push_str(&text);
                 let event = self.event(RunEventKind::Text, text);
                 self.push(RunEvent { partial: true, ..event });
             }
-            Said::Message(text) => self.message(text),
-            Said::Answer(text) => {
+            Event::Message(text) => self.message(text),
+            Event::Answer(text) => {
                 let before = self.run.output.get(..self.message.unwrap_or(self.run.output.len()));
                 match rest_after(&text, before.unwrap_or_default()) {
                     Some("") => {}
@@ -73,21 +73,23 @@ impl Record {
                     None => self.message(text),
                 }
             }
-            Said::Tool { phase, text, counts } => {
+            Event::Tool { phase, text, counts } => {
                 self.message = self.message.filter(|_| phase != Phase::Started);
                 self.run.tools = self.run.tools.saturating_add(u32::from(counts));
                 self.tool(phase, text);
             }
-            Said::Asks(wish) => self.tool(Phase::Note, format!("asks for {}", wish.tool)),
-            Said::Withdraws(_) | Said::Expects(_) => {}
-            Said::Used(more) => self.run.usage.get_or_insert_default().add(more),
-            Said::Trouble(text) => self.tool(Phase::Note, text),
-            Said::Over(Ok(text)) => {
+            Event::ApprovalRequested(wish) => {
+                self.tool(Phase::Note, format!("asks for {}", wish.tool));
+            }
+            Event::ApprovalWithdrawn(_) | Event::Send(_) => {}
+            Event::Usage(more) => self.run.usage.get_or_insert_default().add(more),
+            Event::Warning(text) => self.tool(Phase::Note, text),
+            Event::Finished(Ok(text)) => {
                 if !squeezed(&self.run.output).contains(&squeezed(&text)) {
                     self.message(text);
                 }
             }
-            Said::Over(Err(_)) => {}
+            Event::Finished(Err(_)) => {}
         }
         self.cut_output();
     }
@@ -117,8 +119,9 @@ impl Record {
         self.run.status = status;
         self.run.error = error.trim().chars().take(ERROR_CHARACTERS_MAX).collect();
         let kind = if status == RunStatus::Done { RunEventKind::Done } else { RunEventKind::Error };
-        // Readers of nanoMuse find the whole answer of Codex here.
-        let has_answer = status == RunStatus::Done && self.run.agent == AgentKind::Codex;
+        let repeats = |vendor: VendorRef| vendor.driver().repeats_answer_at_end();
+        let has_answer =
+            status == RunStatus::Done && nexus_vendors::of(self.run.agent).is_some_and(repeats);
         let text = if has_answer { &self.run.output } else { &self.run.error };
         let event = self.event(kind, text.clone());
         let took = Duration::try_from_secs_f64(now - self.run.started_at).unwrap_or_default();

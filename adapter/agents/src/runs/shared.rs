@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::{SinkExt as _, StreamExt as _};
 use nexus_contract::agents::AgentKind;
 use nexus_rt::CancellationToken;
+use nexus_vendors::driver::{Event, Protocol, ServerRequest, SharedServer, parse_line};
 use tokio::io::{AsyncWriteExt as _, DuplexStream};
 use tokio::net::UnixStream;
 use tokio::sync::mpsc;
@@ -20,7 +21,6 @@ use super::conversation::{Conversation, Word};
 use super::listening::{Listener, Others, Sources, Turn, Why, listen};
 use super::process::Ended;
 use super::{Limits, Shared, WORDS_MAX};
-use crate::drivers::{self, AgentDriver, Ask, Said, Talk};
 use crate::programs::Programs;
 
 /// How long a server may take to say which sessions it has.
@@ -41,23 +41,22 @@ pub(super) async fn order(
     programs: &Programs,
     agent: AgentKind,
     session: &str,
-    what: Ask<'_>,
+    what: ServerRequest<'_>,
 ) -> bool {
-    let driver = drivers::of(agent);
-    let found = holding(programs, driver, session).await.zip(driver.ask(what));
-    let Some((server, talk)) = found else { return false };
-    server.ask(talk, ORDER_LIMIT).await;
+    let found = holding(programs, agent, session).await.zip(locate(programs, agent));
+    let Some((server, (kind, _))) = found else { return false };
+    server.ask(kind.request(what), ORDER_LIMIT).await;
     true
 }
 
 /// Gives the server a session back that it has let go, and its terminal a moment to open it again:
 /// a run would take it away meanwhile. `None` if none does.
 pub(super) async fn take_up(programs: &Programs, agent: AgentKind, session: &str) -> Option<()> {
-    let driver = drivers::of(agent);
-    let server = Server::connect(&driver.socket(programs)?).await?;
-    server.ask(driver.ask(Ask::Unarchive(session))?, ORDER_LIMIT).await;
+    let (kind, socket) = locate(programs, agent)?;
+    let server = Server::connect(&socket).await?;
+    server.ask(kind.request(ServerRequest::Unarchive(session)), ORDER_LIMIT).await;
     let opened = async {
-        while !sessions(programs, driver).await?.contains(session) {
+        while !sessions(programs, agent).await?.contains(session) {
             tokio::time::sleep(LOOK).await;
         }
         Some(())
@@ -66,15 +65,15 @@ pub(super) async fn take_up(programs: &Programs, agent: AgentKind, session: &str
 }
 
 /// Has others answer what agents ask in terminals, for as long as their server runs.
-pub(super) async fn pass_wishes(shared: &Shared, agent: AgentKind) {
-    let (driver, stop) = (drivers::of(agent), shared.jobs.token());
-    while let Some(socket) = driver.socket(&shared.programs)
-        && let Some(talk) = driver.ask(Ask::Wishes)
+pub(super) async fn forward_approvals(shared: &Shared, agent: AgentKind) {
+    let stop = shared.jobs.token();
+    while let Some((kind, socket)) = locate(&shared.programs, agent)
         && let Some(server) = Server::connect(&socket).await
         && !stop.is_cancelled()
     {
+        let protocol = kind.request(ServerRequest::WatchApprovals);
         let (sender, mut words) = mpsc::channel(WORDS_MAX);
-        let (conversation, input) = Conversation::begin(agent, PathBuf::new(), talk, sender);
+        let (conversation, input) = Conversation::begin(agent, PathBuf::new(), protocol, sender);
         let Some(input) = input else { return };
         let mut ear = Terminals { shared, conversation, stop: stop.clone() };
         let others = Others { stop: &stop, words: &mut words };
@@ -94,7 +93,7 @@ struct Terminals<'a> {
 
 impl Listener for Terminals<'_> {
     fn line(&mut self, line: &str) -> Turn {
-        if let Some(line) = drivers::object(line) {
+        if let Some(line) = parse_line(line) {
             self.conversation.hear(&line, self.shared, &self.stop);
         }
         // Nobody knows when the next one asks something.
@@ -110,26 +109,29 @@ impl Listener for Terminals<'_> {
     }
 }
 
+/// Returns the agent's shared server and its socket, if the socket exists.
+fn locate(programs: &Programs, agent: AgentKind) -> Option<(&'static dyn SharedServer, PathBuf)> {
+    let homes = programs.homes();
+    let server = homes.vendor(agent).driver().server()?;
+    Some((server, server.socket(homes.of(agent))?))
+}
+
 /// Connects to the server that has a session open, if there is one.
 pub(super) async fn holding(
     programs: &Programs,
-    driver: &dyn AgentDriver,
+    agent: AgentKind,
     session: &str,
 ) -> Option<Server> {
-    sessions(programs, driver).await?.get(session)?;
-    Server::connect(&driver.socket(programs)?).await
+    sessions(programs, agent).await?.get(session)?;
+    Server::connect(&locate(programs, agent)?.1).await
 }
 
 /// Returns the sessions that the server has open, if there is one.
-pub(super) async fn sessions(
-    programs: &Programs,
-    driver: &dyn AgentDriver,
-) -> Option<BTreeSet<String>> {
-    let open = Server::connect(&driver.socket(programs)?)
-        .await?
-        .ask(driver.ask(Ask::Open)?, ANSWER_LIMIT)
-        .await;
-    let id = |said| if let Said::Session { id, .. } = said { Some(id) } else { None };
+pub(super) async fn sessions(programs: &Programs, agent: AgentKind) -> Option<BTreeSet<String>> {
+    let (kind, socket) = locate(programs, agent)?;
+    let server = Server::connect(&socket).await?;
+    let open = server.ask(kind.request(ServerRequest::ListOpen), ANSWER_LIMIT).await;
+    let id = |said| if let Event::Session { id, .. } = said { Some(id) } else { None };
     Some(open.into_iter().filter_map(id).collect())
 }
 
@@ -146,16 +148,20 @@ impl Server {
     }
 
     /// Has a talk that ends by itself, such as a question; returns what was said.
-    pub(super) async fn ask(mut self, mut talk: Box<dyn Talk>, limit: Duration) -> Vec<Said> {
+    pub(super) async fn ask(
+        mut self,
+        mut protocol: Box<dyn Protocol>,
+        limit: Duration,
+    ) -> Vec<Event> {
         let mut heard = Vec::new();
         let talking = async {
-            self.tell(talk.begin()).await?;
+            self.tell(protocol.start()).await?;
             while let Some(Ok(message)) = self.0.next().await {
-                let Some(line) = message.to_text().ok().and_then(drivers::object) else { continue };
-                for said in talk.hear(&line) {
-                    if let Said::Expects(line) = said {
+                let Some(line) = message.to_text().ok().and_then(parse_line) else { continue };
+                for said in protocol.on_line(&line) {
+                    if let Event::Send(line) = said {
                         self.tell(Some(line)).await?;
-                    } else if matches!(said, Said::Over(_)) {
+                    } else if matches!(said, Event::Finished(_)) {
                         return Some(());
                     } else {
                         heard.push(said);

@@ -1,24 +1,19 @@
-//! A session that Claude Code runs in the background. Any number of terminals can attach to it, and
-//! what is typed in one of them comes from its user: so nexus is one more terminal (decision 130).
+//! A pseudo-terminal attached to an agent's background session.
+//!
+//! Input from any attached terminal counts as the user's, so nexus types like one (decision 130).
 
 use std::ffi::OsString;
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use nexus_vendors::driver::BackgroundUi;
 use pty_process::{Command, Pty, Size};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::Child;
 use tokio::time::timeout;
 
-/// Stands before the line where its user types, and in its dialogs.
-const PROMPT: &[u8] = "❯".as_bytes();
-/// Puts aside what somebody else has typed so far; it comes back after the next message.
-const STASH: &str = "\x13";
 const ENTER: &str = "\r";
-const ESCAPE: &str = "\x1b";
-/// How much is pasted at once. More, or several lines, would reach the model as an attachment.
-const PASTE_CHARACTERS_MAX: usize = 400;
 /// How long the program may take to show the session, or to take keys.
 const LIMIT: Duration = Duration::from_secs(20);
 /// The pause after keys: some mean something else if another one follows at once.
@@ -26,36 +21,33 @@ const PAUSE: Duration = Duration::from_millis(300);
 
 /// The way to such a session.
 #[derive(Debug)]
-pub(crate) struct Background {
-    pub(crate) program: PathBuf,
-    pub(crate) environment: Vec<(OsString, OsString)>,
+pub(super) struct Background {
+    pub(super) ui: &'static BackgroundUi,
+    pub(super) program: PathBuf,
+    pub(super) environment: Vec<(OsString, OsString)>,
     /// The program's name for it.
-    pub(crate) job: String,
+    pub(super) job: String,
 }
 
 /// A terminal that shows it. The session goes on when this is dropped.
-pub(crate) struct Attached {
+pub(super) struct Attached {
+    ui: &'static BackgroundUi,
     terminal: Pty,
     program: Child,
 }
 
 impl Background {
-    /// Returns whether the program would take a message for a command to itself.
-    pub(crate) fn is_command(text: &str) -> bool {
-        printable(text).trim_start().starts_with(['/', '!'])
-    }
-
     /// Opens a terminal, and waits until it shows the session.
-    pub(crate) async fn attach(&self) -> io::Result<Attached> {
-        let mut attached = self.start("attach")?;
+    pub(super) async fn attach(&self) -> io::Result<Attached> {
+        let mut attached = self.start(self.ui.attach)?;
         timeout(LIMIT, attached.prompt()).await??;
         attached.pause().await;
         Ok(attached)
     }
 
     /// Ends the session's process, so that its service does not start it again.
-    pub(crate) async fn close(&self) -> io::Result<()> {
-        let mut stopping = self.start("stop")?;
+    pub(super) async fn close(&self) -> io::Result<()> {
+        let mut stopping = self.start(self.ui.stop)?;
         timeout(LIMIT, stopping.program.wait()).await?.map(drop)
     }
 
@@ -71,29 +63,29 @@ impl Background {
             .kill_on_drop(true)
             .spawn(other_end)
             .map_err(io::Error::other)?;
-        Ok(Attached { terminal, program })
+        Ok(Attached { ui: self.ui, terminal, program })
     }
 }
 
 impl Attached {
     /// Writes a message, without sending it.
-    pub(crate) async fn write(&mut self, text: &str) -> io::Result<()> {
-        self.press(STASH).await?;
-        self.press(&pasted(text)).await
+    pub(super) async fn write(&mut self, text: &str) -> io::Result<()> {
+        self.press(self.ui.stash_key).await?;
+        self.press(&pasted(text, self.ui.paste_characters_max)).await
     }
 
     /// Sends what was written. In a dialog, the same key would say yes.
-    pub(crate) async fn send(&mut self) -> io::Result<()> {
+    pub(super) async fn send(&mut self) -> io::Result<()> {
         self.press(ENTER).await
     }
 
     /// Ends the turn that goes on.
-    pub(crate) async fn interrupt(&mut self) -> io::Result<()> {
-        self.press(ESCAPE).await
+    pub(super) async fn interrupt(&mut self) -> io::Result<()> {
+        self.press(self.ui.interrupt_key).await
     }
 
     /// Lets a moment pass. The screen is read meanwhile, or the program would wait for that.
-    pub(crate) async fn pause(&mut self) {
+    pub(super) async fn pause(&mut self) {
         timeout(PAUSE, discard(&mut self.terminal)).await.ok();
     }
 
@@ -108,9 +100,10 @@ impl Attached {
     }
 
     async fn prompt(&mut self) -> io::Result<()> {
+        let prompt = self.ui.prompt.as_bytes();
         let mut shown = Vec::with_capacity(4_096);
-        while !shown.windows(PROMPT.len()).any(|bytes| bytes == PROMPT) {
-            shown.drain(..shown.len().saturating_sub(PROMPT.len()));
+        while !shown.windows(prompt.len()).any(|bytes| bytes == prompt) {
+            shown.drain(..shown.len().saturating_sub(prompt.len()));
             if self.terminal.read_buf(&mut shown).await? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
@@ -125,6 +118,11 @@ async fn discard(mut screen: impl tokio::io::AsyncRead + Unpin) {
     std::future::pending::<()>().await;
 }
 
+/// Returns true if the agent would treat a message as a command, such as `/clear`.
+pub(super) fn is_command(ui: &BackgroundUi, text: &str) -> bool {
+    printable(text).trim_start().starts_with(ui.command_prefixes)
+}
+
 /// Leaves out what a terminal would take for a key.
 fn printable(text: &str) -> String {
     text.chars().filter(|letter| !letter.is_control() || "\n\t".contains(*letter)).collect()
@@ -132,10 +130,10 @@ fn printable(text: &str) -> String {
 
 /// Returns a text as a terminal pastes it. The blank at its end keeps Enter from completing a
 /// file's name, or from beginning a line after a backslash.
-fn pasted(text: &str) -> String {
+fn pasted(text: &str, characters_max: usize) -> String {
     let mut keys = String::new();
     for line in format!("{} ", printable(text).trim()).split_inclusive('\n') {
-        for part in line.chars().collect::<Vec<_>>().chunks(PASTE_CHARACTERS_MAX) {
+        for part in line.chars().collect::<Vec<_>>().chunks(characters_max) {
             keys.push_str("\x1b[200~");
             keys.extend(part);
             keys.push_str("\x1b[201~");
@@ -151,12 +149,12 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn no_text_presses_a_key(text in "(a|ü{390}|\r|\n|\x03|\u{9b}|\x1b\\[201~){0,20}") {
-            let keys = pasted(&text);
+            let keys = pasted(&text, 400);
             let mut whole = String::new();
             for paste in keys.split_terminator("\x1b[201~") {
                 let part = paste.strip_prefix("\x1b[200~").unwrap();
                 assert!(!part.trim_end_matches('\n').contains(char::is_control), "{part:?}");
-                assert!(part.chars().count() <= PASTE_CHARACTERS_MAX);
+                assert!(part.chars().count() <= 400);
                 whole.push_str(part);
             }
             assert_eq!(whole.trim(), text.replace(['\r', '\x03', '\u{9b}', '\x1b'], "").trim());
@@ -165,7 +163,8 @@ mod tests {
 
     #[test]
     fn a_command_is_known_behind_what_is_not_typed() {
-        assert!(["/clear", " !ls", "\x03\n/exit"].into_iter().all(Background::is_command));
-        assert!(!Background::is_command("look at /srv!"));
+        let ui = nexus_vendors::all().find_map(|vendor| vendor.driver().background()).unwrap();
+        assert!(["/clear", " !ls", "\x03\n/exit"].into_iter().all(|text| is_command(ui, text)));
+        assert!(!is_command(ui, "look at /srv!"));
     }
 }

@@ -6,15 +6,15 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use nexus_contract::agents::{AgentKind, Phase, Role, SessionMessage, SessionStatus, Transcript};
+use nexus_vendors::driver::Event;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::Shared;
 use super::board::Task;
 use super::record::Outcome;
-use crate::drivers::{Background, Said};
+use super::terminal::{Background, is_command};
 use crate::sessions::{Page, Sessions};
 
-const AGENT: AgentKind = AgentKind::Claude;
 /// How often to look what the program does.
 const LOOK: Duration = Duration::from_millis(100);
 /// How long it may take to begin with a message, or to end a turn.
@@ -28,6 +28,7 @@ const MESSAGES: usize = 20;
 pub(super) struct Typed<'a> {
     shared: &'a Shared,
     sessions: Arc<Sessions>,
+    agent: AgentKind,
     id: &'a str,
     background: Background,
 }
@@ -43,20 +44,26 @@ struct Heard {
 impl<'a> Typed<'a> {
     /// Finds a session, if it is in the background.
     pub(super) fn find(shared: &'a Shared, agent: AgentKind, id: &'a str) -> Option<Self> {
+        let ui = shared.programs.homes().vendor(agent).driver().background()?;
         let sessions = Arc::new(Sessions::new(shared.programs.homes().clone()));
-        let job = (agent == AGENT).then(|| sessions.in_background().remove(id))??;
+        let job = sessions.in_background().remove(id)?;
         let program = shared.programs.cli(agent)?;
         let environment = shared.environment(agent, &program);
-        Some(Self { shared, sessions, id, background: Background { program, environment, job } })
+        let background = Background { ui, program, environment, job };
+        Some(Self { shared, sessions, agent, id, background })
     }
 
     /// Gives it a message once it rests, and follows the turn.
     pub(super) async fn run(&self, task: &Task, until: Instant) -> Outcome {
-        if Background::is_command(&task.order.text) {
-            let text = "Claude Code would take this for a command: begin with neither / nor !";
-            return Outcome::Failed(text.to_owned());
+        let (agent, ui) = (self.agent, self.background.ui);
+        if is_command(ui, &task.order.text) {
+            let prefixes: Vec<_> = ui.command_prefixes.iter().map(char::to_string).collect();
+            let prefixes = prefixes.join(" nor ");
+            return Outcome::Failed(format!(
+                "{agent} would take this for a command: begin with neither {prefixes}"
+            ));
         }
-        self.tell(task, Said::Session { id: self.id.to_owned(), model: None });
+        self.tell(task, Event::Session { id: self.id.to_owned(), model: None });
         let work = async {
             if task.stop.run_until_cancelled(self.rest()).await.is_none() {
                 return Ok(Outcome::Stopped);
@@ -73,9 +80,10 @@ impl<'a> Typed<'a> {
         };
         let outcome = timeout_at(until, work).await.map_err(io::Error::from).flatten();
         outcome.unwrap_or_else(|error| {
-            let job = &self.background.job;
+            let binary = self.sessions.homes().vendor(agent).info().binary;
+            let (attach, job) = (ui.attach, &self.background.job);
             Outcome::Failed(format!(
-                "{error}: look at the session there with `claude attach {job}`"
+                "{error}: look at the session there with `{binary} {attach} {job}`"
             ))
         })
     }
@@ -129,7 +137,7 @@ impl<'a> Typed<'a> {
             }
             attached.pause().await;
         }
-        Err(io::Error::other("nothing shows that Claude Code has taken the message"))
+        Err(io::Error::other(format!("nothing shows that {} has taken the message", self.agent)))
     }
 
     async fn follow(&self, task: &Task, first: u32) -> io::Result<Outcome> {
@@ -162,25 +170,25 @@ impl<'a> Typed<'a> {
     }
 
     fn is_busy(&self) -> bool {
-        self.sessions.is_busy(AGENT, self.id) == Some(true)
+        self.sessions.is_busy(self.agent, self.id) == Some(true)
     }
 
     async fn read(&self) -> io::Result<Transcript> {
-        let (sessions, id) = (Arc::clone(&self.sessions), self.id.to_owned());
+        let (sessions, agent, id) = (Arc::clone(&self.sessions), self.agent, self.id.to_owned());
         let now = SystemTime::UNIX_EPOCH + Duration::from_millis(self.shared.clock.wall_millis());
-        let read = move || sessions.read(AGENT, &id, Page { before: None, limit: MESSAGES }, now);
+        let read = move || sessions.read(agent, &id, Page { before: None, limit: MESSAGES }, now);
         let found = self.shared.jobs.blocking("read sessions", read).await;
         found.map_err(io::Error::other)?.ok_or_else(|| io::Error::other("its file is gone"))
     }
 
-    fn tell(&self, task: &Task, said: Said) {
+    fn tell(&self, task: &Task, said: Event) {
         self.shared.change(&task.run, |record| record.hear(said));
     }
 }
 
 impl Heard {
     /// Returns what is new in a message.
-    fn add(&mut self, place: u32, message: &SessionMessage) -> Vec<Said> {
+    fn add(&mut self, place: u32, message: &SessionMessage) -> Vec<Event> {
         if place < self.place || message.role == Role::User {
             return Vec::new();
         }
@@ -189,9 +197,9 @@ impl Heard {
         }
         let words = message.words();
         let new = words.strip_prefix(&self.words).unwrap_or(&words).trim();
-        let text = (!new.is_empty()).then(|| Said::Message(new.to_owned()));
+        let text = (!new.is_empty()).then(|| Event::Message(new.to_owned()));
         let steps = message.steps.iter().skip(self.steps).cloned();
-        let steps = steps.map(|text| Said::Tool { phase: Phase::Started, text, counts: true });
+        let steps = steps.map(|text| Event::Tool { phase: Phase::Started, text, counts: true });
         (self.words, self.steps) = (words, message.steps.len());
         text.into_iter().chain(steps).collect()
     }

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use nexus_contract::agents::AgentKind;
+use nexus_vendors::Homes;
+use nexus_vendors::sessions::files::SessionFile;
 
-use super::files::Found;
-use super::lineage::Rollouts;
 use super::scan::{Depth, Scan};
+use super::segments::SegmentIndex;
 use super::threads::on_threads;
-use crate::homes::Homes;
 
 /// How many sessions are kept; beyond that all are forgotten, and read when they are asked for.
 const KNOWN_MAX: usize = 20_000;
@@ -19,7 +19,7 @@ type Entries = BTreeMap<(AgentKind, String), Arc<Known>>;
 /// A session that was read.
 #[derive(Debug)]
 pub(super) struct Known {
-    pub(super) file: Found,
+    pub(super) file: SessionFile,
     pub(super) scan: Scan,
     depth: Depth,
 }
@@ -28,12 +28,12 @@ pub(super) struct Known {
 #[derive(Debug)]
 pub(super) struct Cache {
     entries: Mutex<Entries>,
-    pub(super) rollouts: Rollouts,
+    pub(super) index: SegmentIndex,
 }
 
 impl Cache {
     pub(super) fn new(homes: Homes) -> Self {
-        Self { entries: Mutex::default(), rollouts: Rollouts::new(homes) }
+        Self { entries: Mutex::default(), index: SegmentIndex::new(homes) }
     }
 
     fn entries(&self) -> MutexGuard<'_, Entries> {
@@ -47,13 +47,13 @@ impl Cache {
     }
 
     /// Reads files, several at a time, and returns the results in the same order.
-    pub(super) fn read_all(&self, files: &[Found], depth: Depth) -> Vec<Option<Arc<Known>>> {
+    pub(super) fn read_all(&self, files: &[SessionFile], depth: Depth) -> Vec<Option<Arc<Known>>> {
         on_threads(files, |file| self.read(file, depth))
     }
 
     /// Reads what has changed in a file; `None` if it cannot be read.
-    pub(super) fn read(&self, file: &Found, depth: Depth) -> Option<Arc<Known>> {
-        let before = self.get(file.agent, &file.id).filter(|known| {
+    pub(super) fn read(&self, file: &SessionFile, depth: Depth) -> Option<Arc<Known>> {
+        let before = self.get(file.agent(), &file.id).filter(|known| {
             known.file.segment == file.segment
                 && known.scan.lineage.is_current()
                 && !(depth == Depth::Whole && known.scan.is_partial)
@@ -64,14 +64,14 @@ impl Cache {
             Some(known) => known.scan.clone(),
             None => Scan::default(),
         };
-        scan.read_on(file, depth, &self.rollouts).ok()?;
+        scan.read_on(file, depth, &self.index).ok()?;
         let depth = if depth == Depth::Summary && !scan.is_partial { Depth::Whole } else { depth };
         let known = Arc::new(Known { file: file.clone(), scan, depth });
         let mut entries = self.entries();
         if entries.len() >= KNOWN_MAX {
             entries.clear();
         }
-        entries.insert((file.agent, file.id.clone()), known.clone());
+        entries.insert((file.agent(), file.id.clone()), known.clone());
         Some(known)
     }
 }

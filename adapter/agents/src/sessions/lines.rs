@@ -5,14 +5,9 @@
 
 use std::io::{self, BufRead, Read as _};
 
-use nexus_contract::agents::AgentKind;
+use nexus_vendors::sessions::source::LINE_BYTES_MAX;
+use nexus_vendors::sessions::{Metadata, Record, SessionReader};
 use serde::de::IgnoredAny;
-
-use super::notes::{Notes, Said};
-use crate::drivers;
-
-/// How long a line is at most: longer ones hold pictures or the output of tools, and are left out.
-pub(super) const LINE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
 /// How far a walk has come.
 #[derive(Debug, PartialEq, Eq)]
@@ -29,17 +24,17 @@ pub(super) struct Walked {
 ///
 /// What was said is given to `each`, with the place where it stands, until that returns false.
 pub(super) fn walk(
-    agent: AgentKind,
+    reader: &dyn SessionReader,
     mut lines: impl BufRead,
     from: u64,
-    notes: &mut Notes,
-    mut each: impl FnMut(u64, Said) -> bool,
+    metadata: &mut Metadata,
+    mut each: impl FnMut(u64, Record) -> bool,
 ) -> Walked {
     let mut walked = Walked { end: from, is_cut: false, is_half: false };
     let mut line = Vec::new();
     // An error ends the file: what comes after it may be readable the next time.
     while let Ok(bytes @ 1..) = next(&mut lines, &mut line) {
-        let said = take_line(agent, notes, &line);
+        let said = take_line(reader, metadata, &line);
         if said.is_none() && !line.is_empty() && !line.ends_with(b"\n") {
             // The program is still writing it.
             walked.is_half = true;
@@ -52,7 +47,7 @@ pub(super) fn walk(
         }
         walked.end += bytes;
         walked.is_cut |= line.is_empty();
-        if notes.is_hidden {
+        if metadata.is_hidden {
             break;
         }
     }
@@ -89,14 +84,17 @@ fn next(lines: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<u64> {
 }
 
 /// Returns what is said in a line, and where in it; `None` if there is no JSON in it.
-fn take_line(agent: AgentKind, notes: &mut Notes, line: &[u8]) -> Option<Vec<(u64, Said)>> {
-    let reader = drivers::of(agent).reader();
+fn take_line(
+    reader: &dyn SessionReader,
+    metadata: &mut Metadata,
+    line: &[u8],
+) -> Option<Vec<(u64, Record)>> {
     let mut take = |object: &[u8]| {
         // Serde would take the items of a list for the fields of a line.
         if object.trim_ascii_start().starts_with(b"[") {
             return serde_json::from_slice(object).map(|IgnoredAny| None);
         }
-        reader.read(notes, object)
+        reader.parse(metadata, object)
     };
     if let Ok(said) = take(line) {
         return Some(said.map(|said| (0, said)).into_iter().collect());
@@ -162,9 +160,14 @@ fn objects(line: &[u8]) -> Vec<(u64, &[u8])> {
 
 #[cfg(test)]
 mod tests {
+    use nexus_contract::agents::AgentKind;
     use proptest::prelude::*;
 
     use super::*;
+
+    fn cursor() -> &'static dyn SessionReader {
+        nexus_vendors::of(AgentKind::Cursor).unwrap().sessions()
+    }
 
     fn said(text: &str) -> String {
         format!(r#"{{"role": "user", "message": {{"content": "{text}"}}}}"#)
@@ -172,11 +175,11 @@ mod tests {
 
     fn texts(file: &[u8]) -> (Vec<String>, u64) {
         let mut texts = Vec::new();
-        let walked = walk(AgentKind::Cursor, file, 0, &mut Notes::default(), |at, said| {
+        let walked = walk(cursor(), file, 0, &mut Metadata::default(), |at, said| {
             // What is said can be read again from its place on.
             let again = file.get(usize::try_from(at).unwrap()..).unwrap();
             let mut first = None;
-            walk(AgentKind::Cursor, again, at, &mut Notes::default(), |_, said| {
+            walk(cursor(), again, at, &mut Metadata::default(), |_, said| {
                 first = Some(said.text);
                 false
             });
@@ -218,9 +221,9 @@ mod tests {
     fn a_line_that_is_too_long_is_left_out() {
         let long = usize::try_from(LINE_BYTES_MAX).unwrap();
         let file = format!("{}\n{}\n{}\n", said("a"), said(&"x".repeat(long)), said("b"));
-        let mut notes = Notes::default();
+        let mut metadata = Metadata::default();
         let mut texts = Vec::new();
-        let walked = walk(AgentKind::Cursor, file.as_bytes(), 0, &mut notes, |_, said| {
+        let walked = walk(cursor(), file.as_bytes(), 0, &mut metadata, |_, said| {
             texts.push(said.text);
             true
         });
@@ -234,9 +237,10 @@ mod tests {
             file in proptest::collection::vec(any::<u8>(), 0..200),
             pieces in r#"(\{"type":"|user|message|\{"content":|"\}|\[|\]|\n|,|\x00){0,60}"#,
         ) {
-            for agent in AgentKind::ALL {
+            for vendor in nexus_vendors::all() {
+                let reader = vendor.sessions();
                 for file in [file.as_slice(), pieces.as_bytes()] {
-                    let walked = walk(agent, file, 0, &mut Notes::default(), |_, _| true);
+                    let walked = walk(reader, file, 0, &mut Metadata::default(), |_, _| true);
                     prop_assert!(walked.end <= file.len() as u64);
                 }
             }

@@ -7,12 +7,13 @@ use std::io::{self, BufRead as _, Read as _};
 use std::ops::Range;
 
 use nexus_contract::agents::SessionMessage;
+use nexus_vendors::sessions::Metadata;
+use nexus_vendors::sessions::files::{SessionFile, is_compressed};
+use nexus_vendors::sessions::lineage::{Lineage, first_line};
+use nexus_vendors::sessions::source::{UNPACKED_BYTES_MAX, WHOLE_BYTES_MAX, open};
 
-use super::files::{Found, is_packed};
-use super::lineage::{Lineage, Rollouts, first_line};
 use super::lines::walk;
-use super::notes::Notes;
-use super::source::{UNPACKED_BYTES_MAX, WHOLE_BYTES_MAX, open};
+use super::segments::SegmentIndex;
 use super::talk::{Messages, Talk};
 
 /// How much is read of the beginning and the end of a longer one: more while there is no message in
@@ -37,7 +38,7 @@ pub(super) enum Depth {
 /// What was read of a session's file.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Scan {
-    pub(super) notes: Notes,
+    pub(super) metadata: Metadata,
     pub(super) talk: Talk,
     pub(super) lineage: Lineage,
     /// Set if a scan of [`Depth::Whole`] would find more.
@@ -59,30 +60,30 @@ impl Scan {
     }
 
     /// Returns whether the file goes on where this has stopped, with no more than is read at once.
-    pub(super) fn goes_on_in(&self, file: &Found) -> bool {
+    pub(super) fn goes_on_in(&self, file: &SessionFile) -> bool {
         let Some(end) = self.end.checked_sub(self.lineage.bytes()) else { return false };
         let same = || mark(file, end).is_ok_and(|mark| mark == self.mark);
         let added = file.size.checked_sub(end);
-        !is_packed(&file.path) && added.is_some_and(|added| added <= WHOLE_BYTES_MAX) && same()
+        !is_compressed(&file.path) && added.is_some_and(|added| added <= WHOLE_BYTES_MAX) && same()
     }
 
     /// Reads what was not read yet.
     pub(super) fn read_on(
         &mut self,
-        file: &Found,
+        file: &SessionFile,
         depth: Depth,
-        rollouts: &Rollouts,
+        index: &SegmentIndex,
     ) -> io::Result<()> {
         if self.end == 0 {
-            *self = Self::start(file, rollouts.lineage(file)?)?;
+            *self = Self::start(file, index.lineage(file)?)?;
         }
         let size = self.lineage.bytes().saturating_add(file.size);
-        let is_packed = is_packed(&file.path);
+        let is_packed = is_compressed(&file.path);
         if depth == Depth::Head {
             self.part(file, self.end, HEAD_BYTES)?;
-            if self.notes.folder.is_empty() {
+            if self.metadata.folder.is_empty() {
                 // The line that names it may be long: with a picture, or with instructions.
-                return self.read_on(file, Depth::Summary, rollouts);
+                return self.read_on(file, Depth::Summary, index);
             }
         } else if is_packed {
             let bytes = if depth == Depth::Whole { UNPACKED_BYTES_MAX } else { WHOLE_BYTES_MAX };
@@ -105,29 +106,29 @@ impl Scan {
     }
 
     /// Starts a scan. A fork is described by its own first line, not by that of its parent.
-    fn start(file: &Found, lineage: Lineage) -> io::Result<Self> {
-        let mut notes = Notes::default();
+    fn start(file: &SessionFile, lineage: Lineage) -> io::Result<Self> {
+        let mut metadata = Metadata::default();
         if !lineage.bases.is_empty() {
             let header = first_line(&lineage.first_own(file).path)?;
-            walk(file.agent, header.as_slice(), 0, &mut notes, |_, _| true);
+            walk(file.reader(), header.as_slice(), 0, &mut metadata, |_, _| true);
         }
-        Ok(Self { notes, is_damaged: lineage.missing.is_some(), lineage, ..Self::default() })
+        Ok(Self { metadata, is_damaged: lineage.missing.is_some(), lineage, ..Self::default() })
     }
 
     /// Reads a range; returns whether it ends in the middle of a line.
-    fn part(&mut self, file: &Found, from: u64, to: u64) -> io::Result<bool> {
+    fn part(&mut self, file: &SessionFile, from: u64, to: u64) -> io::Result<bool> {
         let mut is_half = false;
         for piece in self.lineage.pieces(file, from, to) {
-            let folder = (piece.file.id != file.id).then(|| self.notes.folder.clone());
+            let folder = (piece.file.id != file.id).then(|| self.metadata.folder.clone());
             let talk = &mut self.talk;
             let walked =
-                walk(file.agent, piece.open()?, piece.from, &mut self.notes, |at, said| {
+                walk(file.reader(), piece.open()?, piece.from, &mut self.metadata, |at, said| {
                     talk.hear(at, said);
                     true
                 });
             if let Some(folder) = folder {
                 // A fork is not in the folder of its parent, nor in the middle of its turn.
-                (self.notes.folder, self.notes.is_open) = (folder, false);
+                (self.metadata.folder, self.metadata.is_in_turn) = (folder, false);
             }
             (self.end, is_half) = (walked.end, walked.is_half);
             self.is_damaged |= walked.is_cut;
@@ -137,7 +138,7 @@ impl Scan {
     }
 
     /// Reads the beginning up to the first message of the user, and the end from a message on.
-    fn both_ends(&mut self, file: &Found, size: u64) -> io::Result<()> {
+    fn both_ends(&mut self, file: &SessionFile, size: u64) -> io::Result<()> {
         self.is_partial = true;
         let lengths = END_BYTES.map(|bytes| bytes.min(size));
         for bytes in lengths {
@@ -166,7 +167,7 @@ impl Scan {
     }
 
     /// Replaces the last messages of the summary, which may have been rewound.
-    fn reread_last(&mut self, file: &Found) -> io::Result<()> {
+    fn reread_last(&mut self, file: &SessionFile) -> io::Result<()> {
         let mut last = Vec::new();
         for place in self.talk.last_of_each_role() {
             self.messages(file, place..place + 1, |_, message| last.push(message))?;
@@ -178,14 +179,14 @@ impl Scan {
     /// Reads the messages from one place on, up to another.
     pub(super) fn messages(
         &self,
-        file: &Found,
+        file: &SessionFile,
         places: Range<u32>,
         mut each: impl FnMut(u32, SessionMessage),
     ) -> io::Result<()> {
         let (head, tail) = self.gap.unwrap_or((self.end, self.end));
         let mut places = places;
         for span in self.talk.spans(places.clone(), self.end) {
-            let (mut notes, mut messages) = (self.notes.for_rereading(), Messages::default());
+            let (mut metadata, mut messages) = (self.metadata.for_rereading(), Messages::default());
             let mut emit = |message: Option<SessionMessage>| {
                 if let Some((message, place)) = message.and_then(|it| Some((it, places.next()?))) {
                     each(place, message);
@@ -194,7 +195,7 @@ impl Scan {
             for (from, to) in [(span.start, span.end.min(head)), (span.start.max(tail), span.end)] {
                 messages.skip();
                 for piece in self.lineage.pieces(file, from, to) {
-                    walk(file.agent, piece.open()?, piece.from, &mut notes, |_, said| {
+                    walk(file.reader(), piece.open()?, piece.from, &mut metadata, |_, said| {
                         emit(messages.hear(said));
                         true
                     });
@@ -207,9 +208,9 @@ impl Scan {
 }
 
 /// Reads what stands before a place in a file.
-pub(super) fn mark(file: &Found, end: u64) -> io::Result<Vec<u8>> {
+pub(super) fn mark(file: &SessionFile, end: u64) -> io::Result<Vec<u8>> {
     let mut mark = Vec::new();
-    if !is_packed(&file.path) {
+    if !is_compressed(&file.path) {
         let from = end.saturating_sub(MARK_BYTES);
         open(&file.path, from, end)?.read_to_end(&mut mark)?;
     }

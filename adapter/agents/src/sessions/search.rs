@@ -13,18 +13,17 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use nexus_contract::agents::{AgentKind, Hit, Role, SessionMessage};
+use nexus_vendors::sessions::files::SessionFile;
+use nexus_vendors::sessions::lineage::{Lineage, first_line};
+use nexus_vendors::sessions::text::one_line;
+use nexus_vendors::sessions::{Metadata, Record};
 
-use super::beside::Beside;
-use super::files::Found;
+use super::describe::Describer;
 use super::known::Known;
-use super::lineage::{Lineage, first_line};
 use super::lines::walk;
-use super::notes::{Notes, Said};
 use super::scan::Depth;
-use super::text::one_line;
 use super::threads::on_threads;
 use super::{Listing, Sessions, TOGETHER, Visible};
-use crate::drivers;
 use filter::Filter;
 use fold::{fold, fold_char};
 
@@ -81,7 +80,7 @@ impl Sessions {
     ) -> Listing<Hit> {
         let mut listing = Listing { found: Vec::new(), unreadable: Vec::new() };
         let Some(words) = Words::new(words) else { return listing };
-        let (beside, files) = (Beside::new(&self.homes, &self.folders), self.files(agent));
+        let (describer, files) = (Describer::new(&self.homes, &self.folders), self.files(agent));
         let (mut files, mut batch) = (files.as_slice(), TOGETHER);
         while !files.is_empty() && listing.found.len() < limit {
             let (some, later) = files.split_at(batch.min(files.len()));
@@ -91,12 +90,12 @@ impl Sessions {
                 match result {
                     Ok(None) => {}
                     Ok(Some((known, place, SessionMessage { role, text, .. }))) => {
-                        let session = beside.session(&known.file, &known.scan, now);
+                        let session = describer.session(&known.file, &known.scan, now);
                         if visible(session.agent, &session.workspace) {
                             listing.found.push(Hit { session, role, text, place });
                         }
                     }
-                    Err(_) => listing.unreadable.extend(self.unreadable(file, &beside, visible)),
+                    Err(_) => listing.unreadable.extend(self.unreadable(file, &describer, visible)),
                 }
             }
             // Threads wait for each other after a batch; a long one searches more than is needed.
@@ -112,12 +111,12 @@ impl Sessions {
     fn search_one(
         &self,
         words: &Words,
-        file: &Found,
+        file: &SessionFile,
     ) -> io::Result<Option<(Arc<Known>, u32, SessionMessage)>> {
-        let candidates = words.candidates(file, &self.known.rollouts.lineage(file)?)?;
+        let candidates = words.candidates(file, &self.known.index.lineage(file)?)?;
         if !candidates.lines.is_empty() {
             let known = self.known.read(file, Depth::Whole).ok_or(io::ErrorKind::InvalidData)?;
-            if known.scan.notes.is_hidden {
+            if known.scan.metadata.is_hidden {
                 return Ok(None);
             }
             if let Some((place, message)) = words.last_match(&known, &candidates.lines)? {
@@ -139,7 +138,7 @@ impl Words {
         (!folded.is_empty()).then_some(Self { folded, filters })
     }
 
-    fn candidates(&self, file: &Found, lineage: &Lineage) -> io::Result<Candidates> {
+    fn candidates(&self, file: &SessionFile, lineage: &Lineage) -> io::Result<Candidates> {
         let mut passes = self.filters.iter().map(|filter| self.pass(filter, file, lineage));
         let mut first = passes.next().transpose()?.unwrap_or_default();
         // The other words may be in other lines of the same message.
@@ -156,22 +155,22 @@ impl Words {
     fn pass(
         &self,
         (filter, word): &(Filter, String),
-        file: &Found,
+        file: &SessionFile,
         lineage: &Lineage,
     ) -> io::Result<Candidates> {
         let mut found = Candidates::default();
-        let mut notes = None;
-        let tool_output = drivers::of(file.agent).reader().tool_output();
+        let mut metadata = None;
+        let tool_output = file.reader().tool_output();
         for piece in lineage.pieces(file, 0, u64::MAX) {
             let is_missed = filter.lines(piece.open()?, piece.from, |at, line| {
                 if tool_output.is_some_and(|patterns| patterns.is_all_of(line)) {
                     return;
                 }
-                let notes = notes.get_or_insert_with(|| header(file));
-                walk(file.agent, line, at, notes, |at, Said { role, text, .. }| {
+                let metadata = metadata.get_or_insert_with(|| header(file));
+                walk(file.reader(), line, at, metadata, |at, Record { role, text, .. }| {
                     let text = fold(&text);
                     let has_all = self.folded.iter().all(|word| text.contains(word.as_str()));
-                    let may_continue = file.agent == AgentKind::Claude && role == Role::Assistant;
+                    let may_continue = file.reader().splits_messages() && role == Role::Assistant;
                     if has_all || (may_continue && text.contains(word.as_str())) {
                         found.lines.push(at);
                         found.has_all |= has_all;
@@ -224,13 +223,13 @@ impl Words {
 }
 
 /// Reads the first line of a session, which says in which form its messages are written.
-fn header(file: &Found) -> Notes {
-    let mut notes = Notes::default().for_rereading();
-    if file.agent == AgentKind::Codex {
+fn header(file: &SessionFile) -> Metadata {
+    let mut metadata = Metadata::default().for_rereading();
+    if file.reader().has_header() {
         let line = first_line(&file.path).unwrap_or_default();
-        walk(file.agent, line.as_slice(), 0, &mut notes, |_, _| true);
+        walk(file.reader(), line.as_slice(), 0, &mut metadata, |_, _| true);
     }
-    notes
+    metadata
 }
 
 #[cfg(test)]

@@ -6,13 +6,12 @@ use std::sync::Arc;
 
 use nexus_contract::agents::{AgentKind, Usage};
 use nexus_contract::usage::Cost;
+use nexus_vendors::sessions::files::SessionFile;
+use nexus_vendors::sessions::source::WHOLE_BYTES_MAX;
+use nexus_vendors::sessions::{Answer, Ledger};
 
-use super::Sessions;
-use super::files::{self, Found};
-use super::ledger::{Answer, Ledger};
-use super::source::WHOLE_BYTES_MAX;
 use super::threads::on_threads;
-use crate::drivers;
+use super::{Sessions, segments};
 
 /// Through how many agents that have started each other their session is looked for.
 const STARTERS_MAX: usize = 8;
@@ -24,7 +23,7 @@ pub type Abroad = BTreeMap<String, Vec<(u64, u64)>>;
 
 /// A file that was read.
 struct Counted {
-    file: Found,
+    file: SessionFile,
     ledger: Arc<Ledger>,
     /// Whether it is of an agent that a session has started, whose time is within that session's.
     is_part: bool,
@@ -57,7 +56,7 @@ impl Sessions {
             let payer = payers.take(STARTERS_MAX).last().unwrap_or(&file.id);
             let new =
                 ledger.answers.iter().filter(|it| seen.insert(it.key) && it.at >= from_millis);
-            spent.entry((file.agent, payer.clone())).or_default().extend(new.map(|answer| {
+            spent.entry((file.agent(), payer.clone())).or_default().extend(new.map(|answer| {
                 let duration_ms = answer.cost.duration_ms.filter(|_| !is_part);
                 Answer { cost: Cost { duration_ms, ..answer.cost }, ..*answer }
             }));
@@ -69,19 +68,15 @@ impl Sessions {
     /// Returns all answers in the files of one session.
     #[must_use]
     pub fn answers(&self, agent: AgentKind, id: &str) -> Vec<Answer> {
-        let mut files = match agent {
-            AgentKind::Codex => files::of_thread(&self.homes, id),
-            AgentKind::Claude | AgentKind::Cursor => self.file(agent, id).into_iter().collect(),
-        };
-        files.extend(
-            files.first().map(|it| drivers::of(agent).reader().parts(it)).unwrap_or_default(),
-        );
+        let mut files = segments::of_session(&self.homes, agent, id)
+            .unwrap_or_else(|| self.file(agent, id).into_iter().collect());
+        files.extend(files.first().map(|file| file.reader().subagents(file)).unwrap_or_default());
         let files = files.into_iter();
         files.flat_map(|file| self.ledgers.read(&file).answers.clone()).collect()
     }
 
     /// Returns the tokens of the last turn in a file, unless that is too long to wait for.
-    pub(super) fn last_turn(&self, file: &Found) -> Option<Usage> {
+    pub(super) fn last_turn(&self, file: &SessionFile) -> Option<Usage> {
         let ledger = (file.size <= WHOLE_BYTES_MAX).then(|| self.ledgers.read(file))?;
         let mut cost = Cost::default();
         let own = ledger.answers.iter().rev().take_while(|answer| answer.at >= ledger.turn_at);
@@ -92,19 +87,24 @@ impl Sessions {
     /// Reads the files that were written since a time, and returns the oldest ones first.
     fn count_since(&self, from_millis: u64) -> Vec<Counted> {
         let mut files = Vec::new();
-        for agent in AgentKind::ALL {
-            let reader = drivers::of(agent).reader();
+        for agent in self.agents() {
+            let reader = self.homes.vendor(agent).sessions();
             // Rewound turns have used tokens, too.
-            for file in files::segments(&self.homes, agent) {
-                let parts = reader.parts(&file).into_iter().map(|part| (part, true));
+            for file in segments::all(&self.homes, agent) {
+                let parts = reader.subagents(&file).into_iter().map(|part| (part, true));
                 files.extend(parts.chain([(file, false)]));
             }
-            files.extend(reader.loose_parts(&self.homes).into_iter().map(|part| (part, true)));
+            files.extend(
+                reader
+                    .unlinked_subagents(self.homes.of(agent))
+                    .into_iter()
+                    .map(|part| (part, true)),
+            );
         }
         let (new, mut old): (Vec<_>, Vec<_>) = files.into_iter().partition(|(file, _)| {
             file.modified_millis() >= from_millis.saturating_sub(COARSE_MILLIS)
         });
-        let count = |(file, is_part): &(Found, bool)| {
+        let count = |(file, is_part): &(SessionFile, bool)| {
             let ledger = self.ledgers.read(file);
             Counted { is_part: *is_part || ledger.part_of.is_some(), file: file.clone(), ledger }
         };

@@ -10,9 +10,8 @@
 use std::ops::Range;
 
 use nexus_contract::agents::{Role, SessionMessage};
-
-use super::notes::{Position, Said};
-use super::text::{beginning, one_line};
+use nexus_vendors::sessions::text::{beginning, one_line};
+use nexus_vendors::sessions::{Position, Record};
 
 /// How many characters a title has at most.
 pub(super) const TITLE_CHARS: usize = 80;
@@ -75,7 +74,7 @@ impl Talk {
         spans
     }
 
-    pub(super) fn hear(&mut self, at: u64, said: Said) {
+    pub(super) fn hear(&mut self, at: u64, said: Record) {
         self.go_to(said.position);
         let is_answering = self.roles().next_back() == Some(Role::Assistant);
         if said.text.is_empty() {
@@ -90,7 +89,7 @@ impl Talk {
             self.first_user = one_line(&said.text, TITLE_CHARS);
         }
         let last = self.last_of(said.role);
-        if said.goes_on {
+        if said.is_continuation {
             *last = one_line(&format!("{last} {}", said.text), MESSAGE_CHARS);
         } else {
             *last = said.text;
@@ -181,11 +180,12 @@ pub(super) struct Messages {
 
 impl Messages {
     /// Returns the message before this, if this begins another one.
-    pub(super) fn hear(&mut self, said: Said) -> Option<SessionMessage> {
+    pub(super) fn hear(&mut self, said: Record) -> Option<SessionMessage> {
         let is_step = said.text.is_empty();
-        let goes_on =
-            |last: &&mut SessionMessage| said.goes_on || (is_step && last.role == Role::Assistant);
-        if let Some(last) = self.last.as_mut().filter(goes_on) {
+        let is_continuation = |last: &&mut SessionMessage| {
+            said.is_continuation || (is_step && last.role == Role::Assistant)
+        };
+        if let Some(last) = self.last.as_mut().filter(is_continuation) {
             if !is_step {
                 let room = TEXT_BYTES_MAX.saturating_sub(last.text.len() + 1);
                 last.text.push('\n');

@@ -7,6 +7,7 @@ mod damaged;
 mod fields;
 mod lists;
 mod spent;
+mod tool_output;
 mod typed;
 
 use std::fs::{self, File};
@@ -14,10 +15,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use nexus_contract::agents::{AgentKind, Session, SessionMessage, Transcript};
+use nexus_vendors::Homes;
 use serde_json::{Value, json};
 
 use super::{Page, Sessions, Wanted};
-use crate::homes::Homes;
 
 const ALL: Page = Page { before: None, limit: 400 };
 

@@ -16,5 +16,5 @@ mod records;
 mod skip;
 mod stopping;
 mod stubborn;
-mod support;
+pub(crate) mod support;
 mod turns;

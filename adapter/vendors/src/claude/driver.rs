@@ -1,29 +1,38 @@
 //! Claude Code: `claude -p` that speaks and reads JSON, and asks for permission over its pipes.
 
-pub(super) mod background;
 mod policy;
 mod usage;
 
 use std::ffi::OsString;
+use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 use nexus_contract::agents::{Freedom, Phase};
 use serde_json::{Value, json};
 
-use super::said::{failure, message_text, result, text_at, tool_label};
-use super::{AgentDriver, Decision, Said, Talk, Turn, Wish};
-use crate::sessions::claude::Written;
-use crate::sessions::reader::Reader;
+use crate::driver::events::{failure, message_text, result, text_at, tool_label};
+use crate::driver::{
+    ApprovalRequest, BackgroundUi, Confinement, Decision, Driver, Event, Protocol, Sandbox, Turn,
+};
 use policy::{Policy, REGISTRATION};
 
+/// Any number of terminals can attach to a background session, and their input counts as the
+/// user's (decision 130).
+static BACKGROUND: BackgroundUi = BackgroundUi {
+    attach: "attach",
+    stop: "stop",
+    prompt: "❯",
+    stash_key: "\x13",
+    interrupt_key: "\x1b",
+    command_prefixes: &['/', '!'],
+    paste_characters_max: 400,
+};
+
 #[derive(Debug)]
-pub(super) struct Claude;
+pub(crate) struct ClaudeDriver;
 
-impl AgentDriver for Claude {
-    fn reader(&self) -> &'static dyn Reader {
-        &Written
-    }
-
+impl Driver for ClaudeDriver {
     fn arguments(&self, turn: &Turn<'_>) -> Vec<OsString> {
         let mode = match turn.freedom {
             Freedom::ReadOnly => "plan",
@@ -42,9 +51,29 @@ impl AgentDriver for Claude {
         true
     }
 
-    fn talk(&self, turn: &Turn<'_>) -> Box<dyn Talk> {
+    fn protocol(&self, turn: &Turn<'_>) -> Box<dyn Protocol> {
         let text = turn.text.to_owned();
-        Box::new(Pipes { text, policy: policy(turn), told: 0, taken: 0, is_interrupted: false })
+        Box::new(StreamJson {
+            text,
+            policy: policy(turn),
+            sent: 0,
+            acknowledged: 0,
+            is_interrupted: false,
+        })
+    }
+
+    fn sandbox(&self, confinement: &Confinement, hidden: &Path) -> io::Result<Sandbox> {
+        let shell = policy::write_shell(confinement.temporary.path(), hidden, &confinement.folder)?;
+        let probes = vec![(shell.clone(), ["-c", "true"].as_slice())];
+        Ok(Sandbox { is_built_in: false, probes, shell: Some(shell) })
+    }
+
+    fn background(&self) -> Option<&'static BackgroundUi> {
+        Some(&BACKGROUND)
+    }
+
+    fn rejects_unknown_sessions(&self) -> bool {
+        true
     }
 
     fn is_unknown_session(&self, error: &str) -> bool {
@@ -61,25 +90,25 @@ fn policy(turn: &Turn<'_>) -> Option<Policy> {
 
 /// The conversation over its pipes.
 #[derive(Debug)]
-struct Pipes {
+struct StreamJson {
     text: String,
     policy: Option<Policy>,
     /// How many messages it was told, and how many it has repeated, which it does when it begins
     /// to work on one: a message that comes too late for a turn opens the next one.
-    told: u32,
-    taken: u32,
+    sent: u32,
+    acknowledged: u32,
     is_interrupted: bool,
 }
 
-impl Pipes {
+impl StreamJson {
     fn tell(&mut self, text: &str) -> String {
-        self.told += 1;
+        self.sent += 1;
         json!({"type": "user", "message": {"role": "user", "content": text}}).to_string()
     }
 }
 
-impl Talk for Pipes {
-    fn begin(&mut self) -> Option<String> {
+impl Protocol for StreamJson {
+    fn start(&mut self) -> Option<String> {
         // The prompt waits until Claude Code has confirmed the callback.
         if self.policy.is_some() {
             return Some(Policy::registration());
@@ -88,31 +117,31 @@ impl Talk for Pipes {
         Some(self.tell(&text))
     }
 
-    fn hear(&mut self, line: &Value) -> Vec<Said> {
+    fn on_line(&mut self, line: &Value) -> Vec<Event> {
         if let Some(policy) = &self.policy {
             if text_at(line, "/request/subtype") == "hook_callback" {
-                return vec![Said::Expects(policy.answer(line))];
+                return vec![Event::Send(policy.answer(line))];
             }
-            if self.told == 0 && text_at(line, "/response/request_id") == REGISTRATION {
+            if self.sent == 0 && text_at(line, "/response/request_id") == REGISTRATION {
                 if text_at(line, "/response/subtype") != "success" {
                     let error = "this version of Claude Code cannot be restricted: update it";
-                    return vec![Said::Over(Err(error.to_owned()))];
+                    return vec![Event::Finished(Err(error.to_owned()))];
                 }
                 let text = std::mem::take(&mut self.text);
-                return vec![Said::Expects(self.tell(&text))];
+                return vec![Event::Send(self.tell(&text))];
             }
         }
-        self.taken += u32::from(line.get("isReplay") == Some(&Value::Bool(true)));
-        let mut said: Vec<_> = usage::of(line).map(Said::Used).into_iter().collect();
-        said.extend(read(line));
-        if self.taken > 0 && self.taken < self.told && !self.is_interrupted {
-            said.retain(|said| !matches!(said, Said::Over(_)));
+        self.acknowledged += u32::from(line.get("isReplay") == Some(&Value::Bool(true)));
+        let mut events: Vec<_> = usage::of(line).map(Event::Usage).into_iter().collect();
+        events.extend(read(line));
+        if self.acknowledged > 0 && self.acknowledged < self.sent && !self.is_interrupted {
+            events.retain(|events| !matches!(events, Event::Finished(_)));
         }
-        said
+        events
     }
 
-    fn add(&mut self, text: &str) -> Option<String> {
-        (self.told > 0).then(|| self.tell(text))
+    fn steer(&mut self, text: &str) -> Option<String> {
+        (self.sent > 0).then(|| self.tell(text))
     }
 
     fn interrupt(&mut self) -> Option<String> {
@@ -132,7 +161,7 @@ impl Talk for Pipes {
     }
 }
 
-fn read(line: &Value) -> Vec<Said> {
+fn read(line: &Value) -> Vec<Event> {
     // Somebody whom the agent has sent speaks to the agent, not to us.
     if line.get("parent_tool_use_id").is_some_and(|id| !id.is_null()) {
         return Vec::new();
@@ -140,37 +169,39 @@ fn read(line: &Value) -> Vec<Said> {
     match text_at(line, "/type") {
         "system" if text_at(line, "/subtype") == "init" => {
             let model = line.get("model").and_then(Value::as_str).map(str::to_owned);
-            vec![Said::Session { id: text_at(line, "/session_id").to_owned(), model }]
+            vec![Event::Session { id: text_at(line, "/session_id").to_owned(), model }]
         }
         "stream_event" => {
             let text = text_at(line, "/event/delta/text");
             let is_text = text_at(line, "/event/delta/type") == "text_delta" && !text.is_empty();
-            is_text.then(|| Said::Part(text.to_owned())).into_iter().collect()
+            is_text.then(|| Event::Delta(text.to_owned())).into_iter().collect()
         }
-        "assistant" => spoken(line),
-        "control_request" => asks(line).into_iter().collect(),
-        "control_cancel_request" => vec![Said::Withdraws(text_at(line, "/request_id").to_owned())],
+        "assistant" => assistant_events(line),
+        "control_request" => approval_request(line).into_iter().collect(),
+        "control_cancel_request" => {
+            vec![Event::ApprovalWithdrawn(text_at(line, "/request_id").to_owned())]
+        }
         "result" if text_at(line, "/subtype").is_empty() => vec![failure(line)],
         "result" => vec![result(line)],
         _ => Vec::new(),
     }
 }
 
-fn spoken(line: &Value) -> Vec<Said> {
+fn assistant_events(line: &Value) -> Vec<Event> {
     let text = message_text(line);
     let blocks = line.pointer("/message/content").and_then(Value::as_array);
     let tools = blocks.into_iter().flatten().filter(|block| text_at(block, "/type") == "tool_use");
-    let tools = tools.map(|block| Said::Tool {
+    let tools = tools.map(|block| Event::Tool {
         phase: Phase::Started,
         text: tool_label(text_at(block, "/name"), block.get("input").unwrap_or(&Value::Null)),
         counts: true,
     });
-    (!text.is_empty()).then_some(Said::Message(text)).into_iter().chain(tools).collect()
+    (!text.is_empty()).then_some(Event::Message(text)).into_iter().chain(tools).collect()
 }
 
-fn asks(line: &Value) -> Option<Said> {
+fn approval_request(line: &Value) -> Option<Event> {
     (text_at(line, "/request/subtype") == "can_use_tool").then(|| {
-        Said::Asks(Wish {
+        Event::ApprovalRequested(ApprovalRequest {
             id: text_at(line, "/request_id").to_owned(),
             tool: text_at(line, "/request/tool_name").to_owned(),
             input: line.pointer("/request/input").cloned().unwrap_or_default(),

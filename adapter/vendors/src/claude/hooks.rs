@@ -1,20 +1,31 @@
-//! What Claude Code says in its own files about a running conversation.
-//!
-//! No hook tells that the user has interrupted a turn. The program writes what it is doing into a
-//! file for each of its processes; that format is its own affair, so whatever is not understood
-//! says nothing.
+//! The hooks of Claude Code. A waiting hook wakes an idle session by exiting with code 2.
 
 use std::collections::BTreeMap;
-use std::io::Read as _;
+use std::fs::File;
+use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
+use nexus_contract::agents::AgentKind;
+use nexus_contract::hook::Process;
+use nexus_contract::http::Caller;
 use serde::Deserialize;
+use serde_json::Value;
 
-use crate::hook::Surroundings;
+use super::{INFO, status};
+use crate::hooks::{CallIdentity, Details, Environment, HookInfo, Hooks, Host, Wake};
 
-/// How many bytes such a file has at most: it is a few lines.
-const BYTES_MAX: usize = 64 * 1024;
-
+/// Number of bytes at the end of a transcript that are searched for a title.
+const TAIL_BYTES: u64 = 64 * 1024;
+/// Prefix of the prompts that Claude Code writes for background tasks.
+const TASK_NOTIFICATION: &str = "<task-notification>";
+/// The source of a session that starts with a copy of another one's history.
+const FORK: &str = "fork";
+/// Claude Code names a branch of a session after its first prompt, followed by this.
+const BRANCH_SUFFIX: &str = " (Branch";
+/// The file in a Claude Code session's folder that records who set its title.
+const TITLE_FILE: &str = "custom-title.json";
+/// Authors in [`TITLE_FILE`] that stand for a title which the user chose.
+const USER_AUTHORS: [&str; 5] = ["user", "command", "hook", "collision", "carried"];
 /// Where its service lists the sessions in the background, in Claude Code's folder.
 const ROSTER: &str = "daemon/roster.json";
 /// What it gives as the source of a session that came from `/background`.
@@ -22,26 +33,99 @@ const TYPED: &str = "slash";
 /// How many bytes of that are read: some kilobytes stand there for each session.
 const ROSTER_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct StatusFile {
-    session_id: String,
-    status: String,
+static HOOK_INFO: HookInfo = HookInfo {
+    agent: AgentKind::Claude,
+    mcp_client: "claude-code",
+    names_session_in_calls: false,
+    needs_waiter: false,
+    delays_dialog: false,
+    can_end_turn_after_tool: true,
+    tracks_processes: false,
+    wake_fix: "type something there; if that does not help, end it and go on with claude --continue",
+};
+
+#[derive(Debug)]
+pub(super) struct ClaudeHooks;
+
+impl Hooks for ClaudeHooks {
+    fn info(&self) -> &'static HookInfo {
+        &HOOK_INFO
+    }
+
+    fn host(&self, environment: &Environment) -> Host {
+        let variable = environment.variable;
+        Host {
+            process: variable("CLAUDE_PID").and_then(|id| id.parse().ok()),
+            session: variable("CLAUDE_CODE_SESSION_ID"),
+            is_unattended: variable("CLAUDE_CODE_SESSION_ATTENDED").as_deref() == Some("0"),
+        }
+    }
+
+    fn details(&self, environment: &Environment, transcript: Option<&Path>) -> Details {
+        let Host { process, is_unattended, .. } = self.host(environment);
+        let file = environment.home(&INFO).zip(process).map(|(home, id)| status::file(&home, id));
+        let status_file = file.and_then(|file| file.into_os_string().into_string().ok());
+        Details { title: user_title(transcript), is_unattended, process, status_file }
+    }
+
+    fn is_generated_prompt(&self, prompt: &str) -> bool {
+        prompt.starts_with(TASK_NOTIFICATION)
+    }
+
+    /// `/background` continues a conversation in a fork of its session.
+    fn continued_session(
+        &self,
+        environment: &Environment,
+        source: &str,
+        session: &str,
+    ) -> Option<String> {
+        if source != FORK {
+            return None;
+        }
+        let file = File::open(environment.home(&INFO)?.join(ROSTER)).ok()?;
+        let mut roster = Vec::new();
+        file.take(ROSTER_BYTES_MAX).read_to_end(&mut roster).ok()?;
+        origin(&roster, session)
+    }
+
+    fn wake(&self, _: &Environment, _: Option<&Process>, _session: &str, _text: &str) -> Wake {
+        Wake::ByExitCode
+    }
+
+    fn identify_call(&self, meta: &dyn Fn(&str) -> Option<String>) -> Option<CallIdentity> {
+        let tool_use_id = meta("claudecode/toolUseId")?;
+        let call_id = Some(tool_use_id.clone());
+        Some(CallIdentity { caller: Caller::Claude { tool_use_id }, call_id })
+    }
 }
 
-/// Returns whether a turn of this conversation is going on, according to the contents of the file;
-/// `None` if they do not say.
-pub fn is_working(contents: &[u8], session: &str) -> Option<bool> {
-    let contents = contents.get(..BYTES_MAX).unwrap_or(contents);
-    let file: StatusFile = serde_json::from_slice(contents).ok()?;
-    match file.status.as_str() {
-        _ if file.session_id != session => None,
-        // While it waits for a permission or an answer, the turn goes on.
-        "busy" | "waiting" => Some(true),
-        // In the second case, only a command in the background still runs.
-        "idle" | "shell" => Some(false),
-        _ => None,
-    }
+/// Returns the title that the user gave a Claude Code session.
+///
+/// Every machine in the cluster sees a title, so one that was generated from the prompts is never
+/// returned. Claude Code repeats the title near the end of its transcript.
+fn user_title(transcript: Option<&Path>) -> Option<String> {
+    let transcript = transcript?;
+    let lines = tail(transcript)?;
+    let title = lines.lines().rev().filter(|line| line.contains("\"custom-title\""));
+    let title = title
+        .filter_map(|line| serde_json::from_str::<Value>(line).ok())
+        .find_map(|line| line.get("customTitle")?.as_str().map(str::to_owned))?;
+    // Older versions write no such file.
+    let record = tail(&transcript.with_extension("").join(TITLE_FILE));
+    let record = record.and_then(|text| serde_json::from_str::<Value>(&text).ok());
+    let author = record.as_ref().and_then(|record| record.get("by")?.as_str());
+    let is_chosen = author.is_none_or(|author| USER_AUTHORS.contains(&author));
+    (is_chosen && !title.contains(BRANCH_SUFFIX)).then_some(title)
+}
+
+/// Returns the last lines of a file, which may be very long.
+fn tail(path: &Path) -> Option<String> {
+    let mut file = File::open(path).ok()?;
+    let length = file.metadata().ok()?.len();
+    file.seek(SeekFrom::Start(length.saturating_sub(TAIL_BYTES))).ok()?;
+    let mut text = Vec::new();
+    file.take(TAIL_BYTES).read_to_end(&mut text).ok()?;
+    Some(String::from_utf8_lossy(&text).into_owned())
 }
 
 /// What Claude Code's service says of the sessions that it runs in the background.
@@ -72,14 +156,6 @@ struct Launch {
     session_id: String,
     #[serde(default)]
     fork: bool,
-}
-
-/// Returns the session that goes on in this one, if its user sent it to the background.
-pub(crate) fn sent_to_background(surroundings: &Surroundings, session: &str) -> Option<String> {
-    let file = std::fs::File::open(surroundings.claude_folder()?.join(ROSTER)).ok()?;
-    let mut roster = Vec::new();
-    file.take(ROSTER_BYTES_MAX).read_to_end(&mut roster).ok()?;
-    origin(&roster, session)
 }
 
 fn origin(roster: &[u8], session: &str) -> Option<String> {
@@ -118,21 +194,24 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_understood_says_something() {
-        for (status, says) in [
-            ("busy", Some(true)),
-            ("waiting", Some(true)),
-            ("idle", Some(false)),
-            ("shell", Some(false)),
-            ("dreaming", None),
-        ] {
-            let text = format!(r#"{{"pid": 7, "sessionId": "s", "status": "{status}"}}"#);
-            assert_eq!(is_working(text.as_bytes(), "s"), says, "{status}");
-            assert_eq!(is_working(text.as_bytes(), "other"), None);
-        }
-        for wrong in ["", "{", "[]", r#"{"sessionId": "s"}"#, r#"{"sessionId": "s", "status": 1}"#]
-        {
-            assert_eq!(is_working(wrong.as_bytes(), "s"), None, "{wrong}");
+    fn only_titles_that_the_user_chose_are_reported() {
+        let folder = tempfile::tempdir().unwrap();
+        let transcript = folder.path().join("s.jsonl");
+        let title = |lines: &[&str]| {
+            std::fs::write(&transcript, lines.join("\n")).unwrap();
+            user_title(Some(&transcript))
+        };
+        let generated = r#"{"type":"ai-title","aiTitle":"Migrate with password hunter2"}"#;
+        let branch = r#"{"type":"custom-title","customTitle":"use password hunter2 (Branch 2)"}"#;
+        let given = r#"{"type":"custom-title","customTitle":"given","sessionId":"s"}"#;
+        assert_eq!(title(&[generated]), None);
+        assert_eq!(title(&[given, branch]), None);
+        assert_eq!(title(&[given, generated, "{\"half\": "]).as_deref(), Some("given"));
+        std::fs::create_dir(folder.path().join("s")).unwrap();
+        for (author, expected) in [("user", Some("given")), ("auto", None), ("host", None)] {
+            let record = serde_json::json!({"customTitle": "given", "by": author});
+            std::fs::write(folder.path().join("s").join(TITLE_FILE), record.to_string()).unwrap();
+            assert_eq!(title(&[given]).as_deref(), expected, "{author}");
         }
     }
 }

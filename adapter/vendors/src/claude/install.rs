@@ -9,11 +9,14 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json as value};
 
-use super::doubled::{self, Named, Others};
-use super::files::{self, Entries, Fault, Whose};
-use super::hooks::{self, Hook, HookEntries};
-use super::servers::{self, JsonServer, Server};
-use super::{Client, InstallError, Plan, Setup, folder, json, skill};
+use super::{Claude, INFO};
+use crate::install::duplicates::{self, NamedServer};
+use crate::install::files::{self, EditError, Entries, Scope};
+use crate::install::hooks::{self, Hook, HookEntries};
+use crate::install::servers::{self, JsonServer, Server};
+use crate::install::{
+    InstallError, Installer, Layout, Plan, Problem, Setup, UserServers, folder, json, skill,
+};
 
 const PLUGIN: &str = "skills/nexus";
 const MANIFEST: &str = ".claude-plugin/plugin.json";
@@ -55,8 +58,66 @@ const HOOKS: [Hook; 11] = [
     Hook::new("SessionEnd", "claude", 10),
 ];
 
-/// Works out what connects Claude Code.
-pub(super) fn install(at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
+/// The MCP settings of the Claude desktop app, relative to the user's home.
+const DESKTOP: [&str; 2] = [
+    "Library/Application Support/Claude/claude_desktop_config.json",
+    ".config/Claude/claude_desktop_config.json",
+];
+
+static LAYOUT: Layout = Layout {
+    servers: STATE,
+    project_servers: SERVER,
+    merges_servers_by_command: true,
+    hook_files: &[SETTINGS],
+    user_hook_files: &["settings.local.json"],
+    instruction_files: &["CLAUDE.md"],
+};
+
+pub(super) struct ClaudeInstaller;
+
+impl Installer for ClaudeInstaller {
+    fn layout(&self) -> &Layout {
+        &LAYOUT
+    }
+
+    fn install(&self, folder: &Path, setup: &Setup) -> Result<Plan, InstallError> {
+        install(folder, setup)
+    }
+
+    fn uninstall(&self, at: &Path, home: &Path) -> Result<Plan, InstallError> {
+        let mut plan = Plan::default();
+        plan.steps.extend(folder::remove_entries(&at.join(PLUGIN), &FILES)?);
+        plan.remove_entries(&at.join(SETTINGS), &HookEntries::none(), "hooks")?;
+        for (file, _) in states(at, home)? {
+            plan.remove_entries(&file, &OtherServers::default(), "MCP servers")?;
+        }
+        Ok(plan)
+    }
+
+    fn user_servers(&self, folder: &Path, setup: &Setup) -> Result<UserServers, InstallError> {
+        beside_plugin(folder, setup)
+    }
+
+    /// The desktop app passes its own servers to Claude Code, and their calls name no session.
+    fn diagnose(&self, _folder: &Path, home: &Path) -> Vec<Problem> {
+        let has_nexus = |file: &PathBuf| {
+            let text = std::fs::read(file).unwrap_or_default();
+            let settings: Value = serde_json::from_slice(&text).unwrap_or_default();
+            settings.pointer("/mcpServers/n2n-nexus").is_some()
+        };
+        let problem = |file: PathBuf| Problem {
+            text: format!(
+                "{} has the MCP server n2n-nexus: in the desktop program's Code tabs, direct \
+                 messages fail",
+                file.display()
+            ),
+            fix: "take that entry out, and start the desktop program again",
+        };
+        Vec::from_iter(DESKTOP.iter().map(|path| home.join(path)).find(has_nexus).map(problem))
+    }
+}
+
+fn install(at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
     let states = states(at, &setup.home)?;
     let others = OtherServers::new(&states, setup);
 
@@ -76,8 +137,9 @@ pub(super) fn install(at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
     }
     for (file, state) in &states {
         if let Some(change) = files::put(file, &others)? {
-            let gone: Vec<Found> =
-                servers_in(state).filter(|found| others.goes(&found.name, &found.server)).collect();
+            let gone: Vec<UserEntry> = servers_in(state)
+                .filter(|found| others.should_remove(&found.name, &found.server))
+                .collect();
             let named = gone.iter().map(|found| format!("{} of {}", found.name, found.place));
             let named = named.collect::<Vec<_>>().join(", ");
             let what = format!("loses the MCP server {named}; the plugin has one");
@@ -87,20 +149,9 @@ pub(super) fn install(at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
         }
         for project in projects(state) {
             let file = Path::new(project).join(SERVER);
-            let found = doubled::in_project(Client::Claude, &others.own(), &file);
+            let found = duplicates::in_project(&Claude, &others.own(), &file);
             plan.notes.extend(found.into_iter().map(|found| found.to_string()));
         }
-    }
-    Ok(plan)
-}
-
-/// Works out what takes it away.
-pub(super) fn uninstall(at: &Path, home: &Path) -> Result<Plan, InstallError> {
-    let mut plan = Plan::default();
-    plan.steps.extend(folder::take_out(&at.join(PLUGIN), &FILES)?);
-    plan.take_out(&at.join(SETTINGS), &HookEntries::none(), "hooks")?;
-    for (file, _) in states(at, home)? {
-        plan.take_out(&file, &OtherServers::default(), "MCP servers")?;
     }
     Ok(plan)
 }
@@ -147,8 +198,8 @@ fn plugin(setup: &Setup, server: &Server) -> [(&'static str, String); 5] {
     }]);
     [
         (MANIFEST, format!("{manifest:#}\n")),
-        (HOOKS_FILE, files::alone(&HookEntries::new(&HOOKS, &hook))),
-        (SERVER, files::alone(&JsonServer(server.clone()))),
+        (HOOKS_FILE, files::render(&HookEntries::new(&HOOKS, &hook))),
+        (SERVER, files::render(&JsonServer(server.clone()))),
         (MONITORS, format!("{monitors:#}\n")),
         (SKILL, skill::text()),
     ]
@@ -157,7 +208,7 @@ fn plugin(setup: &Setup, server: &Server) -> [(&'static str, String); 5] {
 /// Returns the files in which Claude Code keeps servers that were added by hand, as far as they are
 /// there. Only its usual folder has that file beside it instead of in it.
 fn states(at: &Path, home: &Path) -> Result<Vec<(PathBuf, Value)>, InstallError> {
-    let beside = (at == Client::Claude.folder(home)).then(|| home.join(STATE));
+    let beside = (at == home.join(INFO.home)).then(|| home.join(STATE));
     let mut states = Vec::new();
     for file in beside.into_iter().chain([at.join(STATE)]) {
         states.extend(files::read_json(&file)?.map(|state| (file, state)));
@@ -167,20 +218,20 @@ fn states(at: &Path, home: &Path) -> Result<Vec<(PathBuf, Value)>, InstallError>
 
 /// A server of nexus or n2n-nexus in such a file.
 #[derive(Debug)]
-struct Found {
+struct UserEntry {
     /// Whose it is: all projects' or one's.
     place: String,
     name: String,
     server: Server,
 }
 
-fn servers_in(state: &Value) -> impl Iterator<Item = Found> {
+fn servers_in(state: &Value) -> impl Iterator<Item = UserEntry> {
     let projects = state.get(PROJECTS).and_then(Value::as_object).into_iter().flatten();
     let places = projects.map(|(path, project)| (path.clone(), project));
     let places = std::iter::once(("all projects".to_owned(), state)).chain(places);
     places.flat_map(|(place, at)| {
         let found = servers::in_json(at).into_iter();
-        found.map(move |(name, server)| Found { place: place.clone(), name, server })
+        found.map(move |(name, server)| UserEntry { place: place.clone(), name, server })
     })
 }
 
@@ -190,20 +241,21 @@ fn projects(state: &Value) -> impl Iterator<Item = &String> {
 
 /// Returns the plugin's server, and those that its user added and Claude Code starts besides it:
 /// the file, and the name. There are none before the plugin is installed.
-pub(super) fn beside_plugin(at: &Path, setup: &Setup) -> Result<(Named, Others), InstallError> {
+fn beside_plugin(at: &Path, setup: &Setup) -> Result<UserServers, InstallError> {
     let states = states(at, &setup.home)?;
     let mut others = OtherServers::new(&states, setup);
     let Some(plugin) = files::read_json(&at.join(PLUGIN).join(SERVER))? else {
-        return Ok((others.own(), Vec::new()));
+        return Ok(UserServers { kept: others.own(), others: Vec::new() });
     };
     if let Some((_, installed)) = servers::in_json(&plugin).into_iter().next() {
         others.server = installed;
     }
     let beside = states.iter().flat_map(|(file, state)| {
-        let found = servers_in(state).filter(|found| others.goes(&found.name, &found.server));
+        let found =
+            servers_in(state).filter(|found| others.should_remove(&found.name, &found.server));
         found.map(|found| (file.clone(), found.name)).collect::<Vec<_>>()
     });
-    Ok((others.own(), beside.collect()))
+    Ok(UserServers { kept: others.own(), others: beside.collect() })
 }
 
 /// The servers of nexus that Claude Code would start besides the plugin's.
@@ -221,7 +273,7 @@ impl OtherServers {
     fn new(states: &[(PathBuf, Value)], setup: &Setup) -> Self {
         let wanted = Server::new(setup);
         let mut found = states.iter().flat_map(|(_, state)| servers_in(state));
-        let kept = found.find(|found| found.server.is_as_good_as(&wanted));
+        let kept = found.find(|found| found.server.is_equivalent(&wanted));
         let (kept, server) = kept.map(|found| (found.name, found.server)).unzip();
         let mut server = server.unwrap_or_else(|| wanted.clone());
         server.environment.clone_from(&wanted.environment);
@@ -229,28 +281,28 @@ impl OtherServers {
     }
 
     /// Returns the one that Claude Code starts: what is kept, else the plugin's.
-    fn own(&self) -> Named {
+    fn own(&self) -> NamedServer {
         (self.kept.clone().unwrap_or_default(), self.server.clone())
     }
 
     /// Returns whether a server has to go. Of two that their user added, Claude Code starts both,
     /// even if they are the same.
-    fn goes(&self, name: &str, server: &Server) -> bool {
+    fn should_remove(&self, name: &str, server: &Server) -> bool {
         let is_kept = self.kept.as_deref() == Some(name);
-        !(is_kept && server.starts_like(&self.server) && server.is_as_good_as(&self.wanted))
+        !(is_kept && server.starts_like(&self.server) && server.is_equivalent(&self.wanted))
     }
 }
 
 impl Entries for OtherServers {
-    fn put(&self, text: &str) -> Result<String, Fault> {
-        edit_servers(text, |name, server| self.goes(name, server))
+    fn put(&self, text: &str) -> Result<String, EditError> {
+        edit_servers(text, |name, server| self.should_remove(name, server))
     }
 
-    fn take_out(&self, text: &str, whose: Whose) -> Result<String, Fault> {
-        edit_servers(text, |_, _| whose == Whose::AllOfNexus)
+    fn remove_entries(&self, text: &str, scope: Scope) -> Result<String, EditError> {
+        edit_servers(text, |_, _| scope == Scope::AllOfNexus)
     }
 
-    fn put_back(&self, text: &str, old: &str) -> Result<String, Fault> {
+    fn restore_entries(&self, text: &str, old: &str) -> Result<String, EditError> {
         let old = json::parse(old)?;
         json::edit(text, |root| {
             let Some(old) = old.object_value() else { return Ok(()) };
@@ -271,12 +323,15 @@ impl Entries for OtherServers {
     }
 }
 
-fn edit_servers(text: &str, goes: impl Fn(&str, &Server) -> bool) -> Result<String, Fault> {
+fn edit_servers(
+    text: &str,
+    should_remove: impl Fn(&str, &Server) -> bool,
+) -> Result<String, EditError> {
     json::edit(text, |root| {
         let projects = root.object_value(PROJECTS).map(|projects| projects.properties());
         let projects = projects.into_iter().flatten().filter_map(|project| project.object_value());
         for place in std::iter::once(root.clone()).chain(projects) {
-            servers::remove_json(&place, &goes);
+            servers::remove_json(&place, &should_remove);
         }
         Ok(())
     })

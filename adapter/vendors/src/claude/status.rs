@@ -1,19 +1,17 @@
-//! Which sessions a program has open now. Claude Code lets two programs go on with one session, and
-//! then it has two ends, of which each program knows only its own.
+//! The status files of Claude Code: `sessions/PID.json`, one for each running process.
+//!
+//! They tell which sessions are open, and that the user interrupted a turn, which no hook reports.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustix::process::{Pid, test_kill_process};
 use serde::Deserialize;
 
-use crate::programs::processes::start_ticks;
+use crate::sessions::{Activity, OpenSession};
 
-/// Where Claude Code says what each of its processes does.
+/// The folder of the files, relative to the configuration folder.
 const PROCESSES: &str = "sessions";
-/// How it says that no turn goes on: the second while a monitor or a command runs beside it.
-const RESTING: [&str; 2] = ["idle", "shell"];
 /// How many bytes of such a file are read: it has a few lines.
 const BYTES_MAX: u64 = 64 * 1024;
 /// How many of them are read.
@@ -21,7 +19,8 @@ const FILES_MAX: usize = 1_000;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Process {
+struct StatusFile {
+    #[serde(default)]
     pid: i32,
     session_id: String,
     #[serde(default)]
@@ -37,7 +36,18 @@ struct Process {
     pid_domain: Option<String>,
 }
 
-impl Process {
+impl StatusFile {
+    /// Returns the state of the turn; `None` for a missing or unknown status.
+    fn activity(&self) -> Option<Activity> {
+        match self.status.as_str() {
+            "busy" => Some(Activity::Busy),
+            "waiting" => Some(Activity::Waiting),
+            // `shell` means that only a monitor or a background command is running.
+            "idle" | "shell" => Some(Activity::Idle),
+            _ => None,
+        }
+    }
+
     /// Returns true if the file is stale or from a container, so that its PID now belongs to an
     /// unrelated process.
     fn names_another_process(&self) -> bool {
@@ -49,51 +59,46 @@ impl Process {
     }
 }
 
-/// Returns the sessions that run in the background, each with the name to attach to it by.
-pub(super) fn jobs(home: &Path) -> BTreeMap<String, String> {
-    let job = |process: Process| Some((process.session_id, process.job_id?));
-    running(home).into_iter().filter_map(job).collect()
+/// Returns the status file of a process.
+pub(super) fn file(home: &Path, process: u32) -> PathBuf {
+    home.join(PROCESSES).join(format!("{process}.json"))
 }
 
-/// Returns the sessions that are open, each with whether a turn goes on there.
-pub(super) fn turns(home: &Path) -> BTreeMap<String, bool> {
-    let mut turns = BTreeMap::new();
-    for process in running(home).into_iter().filter(|process| !process.status.is_empty()) {
-        *turns.entry(process.session_id).or_default() |=
-            !RESTING.contains(&process.status.as_str());
-    }
-    turns
+/// Returns whether a status file reports a turn in this session; `None` if it does not say.
+pub(super) fn is_working(contents: &[u8], session: &str) -> Option<bool> {
+    let process: StatusFile = serde_json::from_slice(contents).ok()?;
+    let activity = process.activity().filter(|_| process.session_id == session)?;
+    Some(activity != Activity::Idle)
 }
 
-/// Returns the ids of Claude Code's sessions that are open.
-pub(super) fn of_claude(home: &Path) -> BTreeSet<String> {
-    running(home).into_iter().map(|process| process.session_id).collect()
+/// Returns the sessions of all running processes.
+pub(super) fn open_sessions(home: &Path) -> Vec<OpenSession> {
+    let open = |process: StatusFile| OpenSession {
+        // An unknown status counts as busy, so that nothing is typed into a dialog.
+        activity: process.activity().or((!process.status.is_empty()).then_some(Activity::Busy)),
+        id: process.session_id,
+        process: process.pid,
+        since: process.status_updated_at / 1_000,
+        background_job: process.job_id,
+    };
+    running(home).into_iter().map(open).collect()
 }
 
-/// Returns the processes of Claude Code that have a session open, each with since when it does what
-/// it does, in seconds since 1970.
-pub(super) fn processes(home: &Path, session: &str) -> BTreeMap<i32, u64> {
-    let running = running(home).into_iter();
-    running
-        .filter(|process| process.session_id == session)
-        .map(|process| (process.pid, process.status_updated_at / 1_000))
-        .collect()
+/// Returns the start time of a process in clock ticks since boot. Only Linux has this unit.
+fn start_ticks(process: i32) -> Option<u64> {
+    let id = u32::try_from(process).ok().filter(|_| cfg!(target_os = "linux"))?;
+    nexus_rt::platform::process_start(id)
 }
 
-/// Returns whether a session waits for an answer on its screen.
-pub(super) fn shows_dialog(home: &Path, session: &str) -> bool {
-    running(home).iter().any(|process| process.session_id == session && process.status == "waiting")
-}
-
-fn running(home: &Path) -> Vec<Process> {
+fn running(home: &Path) -> Vec<StatusFile> {
     let files = std::fs::read_dir(home.join(PROCESSES)).into_iter().flatten().flatten();
     let processes = files.take(FILES_MAX).filter(|file| file.path().is_file()).filter_map(|file| {
         let mut text = Vec::new();
         let opened = std::fs::File::open(file.path()).ok()?;
         opened.take(BYTES_MAX).read_to_end(&mut text).ok()?;
-        serde_json::from_slice::<Process>(&text).ok()
+        serde_json::from_slice::<StatusFile>(&text).ok()
     });
-    let is_running = |process: &Process| {
+    let is_running = |process: &StatusFile| {
         Pid::from_raw(process.pid).is_some_and(|id| test_kill_process(id).is_ok())
             && !process.names_another_process()
     };
@@ -107,7 +112,7 @@ mod tests {
     #[test]
     fn a_session_is_open_as_long_as_its_process_runs() {
         let home = tempfile::tempdir().unwrap();
-        assert!(of_claude(home.path()).is_empty());
+        assert!(open_sessions(home.path()).is_empty());
         std::fs::create_dir(home.path().join(PROCESSES)).unwrap();
         let own = std::process::id();
         for (name, text) in [
@@ -119,9 +124,32 @@ mod tests {
         ] {
             std::fs::write(home.path().join(PROCESSES).join(name), text).unwrap();
         }
-        assert_eq!(of_claude(home.path()), BTreeSet::from(["a".to_owned()]));
-        assert_eq!(processes(home.path(), "a"), [(i32::try_from(own).unwrap(), 0)].into());
-        assert!(processes(home.path(), "b").is_empty());
-        assert_eq!(turns(home.path()), [("a".to_owned(), false)].into());
+        let open = OpenSession {
+            id: "a".to_owned(),
+            process: i32::try_from(own).unwrap(),
+            activity: Some(Activity::Idle),
+            since: 0,
+            background_job: None,
+        };
+        assert_eq!(open_sessions(home.path()), [open]);
+    }
+
+    #[test]
+    fn an_unknown_status_says_nothing() {
+        for (status, says) in [
+            ("busy", Some(true)),
+            ("waiting", Some(true)),
+            ("idle", Some(false)),
+            ("shell", Some(false)),
+            ("dreaming", None),
+        ] {
+            let text = format!(r#"{{"pid": 7, "sessionId": "s", "status": "{status}"}}"#);
+            assert_eq!(is_working(text.as_bytes(), "s"), says, "{status}");
+            assert_eq!(is_working(text.as_bytes(), "other"), None);
+        }
+        for wrong in ["", "{", "[]", r#"{"sessionId": "s"}"#, r#"{"sessionId": "s", "status": 1}"#]
+        {
+            assert_eq!(is_working(wrong.as_bytes(), "s"), None, "{wrong}");
+        }
     }
 }

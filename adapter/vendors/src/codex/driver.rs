@@ -3,40 +3,32 @@
 //! So it tells every word as it comes, asks for permission, takes further messages during a turn,
 //! and ends one without losing what was written.
 
-mod asks;
+mod approvals;
+pub(crate) mod exec;
 mod profile;
-pub(crate) mod provider;
-mod shared;
+pub(super) mod server;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use nexus_contract::agents::{AgentKind, Freedom, Phase, Usage};
+use nexus_contract::agents::{Freedom, Phase, Usage};
 use serde_json::{Value, json};
 
-use super::codex_exec::CodexExec;
-use super::said::{count_at, step_text, text_at};
-use super::{AgentDriver, Ask, Decision, Said, Talk, Turn};
-use crate::confinement::Confinement;
-use crate::programs::Programs;
-use crate::sessions::codex::Written;
-use crate::sessions::reader::Reader;
-use asks::Asks;
-use shared::{Once, Wishes, greeting};
+use crate::driver::events::{count_at, step_text, text_at};
+use crate::driver::{Confinement, Decision, Driver, Event, Protocol, Sandbox, SharedServer, Turn};
+use approvals::Approvals;
+use server::initialize;
 
-/// Where `codex app-server daemon` listens, below the home of Codex.
-const SOCKET: &str = "app-server-control/app-server-control.sock";
+/// Prefix of the error with which an old server rejects an unknown method.
+const UNSUPPORTED: &str = "Invalid request";
 
 #[derive(Debug)]
-pub(super) struct Codex;
+pub(crate) struct CodexDriver;
 
-impl AgentDriver for Codex {
-    fn reader(&self) -> &'static dyn Reader {
-        &Written
-    }
-
+impl Driver for CodexDriver {
     fn arguments(&self, _turn: &Turn<'_>) -> Vec<OsString> {
         vec!["app-server".into()]
     }
@@ -45,42 +37,46 @@ impl AgentDriver for Codex {
         true
     }
 
-    fn talk(&self, turn: &Turn<'_>) -> Box<dyn Talk> {
-        Box::new(Server::new(turn))
+    fn protocol(&self, turn: &Turn<'_>) -> Box<dyn Protocol> {
+        Box::new(AppServerTurn::new(turn))
     }
 
     fn is_unknown_session(&self, error: &str) -> bool {
         is_unknown_session(error)
     }
 
-    fn socket(&self, programs: &Programs) -> Option<PathBuf> {
-        Some(programs.home_of(AgentKind::Codex).join(SOCKET)).filter(|socket| socket.exists())
+    fn rejects_unknown_sessions(&self) -> bool {
+        true
     }
 
-    fn ask(&self, what: Ask<'_>) -> Option<Box<dyn Talk>> {
-        let about = |method, thread| Box::new(Once::new(method, json!({"threadId": thread})));
-        Some(match what {
-            Ask::EndCommands(thread) => about("thread/backgroundTerminals/clean", thread),
-            Ask::Archive(thread) => about("thread/archive", thread),
-            Ask::Unarchive(thread) => about("thread/unarchive", thread),
-            Ask::Open => Box::new(Once::new("thread/loaded/list", json!({}))),
-            Ask::Interrupt(thread) => {
-                // Without an id, it is the turn that goes on.
-                let params = json!({"threadId": thread, "turnId": ""});
-                Box::new(Once::new("turn/interrupt", params))
-            }
-            Ask::Wishes => Box::new(Wishes::default()),
-        })
+    fn sandbox(&self, _confinement: &Confinement, _hidden: &Path) -> io::Result<Sandbox> {
+        let probes = vec![
+            ("unshare".into(), ["-Urm", "true"].as_slice()),
+            ("bwrap".into(), ["--bind", "/", "/", "true"].as_slice()),
+        ];
+        Ok(Sandbox { is_built_in: cfg!(target_os = "macos"), probes, shell: None })
     }
 
-    fn otherwise(&self) -> Option<&'static dyn AgentDriver> {
-        Some(&CodexExec)
+    fn repeats_answer_at_end(&self) -> bool {
+        true
+    }
+
+    fn server(&self) -> Option<&'static dyn SharedServer> {
+        Some(&server::Daemon)
+    }
+
+    fn fallback(&self) -> Option<&'static dyn Driver> {
+        Some(&exec::CodexExec)
+    }
+
+    fn is_unsupported(&self, error: &str) -> bool {
+        error.starts_with(UNSUPPORTED)
     }
 }
 
 /// The conversation with a server about one of its threads, as it calls sessions.
 #[derive(Debug)]
-struct Server {
+struct AppServerTurn {
     /// What is asked for after the greeting: the thread.
     open: (&'static str, Value),
     /// What it was asked, by the number of the request.
@@ -96,9 +92,9 @@ struct Server {
     /// How the last turn ended, until the server has let the thread go.
     over: Option<Result<String, String>>,
     is_interrupted: bool,
-    /// Its terminals share it: what they are asked, [`Wishes`] hears.
+    /// Its terminals share it: what they are asked, [`ApprovalWatcher`] hears.
     is_shared: bool,
-    asks: Asks,
+    approvals: Approvals,
     /// The tokens of the whole thread, as it named them last.
     tokens: u64,
 }
@@ -106,7 +102,7 @@ struct Server {
 /// What an answer of the server is about.
 #[derive(Debug)]
 enum Request {
-    Greeting,
+    Initialize,
     /// The configuration that a confined thread has to override.
     Config,
     Thread,
@@ -118,7 +114,7 @@ enum Request {
     Leave,
 }
 
-impl Server {
+impl AppServerTurn {
     fn new(turn: &Turn<'_>) -> Self {
         let policy = if turn.freedom == Freedom::Full { "never" } else { "on-request" };
         let rights = json!({
@@ -146,7 +142,7 @@ impl Server {
             over: None,
             is_interrupted: false,
             is_shared: turn.is_shared,
-            asks: Asks::default(),
+            approvals: Approvals::default(),
             tokens: 0,
         }
     }
@@ -175,75 +171,78 @@ impl Server {
         self.request(Request::Thread, method, &params)
     }
 
-    fn begin_turn(&mut self, text: &str) -> Said {
+    fn begin_turn(&mut self, text: &str) -> Event {
         self.over = None;
         let input = json!([{"type": "text", "text": text}]);
         let params = json!({"threadId": self.thread, "input": input});
-        Said::Expects(self.request(Request::Turn, "turn/start", &params))
+        Event::Send(self.request(Request::Turn, "turn/start", &params))
     }
 
     /// Lets the thread go: the server has written everything down when it answers.
-    fn leave(&mut self) -> Vec<Said> {
+    fn leave(&mut self) -> Vec<Event> {
         let waits = |request: &Request| matches!(request, Request::Added(_));
         if self.over.is_none() || self.requests.values().any(waits) {
             return Vec::new();
         }
         let params = json!({"threadId": self.thread});
-        vec![Said::Expects(self.request(Request::Leave, "thread/unsubscribe", &params))]
+        vec![Event::Send(self.request(Request::Leave, "thread/unsubscribe", &params))]
     }
 
-    fn answered(&mut self, about: Request, answer: Result<&Value, &str>) -> Vec<Said> {
+    fn on_response(&mut self, about: Request, answer: Result<&Value, &str>) -> Vec<Event> {
         match (about, answer) {
-            (Request::Greeting, Ok(_)) => {
+            (Request::Initialize, Ok(_)) => {
                 let hello = json!({"method": "initialized"}).to_string();
                 let next = match self.confinement {
                     Some(_) => self.request(Request::Config, "config/read", &json!({})),
                     None => self.open_thread(&Value::Null),
                 };
-                vec![Said::Expects(hello), Said::Expects(next)]
+                vec![Event::Send(hello), Event::Send(next)]
             }
-            (Request::Config, Ok(config)) => vec![Said::Expects(self.open_thread(config))],
+            (Request::Config, Ok(config)) => vec![Event::Send(self.open_thread(config))],
             (Request::Thread, Ok(answer))
                 if self.confinement.is_some()
                     && text_at(answer, "/activePermissionProfile/id") != profile::PROFILE =>
             {
                 let error = "Codex did not apply the restrictions of this run: update Codex";
-                vec![Said::Over(Err(error.to_owned()))]
+                vec![Event::Finished(Err(error.to_owned()))]
             }
-            (Request::Thread, Ok(answer)) if is_wider(answer, self.freedom) => {
+            (Request::Thread, Ok(answer)) if is_more_permissive(answer, self.freedom) => {
                 let asked = sandbox(self.freedom);
                 let text = format!("Codex would do more than {asked} here, so it was told nothing");
-                vec![Said::Over(Err(text))]
+                vec![Event::Finished(Err(text))]
             }
             (Request::Thread, Ok(answer)) => {
                 text_at(answer, "/thread/id").clone_into(&mut self.thread);
                 let model = answer.get("model").and_then(Value::as_str).map(str::to_owned);
                 let text = std::mem::take(&mut self.text);
-                vec![Said::Session { id: self.thread.clone(), model }, self.begin_turn(&text)]
+                vec![Event::Session { id: self.thread.clone(), model }, self.begin_turn(&text)]
             }
             (Request::Turn, Ok(answer)) => {
                 text_at(answer, "/turn/id").clone_into(&mut self.turn);
                 let stop = self.is_interrupted.then(|| self.interrupt()).flatten();
-                stop.map(Said::Expects).into_iter().collect()
+                stop.map(Event::Send).into_iter().collect()
             }
             (Request::Added(text), Err(_)) if !self.is_interrupted => vec![self.begin_turn(&text)],
             (Request::Added(_), _) => self.leave(),
-            (Request::Leave, _) => self.over.take().map(Said::Over).into_iter().collect(),
+            (Request::Leave, _) => self.over.take().map(Event::Finished).into_iter().collect(),
             (Request::Interrupt, _) => Vec::new(),
-            (Request::Greeting | Request::Config | Request::Thread | Request::Turn, Err(error)) => {
-                vec![Said::Over(Err(error.to_owned()))]
+            (
+                Request::Initialize | Request::Config | Request::Thread | Request::Turn,
+                Err(error),
+            ) => {
+                vec![Event::Finished(Err(error.to_owned()))]
             }
         }
     }
 
     /// Reads what the last answer of the model has cost. The server repeats that now and then, and
     /// tells it of an earlier turn when a thread is opened.
-    fn used(&mut self, params: &Value) -> Option<Said> {
+    fn used(&mut self, params: &Value) -> Option<Event> {
         let tokens = count_at(params, "/tokenUsage/total/totalTokens");
         let is_new = std::mem::replace(&mut self.tokens, tokens) != tokens;
         let is_own = !self.turn.is_empty() && text_at(params, "/turnId") == self.turn;
         let last = params.pointer("/tokenUsage/last").filter(|_| is_new && is_own)?;
-        Some(Said::Used(Usage {
+        Some(Event::Usage(Usage {
             input_tokens: count_at(last, "/inputTokens"),
             cached_input_tokens: count_at(last, "/cachedInputTokens"),
             output_tokens: count_at(last, "/outputTokens"),
@@ -251,34 +250,34 @@ impl Server {
         }))
     }
 
-    fn told(&mut self, method: &str, params: &Value) -> Vec<Said> {
+    fn on_notification(&mut self, method: &str, params: &Value) -> Vec<Event> {
         let is_other = text_at(params, "/threadId") != self.thread;
         if is_other {
             // Somebody whom the agent has sent speaks to the agent, not to us.
             return Vec::new();
         }
         let item = params.get("item");
-        let said = match method {
+        let events = match method {
             "turn/started" => {
                 text_at(params, "/turn/id").clone_into(&mut self.turn);
                 None
             }
-            "item/agentMessage/delta" => Some(Said::Part(text_at(params, "/delta").to_owned())),
+            "item/agentMessage/delta" => Some(Event::Delta(text_at(params, "/delta").to_owned())),
             "item/started" => {
-                self.asks.note(item);
+                self.approvals.note(item);
                 tool(item, Phase::Started)
             }
             "item/completed" if text_at(params, "/item/type") == "agentMessage" => {
-                Some(Said::Message(text_at(params, "/item/text").to_owned()))
+                Some(Event::Message(text_at(params, "/item/text").to_owned()))
             }
             "item/completed" => tool(item, Phase::Completed),
             "thread/tokenUsage/updated" => self.used(params),
             "serverRequest/resolved" => {
                 let id = params.get("requestId").map(ToString::to_string);
-                id.and_then(|id| self.asks.forget(&id).then_some(Said::Withdraws(id)))
+                id.and_then(|id| self.approvals.forget(&id).then_some(Event::ApprovalWithdrawn(id)))
             }
             // It also tells in this way that it connects anew, and then goes on.
-            "error" => Some(Said::Trouble(text_at(params, "/error/message").to_owned())),
+            "error" => Some(Event::Warning(text_at(params, "/error/message").to_owned())),
             "turn/completed" => {
                 self.over = Some(match text_at(params, "/turn/status") {
                     "completed" => Ok(String::new()),
@@ -293,36 +292,36 @@ impl Server {
             }
             _ => None,
         };
-        said.into_iter().collect()
+        events.into_iter().collect()
     }
 }
 
-impl Talk for Server {
-    fn begin(&mut self) -> Option<String> {
+impl Protocol for AppServerTurn {
+    fn start(&mut self) -> Option<String> {
         self.last_request += 1;
-        self.requests.insert(self.last_request, Request::Greeting);
-        Some(greeting())
+        self.requests.insert(self.last_request, Request::Initialize);
+        Some(initialize())
     }
 
-    fn hear(&mut self, line: &Value) -> Vec<Said> {
+    fn on_line(&mut self, line: &Value) -> Vec<Event> {
         let params = line.get("params").unwrap_or(&Value::Null);
         match (line.get("method").and_then(Value::as_str), line.get("id")) {
             (Some(_), Some(_)) if self.is_shared => Vec::new(),
-            (Some(method), Some(id)) => vec![self.asks.ask(id, method, params)],
-            (Some(method), None) => self.told(method, params),
+            (Some(method), Some(id)) => vec![self.approvals.on_request(id, method, params)],
+            (Some(method), None) => self.on_notification(method, params),
             (None, Some(id)) => {
                 let about = id.as_u64().and_then(|id| self.requests.remove(&id));
                 let answer = match line.get("result") {
                     Some(answer) => Ok(answer),
                     None => Err(text_at(line, "/error/message")),
                 };
-                about.map(|about| self.answered(about, answer)).unwrap_or_default()
+                about.map(|about| self.on_response(about, answer)).unwrap_or_default()
             }
             (None, None) => Vec::new(),
         }
     }
 
-    fn add(&mut self, text: &str) -> Option<String> {
+    fn steer(&mut self, text: &str) -> Option<String> {
         if self.turn.is_empty() {
             return None;
         }
@@ -341,7 +340,11 @@ impl Talk for Server {
     }
 
     fn answer(&mut self, id: &str, decision: &Decision) -> Option<String> {
-        self.asks.answer(id, decision)
+        self.approvals.answer(id, decision)
+    }
+
+    fn tool_folder(&self, input: &Value) -> Option<PathBuf> {
+        approvals::command_folder(input)
     }
 }
 
@@ -360,7 +363,7 @@ pub(super) fn sandbox(freedom: Freedom) -> &'static str {
 
 /// Returns whether a thread that was opened may do more than was asked: one that goes on may keep
 /// an earlier sandbox.
-fn is_wider(opened: &Value, asked: Freedom) -> bool {
+fn is_more_permissive(opened: &Value, asked: Freedom) -> bool {
     match text_at(opened, "/sandbox/type") {
         "dangerFullAccess" => asked != Freedom::Full,
         "workspaceWrite" => asked == Freedom::ReadOnly,
@@ -369,7 +372,7 @@ fn is_wider(opened: &Value, asked: Freedom) -> bool {
 }
 
 /// Reads the use of a tool. Its server writes the kinds of items otherwise than `codex exec`.
-pub(super) fn tool(item: Option<&Value>, phase: Phase) -> Option<Said> {
+pub(super) fn tool(item: Option<&Value>, phase: Phase) -> Option<Event> {
     let item = item?;
     let text = match text_at(item, "/type") {
         "command_execution" | "commandExecution" => {
@@ -387,7 +390,7 @@ pub(super) fn tool(item: Option<&Value>, phase: Phase) -> Option<Said> {
         _ => return None,
     };
     // Some are only told when they are over.
-    Some(Said::Tool { phase, text, counts: phase == Phase::Completed })
+    Some(Event::Tool { phase, text, counts: phase == Phase::Completed })
 }
 
 #[cfg(test)]

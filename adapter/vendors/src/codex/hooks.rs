@@ -1,65 +1,92 @@
-//! Waking Codex, whose hooks cannot open a turn.
+//! The hooks of Codex. They cannot start a turn, so waking uses its server or `codex queue`.
 
-use std::io::Write as _;
+mod socket;
+
+use std::fs::File;
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use nexus_contract::hook::{HookInput, Process};
+use nexus_contract::agents::AgentKind;
+use nexus_contract::hook::Process;
+use nexus_contract::http::Caller;
 
-use super::{Outcome, Surroundings};
+use super::INFO;
+use crate::hooks::{CallIdentity, Details, Environment, HookInfo, Hooks, Wake};
 
-/// The command that runs Codex, if nothing tells a better one.
-const COMMAND: &str = "codex";
+/// Number of bytes at the start of a rollout that tell how Codex was started.
+const HEAD_BYTES: u64 = 2 * 1024;
+/// Marks the rollout of `codex exec`, which has no terminal.
+const CODEX_EXEC: &str = "\"source\":\"exec\"";
 
-/// Starts a process that waits for news in place of this one: Codex waits for its hooks, and must
-/// not wait for news.
-pub(super) fn start_waiting(event: &HookInput) -> Outcome {
-    let start = || -> std::io::Result<()> {
-        let mut command = Command::new(std::env::current_exe()?);
-        command.args(std::env::args_os().skip(1)).arg("--wait");
-        // Ctrl-C in Codex's terminal is not meant for it.
-        #[cfg(unix)]
-        std::os::unix::process::CommandExt::process_group(&mut command, 0);
-        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-        let mut waiting = command.spawn()?;
-        if let Some(input) = &mut waiting.stdin {
-            input.write_all(&serde_json::to_vec(event)?)?;
-        }
-        Ok(())
-    };
-    // Without it, the conversation sees its news at the next prompt.
-    start().ok();
-    Outcome::Done
-}
+static HOOK_INFO: HookInfo = HookInfo {
+    agent: AgentKind::Codex,
+    mcp_client: "codex",
+    names_session_in_calls: true,
+    needs_waiter: true,
+    delays_dialog: true,
+    // Codex would show its model the reason in place of the tool's output.
+    can_end_turn_after_tool: false,
+    tracks_processes: true,
+    wake_fix: "type something there; to have Codex woken after Esc as well, run \
+               codex app-server daemon start before you start it",
+};
 
-/// Returns whether a turn can be opened in a conversation of Codex whose user has interrupted the
-/// last one. Codex then keeps its queue until the user's next prompt; its server does not.
-pub(super) fn can_wake_interrupted(surroundings: &Surroundings, session: &str) -> bool {
-    #[cfg(unix)]
-    let runs =
-        surroundings.codex_folder().is_some_and(|codex| super::codex_server::runs(&codex, session));
-    #[cfg(not(unix))]
-    let runs = false;
-    runs
-}
+#[derive(Debug)]
+pub(super) struct CodexHooks;
 
-/// Opens a turn in a conversation of Codex. Returns whether Codex took the text.
-pub(super) fn codex(
-    surroundings: &Surroundings,
-    client: Option<&Process>,
-    session: &str,
-    text: &str,
-) -> bool {
-    #[cfg(unix)]
-    if let Some(codex) = surroundings.codex_folder()
-        && super::codex_server::start_turn(&codex, session, text)
-    {
-        return true;
+impl Hooks for CodexHooks {
+    fn info(&self) -> &'static HookInfo {
+        &HOOK_INFO
     }
-    let mut queue = command(surroundings.codex_command.as_deref(), client);
-    queue.args(["queue", "--thread", session, "--message", text]);
-    queue.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    queue.status().is_ok_and(|status| status.success())
+
+    fn details(&self, environment: &Environment, transcript: Option<&Path>) -> Details {
+        Details {
+            // Codex generates thread names from the first prompt, and its index does not tell
+            // those from names that the user chose.
+            title: None,
+            is_unattended: is_exec(transcript),
+            // Codex starts its hooks without a shell in between.
+            process: environment.parent,
+            // No hook reports a turn that ends with an API error, but the rollout does.
+            status_file: transcript.and_then(Path::to_str).map(str::to_owned),
+        }
+    }
+
+    fn wake(
+        &self,
+        environment: &Environment,
+        process: Option<&Process>,
+        session: &str,
+        text: &str,
+    ) -> Wake {
+        if environment.home(&INFO).is_some_and(|home| socket::start_turn(&home, session, text)) {
+            return Wake::Delivered;
+        }
+        let mut queue = command((environment.variable)("NEXUS_CODEX_COMMAND").as_deref(), process);
+        queue.args(["queue", "--thread", session, "--message", text]);
+        queue.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        let is_queued = queue.status().is_ok_and(|status| status.success());
+        if is_queued { Wake::Delivered } else { Wake::Failed }
+    }
+
+    /// After an interrupt, only the server starts a turn before the next prompt (decision 81).
+    fn can_wake_interrupted(&self, environment: &Environment, session: &str) -> bool {
+        environment.home(&INFO).is_some_and(|home| socket::has_open(&home, session))
+    }
+
+    fn identify_call(&self, meta: &dyn Fn(&str) -> Option<String>) -> Option<CallIdentity> {
+        let session_id = meta("sessionId")?;
+        let call_id = meta("callId").map(|call_id| format!("{session_id}/{call_id}"));
+        Some(CallIdentity { caller: Caller::Codex { session_id }, call_id })
+    }
+}
+
+fn is_exec(transcript: Option<&Path>) -> bool {
+    let Some(mut file) = transcript.and_then(|path| File::open(path).ok()) else { return false };
+    let mut head = Vec::new();
+    file.by_ref().take(HEAD_BYTES).read_to_end(&mut head).is_ok()
+        && String::from_utf8_lossy(&head).contains(CODEX_EXEC)
 }
 
 /// Returns the command that runs Codex: what the user says, else the very program that runs the
@@ -77,5 +104,7 @@ fn command(given: Option<&str>, client: Option<&Process>) -> Command {
         };
     }
     let program = client.and_then(|client| nexus_rt::platform::process_executable(client.id));
-    Command::new(program.filter(|path| path.is_file()).unwrap_or_else(|| PathBuf::from(COMMAND)))
+    Command::new(
+        program.filter(|path| path.is_file()).unwrap_or_else(|| PathBuf::from(INFO.binary)),
+    )
 }

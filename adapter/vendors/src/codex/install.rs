@@ -4,15 +4,17 @@
 //! not reach, needs the program `codex` to install, which its users in an editor do not have on
 //! their path, and offers its user no place to set how the tools are approved.
 
+mod config;
+
 use std::path::{Path, PathBuf};
 
-use super::files;
-use super::hooks::{self, Hook, HookEntries};
-use super::servers::{Server, TomlServer};
-use super::{InstallError, Plan, Setup, folder, skill};
+use crate::install::hooks::{self, Hook, HookEntries};
+use crate::install::servers::Server;
+use crate::install::{InstallError, Installer, Layout, Plan, Problem, Setup, files, folder, skill};
+use config::TomlServer;
 
 const HOOKS_FILE: &str = "hooks.json";
-pub(super) const CONFIG: &str = "config.toml";
+const CONFIG: &str = "config.toml";
 const SKILL: &str = "skills/nexus";
 const SKILL_FILES: [&str; 1] = ["SKILL.md"];
 
@@ -32,53 +34,78 @@ const HOOKS: [Hook; 8] = [
     Hook::new("Interrupt", "codex", 3),
 ];
 
-/// Works out what connects Codex.
-pub(super) fn install(at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
-    let mut plan = Plan::default();
-    let entries = HookEntries::new(&HOOKS, &hooks::command(setup));
-    if let Some(change) = files::put(&at.join(HOOKS_FILE), &entries)? {
-        let what = format!("gets the hooks{}", change.in_place());
-        plan.steps.push(change.step(what, files::alone(&entries)));
-        plan.notes.push(
+static LAYOUT: Layout = Layout {
+    hook_files: &[HOOKS_FILE],
+    user_hook_files: &[CONFIG],
+    instruction_files: &["AGENTS.md", "AGENTS.override.md"],
+    ..Layout::servers(CONFIG, ".codex/config.toml")
+};
+
+pub(super) struct CodexInstaller;
+
+impl Installer for CodexInstaller {
+    fn layout(&self) -> &Layout {
+        &LAYOUT
+    }
+
+    fn install(&self, at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
+        let mut plan = Plan::default();
+        let entries = HookEntries::new(&HOOKS, &hooks::command(setup));
+        if let Some(change) = files::put(&at.join(HOOKS_FILE), &entries)? {
+            let what = format!("gets the hooks{}", change.replacement_note());
+            plan.steps.push(change.step(what, files::render(&entries)));
+            plan.notes.push(
             "Codex runs hooks only after you have trusted them: start `codex`, and when it says \
              that hooks need review, choose \"Trust all and continue\", or look at each (later: \
              /hooks)"
                 .to_owned(),
         );
-    }
-    let config = at.join(CONFIG);
-    let text = files::read_text(&config)?.unwrap_or_default();
-    let server = TomlServer { server: Server::new(setup), trusted: Vec::new() };
-    if let Some(change) = files::put(&config, &server)? {
-        let what = format!("gets the MCP server{}", change.in_place());
-        plan.steps.push(change.step(what, server.by_hand(&text)));
-    }
-    if text.contains("nexus hook ") || hooks::has_n2n_nexus(&text) {
-        plan.notes.push(format!(
-            "{} has hooks of nexus or n2n-nexus itself, which would run besides those in \
+        }
+        let config = at.join(CONFIG);
+        let text = files::read_text(&config)?.unwrap_or_default();
+        let server = TomlServer { server: Server::new(setup), trusted: Vec::new() };
+        if let Some(change) = files::put(&config, &server)? {
+            let what = format!("gets the MCP server{}", change.replacement_note());
+            plan.steps.push(change.step(what, server.by_hand(&text)));
+        }
+        if text.contains("nexus hook ") || hooks::has_n2n_nexus(&text) {
+            plan.notes.push(format!(
+                "{} has hooks of nexus or n2n-nexus itself, which would run besides those in \
              {HOOKS_FILE}: take them out there",
-            config.display()
-        ));
+                config.display()
+            ));
+        }
+        let files = [("SKILL.md", skill::text())];
+        plan.steps.extend(folder::put(&at.join(SKILL), &files, "gets a skill")?);
+        Ok(plan)
     }
-    let files = [("SKILL.md", skill::text())];
-    plan.steps.extend(folder::put(&at.join(SKILL), &files, "gets a skill")?);
-    Ok(plan)
-}
 
-/// Works out what takes it away.
-pub(super) fn uninstall(at: &Path) -> Result<Plan, InstallError> {
-    let mut plan = Plan::default();
-    let file = at.join(HOOKS_FILE);
-    let trusted = trusted(&file)?;
-    plan.take_out(&file, &HookEntries::none(), "hooks")?;
-    let server = TomlServer { server: Server::default(), trusted };
-    plan.take_out(&at.join(CONFIG), &server, "the MCP server")?;
-    plan.steps.extend(folder::take_out(&at.join(SKILL), &SKILL_FILES)?);
-    Ok(plan)
+    fn uninstall(&self, at: &Path, _home: &Path) -> Result<Plan, InstallError> {
+        let mut plan = Plan::default();
+        let file = at.join(HOOKS_FILE);
+        let trusted = trusted(&file)?;
+        plan.remove_entries(&file, &HookEntries::none(), "hooks")?;
+        let server = TomlServer { server: Server::default(), trusted };
+        plan.remove_entries(&at.join(CONFIG), &server, "the MCP server")?;
+        plan.steps.extend(folder::remove_entries(&at.join(SKILL), &SKILL_FILES)?);
+        Ok(plan)
+    }
+
+    /// Codex runs a hook only after its user has trusted it.
+    fn diagnose(&self, folder: &Path, _home: &Path) -> Vec<Problem> {
+        let problem = |count| Problem {
+            text: format!(
+                "Codex runs {count} of the hooks of nexus only after you have trusted them: until \
+                 then its conversations hear of nothing"
+            ),
+            fix: "start codex, and choose \"Trust all and continue\"",
+        };
+        Vec::from_iter(untrusted(folder).ok().filter(|count| *count > 0).map(problem))
+    }
 }
 
 /// Returns how many of our hooks are in place without Codex remembering that its user trusts them.
-pub(super) fn untrusted(at: &Path) -> Result<usize, InstallError> {
+fn untrusted(at: &Path) -> Result<usize, InstallError> {
     let config = files::read_text(&at.join(CONFIG))?.unwrap_or_default();
     let keys = trusted(&at.join(HOOKS_FILE))?;
     // Each hook has a key for each name of its file.

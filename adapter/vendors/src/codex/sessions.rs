@@ -1,30 +1,32 @@
-//! The files and lines of Codex.
+//! The session files of Codex, which calls a session a thread and a file a rollout.
 //!
-//! Its files have had three forms: messages as lines of their own (2025), as items of the model,
-//! and as finished items beside those, which then are left out.
+//! Files have had three formats: messages as top-level lines (2025), as the model's response items,
+//! and as completed items beside those, in which case the response items are ignored.
+//!
+//! A rewind continues a thread in `rollout-TIME-THREAD_ROLLOUT.jsonl`, and a fork starts a new
+//! thread with only its new turns. In both cases the first line has a `history_base`.
 
-mod cost;
 mod steps;
+mod usage;
 
 use std::collections::BTreeMap;
-use std::io::{Read as _, Seek as _, SeekFrom};
+use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 use std::sync::LazyLock;
 
-use nexus_contract::agents::{AgentKind, Role};
+use nexus_contract::agents::Role;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::beside::{Beside, open};
-use super::files::{Found, entries_named};
-use super::ledger::Ledger;
-use super::notes::{Notes, Position, Said};
-use super::reader::{Label, Reader};
-use super::text::{added_kind, after_elements, is_made_up};
-use super::tool_output::ToolOutput;
-use super::value::{Content, Word};
-use crate::drivers::provider;
-use crate::homes::Homes;
+use super::Codex;
+use super::endpoints::PROVIDER_PREFIX;
+use crate::sessions::files::{SessionFile, entries_named};
+use crate::sessions::lineage::{Reference, first_line};
+use crate::sessions::text::{after_elements, context_tag, is_injected};
+use crate::sessions::value::{Content, Field};
+use crate::sessions::{
+    Label, Lookup, Metadata, Position, Record, SessionReader, ToolOutput, UsageParser,
+};
 
 /// Under what Codex's extension for editors puts the user's own words.
 const REQUEST: &str = "## My request for Codex:";
@@ -32,7 +34,7 @@ const REQUEST: &str = "## My request for Codex:";
 const WARNINGS: [&str; 2] =
     ["Warning: apply_patch was requested via", "Warning: The maximum number of unified exec"];
 /// What Codex says of those that another session has started; the case of letters varies.
-const STARTED: &str = "SubAgent";
+const SUBAGENT_SOURCE: &str = "SubAgent";
 /// How deep Codex's files lie: in a folder for each year, month and day.
 const DATE_FOLDERS: usize = 3;
 /// How many characters a UUID has.
@@ -40,16 +42,15 @@ const UUID_CHARS: usize = 36;
 /// How much is read of the end of Codex's list of names, in which the newest ones stand last.
 const NAMES_BYTES_MAX: u64 = 1024 * 1024;
 
-/// What Codex has written down.
-pub(crate) struct Written;
+pub(super) struct CodexSessions;
 
-impl Reader for Written {
-    fn list(&self, homes: &Homes) -> Vec<Found> {
-        list(homes, None)
+impl SessionReader for CodexSessions {
+    fn list(&self, home: &Path) -> Vec<SessionFile> {
+        list(home, None)
     }
 
-    fn read(&self, notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
-        take(notes, object)
+    fn parse(&self, metadata: &mut Metadata, object: &[u8]) -> serde_json::Result<Option<Record>> {
+        parse_line(metadata, object)
     }
 
     fn tool_output(&self) -> Option<&ToolOutput> {
@@ -59,31 +60,46 @@ impl Reader for Written {
         Some(&PATTERNS)
     }
 
-    fn count(&self, ledger: &mut Ledger, file: &Found) -> std::io::Result<()> {
-        ledger.read_on(file, cost::count)
+    fn has_header(&self) -> bool {
+        true
     }
 
-    fn label(&self, beside: &Beside<'_>, file: &Found, notes: &Notes) -> Label {
-        let read = || names(&beside.homes.codex.join("session_index.jsonl")).unwrap_or_default();
-        let named = beside.names.get_or_init(read).get(&file.id).cloned().unwrap_or_default();
-        Label { named, ..Label::noted(notes, "Untitled thread") }
+    fn usage_parser(&self) -> Option<UsageParser> {
+        Some(usage::count)
     }
 
-    fn folder(&self, _beside: &Beside<'_>, _file: &Found, noted: &str) -> String {
-        noted.to_owned()
+    fn label(&self, lookup: &Lookup<'_>, file: &SessionFile, metadata: &Metadata) -> Label {
+        let read = || names(&lookup.home.join("session_index.jsonl")).unwrap_or_default();
+        let user_title = lookup.titles.get_or_init(read).get(&file.id).cloned().unwrap_or_default();
+        Label { user_title, ..Label::from_metadata(metadata, "Untitled thread") }
+    }
+
+    fn segments(&self, home: &Path, session: &str) -> Option<Vec<SessionFile>> {
+        Some(list(home, Some(session)))
+    }
+
+    fn base(&self, file: &Path) -> io::Result<Option<Reference>> {
+        history_base(file)
+    }
+
+    /// The status file is the rollout itself, and its latest turn event counts.
+    fn is_working(&self, tail: &[u8], _session: &str) -> Option<bool> {
+        tail.rsplit(|byte| *byte == b'\n').find_map(|line| {
+            is_in_turn_after(serde_json::from_slice::<Line<'_>>(line).ok()?.payload?.kind.text())
+        })
     }
 }
 
 #[derive(Deserialize)]
 struct Line<'a> {
     #[serde(borrow, default, rename = "type")]
-    kind: Word<'a>,
+    kind: Field<'a>,
     #[serde(borrow, default)]
-    timestamp: Word<'a>,
+    timestamp: Field<'a>,
     #[serde(borrow)]
     payload: Option<Item<'a>>,
     #[serde(borrow, default)]
-    role: Word<'a>,
+    role: Field<'a>,
     #[serde(default)]
     content: Content,
 }
@@ -91,11 +107,11 @@ struct Line<'a> {
 #[derive(Deserialize)]
 struct Item<'a> {
     #[serde(borrow, default, rename = "type")]
-    kind: Word<'a>,
+    kind: Field<'a>,
     #[serde(borrow, default)]
-    role: Word<'a>,
+    role: Field<'a>,
     #[serde(borrow, default)]
-    cwd: Word<'a>,
+    cwd: Field<'a>,
     #[serde(default)]
     content: Content,
     #[serde(borrow)]
@@ -107,7 +123,7 @@ struct Item<'a> {
 #[derive(Deserialize)]
 struct Finished<'a> {
     #[serde(borrow, default, rename = "type")]
-    kind: Word<'a>,
+    kind: Field<'a>,
     #[serde(default)]
     content: Content,
     #[serde(default)]
@@ -115,71 +131,101 @@ struct Finished<'a> {
     #[serde(default)]
     changes: Value,
     #[serde(borrow, default)]
-    server: Word<'a>,
+    server: Field<'a>,
     #[serde(borrow, default)]
-    tool: Word<'a>,
+    tool: Field<'a>,
     #[serde(borrow, default)]
-    query: Word<'a>,
+    query: Field<'a>,
 }
 
 /// Takes notes of a line, and returns what is said in it.
-fn take(notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
+fn parse_line(metadata: &mut Metadata, object: &[u8]) -> serde_json::Result<Option<Record>> {
     let line: Line<'_> = serde_json::from_slice(object)?;
     let value = || serde_json::from_slice::<Value>(object);
     let Some(item) = line.payload else {
         return Ok(match line.kind.text() {
             "message" => message(line.role.text(), &line.content),
-            kind if is_call(kind) => steps::called(&value()?).map(Said::step),
+            kind if is_call(kind) => steps::called(&value()?).map(Record::step),
             _ => {
-                notes.at(line.timestamp.text());
+                metadata.init_created_at(line.timestamp.text());
                 None
             }
         });
     };
     Ok(match (line.kind.text(), item.kind.text()) {
         // A copy repeats those of the session that it is of.
-        ("session_meta", _) if !notes.is_begun => {
-            begin(notes, &value()?);
+        ("session_meta", _) if !metadata.has_header => {
+            begin(metadata, &value()?);
             None
         }
         ("turn_context", _) => {
             // A thread can go on elsewhere, and Codex then counts it to that folder.
-            notes.now_in_folder(item.cwd.text());
+            metadata.update_folder(item.cwd.text());
             None
         }
-        ("response_item", "message") if !notes.has_items => {
+        ("response_item", "message") if !metadata.has_items => {
             message(item.role.text(), &item.content)
         }
-        ("response_item", kind) if !notes.has_items && is_call(kind) => {
-            value()?.get("payload").and_then(steps::called).map(Said::step)
+        ("response_item", kind) if !metadata.has_items && is_call(kind) => {
+            value()?.get("payload").and_then(steps::called).map(Record::step)
         }
-        ("event_msg", "item_completed") if notes.has_items => {
+        ("event_msg", "item_completed") if metadata.has_items => {
             item.item.and_then(|item| match item.kind.text() {
                 // These hold only what the user has sent.
                 "UserMessage" => prompt(&item.content.text),
                 "AgentMessage" => message("assistant", &item.content),
-                _ => steps::done(&item, &notes.folder).map(Said::step),
+                _ => steps::done(&item, &metadata.folder).map(Record::step),
             })
         }
-        ("event_msg", "user_message") if !notes.has_items => {
+        ("event_msg", "user_message") if !metadata.has_items => {
             // It repeats the model's item, but only for the user's own messages.
             let line = value()?;
             let text = line.pointer("/payload/message").and_then(Value::as_str).unwrap_or_default();
             Some(without_context(text)).filter(|text| is_only_markup(text)).and_then(prompt)
         }
         ("event_msg", "thread_rolled_back") => {
-            item.num_turns.as_u64().map(|turns| Said::empty(Position::Back(turns)))
+            item.num_turns.as_u64().map(|turns| Record::empty(Position::Back(turns)))
         }
         ("event_msg", kind) => {
-            notes.is_open = match kind {
-                "task_started" | "turn_started" => true,
-                "task_complete" | "turn_complete" | "turn_aborted" | "error" => false,
-                _ => notes.is_open,
-            };
+            metadata.is_in_turn = is_in_turn_after(kind).unwrap_or(metadata.is_in_turn);
             None
         }
         _ => None,
     })
+}
+
+/// Returns whether a turn is in progress after an event; `None` if the event does not say.
+fn is_in_turn_after(event: &str) -> Option<bool> {
+    match event {
+        "task_started" | "turn_started" => Some(true),
+        "task_complete" | "turn_complete" | "turn_aborted" | "error" => Some(false),
+        _ => None,
+    }
+}
+
+/// Reads the `history_base` of a rollout. One in an unknown form is an error: the history would
+/// look complete without it.
+pub(super) fn history_base(path: &Path) -> io::Result<Option<Reference>> {
+    #[derive(Deserialize)]
+    struct Line {
+        payload: Meta,
+    }
+    #[derive(Deserialize)]
+    struct Meta {
+        history_base: Option<Base>,
+    }
+    #[derive(Deserialize)]
+    struct Base {
+        thread_id: String,
+        end_byte_offset: u64,
+    }
+    let line = first_line(path)?;
+    if !line.ends_with(b"\n") || memchr::memmem::find(&line, b"\"history_base\"").is_none() {
+        return Ok(None);
+    }
+    let line = line.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(&line);
+    let base = serde_json::from_slice::<Line>(line)?.payload.history_base;
+    Ok(base.map(|base| Reference { file_id: base.thread_id, bytes: base.end_byte_offset }))
 }
 
 /// Returns whether the model calls a tool in an item of this kind.
@@ -188,43 +234,43 @@ fn is_call(kind: &str) -> bool {
 }
 
 /// Reads the first line of a file: what it says of its session.
-fn begin(notes: &mut Notes, line: &Value) {
+fn begin(metadata: &mut Metadata, line: &Value) {
     let text = |key: &str| line.pointer(key).and_then(Value::as_str).unwrap_or_default();
-    notes.is_begun = true;
-    notes.in_folder(text("/payload/cwd"));
-    notes.at(text("/payload/timestamp"));
+    metadata.has_header = true;
+    metadata.init_folder(text("/payload/cwd"));
+    metadata.init_created_at(text("/payload/timestamp"));
     let source = Some(text("/payload/originator")).filter(|source| !source.is_empty());
-    source.unwrap_or(text("/payload/source")).clone_into(&mut notes.source);
-    notes.parent = Some(text("/payload/forked_from_id").to_owned()).filter(|id| !id.is_empty());
-    notes.endpoint =
-        text("/payload/model_provider").strip_prefix(provider::PREFIX).map(str::to_owned);
-    notes.has_items = text("/payload/history_mode") == "paginated";
-    let is_part = |source: &str| source.eq_ignore_ascii_case(STARTED);
+    source.unwrap_or(text("/payload/source")).clone_into(&mut metadata.source);
+    metadata.parent = Some(text("/payload/forked_from_id").to_owned()).filter(|id| !id.is_empty());
+    metadata.endpoint =
+        text("/payload/model_provider").strip_prefix(PROVIDER_PREFIX).map(str::to_owned);
+    metadata.has_items = text("/payload/history_mode") == "paginated";
+    let is_part = |source: &str| source.eq_ignore_ascii_case(SUBAGENT_SOURCE);
     let kinds = line.pointer("/payload/source").and_then(Value::as_object);
-    notes.is_hidden = is_part(text("/payload/thread_source"))
+    metadata.is_hidden = is_part(text("/payload/thread_source"))
         || kinds.is_some_and(|kinds| kinds.keys().any(|kind| is_part(kind)));
 }
 
-fn message(role: &str, content: &Content) -> Option<Said> {
+fn message(role: &str, content: &Content) -> Option<Record> {
     match role {
         "user" => Some(without_context(&content.text))
             .filter(|text| !is_only_markup(text))
             .and_then(prompt),
-        "assistant" => Said::new(Role::Assistant, content.text.trim().to_owned()),
+        "assistant" => Record::new(Role::Assistant, content.text.trim().to_owned()),
         _ => None,
     }
 }
 
-fn prompt(text: &str) -> Option<Said> {
+fn prompt(text: &str) -> Option<Record> {
     let own = text.split_once(REQUEST).map_or(text, |(_, own)| own);
-    Said::new(Role::User, own.trim().to_owned())
+    Record::new(Role::User, own.trim().to_owned())
 }
 
 /// Removes the context that Codex is known to put before, or in place of, the user's words.
 fn without_context(text: &str) -> &str {
-    let rest = after_elements(text, |name| name == "image" || added_kind(name).is_some());
+    let rest = after_elements(text, |name| name == "image" || context_tag(name).is_some());
     let is_warning = WARNINGS.iter().any(|warning| rest.starts_with(warning));
-    if is_warning || is_made_up(rest) || is_made_up(after_elements(rest, |_| true)) {
+    if is_warning || is_injected(rest) || is_injected(after_elements(rest, |_| true)) {
         ""
     } else {
         rest
@@ -237,10 +283,10 @@ fn is_only_markup(text: &str) -> bool {
 }
 
 /// Lists the files of all threads, or of one.
-pub(super) fn list(homes: &Homes, thread: Option<&str>) -> Vec<Found> {
+pub(super) fn list(home: &Path, thread: Option<&str>) -> Vec<SessionFile> {
     let mut found = Vec::new();
     for (name, depth) in [("sessions", DATE_FOLDERS), ("archived_sessions", 0)] {
-        let root = homes.codex.join(name);
+        let root = home.join(name);
         list_below(&root, &root, depth, thread, &mut found);
     }
     found
@@ -251,22 +297,22 @@ fn list_below(
     folder: &Path,
     depth: usize,
     only: Option<&str>,
-    found: &mut Vec<Found>,
+    found: &mut Vec<SessionFile>,
 ) {
     let is_other = |name: &str| only.zip(file_ids(name)).is_some_and(|(only, (id, _))| id != only);
     for entry in entries_named(root, folder, |name| !is_other(name)) {
         if entry.metadata.is_dir() && depth > 0 {
             list_below(root, &entry.path, depth - 1, only, found);
         } else if let Some((id, segment)) = file_ids(&entry.name) {
-            let file = Found::new(AgentKind::Codex, root, id, "", &entry);
-            found.extend(file.map(|file| Found { segment: segment.to_owned(), ..file }));
+            let file = SessionFile::new(&Codex, root, id, "", &entry);
+            found.extend(file.map(|file| SessionFile { segment: segment.to_owned(), ..file }));
         }
     }
 }
 
-/// Returns the thread id and the [`Found::segment`] in the name of one of Codex's files. A name
+/// Returns the thread id and the [`SessionFile::segment`] in the name of one of Codex's files. A name
 /// without a UUID is its own id.
-pub(crate) fn file_ids(name: &str) -> Option<(&str, &str)> {
+pub(super) fn file_ids(name: &str) -> Option<(&str, &str)> {
     let name = name.strip_suffix(".zst").unwrap_or(name);
     let stem = name.strip_suffix(".jsonl").filter(|stem| stem.starts_with("rollout-"))?;
     let Some((before, last)) = split_uuid(stem) else { return Some((stem, "")) };
@@ -290,7 +336,7 @@ fn names(path: &Path) -> Option<BTreeMap<String, String>> {
         id: String,
         thread_name: String,
     }
-    let mut file = open(path)?;
+    let mut file = Lookup::open(path)?;
     let length = file.metadata().ok()?.len();
     file.seek(SeekFrom::Start(length.saturating_sub(NAMES_BYTES_MAX))).ok()?;
     let mut list = Vec::new();
@@ -300,4 +346,29 @@ fn names(path: &Path) -> Option<BTreeMap<String, String>> {
         Some((name.id, name.thread_name))
     });
     Some(names.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_latest_turn_event_decides_the_status() {
+        let line =
+            |kind: &str| format!(r#"{{"type": "event_msg", "payload": {{"type": "{kind}"}}}}"#);
+        for (kinds, says) in [
+            ("task_started", Some(true)),
+            ("task_started token_count", Some(true)),
+            ("task_started task_complete", Some(false)),
+            ("task_started turn_aborted token_count", Some(false)),
+            ("task_complete task_started", Some(true)),
+            ("token_count", None),
+            ("", None),
+        ] {
+            let lines: Vec<String> = kinds.split_whitespace().map(line).collect();
+            // The first line may have lost its beginning, and the last one its end.
+            let text = format!("cut\": 1}}\n{}\n{{\"payload\": {{\"ty", lines.join("\n"));
+            assert_eq!(CodexSessions.is_working(text.as_bytes(), "s"), says, "{kinds}");
+        }
+    }
 }

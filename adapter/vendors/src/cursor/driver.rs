@@ -5,21 +5,14 @@ use std::ffi::OsString;
 use nexus_contract::agents::{Freedom, Phase};
 use serde_json::Value;
 
-use super::said::{message_text, result, text_at, tool_label};
-use super::{AgentDriver, Said, Talk, Turn};
-use crate::sessions::cursor::Written;
-use crate::sessions::reader::Reader;
+use crate::driver::events::{message_text, result, text_at, tool_label};
+use crate::driver::{Driver, Event, Protocol, Turn};
 
-/// Cursor's own words about a session that it does not know are not dependable: whoever goes on
-/// with one looks on the disk first.
+/// Cursor accepts any session id, and then answers without that session's history.
 #[derive(Debug)]
-pub(super) struct Cursor;
+pub(crate) struct CursorDriver;
 
-impl AgentDriver for Cursor {
-    fn reader(&self) -> &'static dyn Reader {
-        &Written
-    }
-
+impl Driver for CursorDriver {
     fn arguments(&self, turn: &Turn<'_>) -> Vec<OsString> {
         let mut all = vec!["-p", "--output-format", "stream-json", "--stream-partial-output"];
         // Without this flag it exits in any folder that was not trusted interactively.
@@ -35,51 +28,51 @@ impl AgentDriver for Cursor {
         all
     }
 
-    fn talk(&self, _turn: &Turn<'_>) -> Box<dyn Talk> {
-        Box::new(Printed)
+    fn protocol(&self, _turn: &Turn<'_>) -> Box<dyn Protocol> {
+        Box::new(OutputParser)
     }
 }
 
 #[derive(Debug)]
-struct Printed;
+struct OutputParser;
 
-impl Talk for Printed {
-    fn hear(&mut self, line: &Value) -> Vec<Said> {
+impl Protocol for OutputParser {
+    fn on_line(&mut self, line: &Value) -> Vec<Event> {
         read(line)
     }
 }
 
-fn read(line: &Value) -> Vec<Said> {
-    let said = match text_at(line, "/type") {
+fn read(line: &Value) -> Vec<Event> {
+    let events = match text_at(line, "/type") {
         "system" if text_at(line, "/subtype") == "init" => {
             let ids = [text_at(line, "/session_id"), text_at(line, "/chat_id")];
             let id = ids.into_iter().find(|id| !id.is_empty()).unwrap_or_default();
             let model = line.get("model").and_then(Value::as_str).map(str::to_owned);
-            Some(Said::Session { id: id.to_owned(), model })
+            Some(Event::Session { id: id.to_owned(), model })
         }
         "assistant" => message(line),
         "tool_call" => tool(line),
         "result" => Some(result(line)),
         _ => None,
     };
-    said.into_iter().collect()
+    events.into_iter().collect()
 }
 
 /// Parts have a time; what repeats the parts so far has the id of a call besides; else it is the
 /// end, which may repeat the whole answer.
-fn message(line: &Value) -> Option<Said> {
+fn message(line: &Value) -> Option<Event> {
     let text = message_text(line);
     if text.is_empty() {
         return None;
     }
     Some(match (line.get("timestamp_ms"), line.get("model_call_id")) {
-        (Some(_), None) => Said::Part(text),
-        (Some(_), Some(_)) => Said::Message(text),
-        (None, _) => Said::Answer(text),
+        (Some(_), None) => Event::Delta(text),
+        (Some(_), Some(_)) => Event::Message(text),
+        (None, _) => Event::Answer(text),
     })
 }
 
-fn tool(line: &Value) -> Option<Said> {
+fn tool(line: &Value) -> Option<Event> {
     let phase = match text_at(line, "/subtype") {
         "started" => Phase::Started,
         "completed" => Phase::Completed,
@@ -89,5 +82,5 @@ fn tool(line: &Value) -> Option<Said> {
         line.get("tool_call")?.as_object()?.iter().find(|(_, call)| call.is_object())?;
     let name = name.trim_end_matches("ToolCall").replace('_', " ");
     let text = tool_label(&name, call.get("args").unwrap_or(&Value::Null));
-    Some(Said::Tool { phase, text, counts: phase == Phase::Started })
+    Some(Event::Tool { phase, text, counts: phase == Phase::Started })
 }

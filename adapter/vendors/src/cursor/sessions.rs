@@ -5,63 +5,60 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use md5::{Digest as _, Md5};
-use nexus_contract::agents::{AgentKind, Role};
+use nexus_contract::agents::Role;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::beside::{Beside, about};
-use super::files::{Found, entries, look};
-use super::notes::{Notes, Said};
-use super::reader::{Label, Reader};
-use super::text::{is_made_up, own_words};
-use super::value::{Content, Word};
-use crate::homes::Homes;
+use super::{Cursor, INFO};
+use crate::sessions::files::{SessionFile, entries, stat};
+use crate::sessions::text::{is_injected, user_text};
+use crate::sessions::value::{Content, Field};
+use crate::sessions::{Label, Lookup, Metadata, Record, SessionReader};
 
 /// What Cursor leaves where it has cut out what the agent was thinking.
-const CUT_OUT: &str = "[REDACTED]";
+const REDACTED: &str = "[REDACTED]";
 
-/// What Cursor has written down.
-pub(crate) struct Written;
+pub(super) struct CursorSessions;
 
-impl Reader for Written {
-    fn list(&self, homes: &Homes) -> Vec<Found> {
-        let (root, mut found) = (&homes.cursor.join("projects"), Vec::new());
+impl SessionReader for CursorSessions {
+    fn list(&self, home: &Path) -> Vec<SessionFile> {
+        let (root, mut found) = (&home.join(INFO.sessions_folder), Vec::new());
         let transcripts = "agent-transcripts";
         for project in entries(root, root) {
             let folder = project.path.join(transcripts);
-            let Some(folder) = look(root, folder, transcripts.to_owned()) else { continue };
+            let Some(folder) = stat(root, folder, transcripts.to_owned()) else { continue };
             found.extend(entries(root, &folder.path).filter_map(|mut file| {
                 if file.metadata.is_dir() {
                     let name = format!("{}.jsonl", file.name);
-                    file = look(root, file.path.join(&name), name)?;
+                    file = stat(root, file.path.join(&name), name)?;
                 }
                 let id = file.name.strip_suffix(".jsonl")?;
-                Found::new(AgentKind::Cursor, root, id, &project.name, &file)
+                SessionFile::new(&Cursor, root, id, &project.name, &file)
             }));
         }
         found
     }
 
-    fn read(&self, notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
-        take(notes, object)
+    fn parse(&self, metadata: &mut Metadata, object: &[u8]) -> serde_json::Result<Option<Record>> {
+        parse_line(metadata, object)
     }
 
-    fn label(&self, beside: &Beside<'_>, file: &Found, notes: &Notes) -> Label {
-        let noted = Label::noted(notes, "Untitled chat");
-        let Some(chat) = chat(beside, file) else {
+    fn label(&self, lookup: &Lookup<'_>, file: &SessionFile, metadata: &Metadata) -> Label {
+        let recorded = Label::from_metadata(metadata, "Untitled chat");
+        let Some(chat) = chat(lookup, file) else {
             // Its program does not find the chats of its editor.
-            return Label { source: "ide".to_owned(), resumable: false, ..noted };
+            return Label { source: "ide".to_owned(), resumable: false, ..recorded };
         };
         let created_at = Some(chat.created_at_ms / 1000.0).filter(|at| *at > 0.0);
-        Label { named: chat.title, source: "cli".to_owned(), created_at, ..noted }
+        Label { user_title: chat.title, source: "cli".to_owned(), created_at, ..recorded }
     }
 
-    fn folder(&self, beside: &Beside<'_>, file: &Found, _noted: &str) -> String {
-        let stated = chat(beside, file).map(|chat| chat.cwd).filter(|folder| !folder.is_empty());
-        stated.unwrap_or_else(|| beside.project(file, || trusted(beside, file)))
+    fn folder(&self, lookup: &Lookup<'_>, file: &SessionFile, _noted: &str) -> String {
+        let stated = chat(lookup, file).map(|chat| chat.cwd).filter(|folder| !folder.is_empty());
+        stated.unwrap_or_else(|| lookup.project(file, || trusted(lookup, file)))
     }
 
-    fn names_folder(&self) -> bool {
+    fn records_folder(&self) -> bool {
         false
     }
 }
@@ -69,9 +66,9 @@ impl Reader for Written {
 #[derive(Deserialize)]
 struct Line<'a> {
     #[serde(borrow, default, rename = "type")]
-    kind: Word<'a>,
+    kind: Field<'a>,
     #[serde(borrow, default)]
-    role: Word<'a>,
+    role: Field<'a>,
     message: Option<Message>,
 }
 
@@ -82,29 +79,29 @@ struct Message {
 }
 
 /// Takes notes of a line, and returns what is said in it.
-fn take(notes: &mut Notes, object: &[u8]) -> serde_json::Result<Option<Said>> {
+fn parse_line(metadata: &mut Metadata, object: &[u8]) -> serde_json::Result<Option<Record>> {
     let line: Line<'_> = serde_json::from_slice(object)?;
     if line.kind.text() == "turn_ended" {
-        notes.is_open = false;
+        metadata.is_in_turn = false;
     }
     Ok(line.message.and_then(|message| match line.role.text() {
         "user" => {
-            let said = Said::new(Role::User, own_words(&message.content.text));
-            let said = said.filter(|said| !is_made_up(&said.text));
-            notes.is_open |= said.is_some();
-            said
+            let record = Record::new(Role::User, user_text(&message.content.text));
+            let record = record.filter(|record| !is_injected(&record.text));
+            metadata.is_in_turn |= record.is_some();
+            record
         }
         "assistant" => {
-            let said = Said::new(Role::Assistant, without_marks(&message.content.text));
-            said.map(|said| Said { steps: message.content.steps, ..said })
+            let record = Record::new(Role::Assistant, without_marks(&message.content.text));
+            record.map(|record| Record { steps: message.content.steps, ..record })
         }
         _ => None,
     }))
 }
 
 fn without_marks(text: &str) -> String {
-    let lines = text.lines().filter(|line| *line != CUT_OUT);
-    let lines = lines.map(|line| line.strip_suffix(CUT_OUT).unwrap_or(line));
+    let lines = text.lines().filter(|line| *line != REDACTED);
+    let lines = lines.map(|line| line.strip_suffix(REDACTED).unwrap_or(line));
     lines.collect::<Vec<_>>().join("\n").trim().to_owned()
 }
 
@@ -121,14 +118,14 @@ struct Chat {
 ///
 /// The program finds a chat only from the folder that has its checksum, so that one wins over what
 /// is stated. If none has it, the chat stays as it is stated: nobody has promised that checksum.
-fn chat(beside: &Beside<'_>, file: &Found) -> Option<Chat> {
-    let root = beside.homes.cursor.join("chats");
-    let places = beside.chats.get_or_init(|| chats(&root)).get(&file.id)?;
+fn chat(lookup: &Lookup<'_>, file: &SessionFile) -> Option<Chat> {
+    let root = lookup.home.join("chats");
+    let places = lookup.locations.get_or_init(|| chats(&root)).get(&file.id)?;
     let mut all: Vec<_> = places.iter().filter_map(|place| read_chat(&root, place)).collect();
     let is_confirmed = |chat: &Chat| checksum(&chat.cwd) == chat.sum;
     if all.len() > 1 || !all.iter().all(is_confirmed) {
         // Asked for an id in another folder, it begins a second chat: the transcript tells which.
-        for folder in trusted(beside, file).into_iter().chain(beside.namesakes(file)) {
+        for folder in trusted(lookup, file).into_iter().chain(lookup.candidates(file)) {
             let sum = checksum(&folder);
             if let Some(at) = all.iter().position(|chat| chat.sum == sum) {
                 return Some(Chat { cwd: folder, ..all.swap_remove(at) });
@@ -139,7 +136,7 @@ fn chat(beside: &Beside<'_>, file: &Found) -> Option<Chat> {
 }
 
 fn read_chat(root: &Path, place: &Path) -> Option<Chat> {
-    let chat = about(root, &place.join("meta.json"));
+    let chat = Lookup::read_json(root, &place.join("meta.json"));
     // Older ones have only their database.
     let is_known = chat.is_some() || place.join("store.db").exists();
     let field = |name: &str| chat.as_ref()?.get(name);
@@ -150,9 +147,9 @@ fn read_chat(root: &Path, place: &Path) -> Option<Chat> {
 }
 
 /// Returns the folder that was trusted under the name of a session's project.
-fn trusted(beside: &Beside<'_>, file: &Found) -> Option<String> {
-    let root = beside.homes.cursor.join("projects");
-    let trusted = about(&root, &root.join(&file.project).join(".workspace-trusted"))?;
+fn trusted(lookup: &Lookup<'_>, file: &SessionFile) -> Option<String> {
+    let root = lookup.home.join(INFO.sessions_folder);
+    let trusted = Lookup::read_json(&root, &root.join(&file.project).join(".workspace-trusted"))?;
     trusted.get("workspacePath")?.as_str().map(str::to_owned)
 }
 

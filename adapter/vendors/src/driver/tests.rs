@@ -3,35 +3,42 @@
 use serde_json::json;
 
 use super::*;
-use nexus_contract::agents::Phase;
+use crate::claude::driver::ClaudeDriver;
+use crate::codex::driver::exec::CodexExec;
+use crate::cursor::driver::CursorDriver;
+use nexus_contract::agents::{AgentKind, Phase};
+
+fn of(agent: AgentKind) -> &'static dyn Driver {
+    crate::of(agent).unwrap().driver()
+}
 
 fn turn<'a>(freedom: Freedom, session: Option<&'a str>, text: &'a str) -> Turn<'a> {
     Turn { session, folder: Path::new("/w"), freedom, text, is_shared: false, confinement: None }
 }
 
-fn line(driver: &dyn AgentDriver, turn: &Turn<'_>) -> String {
+fn line(driver: &dyn Driver, turn: &Turn<'_>) -> String {
     driver.arguments(turn).join(&OsString::from(" ")).into_string().unwrap()
 }
 
-fn all_of(driver: &dyn AgentDriver, lines: &str) -> Vec<Said> {
-    let mut talk = driver.talk(&turn(Freedom::Edit, None, "x"));
-    talk.begin();
-    lines.lines().filter_map(object).flat_map(|line| talk.hear(&line)).collect()
+fn all_of(driver: &dyn Driver, lines: &str) -> Vec<Event> {
+    let mut protocol = driver.protocol(&turn(Freedom::Edit, None, "x"));
+    protocol.start();
+    lines.lines().filter_map(parse_line).flat_map(|line| protocol.on_line(&line)).collect()
 }
 
-fn all(agent: AgentKind, lines: &str) -> Vec<Said> {
+fn all(agent: AgentKind, lines: &str) -> Vec<Event> {
     all_of(of(agent), lines)
 }
 
-fn tool(phase: Phase, text: &str, counts: bool) -> Said {
-    Said::Tool { phase, text: text.to_owned(), counts }
+fn tool(phase: Phase, text: &str, counts: bool) -> Event {
+    Event::Tool { phase, text: text.to_owned(), counts }
 }
 
 #[test]
 fn claude_code_is_told_how_free_it_is() {
     let begin = "-p --input-format stream-json --output-format stream-json --verbose \
                  --permission-prompt-tool stdio --replay-user-messages --include-partial-messages";
-    let of = |freedom, session| line(&claude::Claude, &turn(freedom, session, "-x"));
+    let of = |freedom, session| line(&ClaudeDriver, &turn(freedom, session, "-x"));
     assert_eq!(of(Freedom::Edit, None), format!("{begin} --permission-mode acceptEdits"));
     let read = of(Freedom::ReadOnly, Some("s"));
     assert_eq!(read, format!("{begin} --permission-mode plan --resume s"));
@@ -41,21 +48,21 @@ fn claude_code_is_told_how_free_it_is() {
 #[test]
 fn codex_is_told_its_sandbox_also_when_it_goes_on() {
     let options = "--json --skip-git-repo-check -c sandbox_mode";
-    let of = |freedom, session| line(&codex_exec::CodexExec, &turn(freedom, session, "-x"));
+    let of = |freedom, session| line(&CodexExec, &turn(freedom, session, "-x"));
     let new = of(Freedom::Edit, None);
     assert_eq!(new, format!("exec {options}=\"workspace-write\" -C /w -- -x"));
     let on = of(Freedom::ReadOnly, Some("s"));
     assert_eq!(on, format!("exec resume s {options}=\"read-only\" -- -x"));
     let full = of(Freedom::Full, Some("s"));
     assert_eq!(full, format!("exec resume s {options}=\"danger-full-access\" -- -x"));
-    let dash = codex_exec::CodexExec.arguments(&turn(Freedom::Edit, None, "-"));
+    let dash = CodexExec.arguments(&turn(Freedom::Edit, None, "-"));
     assert_eq!(dash.last().unwrap(), " -", "else it would read its input");
 }
 
 #[test]
 fn cursor_is_forced_only_with_full_freedom() {
     let begin = "-p --output-format stream-json --stream-partial-output --trust";
-    let of = |freedom, session| line(&cursor::Cursor, &turn(freedom, session, "-x"));
+    let of = |freedom, session| line(&CursorDriver, &turn(freedom, session, "-x"));
     let edit = of(Freedom::Edit, Some("s"));
     assert_eq!(edit, format!("{begin} --resume s --workspace /w -- -x"));
     assert_eq!(of(Freedom::Full, None), format!("{begin} --force --workspace /w -- -x"));
@@ -75,75 +82,75 @@ fn only_a_programs_own_words_say_that_a_session_is_unknown() {
 
 #[test]
 fn a_message_that_comes_too_late_for_a_turn_opens_the_next_one() {
-    let mut talk = claude::Claude.talk(&turn(Freedom::Edit, None, "x"));
-    let taken = json!({"type": "user", "isReplay": true});
+    let mut protocol = ClaudeDriver.protocol(&turn(Freedom::Edit, None, "x"));
+    let acknowledged = json!({"type": "user", "isReplay": true});
     let over = json!({"type": "result", "subtype": "success"});
-    talk.begin();
-    assert_eq!(talk.hear(&taken), []);
-    talk.add("y").unwrap();
-    assert_eq!(talk.hear(&over), [], "it has not taken the second one yet");
-    assert_eq!(talk.hear(&taken), []);
-    assert_eq!(talk.hear(&over), [Said::Over(Ok(String::new()))]);
+    protocol.start();
+    assert_eq!(protocol.on_line(&acknowledged), []);
+    protocol.steer("y").unwrap();
+    assert_eq!(protocol.on_line(&over), [], "it has not taken the second one yet");
+    assert_eq!(protocol.on_line(&acknowledged), []);
+    assert_eq!(protocol.on_line(&over), [Event::Finished(Ok(String::new()))]);
 }
 
 #[test]
 fn claude_code_speaks_in_parts_and_then_as_a_whole_and_whom_it_has_sent_is_not_heard() {
-    let said = all(AgentKind::Claude, include_str!("claude.jsonl"));
+    let events = all(AgentKind::Claude, include_str!("../claude/output.jsonl"));
     let expected = [
-        Said::Session { id: "s-1".to_owned(), model: Some("m".to_owned()) },
-        Said::Part("Look".to_owned()),
-        Said::Message("Looking.".to_owned()),
+        Event::Session { id: "s-1".to_owned(), model: Some("m".to_owned()) },
+        Event::Delta("Look".to_owned()),
+        Event::Message("Looking.".to_owned()),
         tool(Phase::Started, "Bash: make", true),
-        Said::Over(Ok("Built.".to_owned())),
+        Event::Finished(Ok("Built.".to_owned())),
     ];
-    assert_eq!(said, expected);
+    assert_eq!(events, expected);
 }
 
 #[test]
 fn a_result_is_a_success_only_if_it_says_so() {
     let over = |line: &str| all(AgentKind::Claude, line);
-    let error = |text: &str| [Said::Over(Err(text.to_owned()))];
+    let error = |text: &str| [Event::Finished(Err(text.to_owned()))];
     for name in ["error_during_execution", "error_max_turns", "error_max_budget_usd"] {
         let named = json!({"type": "result", "subtype": name, "is_error": false});
         assert_eq!(over(&named.to_string()), error(name));
     }
-    let told = r#"{"type":"result","subtype":"error_x","is_error":true,"errors":["a","b"]}"#;
-    assert_eq!(over(told), error("a; b"));
+    let sent = r#"{"type":"result","subtype":"error_x","is_error":true,"errors":["a","b"]}"#;
+    assert_eq!(over(sent), error("a; b"));
     let odd = r#"{"type":"result","subtype":"success","is_error":true,"result":"API Error"}"#;
     assert_eq!(over(odd), error("API Error"));
 }
 
 #[test]
 fn codex_tells_trouble_that_does_not_end_its_turn() {
-    let said = all_of(&codex_exec::CodexExec, include_str!("codex.jsonl"));
+    let events = all_of(&CodexExec, include_str!("../codex/output.jsonl"));
     let expected = [
-        Said::Session { id: "t-1".to_owned(), model: None },
+        Event::Session { id: "t-1".to_owned(), model: None },
         tool(Phase::Started, "shell: ls", false),
         tool(Phase::Completed, "shell: ls", true),
         tool(Phase::Completed, "edit: a, b", true),
         tool(Phase::Completed, "tool: s/t", true),
         tool(Phase::Completed, "search: q", true),
-        Said::Trouble("Reconnecting... 1/5".to_owned()),
-        Said::Message("One file.".to_owned()),
-        Said::Over(Ok(String::new())),
-        Said::Over(Err("no".to_owned())),
+        Event::Warning("Reconnecting... 1/5".to_owned()),
+        Event::Message("One file.".to_owned()),
+        Event::Finished(Ok(String::new())),
+        Event::Finished(Err("no".to_owned())),
     ];
-    assert_eq!(said, expected);
+    assert_eq!(events, expected);
 }
 
 #[test]
 fn cursor_repeats_what_came_in_parts() {
-    let said = all(AgentKind::Cursor, include_str!("cursor.jsonl"));
+    let events = all(AgentKind::Cursor, include_str!("../cursor/output.jsonl"));
     let expected = [
-        Said::Session { id: "c-1".to_owned(), model: Some("m".to_owned()) },
-        Said::Part("Add".to_owned()),
-        Said::Message("Adding.".to_owned()),
+        Event::Session { id: "c-1".to_owned(), model: Some("m".to_owned()) },
+        Event::Delta("Add".to_owned()),
+        Event::Message("Adding.".to_owned()),
         tool(Phase::Started, "shell: cargo test", true),
         tool(Phase::Completed, "shell: cargo test", false),
-        Said::Answer("Done.".to_owned()),
-        Said::Over(Ok("Adding.Done.".to_owned())),
+        Event::Answer("Done.".to_owned()),
+        Event::Finished(Ok("Adding.Done.".to_owned())),
     ];
-    assert_eq!(said, expected);
+    assert_eq!(events, expected);
 }
 
 #[test]
@@ -172,15 +179,15 @@ fn each_tool_of_codex_is_told_when_it_begins_and_counted_when_it_ends() {
     ] {
         let line = |kind| json!({"type": kind, "item": item});
         let lines = format!("{}\n{}", line("item.started"), line("item.completed"));
-        let told = [tool(Phase::Started, label, false), tool(Phase::Completed, label, true)];
-        assert_eq!(all_of(&codex_exec::CodexExec, &lines), told);
+        let sent = [tool(Phase::Started, label, false), tool(Phase::Completed, label, true)];
+        assert_eq!(all_of(&CodexExec, &lines), sent);
     }
 }
 
 #[test]
 fn cursor_names_its_session_rather_than_its_chat() {
     let line = json!({"type": "system", "subtype": "init", "session_id": "s", "chat_id": "c"});
-    let session = Said::Session { id: "s".to_owned(), model: None };
+    let session = Event::Session { id: "s".to_owned(), model: None };
     assert_eq!(all(AgentKind::Cursor, &line.to_string()), [session]);
 }
 
@@ -218,8 +225,8 @@ proptest::proptest! {
     ) {
         let line = format!("{{\"type\":\"{kind}\",\"{key}\":{value}}}");
         let is_json = serde_json::from_str::<Value>(&line).is_ok();
-        proptest::prop_assert_eq!(object(&line).is_some(), is_json);
-        for driver in [of(AgentKind::Claude), &codex_exec::CodexExec, &cursor::Cursor] {
+        proptest::prop_assert_eq!(parse_line(&line).is_some(), is_json);
+        for driver in [of(AgentKind::Claude), &CodexExec, &CursorDriver] {
             all_of(driver, &line);
         }
     }

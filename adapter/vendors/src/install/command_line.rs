@@ -2,9 +2,9 @@
 //! servers names of their own.
 
 /// The program that nexus replaces, and the name of its package.
-const OLD: &str = "n2n-nexus";
+const PREDECESSOR: &str = "n2n-nexus";
 /// Programs that start another one, which is named on the same line.
-const STARTERS: [&str; 13] = [
+const LAUNCHERS: [&str; 13] = [
     "env", "exec", "nice", "sudo", "npx", "npm", "pnpm", "yarn", "dlx", "bunx", "bun", "deno",
     "node",
 ];
@@ -14,11 +14,11 @@ const SHELLS: [&str; 4] = ["sh", "bash", "zsh", "dash"];
 const PORT: &str = ":5688";
 
 /// Returns whether a command line starts an MCP server of nexus or n2n-nexus.
-pub(super) fn starts_nexus(words: &[&str]) -> bool {
+pub(crate) fn starts_nexus(words: &[&str]) -> bool {
     is_nexus(words, false)
 }
 
-fn is_nexus(words: &[&str], is_after_starter: bool) -> bool {
+fn is_nexus(words: &[&str], is_after_launcher: bool) -> bool {
     let Some((first, rest)) = words.split_first() else { return false };
     let name = program_of(first);
     let line = if SHELLS.contains(&name) {
@@ -29,21 +29,21 @@ fn is_nexus(words: &[&str], is_after_starter: bool) -> bool {
     };
     if let Some(line) = line {
         let words = line.split_whitespace().map(|word| word.trim_matches(['"', '\'']));
-        return is_nexus(&words.collect::<Vec<_>>(), is_after_starter);
+        return is_nexus(&words.collect::<Vec<_>>(), is_after_launcher);
     }
-    if first.starts_with('-') || is_variable(first) || STARTERS.contains(&name) {
+    if first.starts_with('-') || is_variable(first) || LAUNCHERS.contains(&name) {
         return is_nexus(rest, true);
     }
     match name {
         "nexus" => rest.first() == Some(&"mcp"),
-        OLD => true,
+        PREDECESSOR => true,
         // Node.js is given a file of the package.
-        _other => is_after_starter && first.split(['/', '\\']).any(|part| part == OLD),
+        _other => is_after_launcher && first.split(['/', '\\']).any(|part| part == PREDECESSOR),
     }
 }
 
 /// Returns whether a node serves MCP at that URL.
-pub(super) fn leads_to_node(url: &str) -> bool {
+pub(crate) fn leads_to_node(url: &str) -> bool {
     let place = url.split_once("://").and_then(|(_, place)| place.split_once('/'));
     place.is_some_and(|(address, path)| {
         address.ends_with(PORT) && path.split(['/', '?']).next() == Some("mcp")

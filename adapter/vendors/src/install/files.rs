@@ -14,16 +14,16 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::servers::{self, Server};
-use super::{InstallError, Step, tables};
+use super::{InstallError, Step, toml_edit};
 
 /// What the name of the copy ends with.
-const COPY_END: &str = ".before-nexus";
+const BACKUP_SUFFIX: &str = ".before-nexus";
 /// Some editors begin a file with this; parsers do not expect it.
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// Whose entries are meant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Whose {
+pub(crate) enum Scope {
     /// What nexus installed.
     Ours,
     /// That, and what nexus takes the place of. Nothing empty is left behind, so that two files
@@ -33,25 +33,25 @@ pub(super) enum Whose {
 
 /// What is wrong with a file, and where.
 #[derive(Debug)]
-pub(super) struct Fault {
+pub(crate) struct EditError {
     at: Option<(usize, usize)>,
     what: String,
     /// What its user has to do about it, in words that `and run this again` may follow.
     cure: String,
 }
 
-impl Fault {
-    pub(super) fn new(what: impl Into<String>) -> Self {
+impl EditError {
+    pub(crate) fn new(what: impl Into<String>) -> Self {
         Self { at: None, what: what.into(), cure: "mend it".to_owned() }
     }
 
     /// Returns one at a line and a column.
-    pub(super) fn at(at: Option<(usize, usize)>, what: impl Into<String>) -> Self {
+    pub(crate) fn at(at: Option<(usize, usize)>, what: impl Into<String>) -> Self {
         Self { at, ..Self::new(what) }
     }
 
     /// Returns that of a file with which nothing is wrong, but which its user has to edit.
-    pub(super) fn by_hand(what: impl Into<String>, cure: impl Into<String>) -> Self {
+    pub(crate) fn by_hand(what: impl Into<String>, cure: impl Into<String>) -> Self {
         Self { at: None, what: what.into(), cure: cure.into() }
     }
 
@@ -62,15 +62,15 @@ impl Fault {
 }
 
 /// What nexus has to say in one kind of file. Nothing foreign changes, white space included.
-pub(super) trait Entries {
+pub(crate) trait Entries {
     /// Returns the text with all that nexus needs, and without what it takes the place of.
-    fn put(&self, text: &str) -> Result<String, Fault>;
+    fn put(&self, text: &str) -> Result<String, EditError>;
 
     /// Returns the text without such entries.
-    fn take_out(&self, text: &str, whose: Whose) -> Result<String, Fault>;
+    fn remove_entries(&self, text: &str, scope: Scope) -> Result<String, EditError>;
 
     /// Returns the text with the entries of nexus and n2n-nexus that an older one has besides.
-    fn put_back(&self, text: &str, old: &str) -> Result<String, Fault>;
+    fn restore_entries(&self, text: &str, old: &str) -> Result<String, EditError>;
 }
 
 /// What became of a step.
@@ -91,7 +91,7 @@ enum Copy {
 }
 
 /// A file that changes.
-pub(super) struct Change {
+pub(crate) struct Change {
     path: PathBuf,
     before: Option<Vec<u8>>,
     after: Option<Vec<u8>>,
@@ -106,10 +106,10 @@ impl std::fmt::Debug for Change {
 }
 
 /// Puts entries into a file, which may not be there yet. Returns nothing if they are there already.
-pub(super) fn put(path: &Path, entries: &dyn Entries) -> Result<Option<Change>, InstallError> {
+pub(crate) fn put(path: &Path, entries: &dyn Entries) -> Result<Option<Change>, InstallError> {
     let before = read(path)?;
     let (mark, text) = decode(path, before.as_deref().unwrap_or_default())?;
-    let after = entries.put(text).map_err(|fault| fault.of(path))?;
+    let after = entries.put(text).map_err(|error| error.of(path))?;
     if after == text {
         return Ok(None);
     }
@@ -127,51 +127,52 @@ pub(super) fn put(path: &Path, entries: &dyn Entries) -> Result<Option<Change>, 
 /// Returns what the copy beside a file has to say, if it does not say so yet: what the user has
 /// without nexus, and all that nexus ever took the place of.
 fn copy(path: &Path, entries: &dyn Entries, text: &str) -> Result<Option<String>, InstallError> {
-    let rest = entries.take_out(text, Whose::Ours).map_err(|fault| fault.of(path))?;
-    let older = read_text(&beside(path, COPY_END)).ok().flatten();
+    let rest = entries.remove_entries(text, Scope::Ours).map_err(|error| error.of(path))?;
+    let older = read_text(&beside(path, BACKUP_SUFFIX)).ok().flatten();
     if rest == text {
-        let whole = older.and_then(|older| entries.put_back(text, &older).ok());
+        let whole = older.and_then(|older| entries.restore_entries(text, &older).ok());
         return Ok(Some(whole.unwrap_or(rest)));
     }
     // With entries of ours in it, it is not what the user had: then an older copy stays.
     let Some(older) = older else {
-        let bare = entries.take_out(&rest, Whose::AllOfNexus).map_err(|fault| fault.of(path))?;
+        let bare =
+            entries.remove_entries(&rest, Scope::AllOfNexus).map_err(|error| error.of(path))?;
         return Ok((!is_same(&bare, &rest)).then_some(rest));
     };
-    Ok(entries.put_back(&older, &rest).ok().filter(|whole| *whole != older))
+    Ok(entries.restore_entries(&older, &rest).ok().filter(|whole| *whole != older))
 }
 
 /// What is left to do for a file when nexus goes.
 #[derive(Debug, Default)]
-pub(super) struct TakenOut {
-    pub(super) change: Option<Change>,
-    pub(super) becomes: Becomes,
+pub(crate) struct TakenOut {
+    pub(crate) change: Option<Change>,
+    pub(crate) restoration: Restoration,
     /// A copy with entries that nexus took the place of, if they cannot be put back by themselves.
-    pub(super) kept_copy: Option<PathBuf>,
+    pub(crate) kept_copy: Option<PathBuf>,
 }
 
 /// What a file is without nexus.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Becomes {
+pub(crate) enum Restoration {
     /// What it was before nexus, to the byte.
     AsBefore,
     /// What it is by now, with the entries that nexus had taken out.
     Restored,
     /// What it is by now.
     #[default]
-    Bare,
+    Stripped,
 }
 
 /// Takes entries out of a file again, or puts back what it was.
-pub(super) fn take_out(path: &Path, entries: &dyn Entries) -> Result<TakenOut, InstallError> {
+pub(crate) fn remove_entries(path: &Path, entries: &dyn Entries) -> Result<TakenOut, InstallError> {
     let Some(before) = read(path)? else { return Ok(TakenOut::default()) };
     let (mark, text) = decode(path, &before)?;
-    let rest = entries.take_out(text, Whose::Ours).map_err(|fault| fault.of(path))?;
+    let rest = entries.remove_entries(text, Scope::Ours).map_err(|error| error.of(path))?;
     let is_changed = rest != text;
     let whole = |text: &str| Some(format!("{mark}{text}").into_bytes());
     let change =
         |after, copy| Change { path: path.to_owned(), before: Some(before.clone()), after, copy };
-    let copy = beside(path, COPY_END);
+    let copy = beside(path, BACKUP_SUFFIX);
     let Some(old) = read(&copy)? else {
         // Without a copy there was no file. But a link is not ours to remove.
         let is_left = !matches!(rest.trim(), "" | "{}") || path.is_symlink();
@@ -180,38 +181,38 @@ pub(super) fn take_out(path: &Path, entries: &dyn Entries) -> Result<TakenOut, I
         return Ok(TakenOut { change, ..TakenOut::default() });
     };
     let restored = decode(&copy, &old).ok().and_then(|(_, old)| restore(entries, &rest, old));
-    let (becomes, after, kept_copy) = match restored {
-        Some((Becomes::AsBefore, _)) => (Becomes::AsBefore, Some(old), None),
-        Some((becomes, restored)) => (becomes, whole(&restored), None),
+    let (restoration, after, kept_copy) = match restored {
+        Some((Restoration::AsBefore, _)) => (Restoration::AsBefore, Some(old), None),
+        Some((restoration, restored)) => (restoration, whole(&restored), None),
         // A copy that nobody can read any more was changed by its user, who may want to have it.
-        None => (Becomes::Bare, whole(&rest), Some(copy)),
+        None => (Restoration::Stripped, whole(&rest), Some(copy)),
     };
     let change = match &kept_copy {
         Some(_) => is_changed.then(|| change(after, Copy::Leave)),
         None => Some(change(after, Copy::Remove)),
     };
-    Ok(TakenOut { change, becomes, kept_copy })
+    Ok(TakenOut { change, restoration, kept_copy })
 }
 
 /// Returns a text with what nexus had taken out, according to the copy, and what that makes of it.
 /// Returns nothing if the two cannot be brought together.
-fn restore(entries: &dyn Entries, text: &str, old: &str) -> Option<(Becomes, String)> {
-    let bare = |text: &str| entries.take_out(text, Whose::AllOfNexus).ok();
-    let restored = entries.put_back(text, old).ok()?;
+fn restore(entries: &dyn Entries, text: &str, old: &str) -> Option<(Restoration, String)> {
+    let bare = |text: &str| entries.remove_entries(text, Scope::AllOfNexus).ok();
+    let restored = entries.restore_entries(text, old).ok()?;
     // Its user may have added entries of nexus meanwhile, which the copy does not have.
-    let has_all = is_same(&entries.put_back(old, text).ok()?, old);
-    let becomes = if has_all && is_same(&bare(old)?, &bare(text)?) {
-        Becomes::AsBefore
+    let has_all = is_same(&entries.restore_entries(old, text).ok()?, old);
+    let restoration = if has_all && is_same(&bare(old)?, &bare(text)?) {
+        Restoration::AsBefore
     } else if restored == text {
-        Becomes::Bare
+        Restoration::Stripped
     } else {
-        Becomes::Restored
+        Restoration::Restored
     };
-    Some((becomes, restored))
+    Some((restoration, restored))
 }
 
 /// Returns a change that writes a file of ours, if it is not so already.
-pub(super) fn write(path: PathBuf, text: &str) -> Result<Option<Change>, InstallError> {
+pub(crate) fn write(path: PathBuf, text: &str) -> Result<Option<Change>, InstallError> {
     let before = read(&path)?;
     let is_there = before.as_deref() == Some(text.as_bytes());
     let after = Some(text.as_bytes().to_vec());
@@ -219,44 +220,44 @@ pub(super) fn write(path: PathBuf, text: &str) -> Result<Option<Change>, Install
 }
 
 /// Returns a change that removes a file of ours, if it is there.
-pub(super) fn remove(path: PathBuf) -> Result<Option<Change>, InstallError> {
+pub(crate) fn remove(path: PathBuf) -> Result<Option<Change>, InstallError> {
     let before = read(&path)?;
     Ok(before.map(|before| Change { path, before: Some(before), after: None, copy: Copy::Leave }))
 }
 
 /// Returns whether nexus has saved a copy of a file beside it.
-pub(super) fn has_copy(path: &Path) -> bool {
-    beside(path, COPY_END).exists()
+pub(crate) fn has_copy(path: &Path) -> bool {
+    beside(path, BACKUP_SUFFIX).exists()
 }
 
 /// Returns a file as text, or nothing if it is not there.
-pub(super) fn read_text(path: &Path) -> Result<Option<String>, InstallError> {
+pub(crate) fn read_text(path: &Path) -> Result<Option<String>, InstallError> {
     let Some(bytes) = read(path)? else { return Ok(None) };
     Ok(Some(decode(path, &bytes)?.1.to_owned()))
 }
 
 /// Returns a file as JSON, or nothing if it is not there.
-pub(super) fn read_json(path: &Path) -> Result<Option<Value>, InstallError> {
+pub(crate) fn read_json(path: &Path) -> Result<Option<Value>, InstallError> {
     let Some(text) = read_text(path)? else { return Ok(None) };
-    super::json::read(&text).map(Some).map_err(|fault| fault.of(path))
+    super::json::read(&text).map(Some).map_err(|error| error.of(path))
 }
 
 /// Returns the servers of nexus and n2n-nexus in a file as Codex has it.
-pub(super) fn read_toml(path: &Path) -> Result<Vec<(String, Server)>, InstallError> {
+pub(crate) fn read_toml(path: &Path) -> Result<Vec<(String, Server)>, InstallError> {
     let text = read_text(path)?.unwrap_or_default();
-    let root = tables::parse(&text).map_err(|fault| fault.of(path))?;
+    let root = toml_edit::parse(&text).map_err(|error| error.of(path))?;
     Ok(servers::in_toml(&root))
 }
 
 /// Returns entries as the whole text of a file.
-pub(super) fn alone(entries: &dyn Entries) -> String {
+pub(crate) fn render(entries: &dyn Entries) -> String {
     // Only what is in a file can be in their way.
     entries.put("").unwrap_or_default()
 }
 
 impl Change {
     /// Makes a step of it.
-    pub(super) fn step(self, what: impl Into<String>, by_hand: impl Into<String>) -> Step {
+    pub(crate) fn step(self, what: impl Into<String>, by_hand: impl Into<String>) -> Step {
         let path = self.path.clone();
         Step {
             path,
@@ -268,7 +269,7 @@ impl Change {
     }
 
     /// Returns what to add about n2n-nexus, if the file had entries of it.
-    pub(super) fn in_place(&self) -> &'static str {
+    pub(crate) fn replacement_note(&self) -> &'static str {
         let before = self.before.as_deref().and_then(|before| std::str::from_utf8(before).ok());
         let had = before.is_some_and(|before| before.contains("n2n-nexus"));
         if had { ", in place of what it had of n2n-nexus" } else { "" }
@@ -277,12 +278,12 @@ impl Change {
     /// Returns whether its user does not want the file to be changed.
     ///
     /// The system would let a file be replaced all the same, and root write everywhere.
-    pub(super) fn is_read_only(&self) -> bool {
+    pub(crate) fn is_read_only(&self) -> bool {
         std::fs::metadata(&self.path).is_ok_and(|found| found.permissions().readonly())
     }
 
     /// Writes the file, unless somebody else has meanwhile, and the copy beside it.
-    pub(super) fn apply(&self) -> Result<Outcome, InstallError> {
+    pub(crate) fn apply(&self) -> Result<Outcome, InstallError> {
         let current = read(&self.path)?;
         if current != self.before {
             // Two clients may share a file through a link, and an earlier step has changed it.
@@ -309,7 +310,7 @@ impl Change {
         // A link stays a link: the file that it leads to is replaced.
         let target = real_path(&self.path)?;
         let permissions = std::fs::metadata(&target).ok().map(|found| found.permissions());
-        let copy = beside(&self.path, COPY_END);
+        let copy = beside(&self.path, BACKUP_SUFFIX);
         if let Copy::Write(text) = &self.copy {
             replace(&copy, text, permissions.clone())?;
         }
@@ -365,7 +366,7 @@ fn read(path: &Path) -> Result<Option<Vec<u8>>, InstallError> {
 fn decode<'a>(path: &Path, bytes: &'a [u8]) -> Result<(&'a str, &'a str), InstallError> {
     let text = std::str::from_utf8(bytes).map_err(|error| {
         let line = bytes.iter().take(error.valid_up_to()).filter(|byte| **byte == b'\n').count();
-        Fault::at(Some((line + 1, 1)), "this line is not UTF-8").of(path)
+        EditError::at(Some((line + 1, 1)), "this line is not UTF-8").of(path)
     })?;
     let rest = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text);
     Ok(text.split_at(text.len() - rest.len()))

@@ -6,13 +6,13 @@ use super::files::{self, Change};
 use super::{InstallError, Step};
 
 /// What the first file of such a folder says: then it is ours to change and to remove.
-pub(super) const MARK: &str = "nexus install";
+pub(crate) const MARK: &str = "nexus install";
 
 /// Works out what writes the files that are not so already, the first one first.
 ///
 /// # Errors
 /// When something else has that name.
-pub(super) fn put(
+pub(crate) fn put(
     path: &Path,
     files: &[(&str, String)],
     what: &str,
@@ -27,7 +27,7 @@ pub(super) fn put(
 }
 
 /// Works out what removes the files, and the folder if nothing else is in it.
-pub(super) fn take_out(path: &Path, files: &[&str]) -> Result<Option<Step>, InstallError> {
+pub(crate) fn remove_entries(path: &Path, files: &[&str]) -> Result<Option<Step>, InstallError> {
     if !is_ours(path, files.first().copied())? {
         return Ok(None);
     }

@@ -6,31 +6,31 @@ use jsonc_parser::cst::{CstInputValue, CstNode, CstObject, CstRootNode};
 use jsonc_parser::json as input;
 use serde_json::Value;
 
-use super::files::{Entries, Fault, Whose};
+use super::files::{EditError, Entries, Scope};
 use super::{Setup, json, quoted};
 
 /// The object that holds them all.
 const HOOKS: &str = "hooks";
 /// The program that does what `nexus hook` does, and nothing else.
-const QUICK: &str = "nexus-hook";
+const HOOK_BINARY: &str = "nexus-hook";
 
 /// A command that a client runs when something happens.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Hook {
-    pub(super) event: &'static str,
+pub(crate) struct Hook {
+    pub(crate) event: &'static str,
     /// The tools it is for, if not all.
-    pub(super) matcher: Option<&'static str>,
+    pub(crate) matcher: Option<&'static str>,
     /// What follows the command for all hooks.
-    pub(super) arguments: &'static str,
+    pub(crate) arguments: &'static str,
     /// After how many seconds the client ends it.
-    pub(super) timeout: u32,
+    pub(crate) timeout: u32,
     /// Whether it runs beside the conversation, and opens a turn when it ends with code 2.
-    pub(super) wakes: bool,
+    pub(crate) wakes: bool,
 }
 
 impl Hook {
     /// Returns one that gets an event of a client.
-    pub(super) const fn new(event: &'static str, arguments: &'static str, timeout: u32) -> Self {
+    pub(crate) const fn new(event: &'static str, arguments: &'static str, timeout: u32) -> Self {
         Self { event, matcher: None, arguments, timeout, wakes: false }
     }
 
@@ -56,13 +56,13 @@ impl Hook {
 }
 
 /// Returns what starts `nexus hook` in a shell.
-pub(super) fn command(setup: &Setup) -> String {
+pub(crate) fn command(setup: &Setup) -> String {
     format!("{} hook", started(&setup.program, setup))
 }
 
 /// Returns the same for a client whose user need not review what changed: the program that starts
 /// sooner, where it is installed.
-pub(super) fn quick_command(setup: &Setup) -> String {
+pub(crate) fn quick_command(setup: &Setup) -> String {
     match quick_program(&setup.program) {
         Some(program) => started(&program, setup),
         None => command(setup),
@@ -71,7 +71,7 @@ pub(super) fn quick_command(setup: &Setup) -> String {
 
 /// Returns the program `nexus-hook`, if it is installed beside nexus.
 pub fn quick_program(nexus: &Path) -> Option<PathBuf> {
-    let name = format!("{QUICK}{}", std::env::consts::EXE_SUFFIX);
+    let name = format!("{HOOK_BINARY}{}", std::env::consts::EXE_SUFFIX);
     Some(nexus.with_file_name(name)).filter(|program| program.is_file())
 }
 
@@ -83,13 +83,13 @@ fn started(program: &Path, setup: &Setup) -> String {
 
 /// The hooks that a file should have.
 #[derive(Debug)]
-pub(super) struct HookEntries {
+pub(crate) struct HookEntries {
     wanted: Vec<(&'static str, Value, CstInputValue)>,
 }
 
 impl HookEntries {
     /// Wants these, which a command starts.
-    pub(super) fn new(hooks: &[Hook], command: &str) -> Self {
+    pub(crate) fn new(hooks: &[Hook], command: &str) -> Self {
         let wanted = hooks.iter().map(|hook| {
             let group = hook.group(command);
             (hook.event, value_of(group.clone()), group)
@@ -98,7 +98,7 @@ impl HookEntries {
     }
 
     /// Wants none: another file has them.
-    pub(super) fn none() -> Self {
+    pub(crate) fn none() -> Self {
         Self { wanted: Vec::new() }
     }
 
@@ -108,18 +108,19 @@ impl HookEntries {
 }
 
 impl Entries for HookEntries {
-    fn put(&self, text: &str) -> Result<String, Fault> {
+    fn put(&self, text: &str) -> Result<String, EditError> {
         json::edit(text, |root| {
             // What is as it should be stays in its place: Codex trusts a hook by that, too.
-            remove(root, Whose::Ours, |event, group, _| !self.wants(event, group));
+            remove(root, Scope::Ours, |event, group, _| !self.wants(event, group));
             if self.wanted.is_empty() {
                 return Ok(());
             }
             let hooks = json::object(root, HOOKS)?;
             for (event, wanted, group) in &self.wanted {
                 let groups = hooks.array_value_or_create(event);
-                let groups = groups
-                    .ok_or_else(|| Fault::new(format!("its hooks for {event} are not a list")))?;
+                let groups = groups.ok_or_else(|| {
+                    EditError::new(format!("its hooks for {event} are not a list"))
+                })?;
                 let is_there = |node: &CstNode| node.to_serde_value().as_ref() == Some(wanted);
                 if !groups.elements().iter().any(is_there) {
                     groups.append(group.clone());
@@ -129,21 +130,21 @@ impl Entries for HookEntries {
         })
     }
 
-    fn take_out(&self, text: &str, whose: Whose) -> Result<String, Fault> {
+    fn remove_entries(&self, text: &str, scope: Scope) -> Result<String, EditError> {
         json::edit(text, |root| {
-            remove(root, whose, |_, _, of| whose == Whose::AllOfNexus || of == Program::Nexus);
+            remove(root, scope, |_, _, of| scope == Scope::AllOfNexus || of == Program::Nexus);
             Ok(())
         })
     }
 
-    fn put_back(&self, text: &str, old: &str) -> Result<String, Fault> {
+    fn restore_entries(&self, text: &str, old: &str) -> Result<String, EditError> {
         let old = json::parse(old)?;
         let old = old.object_value().and_then(|root| root.object_value(HOOKS));
         json::edit(text, |root| {
             for event in old.iter().flat_map(CstObject::properties) {
                 let groups = event.array_value().map(|groups| groups.elements());
                 for group in groups.into_iter().flatten() {
-                    put_back(root, &event.decoded_name().unwrap_or_default(), &group)?;
+                    restore_entries(root, &event.decoded_name().unwrap_or_default(), &group)?;
                 }
             }
             Ok(())
@@ -153,14 +154,14 @@ impl Entries for HookEntries {
 
 /// Adds those hooks of a group that are of nexus or its predecessor: to what is left of the group,
 /// if that can be found.
-fn put_back(root: &CstObject, event: &str, old: &CstNode) -> Result<(), Fault> {
+fn restore_entries(root: &CstObject, event: &str, old: &CstNode) -> Result<(), EditError> {
     let gone = missing(root, event, old);
     if gone.is_empty() {
         return Ok(());
     }
     let groups = json::object(root, HOOKS)?.array_value_or_create(event);
     let groups =
-        groups.ok_or_else(|| Fault::new(format!("its hooks for {event} are not a list")))?;
+        groups.ok_or_else(|| EditError::new(format!("its hooks for {event} are not a list")))?;
     let others = others_in(old);
     let is_left = |group: &&CstNode| !others.1.is_empty() && others_in(group) == others;
     let left = groups.elements().iter().find(is_left).and_then(CstNode::as_object);
@@ -227,7 +228,8 @@ impl Program {
             let [program, word] = pair else { return None };
             let program = program.trim_matches(['"', '\'']).rsplit(['/', '\\']).next()?;
             match (program.split('.').next()?, *word) {
-                ("nexus", "hook") | (QUICK, "claude" | "codex") => Some(Self::Nexus),
+                ("nexus", "hook") => Some(Self::Nexus),
+                (HOOK_BINARY, agent) if crate::hooks_by_id(agent).is_some() => Some(Self::Nexus),
                 ("n2n-nexus", "hook") => Some(Self::N2nNexus),
                 _other => None,
             }
@@ -235,7 +237,8 @@ impl Program {
         // The installer of n2n-nexus writes `"NODE" "…/n2n-nexus/build/index.js" hook CLIENT`.
         let runs_package = || {
             let (script, client) = command.split_once(" hook ")?;
-            let is_hook = ["claude", "codex"].iter().any(|name| client.starts_with(name));
+            let is_hook =
+                crate::all_hooks().any(|hooks| client.starts_with(hooks.info().agent.id()));
             (is_hook && script.contains("n2n-nexus")).then_some(Self::N2nNexus)
         };
         by_name.or_else(runs_package)
@@ -243,17 +246,17 @@ impl Program {
 }
 
 /// Returns whether a settings file, JSON or TOML, has a hook of n2n-nexus.
-pub(super) fn has_n2n_nexus(text: &str) -> bool {
+pub(crate) fn has_n2n_nexus(text: &str) -> bool {
     let commands = text.lines().filter(|line| !line.trim_start().starts_with(['#', '/']));
     let mut commands = commands.flat_map(|line| line.split("command"));
     commands.any(|command| Program::of(command) == Some(Program::N2nNexus))
 }
 
-/// Removes the hooks of nexus and its predecessor for which `goes` says so, and what that empties.
-fn remove(root: &CstObject, whose: Whose, goes: impl Fn(&str, &Value, Program) -> bool) {
+/// Removes the hooks of nexus and its predecessor for which `should_remove` says so, and what that empties.
+fn remove(root: &CstObject, scope: Scope, should_remove: impl Fn(&str, &Value, Program) -> bool) {
     let Some(hooks) = root.object_value(HOOKS) else { return };
     let is_to_go =
-        |before: usize, left: usize| left == 0 && (before > 0 || whose == Whose::AllOfNexus);
+        |before: usize, left: usize| left == 0 && (before > 0 || scope == Scope::AllOfNexus);
     let events_before = hooks.properties().len();
     for event in hooks.properties() {
         let (Some(name), Some(groups)) = (event.decoded_name(), event.array_value()) else {
@@ -267,7 +270,7 @@ fn remove(root: &CstObject, whose: Whose, goes: impl Fn(&str, &Value, Program) -
             let handlers_before = handlers.elements().len();
             for handler in handlers.elements() {
                 let program = handler.to_serde_value().as_ref().and_then(Program::of_handler);
-                if program.is_some_and(|program| goes(&name, &value, program)) {
+                if program.is_some_and(|program| should_remove(&name, &value, program)) {
                     handler.remove();
                 }
             }
@@ -285,7 +288,7 @@ fn remove(root: &CstObject, whose: Whose, goes: impl Fn(&str, &Value, Program) -
 }
 
 /// Returns where the hooks of nexus stand in a file: the event, the group and the place in it.
-pub(super) fn places(text: &str) -> Vec<(String, usize, usize)> {
+pub(crate) fn places(text: &str) -> Vec<(String, usize, usize)> {
     let hooks: Value = serde_json::from_str(text).unwrap_or_default();
     let mut places = Vec::new();
     for (event, groups) in hooks.get(HOOKS).and_then(Value::as_object).into_iter().flatten() {

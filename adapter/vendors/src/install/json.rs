@@ -4,7 +4,7 @@ use jsonc_parser::cst::{CstInputValue, CstNode, CstObject, CstRootNode};
 use jsonc_parser::{ParseOptions, json as input};
 use serde_json::Value;
 
-use super::files::Fault;
+use super::files::EditError;
 
 /// Some clients allow both, and their users write them.
 const OPTIONS: ParseOptions = ParseOptions {
@@ -21,42 +21,42 @@ const OPTIONS: ParseOptions = ParseOptions {
 };
 
 /// Changes the object in a text; an empty text is an empty object.
-pub(super) fn edit(
+pub(crate) fn edit(
     text: &str,
-    change: impl FnOnce(&CstObject) -> Result<(), Fault>,
-) -> Result<String, Fault> {
+    change: impl FnOnce(&CstObject) -> Result<(), EditError>,
+) -> Result<String, EditError> {
     let root = parse(text)?;
     let is_empty = root.value().is_none();
     if is_empty {
         root.set_value(input!({}));
     }
-    let object = root.object_value().ok_or_else(|| Fault::new("it is not a JSON object"))?;
+    let object = root.object_value().ok_or_else(|| EditError::new("it is not a JSON object"))?;
     change(&object)?;
     let is_still_empty = is_empty && object.properties().is_empty();
     Ok(if is_still_empty { text.to_owned() } else { root.to_string() })
 }
 
 /// Returns what a text says.
-pub(super) fn read(text: &str) -> Result<Value, Fault> {
+pub(crate) fn read(text: &str) -> Result<Value, EditError> {
     Ok(parse(text)?.to_serde_value().unwrap_or_default())
 }
 
 /// Returns a text as a tree.
-pub(super) fn parse(text: &str) -> Result<CstRootNode, Fault> {
+pub(crate) fn parse(text: &str) -> Result<CstRootNode, EditError> {
     CstRootNode::parse(text, &OPTIONS).map_err(|error| {
         let at = Some((error.line_display(), error.column_display()));
-        Fault::at(at, format!("this is not JSON: {}", error.kind()))
+        EditError::at(at, format!("this is not JSON: {}", error.kind()))
     })
 }
 
 /// Returns the object that has that name, or makes it.
-pub(super) fn object(parent: &CstObject, name: &str) -> Result<CstObject, Fault> {
+pub(crate) fn object(parent: &CstObject, name: &str) -> Result<CstObject, EditError> {
     let found = parent.object_value_or_create(name);
-    found.ok_or_else(|| Fault::new(format!("its {name:?} is not an object")))
+    found.ok_or_else(|| EditError::new(format!("its {name:?} is not an object")))
 }
 
 /// Removes an object that has nothing in it.
-pub(super) fn remove_if_empty(parent: &CstObject, name: &str) {
+pub(crate) fn remove_if_empty(parent: &CstObject, name: &str) {
     let found = parent.get(name);
     let is_empty = |object: CstObject| object.properties().is_empty();
     if let Some(found) = found.filter(|found| found.object_value().is_some_and(is_empty)) {
@@ -65,7 +65,7 @@ pub(super) fn remove_if_empty(parent: &CstObject, name: &str) {
 }
 
 /// Returns a value as another text gets it: in the same order, without comments.
-pub(super) fn copied(node: &CstNode) -> Option<CstInputValue> {
+pub(crate) fn copied(node: &CstNode) -> Option<CstInputValue> {
     if let Some(object) = node.as_object() {
         let entries = object.properties().into_iter();
         let entries = entries.map(|entry| Some((entry.decoded_name()?, copied(&entry.value()?)?)));

@@ -5,30 +5,34 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value};
 
-use super::{Client, InstallError, Outcome, files};
+use super::{InstallError, Outcome, files};
+use crate::VendorRef;
 
 /// Below the home folder: it must be found whatever data folder the clients were given.
 const FILE: &str = ".local/state/nexus/clients.json";
 
 /// Returns the folders of a client that are noted.
-pub(super) fn noted(client: Client, home: &Path) -> Vec<PathBuf> {
+pub fn known_folders(client: VendorRef, home: &Path) -> Vec<PathBuf> {
     // The file is ours alone. One that is broken knows nothing.
     let all = files::read_json(&home.join(FILE)).ok().flatten().unwrap_or_default();
-    let folders = all.get(client.as_str()).and_then(Value::as_array).into_iter().flatten();
+    let folders = all.get(client.id()).and_then(Value::as_array).into_iter().flatten();
     folders.filter_map(|folder| Some(PathBuf::from(folder.as_str()?))).collect()
 }
 
-/// Notes a folder, or forgets it.
-pub(super) fn note(
-    client: Client,
+/// Records that a folder is connected, or no longer is.
+///
+/// # Errors
+/// If the record cannot be written.
+pub fn remember_folder(
+    client: VendorRef,
     folder: &Path,
     home: &Path,
     is_connected: bool,
 ) -> Result<Outcome, InstallError> {
     let mut all = Map::new();
-    for of in Client::ALL {
-        let mut folders = noted(of, home);
-        let is_wanted = is_connected && folder != client.folder(home);
+    for of in crate::all() {
+        let mut folders = known_folders(of, home);
+        let is_wanted = is_connected && folder != client.default_home(home);
         if of == client && !is_wanted {
             folders.retain(|noted| noted != folder);
         } else if of == client && !folders.iter().any(|noted| noted == folder) {
@@ -36,7 +40,7 @@ pub(super) fn note(
         }
         if !folders.is_empty() {
             let folders = folders.iter().map(|folder| folder.display().to_string()).collect();
-            all.insert(of.as_str().to_owned(), folders);
+            all.insert(of.id().to_owned(), folders);
         }
     }
     let path = home.join(FILE);

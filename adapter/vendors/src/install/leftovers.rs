@@ -7,8 +7,9 @@
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use super::files::{self, Entries, Fault, Whose};
-use super::{Client, InstallError, Plan, hooks};
+use super::files::{self, EditError, Entries, Scope};
+use super::{InstallError, Plan, hooks};
+use crate::VendorRef;
 
 /// The start of the block's first line.
 const BEGIN: &str = "<!-- n2n-nexus:begin";
@@ -25,13 +26,10 @@ pub struct Leftover {
 }
 
 /// Returns the leftovers in a client's folder, and in the settings of the folders above `project`.
-pub fn leftovers(client: Client, folder: &Path, project: &Path) -> Vec<Leftover> {
-    let (managed, others): (&[&str], &[&str]) = match client {
-        Client::Claude => (&["settings.json"], &["settings.local.json"]),
-        Client::Codex => (&["hooks.json"], &["config.toml"]),
-        Client::Cursor => (&[], &[]),
-    };
-    let projects = project.ancestors().map(|above| client.folder(above));
+pub fn leftovers(client: VendorRef, folder: &Path, project: &Path) -> Vec<Leftover> {
+    let layout = client.installer().layout();
+    let (managed, others) = (layout.hook_files, layout.user_hook_files);
+    let projects = project.ancestors().map(|above| client.default_home(above));
     let folders = projects.filter(|other| other != folder).chain([folder.to_owned()]);
     let mut found = Vec::new();
     for at in folders {
@@ -55,9 +53,9 @@ pub fn leftovers(client: Client, folder: &Path, project: &Path) -> Vec<Leftover>
 }
 
 /// Adds the steps that remove the block from a client's instructions.
-pub(super) fn remove_instructions(
+pub(crate) fn remove_instructions(
     plan: &mut Plan,
-    client: Client,
+    client: VendorRef,
     folder: &Path,
 ) -> Result<(), InstallError> {
     for path in instruction_files(client, folder).filter(|path| has_block(path)) {
@@ -70,22 +68,18 @@ pub(super) fn remove_instructions(
 }
 
 /// Adds the steps that restore the block.
-pub(super) fn restore_instructions(
+pub(crate) fn restore_instructions(
     plan: &mut Plan,
-    client: Client,
+    client: VendorRef,
     folder: &Path,
 ) -> Result<(), InstallError> {
     instruction_files(client, folder)
         .filter(|path| files::has_copy(path))
-        .try_for_each(|path| plan.take_out(&path, &Block, "instructions"))
+        .try_for_each(|path| plan.remove_entries(&path, &Block, "instructions"))
 }
 
-fn instruction_files(client: Client, folder: &Path) -> impl Iterator<Item = PathBuf> {
-    let names: &[&str] = match client {
-        Client::Claude => &["CLAUDE.md"],
-        Client::Codex => &["AGENTS.md", "AGENTS.override.md"],
-        Client::Cursor => &[],
-    };
+fn instruction_files(client: VendorRef, folder: &Path) -> impl Iterator<Item = PathBuf> {
+    let names = client.installer().layout().instruction_files;
     names.iter().map(move |name| folder.join(name))
 }
 
@@ -103,10 +97,10 @@ fn begins_block(line: &str) -> bool {
 }
 
 /// Returns the byte ranges of the blocks in a text, as whole lines.
-fn blocks(text: &str) -> Result<Vec<Range<usize>>, Fault> {
+fn blocks(text: &str) -> Result<Vec<Range<usize>>, EditError> {
     let unclosed = || {
         let fix = format!("delete that block, which starts with `{BEGIN}`,");
-        Fault::by_hand(format!("a block of n2n-nexus lacks its last line `{END}`"), fix)
+        EditError::by_hand(format!("a block of n2n-nexus lacks its last line `{END}`"), fix)
     };
     let (mut found, mut start, mut offset) = (Vec::new(), None, 0);
     for line in text.split_inclusive('\n') {
@@ -127,7 +121,7 @@ fn blocks(text: &str) -> Result<Vec<Range<usize>>, Fault> {
 struct Block;
 
 impl Entries for Block {
-    fn put(&self, text: &str) -> Result<String, Fault> {
+    fn put(&self, text: &str) -> Result<String, EditError> {
         let mut rest = text.to_owned();
         for block in blocks(text)?.into_iter().rev() {
             rest.replace_range(block, "");
@@ -135,11 +129,11 @@ impl Entries for Block {
         Ok(rest)
     }
 
-    fn take_out(&self, text: &str, whose: Whose) -> Result<String, Fault> {
-        if whose == Whose::AllOfNexus { self.put(text) } else { Ok(text.to_owned()) }
+    fn remove_entries(&self, text: &str, scope: Scope) -> Result<String, EditError> {
+        if scope == Scope::AllOfNexus { self.put(text) } else { Ok(text.to_owned()) }
     }
 
-    fn put_back(&self, text: &str, old: &str) -> Result<String, Fault> {
+    fn restore_entries(&self, text: &str, old: &str) -> Result<String, EditError> {
         let mut whole = text.to_owned();
         if blocks(text)?.is_empty() {
             for block in blocks(old)? {

@@ -13,29 +13,29 @@ use serde_json::Value;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::files::{Entries, Fault, Whose};
-use super::{Setup, command_line, json, quoted, tables};
+use super::files::{EditError, Entries, Scope};
+use super::{Setup, command_line, json, quoted, toml_edit};
 
 /// The server's name, which clients put before the names of the tools.
-pub(super) const NAME: &str = "n2n-nexus";
+pub(crate) const NAME: &str = "n2n-nexus";
 /// The object or table of all servers, in JSON and in TOML.
 const JSON_SERVERS: &str = "mcpServers";
-const TOML_SERVERS: &str = "mcp_servers";
+pub(crate) const TOML_SERVERS: &str = "mcp_servers";
 
 /// How a client starts a server, or where it finds one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Server {
-    pub(super) command: String,
-    pub(super) args: Vec<String>,
-    pub(super) environment: BTreeMap<String, String>,
+pub(crate) struct Server {
+    pub(crate) command: String,
+    pub(crate) args: Vec<String>,
+    pub(crate) environment: BTreeMap<String, String>,
     url: String,
     /// Whether its user has turned it off.
-    is_off: bool,
+    is_disabled: bool,
 }
 
 impl Server {
     /// Returns ours.
-    pub(super) fn new(setup: &Setup) -> Self {
+    pub(crate) fn new(setup: &Setup) -> Self {
         Self {
             command: setup.program.display().to_string(),
             args: vec!["mcp".to_owned()],
@@ -45,7 +45,7 @@ impl Server {
     }
 
     /// Reads an entry; one that is not started by the client has no command.
-    pub(super) fn read(entry: &Value) -> Self {
+    pub(crate) fn read(entry: &Value) -> Self {
         let text = |value: &Value| value.as_str().map(str::to_owned);
         let args = entry.get("args").and_then(Value::as_array).into_iter().flatten();
         let environment = entry.get("env").and_then(Value::as_object).into_iter().flatten();
@@ -56,7 +56,7 @@ impl Server {
                 .filter_map(|(name, value)| Some((name.clone(), text(value)?)))
                 .collect(),
             url: entry.get("url").and_then(text).unwrap_or_default(),
-            is_off: entry.get("disabled").and_then(Value::as_bool).unwrap_or_default(),
+            is_disabled: entry.get("disabled").and_then(Value::as_bool).unwrap_or_default(),
         }
     }
 
@@ -74,22 +74,22 @@ impl Server {
                 })
                 .collect(),
             url: get("url").and_then(text).unwrap_or_default(),
-            is_off: get("enabled").and_then(DeValue::as_bool) == Some(false),
+            is_disabled: get("enabled").and_then(DeValue::as_bool) == Some(false),
         }
     }
 
     /// Returns whether an entry of that name brings the tools of nexus or n2n-nexus.
-    fn is_of_nexus(&self, name: &str) -> bool {
+    fn is_nexus(&self, name: &str) -> bool {
         let words = std::iter::once(&self.command).chain(&self.args).map(String::as_str);
         let is_on = || {
             command_line::leads_to_node(&self.url)
                 || command_line::starts_nexus(&words.collect::<Vec<_>>())
         };
-        name == NAME || (!self.is_off && is_on())
+        name == NAME || (!self.is_disabled && is_on())
     }
 
     /// Returns whether this starts the same nexus on the same data as the wanted one.
-    pub(super) fn is_as_good_as(&self, wanted: &Self) -> bool {
+    pub(crate) fn is_equivalent(&self, wanted: &Self) -> bool {
         let is_elsewhere =
             |arg: &String| arg.starts_with("--data") || arg.starts_with("--endpoint");
         let is_same = |name| self.environment.get(name) == wanted.environment.get(name);
@@ -102,7 +102,7 @@ impl Server {
 
     /// Returns whether an entry of that name looks like what [`super::install`] writes, by whatever
     /// path it was.
-    fn is_installed(&self, name: &str) -> bool {
+    pub(crate) fn is_installed(&self, name: &str) -> bool {
         let program = Path::new(&self.command);
         name == NAME
             && program.is_absolute()
@@ -111,12 +111,12 @@ impl Server {
     }
 
     /// Returns whether Claude Code takes both for one, and starts only one of them.
-    pub(super) fn starts_like(&self, other: &Self) -> bool {
+    pub(crate) fn starts_like(&self, other: &Self) -> bool {
         (&self.command, &self.args, &self.url) == (&other.command, &other.args, &other.url)
     }
 
     /// Returns it as its user would type it.
-    pub(super) fn command_line(&self) -> String {
+    pub(crate) fn command_line(&self) -> String {
         let words = std::iter::once(&self.command).chain(&self.args);
         words.map(|word| quoted(word)).collect::<Vec<_>>().join(" ")
     }
@@ -135,7 +135,7 @@ impl Server {
     }
 
     /// Returns the lines of its table. What JSON makes of a text is a text in TOML too.
-    fn to_toml(&self) -> Vec<String> {
+    pub(crate) fn to_toml(&self) -> Vec<String> {
         let text = |text: &String| Value::from(text.as_str()).to_string();
         let args: Vec<String> = self.args.iter().map(text).collect();
         let mut lines = vec![
@@ -152,34 +152,34 @@ impl Server {
 }
 
 /// Returns the name of the entry that may stay, if one starts nexus as wanted: ours before others.
-pub(super) fn kept<'a>(found: &'a [(String, Server)], wanted: &Server) -> Option<&'a str> {
-    let good = found.iter().filter(|(_, server)| server.is_as_good_as(wanted));
+pub(crate) fn kept<'a>(found: &'a [(String, Server)], wanted: &Server) -> Option<&'a str> {
+    let good = found.iter().filter(|(_, server)| server.is_equivalent(wanted));
     good.min_by_key(|(name, _)| name != NAME).map(|(name, _)| name.as_str())
 }
 
 /// Returns the servers of nexus and n2n-nexus in an object that has others, too.
-pub(super) fn in_json(place: &Value) -> Vec<(String, Server)> {
+pub(crate) fn in_json(place: &Value) -> Vec<(String, Server)> {
     let servers = place.get(JSON_SERVERS).and_then(Value::as_object).into_iter().flatten();
     let servers = servers.map(|(name, entry)| (name.clone(), Server::read(entry)));
-    servers.filter(|(name, server)| server.is_of_nexus(name)).collect()
+    servers.filter(|(name, server)| server.is_nexus(name)).collect()
 }
 
 /// Returns the servers of nexus and n2n-nexus in Codex's settings.
-pub(super) fn in_toml(root: &DeTable<'_>) -> Vec<(String, Server)> {
-    let servers = tables::value(root, &[TOML_SERVERS]).and_then(DeValue::as_table);
+pub(crate) fn in_toml(root: &DeTable<'_>) -> Vec<(String, Server)> {
+    let servers = toml_edit::value(root, &[TOML_SERVERS]).and_then(DeValue::as_table);
     let servers = servers
         .into_iter()
         .flatten()
         .map(|(name, entry)| (name.get_ref().to_string(), Server::read_toml(entry.get_ref())));
-    servers.filter(|(name, server)| server.is_of_nexus(name)).collect()
+    servers.filter(|(name, server)| server.is_nexus(name)).collect()
 }
 
 /// The server in a file with the object `mcpServers`.
 #[derive(Debug)]
-pub(super) struct JsonServer(pub(super) Server);
+pub(crate) struct JsonServer(pub(crate) Server);
 
 impl Entries for JsonServer {
-    fn put(&self, text: &str) -> Result<String, Fault> {
+    fn put(&self, text: &str) -> Result<String, EditError> {
         json::edit(text, |root| {
             let servers = json::object(root, JSON_SERVERS)?;
             let found: Vec<(String, Server)> =
@@ -198,9 +198,9 @@ impl Entries for JsonServer {
         })
     }
 
-    fn take_out(&self, text: &str, whose: Whose) -> Result<String, Fault> {
+    fn remove_entries(&self, text: &str, scope: Scope) -> Result<String, EditError> {
         json::edit(text, |root| {
-            let is_all = whose == Whose::AllOfNexus;
+            let is_all = scope == Scope::AllOfNexus;
             if remove_json(root, |name, found| is_all || found.is_installed(name)) || is_all {
                 json::remove_if_empty(root, JSON_SERVERS);
             }
@@ -208,7 +208,7 @@ impl Entries for JsonServer {
         })
     }
 
-    fn put_back(&self, text: &str, old: &str) -> Result<String, Fault> {
+    fn restore_entries(&self, text: &str, old: &str) -> Result<String, EditError> {
         let old = json::parse(old)?;
         json::edit(text, |root| old.object_value().map_or(Ok(()), |old| put_back_json(root, &old)))
     }
@@ -220,20 +220,23 @@ fn entries(servers: &CstObject) -> Vec<(String, Server, CstObjectProp)> {
         let value = entry.value().and_then(|value| value.to_serde_value());
         Some((entry.decoded_name()?, Server::read(&value.unwrap_or_default()), entry))
     });
-    all.filter(|(name, server, _)| server.is_of_nexus(name)).collect()
+    all.filter(|(name, server, _)| server.is_nexus(name)).collect()
 }
 
 /// Returns whether a place has servers of nexus or n2n-nexus.
-pub(super) fn has_any(place: &CstObject) -> bool {
+pub(crate) fn has_any(place: &CstObject) -> bool {
     place.object_value(JSON_SERVERS).is_some_and(|servers| !entries(&servers).is_empty())
 }
 
-/// Removes those servers of nexus and n2n-nexus for which `goes` says so; returns whether it did.
-pub(super) fn remove_json(place: &CstObject, goes: impl Fn(&str, &Server) -> bool) -> bool {
+/// Removes those servers of nexus and n2n-nexus for which `should_remove` says so; returns whether it did.
+pub(crate) fn remove_json(
+    place: &CstObject,
+    should_remove: impl Fn(&str, &Server) -> bool,
+) -> bool {
     let found = place.object_value(JSON_SERVERS).map(|servers| entries(&servers));
     let mut is_changed = false;
     for (name, server, entry) in found.into_iter().flatten() {
-        if goes(&name, &server) {
+        if should_remove(&name, &server) {
             entry.remove();
             is_changed = true;
         }
@@ -243,7 +246,7 @@ pub(super) fn remove_json(place: &CstObject, goes: impl Fn(&str, &Server) -> boo
 
 /// Adds those servers of nexus and n2n-nexus that were in a place before, unless their names are
 /// taken.
-pub(super) fn put_back_json(place: &CstObject, old: &CstObject) -> Result<(), Fault> {
+pub(crate) fn put_back_json(place: &CstObject, old: &CstObject) -> Result<(), EditError> {
     let before = old.object_value(JSON_SERVERS).map(|servers| entries(&servers));
     for (name, _, entry) in before.into_iter().flatten() {
         let servers = json::object(place, JSON_SERVERS)?;
@@ -253,69 +256,4 @@ pub(super) fn put_back_json(place: &CstObject, old: &CstObject) -> Result<(), Fa
         }
     }
     Ok(())
-}
-
-/// The server in Codex's `config.toml`, and what Codex remembers there of hooks that are gone.
-#[derive(Debug)]
-pub(super) struct TomlServer {
-    pub(super) server: Server,
-    /// Keys of `hooks.state` to remove with the server.
-    pub(super) trusted: Vec<String>,
-}
-
-impl TomlServer {
-    /// Returns what its user has to add to a text that must not be edited.
-    pub(super) fn by_hand(&self, text: &str) -> String {
-        tables::lines(text, &[TOML_SERVERS, NAME], &self.server.to_toml()).unwrap_or_default()
-    }
-}
-
-impl Entries for TomlServer {
-    fn put(&self, text: &str) -> Result<String, Fault> {
-        let root = tables::parse(text)?;
-        if tables::value(&root, &[TOML_SERVERS]).is_some_and(|servers| !servers.is_table()) {
-            return Err(Fault::new(format!("its {TOML_SERVERS} is not a table")));
-        }
-        let found = in_toml(&root);
-        let kept = kept(&found, &self.server);
-        let mut rest = text.to_owned();
-        for (name, _) in found.iter().filter(|(name, _)| kept != Some(name)) {
-            rest = tables::without(&rest, &[TOML_SERVERS, name])?;
-        }
-        if kept.is_some() {
-            return Ok(rest);
-        }
-        tables::with_table(&rest, &[TOML_SERVERS, NAME], &self.server.to_toml())
-    }
-
-    fn take_out(&self, text: &str, whose: Whose) -> Result<String, Fault> {
-        let mut rest = text.to_owned();
-        for (name, found) in in_toml(&tables::parse(text)?) {
-            if whose == Whose::AllOfNexus || found.is_installed(&name) {
-                rest = tables::without(&rest, &[TOML_SERVERS, &name])?;
-            }
-        }
-        for key in &self.trusted {
-            rest = tables::without(&rest, &["hooks", "state", key])?;
-        }
-        let root = tables::parse(&rest)?;
-        let state = ["hooks", "state"];
-        let is_empty = |table: &DeValue<'_>| table.as_table().is_some_and(|table| table.is_empty());
-        if !self.trusted.is_empty() && tables::value(&root, &state).is_some_and(is_empty) {
-            return tables::without(&rest, &state);
-        }
-        Ok(rest)
-    }
-
-    fn put_back(&self, text: &str, old: &str) -> Result<String, Fault> {
-        let before = tables::parse(old)?;
-        let mut whole = text.to_owned();
-        for (name, _) in in_toml(&before) {
-            let path = [TOML_SERVERS, &name];
-            if tables::value(&tables::parse(&whole)?, &path).is_none() {
-                whole = tables::with_table(&whole, &path, &tables::entries(old, &before, &path))?;
-            }
-        }
-        Ok(whole)
-    }
 }

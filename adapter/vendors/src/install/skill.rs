@@ -3,10 +3,9 @@
 use nexus_contract::catalog::ToolSet;
 
 use super::folder::MARK;
-use crate::prompts;
 
 /// Returns the text of `SKILL.md`.
-pub(super) fn text() -> String {
+pub(crate) fn text() -> String {
     format!(
         "\
 ---
@@ -24,6 +23,6 @@ description: Work with the other AI conversations of this user and their team, o
 The tools are those of the MCP server `n2n-nexus`. If they say that no node runs, the user starts \
          it with `nexus up`.
 ",
-        prompts::advice(ToolSet::All)
+        ToolSet::All.usage_guide()
     )
 }

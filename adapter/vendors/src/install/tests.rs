@@ -12,6 +12,10 @@ mod homes;
 mod leftovers;
 mod older;
 
+const CLAUDE: VendorRef = &crate::claude::Claude;
+const CODEX: VendorRef = &crate::codex::Codex;
+const CURSOR: VendorRef = &crate::cursor::Cursor;
+
 struct Home(tempfile::TempDir);
 
 impl Home {
@@ -45,12 +49,12 @@ impl Home {
         }
     }
 
-    fn install(&self, client: Client) -> Result<Plan, InstallError> {
-        install(client, &client.folder(self.0.path()), &self.setup())
+    fn install(&self, client: VendorRef) -> Result<Plan, InstallError> {
+        install(client, &client.default_home(self.0.path()), &self.setup())
     }
 
-    fn uninstall(&self, client: Client) -> Result<Plan, InstallError> {
-        uninstall(client, &client.folder(self.0.path()), self.0.path())
+    fn uninstall(&self, client: VendorRef) -> Result<Plan, InstallError> {
+        uninstall(client, &client.default_home(self.0.path()), self.0.path())
     }
 
     /// Returns all files, what is in them or where they lead, and their modes.
@@ -90,19 +94,19 @@ fn what_is_installed_and_uninstalled_leaves_every_file_as_it_was() {
     for (what, files) in HOMES {
         let home = Home::new(files);
         let before = home.all();
-        for client in Client::ALL {
+        for client in crate::all() {
             follow(&home.install(client).unwrap());
             let again = home.install(client).unwrap();
             assert!(again.steps.is_empty(), "{what}, {client:?}: {again:?}");
         }
         let hooks = home.read(".codex/hooks.json");
         assert!(hooks.contains("\"/usr/local/bin/nexus hook codex\""), "{what}: {hooks}");
-        for client in Client::ALL {
+        for client in crate::all() {
             follow(&home.uninstall(client).unwrap());
         }
         let after = home.all();
         assert!(before == after, "{what}:\n{before:#?}\n{after:#?}");
-        for client in Client::ALL {
+        for client in crate::all() {
             assert!(home.uninstall(client).unwrap().steps.is_empty(), "{what}, {client:?}");
         }
     }
@@ -114,7 +118,7 @@ fn what_others_change_meanwhile_stays() {
         (".codex/config.toml", "model = \"a\" # mine\n"),
         (".codex/hooks.json", "{\"hooks\": {}}"),
     ]);
-    for client in [Client::Codex, Client::Cursor] {
+    for client in [CODEX, CURSOR] {
         follow(&home.install(client).unwrap());
     }
     // Codex writes at the end of its settings, among other things that its user trusts the hooks.
@@ -129,7 +133,7 @@ fn what_others_change_meanwhile_stays() {
     home.write(".codex/config.toml", &config.replace("\"a\"", "\"b\""));
     let servers = home.read(".cursor/mcp.json");
     home.write(".cursor/mcp.json", &servers.replacen('{', "{\n  \"mine\": [1,2],", 1));
-    for client in [Client::Codex, Client::Cursor] {
+    for client in [CODEX, CURSOR] {
         follow(&home.uninstall(client).unwrap());
     }
     assert_eq!(
@@ -160,7 +164,7 @@ fn a_link_to_a_repository_of_settings_stays_a_link() {
     symlink("../dotfiles/hooks.json", home.path(".codex/hooks.json")).unwrap();
     symlink("dotfiles/claude", home.path(".claude")).unwrap();
     let before = home.all();
-    for client in [Client::Codex, Client::Claude] {
+    for client in [CODEX, CLAUDE] {
         follow(&home.install(client).unwrap());
     }
     assert!(home.read("dotfiles/codex.toml").starts_with("# in git\n\n[mcp_servers.n2n-nexus]"));
@@ -169,7 +173,7 @@ fn a_link_to_a_repository_of_settings_stays_a_link() {
     for link in [".codex/config.toml", ".codex/hooks.json", ".claude"] {
         assert!(home.path(link).is_symlink(), "{link}");
     }
-    for client in [Client::Codex, Client::Claude] {
+    for client in [CODEX, CLAUDE] {
         follow(&home.uninstall(client).unwrap());
     }
     let mut after = home.all();
@@ -185,7 +189,7 @@ fn what_is_read_only_stays_so_and_its_user_is_told_what_to_add() {
         std::fs::set_permissions(home.path(file), Permissions::from_mode(0o444)).unwrap();
     }
     let before = home.all();
-    let plan = home.install(Client::Codex).unwrap();
+    let plan = home.install(CODEX).unwrap();
     let by_hand: Vec<&Step> = plan.steps.iter().filter(|step| step.is_read_only()).collect();
     for step in &by_hand {
         assert_eq!(step.apply().unwrap(), Outcome::ReadOnly);
@@ -206,35 +210,25 @@ fn what_is_read_only_stays_so_and_its_user_is_told_what_to_add() {
 fn what_cannot_be_understood_is_left_alone_and_named_by_line() {
     for (client, file, text, told) in [
         (
-            Client::Codex,
+            CODEX,
             ".codex/config.toml",
             "a = 1\n[mcp_servers\n",
             "config.toml:2:13: this is not TOML",
         ),
         (
-            Client::Codex,
+            CODEX,
             ".codex/config.toml",
             "mcp_servers = []\n",
             "its mcp_servers is not a table; mend it and run this again",
         ),
+        (CODEX, ".codex/hooks.json", "{\n  \"hooks\": {\n", "hooks.json:2:12: this is not JSON"),
+        (CODEX, ".codex/hooks.json", "{\"hooks\": []}", "its \"hooks\" is not an object"),
+        (CODEX, ".codex/hooks.json", "{\"hooks\": {\"Stop\": 1}}", "hooks for Stop are not a list"),
+        (CLAUDE, ".claude/settings.json", "{\"a\": }", "settings.json:1:"),
+        (CLAUDE, ".claude.json", "{\"projects\": {", ".claude.json:1:"),
+        (CURSOR, ".cursor/mcp.json", "[]", "it is not a JSON object"),
         (
-            Client::Codex,
-            ".codex/hooks.json",
-            "{\n  \"hooks\": {\n",
-            "hooks.json:2:12: this is not JSON",
-        ),
-        (Client::Codex, ".codex/hooks.json", "{\"hooks\": []}", "its \"hooks\" is not an object"),
-        (
-            Client::Codex,
-            ".codex/hooks.json",
-            "{\"hooks\": {\"Stop\": 1}}",
-            "hooks for Stop are not a list",
-        ),
-        (Client::Claude, ".claude/settings.json", "{\"a\": }", "settings.json:1:"),
-        (Client::Claude, ".claude.json", "{\"projects\": {", ".claude.json:1:"),
-        (Client::Cursor, ".cursor/mcp.json", "[]", "it is not a JSON object"),
-        (
-            Client::Cursor,
+            CURSOR,
             ".cursor/mcp.json",
             "{\"mcpServers\": \"x\"}",
             "its \"mcpServers\" is not an object",
@@ -249,7 +243,7 @@ fn what_cannot_be_understood_is_left_alone_and_named_by_line() {
     let home = Home::new(&[]);
     std::fs::create_dir(home.path(".cursor")).unwrap();
     std::fs::write(home.path(".cursor/mcp.json"), b"{\n\"a\": \"\xff\"}").unwrap();
-    let error = home.install(Client::Cursor).unwrap_err().to_string();
+    let error = home.install(CURSOR).unwrap_err().to_string();
     assert!(error.contains("mcp.json:2:1: this line is not UTF-8"), "{error}");
 }
 
@@ -278,11 +272,11 @@ fn servers_of_codex_between_braces_get_one_more_and_lose_it_again() {
     ] {
         let home = Home::new(&[]);
         home.write(".codex/config.toml", text);
-        follow(&home.install(Client::Codex).unwrap());
+        follow(&home.install(CODEX).unwrap());
         let ours = "n2n-nexus = { command = \"/usr/local/bin/nexus\", args = [\"mcp\"] }";
         assert_eq!(home.read(".codex/config.toml"), whole.replace("OURS", ours));
-        assert!(home.install(Client::Codex).unwrap().steps.is_empty(), "{text}");
-        follow(&home.uninstall(Client::Codex).unwrap());
+        assert!(home.install(CODEX).unwrap().steps.is_empty(), "{text}");
+        follow(&home.uninstall(CODEX).unwrap());
         assert_eq!(home.read(".codex/config.toml"), text);
         assert_eq!(home.all().len(), 1, "{text}");
     }
@@ -293,7 +287,7 @@ fn what_nexus_cannot_edit_or_must_not_is_told_as_it_has_to_be_written_there() {
     let text = "mcp_servers = { n2n-nexus.command = \"x\", b.url = \"x\", n2n-nexus.args = [] }\n";
     let home = Home::new(&[]);
     home.write(".codex/config.toml", text);
-    let error = home.install(Client::Codex).unwrap_err().to_string();
+    let error = home.install(CODEX).unwrap_err().to_string();
     assert!(
         error.ends_with(
             "config.toml: mcp_servers.n2n-nexus is mixed with others there; take it out yourself \
@@ -302,7 +296,7 @@ fn what_nexus_cannot_edit_or_must_not_is_told_as_it_has_to_be_written_there() {
         "{error}"
     );
     home.write(".codex/config.toml", "mcp_servers = { b = { url = \"x\" } }\n");
-    let plan = home.install(Client::Codex).unwrap();
+    let plan = home.install(CODEX).unwrap();
     let server = plan.steps.iter().find(|step| step.path.ends_with("config.toml")).unwrap();
     assert_eq!(
         server.by_hand,
@@ -314,19 +308,19 @@ fn what_nexus_cannot_edit_or_must_not_is_told_as_it_has_to_be_written_there() {
 fn claude_code_starts_the_quick_program_where_there_is_one() {
     let home = Home::new(&[]);
     let setup = Setup { program: home.path("bin/nexus"), ..home.setup() };
-    let commands = |client: Client, file: &str| {
-        follow(&install(client, &client.folder(home.0.path()), &setup).unwrap());
+    let commands = |client: VendorRef, file: &str| {
+        follow(&install(client, &client.default_home(home.0.path()), &setup).unwrap());
         let text = home.read(file);
         let found = text.split('"').filter(|it| it.contains("/bin/nexus"));
         found.map(|it| it.replace(home.0.path().to_str().unwrap(), "~")).collect::<Vec<_>>()
     };
     let plugin = ".claude/skills/nexus/hooks/hooks.json";
-    assert_eq!(commands(Client::Claude, plugin)[0], "~/bin/nexus hook claude");
+    assert_eq!(commands(CLAUDE, plugin)[0], "~/bin/nexus hook claude");
     home.write("bin/nexus-hook", "");
-    assert_eq!(commands(Client::Claude, plugin)[0], "~/bin/nexus-hook claude");
+    assert_eq!(commands(CLAUDE, plugin)[0], "~/bin/nexus-hook claude");
     let monitor = ".claude/skills/nexus/monitors/monitors.json";
-    assert_eq!(commands(Client::Claude, monitor), ["~/bin/nexus-hook claude --monitor"]);
-    assert_eq!(commands(Client::Codex, ".codex/hooks.json")[0], "~/bin/nexus hook codex");
+    assert_eq!(commands(CLAUDE, monitor), ["~/bin/nexus-hook claude --monitor"]);
+    assert_eq!(commands(CODEX, ".codex/hooks.json")[0], "~/bin/nexus hook codex");
 }
 
 /// Codex asks its user to review each hook that is not what it was, by a hash of its definition. If
@@ -334,7 +328,7 @@ fn claude_code_starts_the_quick_program_where_there_is_one() {
 #[test]
 fn hooks_of_codex_stay_the_same_from_version_to_version() {
     let home = Home::new(&[]);
-    follow(&home.install(Client::Codex).unwrap());
+    follow(&home.install(CODEX).unwrap());
     let hooks: Value = serde_json::from_str(&home.read(".codex/hooks.json")).unwrap();
     let hook = |timeout: u32| {
         let command = "/usr/local/bin/nexus hook codex";
@@ -358,14 +352,14 @@ fn a_new_place_of_the_program_or_the_data_takes_that_of_the_old_one() {
         ".codex/hooks.json",
         r#"{"hooks": {"Stop": [{"hooks": [{"command": "beep"}]}]}}"#,
     )]);
-    for client in Client::ALL {
+    for client in crate::all() {
         follow(&home.install(client).unwrap());
     }
     let mut setup = home.setup();
     setup.program = "/opt/my tools/nexus".into();
     setup.environment.insert("NEXUS_ROOT".into(), "/it's/here".into());
-    for client in Client::ALL {
-        let folder = client.folder(&setup.home);
+    for client in crate::all() {
+        let folder = client.default_home(&setup.home);
         follow(&install(client, &folder, &setup).unwrap());
         assert!(install(client, &folder, &setup).unwrap().steps.is_empty());
     }
@@ -384,7 +378,7 @@ fn a_new_place_of_the_program_or_the_data_takes_that_of_the_old_one() {
     assert!(config.contains("env = { NEXUS_ROOT = \"/it's/here\" }"), "{config}");
     let plugin: Value = serde_json::from_str(&home.read(".claude/skills/nexus/.mcp.json")).unwrap();
     assert_eq!(plugin["mcpServers"]["n2n-nexus"]["env"], json!({"NEXUS_ROOT": "/it's/here"}));
-    for client in Client::ALL {
+    for client in crate::all() {
         follow(&home.uninstall(client).unwrap());
     }
     assert_eq!(home.all().len(), 1);
@@ -405,7 +399,7 @@ fn claude_code_starts_one_server_whatever_was_added_before() {
     );
     home.write(".claude.json", &state);
     home.write("src/.mcp.json", &entry("{\"command\": \"/else/nexus\", \"args\": [\"mcp\"]}"));
-    let plan = home.install(Client::Claude).unwrap();
+    let plan = home.install(CLAUDE).unwrap();
     let told = follow(&plan).join("\n");
     assert!(told.contains("loses the MCP server n2n-nexus of /a;"), "{told}");
     let notes = plan.notes.join("\n");
@@ -431,14 +425,14 @@ fn claude_code_starts_one_server_whatever_was_added_before() {
 #[test]
 fn a_folder_of_the_same_name_is_not_taken_over() {
     let home = Home::new(&[(".claude/skills/nexus/SKILL.md", "about sailing")]);
-    let error = home.install(Client::Claude).unwrap_err().to_string();
+    let error = home.install(CLAUDE).unwrap_err().to_string();
     assert!(error.contains("skills/nexus is there already"), "{error}");
-    assert!(home.uninstall(Client::Claude).unwrap().steps.is_empty());
+    assert!(home.uninstall(CLAUDE).unwrap().steps.is_empty());
     // What its user puts into ours stays when ours goes.
     let home = Home::new(&[]);
-    follow(&home.install(Client::Claude).unwrap());
+    follow(&home.install(CLAUDE).unwrap());
     home.write(".claude/skills/nexus/notes.md", "mine");
-    follow(&home.uninstall(Client::Claude).unwrap());
+    follow(&home.uninstall(CLAUDE).unwrap());
     assert_eq!(
         home.all().into_keys().collect::<Vec<_>>(),
         [home.path(".claude/skills/nexus/notes.md")]
@@ -448,7 +442,7 @@ fn a_folder_of_the_same_name_is_not_taken_over() {
 #[test]
 fn a_file_that_changes_between_plan_and_step_is_not_overwritten() {
     let home = Home::new(&[(".cursor/mcp.json", "{}")]);
-    let plan = home.install(Client::Cursor).unwrap();
+    let plan = home.install(CURSOR).unwrap();
     home.write(".cursor/mcp.json", "{\"new\": 1}");
     let error = plan.steps[0].apply().unwrap_err().to_string();
     assert!(error.contains("was changed by another program just now"), "{error}");
@@ -461,7 +455,7 @@ fn settings_of_claude_code_that_are_in_nobodys_way_are_not_touched() {
         (".claude/settings.json", r#"{"hooks": {}, "x": {"hooks": "nexus hook claude"}}"#),
         (".claude.json", "{}"),
     ]);
-    let plan = home.install(Client::Claude).unwrap();
+    let plan = home.install(CLAUDE).unwrap();
     let paths: Vec<&PathBuf> = plan.steps.iter().map(|step| &step.path).collect();
     assert_eq!(paths, [&home.path(".claude/skills/nexus")]);
 }
@@ -471,7 +465,7 @@ fn a_missing_home_is_told_in_words() {
     let home = Home::new(&[]);
     let mut setup = home.setup();
     setup.home = home.path("gone");
-    let error = install(Client::Codex, &home.path("x"), &setup).unwrap_err().to_string();
+    let error = install(CODEX, &home.path("x"), &setup).unwrap_err().to_string();
     assert!(error.contains("gone does not exist; set HOME"), "{error}");
 }
 

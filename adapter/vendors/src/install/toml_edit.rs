@@ -6,26 +6,26 @@ use std::ops::Range;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::files::Fault;
+use super::files::EditError;
 
 /// A key, its place in the text, and its value.
 type Entry<'t, 'i> = (&'t Spanned<toml::de::DeString<'i>>, &'t Spanned<DeValue<'i>>);
 
 /// Parses a text, and says where it is wrong.
-pub(super) fn parse(text: &str) -> Result<DeTable<'_>, Fault> {
+pub(crate) fn parse(text: &str) -> Result<DeTable<'_>, EditError> {
     let root = DeTable::parse(text).map_err(|error| {
         let before = error.span().and_then(|span| text.get(..span.start));
         let at = before.map(|before| {
             let column = before.rsplit('\n').next().unwrap_or_default().chars().count();
             (before.matches('\n').count() + 1, column + 1)
         });
-        Fault::at(at, format!("this is not TOML: {}", error.message()))
+        EditError::at(at, format!("this is not TOML: {}", error.message()))
     })?;
     Ok(root.into_inner())
 }
 
 /// Returns the value at a path of keys.
-pub(super) fn value<'t, 'i>(table: &'t DeTable<'i>, path: &[&str]) -> Option<&'t DeValue<'i>> {
+pub(crate) fn value<'t, 'i>(table: &'t DeTable<'i>, path: &[&str]) -> Option<&'t DeValue<'i>> {
     entry(table, path).map(|(_, value)| value.get_ref())
 }
 
@@ -43,7 +43,11 @@ fn entry<'t, 'i>(table: &'t DeTable<'i>, path: &[&str]) -> Option<Entry<'t, 'i>>
 ///
 /// # Errors
 /// When the text does not say that afterwards.
-pub(super) fn with_table(text: &str, path: &[&str], entries: &[String]) -> Result<String, Fault> {
+pub(crate) fn with_table(
+    text: &str,
+    path: &[&str],
+    entries: &[String],
+) -> Result<String, EditError> {
     let root = parse(text)?;
     let table = lines(text, path, entries)?;
     let whole = match braces(text, &root, path) {
@@ -54,12 +58,12 @@ pub(super) fn with_table(text: &str, path: &[&str], entries: &[String]) -> Resul
     is_there.then_some(whole).ok_or_else(|| {
         let (last, parents) = path.split_last().unwrap_or((&"", &[]));
         let cure = format!("add `{last} = {{ {} }}` there yourself", entries.join(", "));
-        Fault::by_hand(format!("nexus cannot add to its {}", parents.join(".")), cure)
+        EditError::by_hand(format!("nexus cannot add to its {}", parents.join(".")), cure)
     })
 }
 
 /// Returns what adds a table to that text, as it has to be written there.
-pub(super) fn lines(text: &str, path: &[&str], entries: &[String]) -> Result<String, Fault> {
+pub(crate) fn lines(text: &str, path: &[&str], entries: &[String]) -> Result<String, EditError> {
     let root = parse(text)?;
     let keys: Vec<String> = path.iter().map(|key| written(key)).collect();
     let Some((_, depth)) = braces(text, &root, path) else {
@@ -90,7 +94,7 @@ fn written(key: &str) -> String {
 }
 
 /// Returns what is in a table, each entry as [`with_table`] takes it.
-pub(super) fn entries(text: &str, root: &DeTable<'_>, path: &[&str]) -> Vec<String> {
+pub(crate) fn entries(text: &str, root: &DeTable<'_>, path: &[&str]) -> Vec<String> {
     let table = value(root, path).and_then(DeValue::as_table).into_iter().flatten();
     table.map(|entry| copied(text, entry)).collect()
 }
@@ -130,7 +134,7 @@ fn between_braces(text: &str, inside: Range<usize>, entry: &str) -> String {
 ///
 /// # Errors
 /// When others are mixed with it.
-pub(super) fn without(text: &str, path: &[&str]) -> Result<String, Fault> {
+pub(crate) fn without(text: &str, path: &[&str]) -> Result<String, EditError> {
     let root = parse(text)?;
     let Some(entry) = entry(&root, path) else { return Ok(text.to_owned()) };
     let rest = match braces(text, &root, path) {
@@ -140,7 +144,7 @@ pub(super) fn without(text: &str, path: &[&str]) -> Result<String, Fault> {
     let is_whole = parse(&rest).is_ok_and(|root| value(&root, path).is_none());
     is_whole.then_some(rest).ok_or_else(|| {
         let what = format!("{} is mixed with others there", path.join("."));
-        Fault::by_hand(what, "take it out yourself")
+        EditError::by_hand(what, "take it out yourself")
     })
 }
 
@@ -159,7 +163,7 @@ fn without_between(text: &str, inside: Range<usize>, (key, value): Entry<'_, '_>
 fn without_lines(text: &str, entry: Entry<'_, '_>) -> String {
     let mut places = Vec::new();
     collect(entry, &mut places);
-    let goes = |line: &Range<usize>| {
+    let should_remove = |line: &Range<usize>| {
         places.iter().any(|place| place.start < line.end && line.start < place.end)
     };
     let mut rest = String::new();
@@ -168,7 +172,7 @@ fn without_lines(text: &str, entry: Entry<'_, '_>) -> String {
     for line in text.split_inclusive('\n') {
         let range = at..at + line.len();
         at = range.end;
-        if goes(&range) {
+        if should_remove(&range) {
             is_after_gap = true;
             continue;
         }

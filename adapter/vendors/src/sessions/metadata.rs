@@ -1,69 +1,70 @@
-//! What is noted of a session while its lines are read.
+//! The results of parsing a session's lines: metadata, and message records.
 
 use jiff::Timestamp;
 use nexus_contract::agents::Role;
 
-use super::claude::turns::Turns;
+use super::turns::Turns;
 
-/// What a program's lines say of their session, besides what was said in it.
+/// Facts about a session, collected line by line, and the parser's state between lines.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Notes {
-    /// The title that its user gave it.
-    pub(super) named: String,
-    /// The title that the program made up.
-    pub(super) titled: String,
-    /// The folder that it is about.
-    pub(super) folder: String,
-    /// When it began, in seconds since 1970.
-    pub(super) created_at: Option<f64>,
-    /// From where it was begun.
-    pub(super) source: String,
-    /// The endpoint with which it was begun.
-    pub(super) endpoint: Option<String>,
-    /// The session of which it is a copy.
-    pub(super) parent: Option<String>,
-    /// Whether another session has started it: then it is only a part of that.
-    pub(super) is_hidden: bool,
-    /// Whether a turn has begun and not ended.
-    pub(super) is_open: bool,
-    /// Whether the lines have said what kind of file this is.
-    pub(super) is_begun: bool,
-    /// Whether Codex has written its messages as finished items.
-    pub(super) has_items: bool,
-    /// The id of the message that the agent is writing: it can be spread over several lines.
-    pub(super) writing: String,
-    /// The turn of each of Claude Code's lines.
-    pub(super) turns: Turns,
+pub struct Metadata {
+    /// The title that the user chose.
+    pub user_title: String,
+    /// The title that the agent generated.
+    pub generated_title: String,
+    /// The working directory.
+    pub folder: String,
+    /// The start, in seconds since 1970.
+    pub created_at: Option<f64>,
+    /// The interface in which the session was started.
+    pub source: String,
+    /// The added model with which the session was started.
+    pub endpoint: Option<String>,
+    /// The session that this one was forked from.
+    pub parent: Option<String>,
+    /// True for a subagent's session, which lists leave out.
+    pub is_hidden: bool,
+    /// True if a turn has started and not ended.
+    pub is_in_turn: bool,
+    /// True once the header line has been parsed.
+    pub(crate) has_header: bool,
+    /// True if the header selects the format that records messages as completed items.
+    pub(crate) has_items: bool,
+    /// The id of the latest assistant message, which later lines may continue.
+    pub(crate) message_id: String,
+    /// The turn of each line, for formats that link lines to their parents.
+    pub(crate) turns: Turns,
 }
 
-impl Notes {
-    /// Returns the notes that are needed to parse single lines of the session again.
-    pub(super) fn for_rereading(&self) -> Self {
+impl Metadata {
+    /// Returns the state that is needed to parse single lines of the session again.
+    #[must_use]
+    pub fn for_rereading(&self) -> Self {
         Self {
             folder: self.folder.clone(),
-            is_begun: self.is_begun,
+            has_header: self.has_header,
             has_items: self.has_items,
             turns: Turns::Untracked,
             ..Self::default()
         }
     }
 
-    /// Keeps the first folder that is not empty.
-    pub(super) fn in_folder(&mut self, folder: &str) {
+    /// Sets the working directory, unless one is set.
+    pub fn init_folder(&mut self, folder: &str) {
         if self.folder.is_empty() {
             folder.clone_into(&mut self.folder);
         }
     }
 
-    /// Keeps the last folder that is not empty.
-    pub(super) fn now_in_folder(&mut self, folder: &str) {
+    /// Replaces the working directory, unless the new one is empty.
+    pub fn update_folder(&mut self, folder: &str) {
         if !folder.is_empty() {
             folder.clone_into(&mut self.folder);
         }
     }
 
-    /// Keeps the first time that can be read.
-    pub(super) fn at(&mut self, time: &str) {
+    /// Sets the start from an RFC 3339 time, unless one is set.
+    pub fn init_created_at(&mut self, time: &str) {
         if self.created_at.is_none() {
             let time = time.parse::<Timestamp>().ok();
             self.created_at = time.map(|time| time.as_duration().as_secs_f64());
@@ -71,47 +72,53 @@ impl Notes {
     }
 }
 
-/// Something that was said.
+/// The part of a conversation that one line holds.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Said {
-    pub(super) role: Role,
-    /// What; empty if there are only steps, which belong to one of the agent's messages.
-    pub(super) text: String,
-    /// Whether it belongs to the message before it.
-    pub(super) goes_on: bool,
-    /// What the agent does with tools.
-    pub(super) steps: Vec<String>,
+pub struct Record {
+    /// The author.
+    pub role: Role,
+    /// The text. Empty if the line has only steps, which belong to an assistant message.
+    pub text: String,
+    /// True if the text continues the previous message.
+    pub is_continuation: bool,
+    /// Descriptions of tool calls.
+    pub steps: Vec<String>,
     /// Set for input that makes a poor title, such as `/model opus`.
-    pub(super) is_aside: bool,
+    pub is_aside: bool,
     /// The point of the conversation from which it continues.
-    pub(super) position: Position,
+    pub position: Position,
 }
 
 /// The point of a conversation from which a line continues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Position {
+pub enum Position {
     /// The end.
     End,
-    /// The end of the turn `after`; the line starts the turn `id`. An unknown `after` is the start.
-    Turn { id: u64, after: u64 },
+    /// The end of an earlier turn.
+    Turn {
+        /// The turn that the line starts.
+        id: u64,
+        /// The earlier turn. An unknown id means the start of the conversation.
+        after: u64,
+    },
     /// The point before this many of the user's last messages.
     Back(u64),
 }
 
-impl Said {
-    /// A message of its own, unless there is nothing in it.
-    pub(super) fn new(role: Role, text: String) -> Option<Self> {
+impl Record {
+    /// Returns a new message; `None` if the text is empty.
+    pub fn new(role: Role, text: String) -> Option<Self> {
         (!text.is_empty()).then(|| Self { role, text, ..Self::empty(Position::End) })
     }
 
-    /// What the agent does, without a word.
-    pub(super) fn step(step: String) -> Self {
+    /// Returns a tool call without text.
+    pub fn step(step: String) -> Self {
         Self { steps: vec![step], ..Self::empty(Position::End) }
     }
 
-    /// A line that only moves the end of the conversation.
-    pub(super) fn empty(position: Position) -> Self {
+    /// Returns a line that only moves the end of the conversation.
+    pub fn empty(position: Position) -> Self {
         let (role, text, steps) = (Role::Assistant, String::new(), Vec::new());
-        Self { role, text, goes_on: false, steps, is_aside: false, position }
+        Self { role, text, is_continuation: false, steps, is_aside: false, position }
     }
 }

@@ -6,13 +6,13 @@
 /// How long Claude Code lets the name of a project become.
 const PROJECT_CHARS_MAX: usize = 200;
 /// How many folders are looked at for all that have one name: links can make them very many.
-const NAMESAKE_STEPS_MAX: usize = 256;
+const CANDIDATE_STEPS_MAX: usize = 256;
 
 /// Returns the folder of a project with this name; the name itself if there is none like it.
 ///
 /// `children` are the folders in a folder, whose path ends with a separator. Of several that fit,
 /// the one of which most is there wins, then the one with the longest names.
-pub(super) fn folder(
+pub(crate) fn folder(
     name: &str,
     is_windows: bool,
     children: &impl Fn(&str) -> Vec<String>,
@@ -23,17 +23,17 @@ pub(super) fn folder(
         _ => deepest("/", name.strip_prefix('-').unwrap_or(name), '/', children),
     };
     match found {
-        Some(Found { path, left: "", .. }) => path,
-        Some(Found { path, left, separator }) => format!("{path}{separator}{left}"),
+        Some(Match { path, left: "", .. }) => path,
+        Some(Match { path, left, separator }) => format!("{path}{separator}{left}"),
         None => name.to_owned(),
     }
 }
 
 /// Returns all folders that are there and have this name, for whoever can tell them apart.
-pub(super) fn namesakes(name: &str, children: &impl Fn(&str) -> Vec<String>) -> Vec<String> {
+pub(crate) fn candidates(name: &str, children: &impl Fn(&str) -> Vec<String>) -> Vec<String> {
     let mut found = Vec::new();
     let mut open = vec![(String::new(), name.strip_prefix('-').unwrap_or(name))];
-    for _ in 0..NAMESAKE_STEPS_MAX {
+    for _ in 0..CANDIDATE_STEPS_MAX {
         let Some((path, left)) = open.pop() else { break };
         if left.is_empty() {
             found.push(path);
@@ -52,7 +52,7 @@ fn drive(name: &str) -> Option<(String, &str)> {
     Some((format!("{}:\\", letter.to_ascii_uppercase()), rest.strip_prefix('-').unwrap_or(rest)))
 }
 
-struct Found<'a> {
+struct Match<'a> {
     path: String,
     /// What of the name is left, because no folder there has it.
     left: &'a str,
@@ -64,16 +64,16 @@ fn deepest<'a>(
     name: &'a str,
     separator: char,
     children: &impl Fn(&str) -> Vec<String>,
-) -> Option<Found<'a>> {
+) -> Option<Match<'a>> {
     let fits = |child: String| Some((without(name, &slug(&child))?, child));
     let mut fitting: Vec<_> = children(parent).into_iter().filter_map(fits).collect();
     fitting.sort_by_key(|(left, _)| left.len());
-    let mut best: Option<Found<'a>> = None;
+    let mut best: Option<Match<'a>> = None;
     for (left, child) in fitting {
         let path = format!("{parent}{child}");
         let below = (!left.is_empty())
             .then(|| deepest(&format!("{path}{separator}"), left, separator, children));
-        let found = below.flatten().unwrap_or(Found { path, left, separator });
+        let found = below.flatten().unwrap_or(Match { path, left, separator });
         if best.as_ref().is_none_or(|best| found.left.len() < best.left.len()) {
             best = Some(found);
         }
@@ -94,7 +94,7 @@ fn without<'a>(name: &'a str, first: &str) -> Option<&'a str> {
 }
 
 /// Names the project of a folder as Claude Code does: a long name is cut, and ends with a checksum.
-pub(crate) fn project(folder: &str) -> String {
+pub fn project(folder: &str) -> String {
     let name = slug(folder);
     let Some(start) = name.get(..PROJECT_CHARS_MAX).filter(|start| *start != name) else {
         return name;
@@ -182,9 +182,9 @@ mod tests {
     #[test]
     fn the_search_for_all_folders_of_one_name_ends_in_a_maze_of_links() {
         let everywhere = |_: &str| vec!["a".to_owned(), "A".to_owned()];
-        let mut all = namesakes("a-a", &everywhere);
+        let mut all = candidates("a-a", &everywhere);
         all.sort();
         assert_eq!(all, ["/A/A", "/A/a", "/a/A", "/a/a"]);
-        assert!(namesakes(&["a"; 60].join("-"), &everywhere).len() < NAMESAKE_STEPS_MAX);
+        assert!(candidates(&["a"; 60].join("-"), &everywhere).len() < CANDIDATE_STEPS_MAX);
     }
 }

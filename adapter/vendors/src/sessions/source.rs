@@ -7,24 +7,29 @@ use std::time::Duration;
 
 use ruzstd::decoding::StreamingDecoder;
 
-use super::files::is_packed;
+use super::files::is_compressed;
 
 /// Maximum size of a session that is read completely for a list.
-pub(super) const WHOLE_BYTES_MAX: u64 = 64 * 1024 * 1024;
+pub const WHOLE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Maximum number of bytes that are unpacked of one file. A longer session is marked as truncated.
-pub(super) const UNPACKED_BYTES_MAX: u64 = 4 << 30;
+pub const UNPACKED_BYTES_MAX: u64 = 4 << 30;
+/// Maximum length of a line. Longer ones hold images or tool output, and are skipped.
+pub const LINE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// How much is read at once.
 const BUFFER_BYTES: usize = 128 * 1024;
 /// How often a file is looked for again that has neither of its names, and after what pause.
 const RETRIES: usize = 3;
-const PAUSE: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// Opens a file from this place on, up to another one, counted in its unpacked bytes.
+/// Opens a range of a file, in uncompressed bytes.
 ///
-/// Codex packs and unpacks its files at any time: then they have another name, and the same lines.
-pub(super) fn open(path: &Path, from: u64, to: u64) -> io::Result<Box<dyn BufRead>> {
+/// An agent may compress or decompress a file at any time, so both of its names are tried.
+///
+/// # Errors
+/// If the file cannot be read under either name.
+pub fn open(path: &Path, from: u64, to: u64) -> io::Result<Box<dyn BufRead>> {
     #[expect(clippy::disallowed_methods, reason = "this thread may block, and it is bounded")]
-    let pause = || std::thread::sleep(PAUSE);
+    let pause = || std::thread::sleep(RETRY_DELAY);
     under_either_name(path, |name| open_as(name, from, to), pause)
 }
 
@@ -48,10 +53,13 @@ fn under_either_name<T>(
     Err(ErrorKind::NotFound.into())
 }
 
-/// Opens all of a file, however long it is: to compare it, not to keep it.
-pub(crate) fn open_all(path: &Path) -> io::Result<Box<dyn BufRead>> {
+/// Opens a whole file, without a size limit.
+///
+/// # Errors
+/// If the file cannot be read.
+pub fn open_all(path: &Path) -> io::Result<Box<dyn BufRead>> {
     let file = BufReader::with_capacity(BUFFER_BYTES, File::open(path)?);
-    if !is_packed(path) {
+    if !is_compressed(path) {
         return Ok(Box::new(file));
     }
     let unpacked = StreamingDecoder::new(file).map_err(io::Error::other)?;
@@ -60,12 +68,12 @@ pub(crate) fn open_all(path: &Path) -> io::Result<Box<dyn BufRead>> {
 
 /// Returns the packed name of an unpacked file, and the reverse.
 pub(crate) fn other_name(path: &Path) -> PathBuf {
-    if is_packed(path) { path.with_extension("") } else { path.with_added_extension("zst") }
+    if is_compressed(path) { path.with_extension("") } else { path.with_added_extension("zst") }
 }
 
 fn open_as(path: &Path, from: u64, to: u64) -> io::Result<Box<dyn BufRead>> {
     let mut file = File::open(path)?;
-    if !is_packed(path) {
+    if !is_compressed(path) {
         file.seek(SeekFrom::Start(from))?;
         let part = file.take(to.saturating_sub(from));
         return Ok(Box::new(BufReader::with_capacity(BUFFER_BYTES, part)));

@@ -1,7 +1,7 @@
 //! What people have said, without what the programs have put around it.
 
 /// What the programs put into a user's message by themselves.
-const ADDED: [&str; 9] = [
+const CONTEXT_TAGS: [&str; 9] = [
     "timestamp",
     "system_reminder",
     "system-reminder",
@@ -13,9 +13,9 @@ const ADDED: [&str; 9] = [
     "multi_agent_role",
 ];
 /// With what the names of some more of them begin.
-const ADDED_PREFIX: &str = "permissions";
+const CONTEXT_TAG_PREFIX: &str = "permissions";
 /// With what the messages begin that a program writes as if the user had said them.
-const MADE_UP: [&str; 4] = [
+const INJECTED_PREFIXES: [&str; 4] = [
     "<user_instructions>",
     "<turn_aborted>",
     "# AGENTS.md instructions for",
@@ -27,32 +27,34 @@ const PASTED: &str = "pasted_content";
 const TAG_BYTES_MAX: usize = 64;
 
 /// Returns the user's own words in a message.
-pub(super) fn own_words(text: &str) -> String {
+pub(crate) fn user_text(text: &str) -> String {
     let query =
         text.split_once("<user_query>").and_then(|(_, rest)| rest.split_once("</user_query>"));
-    without_added(query.map_or(text, |(query, _)| query), added_kind, true).trim().to_owned()
+    without_context_tags(query.map_or(text, |(query, _)| query), context_tag, true)
+        .trim()
+        .to_owned()
 }
 
 /// Returns a text without the elements that have one of these names. Other tags stay.
-pub(super) fn without_elements(text: &str, names: &[&'static str]) -> String {
+pub(crate) fn without_elements(text: &str, names: &[&'static str]) -> String {
     let kind = |tag: &str| names.iter().copied().find(|name| tag.split(' ').next() == Some(name));
-    without_added(text, kind, false).trim().to_owned()
+    without_context_tags(text, kind, false).trim().to_owned()
 }
 
 /// Returns the text between the first pair of tags with this name.
-pub(super) fn element<'a>(text: &'a str, name: &str) -> Option<&'a str> {
+pub(crate) fn element<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     let (_, rest) = text.split_once(&format!("<{name}>"))?;
     Some(rest.rsplit_once(&format!("</{name}>"))?.0.trim())
 }
 
 /// Returns the name of the tag with which a text starts.
-pub(super) fn first_tag(text: &str) -> Option<&str> {
+pub(crate) fn first_tag(text: &str) -> Option<&str> {
     let rest = text.strip_prefix('<')?;
     rest.get(..rest.find(['>', ' ', '\n'])?).filter(|name| !name.is_empty())
 }
 
 /// Skips the elements at the start of a text for whose names `is_skipped` returns true.
-pub(super) fn after_elements(mut text: &str, is_skipped: impl Fn(&str) -> bool) -> &str {
+pub(crate) fn after_elements(mut text: &str, is_skipped: impl Fn(&str) -> bool) -> &str {
     loop {
         text = text.trim_start();
         let name = first_tag(text).filter(|name| is_skipped(name));
@@ -65,16 +67,16 @@ pub(super) fn after_elements(mut text: &str, is_skipped: impl Fn(&str) -> bool) 
 }
 
 /// Returns whether a program has written a message in its user's place.
-pub(super) fn is_made_up(text: &str) -> bool {
-    MADE_UP.iter().any(|begin| text.starts_with(begin))
+pub(crate) fn is_injected(text: &str) -> bool {
+    INJECTED_PREFIXES.iter().any(|begin| text.starts_with(begin))
 }
 
-/// Leaves out the elements that `added_kind` knows, and optionally all empty ones.
+/// Leaves out the elements that `context_tag` knows, and optionally all empty ones.
 ///
 /// It looks at each tag once: messages can be megabytes long.
-fn without_added(
+fn without_context_tags(
     text: &str,
-    added_kind: impl Fn(&str) -> Option<&'static str>,
+    context_tag: impl Fn(&str) -> Option<&'static str>,
     drops_empty: bool,
 ) -> String {
     let mut kept = String::with_capacity(text.len());
@@ -94,7 +96,7 @@ fn without_added(
         if name.trim_start_matches('/').starts_with(PASTED) {
             continue;
         }
-        let kind = added_kind(name.strip_prefix('/').unwrap_or(name));
+        let kind = context_tag(name.strip_prefix('/').unwrap_or(name));
         let open = added.iter().find(|(open, _)| Some(*open) == kind).map(|(_, began)| *began);
         let Some(closed) = name.strip_prefix('/') else {
             if let (Some(kind), None) = (kind, open) {
@@ -115,10 +117,10 @@ fn without_added(
 }
 
 /// Returns which of the added parts a tag stands for, whatever attributes it has.
-pub(super) fn added_kind(tag: &str) -> Option<&'static str> {
+pub(crate) fn context_tag(tag: &str) -> Option<&'static str> {
     let name = tag.split(' ').next()?;
-    let named = ADDED.into_iter().find(|added| *added == name);
-    named.or_else(|| name.starts_with(ADDED_PREFIX).then_some(ADDED_PREFIX))
+    let named = CONTEXT_TAGS.into_iter().find(|added| *added == name);
+    named.or_else(|| name.starts_with(CONTEXT_TAG_PREFIX).then_some(CONTEXT_TAG_PREFIX))
 }
 
 /// Returns the name in the tag with which a text begins.
@@ -135,7 +137,7 @@ fn opened_at_end(text: &str, name: &str) -> Option<usize> {
 }
 
 /// Returns the beginning of a text in one line; if it was cut, its last character is `…`.
-pub(super) fn one_line(text: &str, chars_max: usize) -> String {
+pub fn one_line(text: &str, chars_max: usize) -> String {
     let mut line = String::new();
     let mut chars = 0;
     for word in text.split_whitespace() {
@@ -154,7 +156,7 @@ pub(super) fn one_line(text: &str, chars_max: usize) -> String {
 }
 
 /// Returns the longest beginning of a text that has at most this many bytes.
-pub(super) fn beginning(text: &str, bytes_max: usize) -> &str {
+pub fn beginning(text: &str, bytes_max: usize) -> &str {
     text.get(..text.floor_char_boundary(bytes_max)).unwrap_or(text)
 }
 
@@ -166,7 +168,7 @@ mod tests {
 
     #[test]
     fn what_was_pasted_was_said() {
-        assert_eq!(own_words("\n<pasted_content id=\"1\">\na log\n</pasted_content>"), "a log");
+        assert_eq!(user_text("\n<pasted_content id=\"1\">\na log\n</pasted_content>"), "a log");
     }
 
     #[test]
@@ -186,12 +188,12 @@ mod tests {
             ("half a <", "half a <"),
             ("  \n", ""),
         ] {
-            assert_eq!(own_words(text), own, "{text}");
+            assert_eq!(user_text(text), own, "{text}");
         }
         let names = "timestamp system_reminder system-reminder attached_files user_info git_status \
                      environment_context app-context multi_agent_role permissions permissions_x";
         for name in names.split(' ') {
-            assert_eq!(own_words(&format!("<{name}>x\ny</{name}>own")), "own");
+            assert_eq!(user_text(&format!("<{name}>x\ny</{name}>own")), "own");
         }
     }
 
@@ -207,7 +209,7 @@ mod tests {
     proptest! {
         #[test]
         fn any_text_can_be_cleaned(text in "(<|>|/|a|timestamp|user_query|ä|\n){0,40}") {
-            let own = own_words(&text);
+            let own = user_text(&text);
             prop_assert!(own.len() <= text.len());
             prop_assert!(one_line(&own, 10).chars().count() <= 10);
         }

@@ -1,17 +1,17 @@
-//! The turn that each line belongs to, by the `parentUuid` links between Claude Code's lines.
+//! The turn that each line belongs to, in formats where a line names its parent line.
 //!
 //! A rewind leaves the old lines in the file: the next prompt just links to an earlier line.
 
 use std::hash::{DefaultHasher, Hasher as _};
 
-use super::super::notes::Position;
+use super::Position;
 
 /// The turn of the lines before the first prompt.
 const START: u64 = 0;
 
 /// The lines that were read so far.
 #[derive(Debug, Clone)]
-pub(in crate::sessions) enum Turns {
+pub(crate) enum Turns {
     /// The hash of each line's id, with that of the prompt that started its turn.
     Tracked(Vec<(u64, u64)>),
     /// Single lines are read, so their links mean nothing.
@@ -20,7 +20,7 @@ pub(in crate::sessions) enum Turns {
 
 /// The line that another one follows.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Parent<'a> {
+pub(crate) enum Parent<'a> {
     /// The line starts the conversation.
     None,
     /// The id of a line. An unknown id stands for the previous line, so it hides nothing.
@@ -35,7 +35,7 @@ impl Default for Turns {
 
 impl Turns {
     /// Records a line, and returns the point from which it continues the conversation.
-    pub(super) fn add(&mut self, id: &str, parent: Parent<'_>, is_prompt: bool) -> Position {
+    pub(crate) fn add(&mut self, id: &str, parent: Parent<'_>, is_prompt: bool) -> Position {
         let Self::Tracked(lines) = self else { return Position::End };
         if id.is_empty() {
             return Position::End;

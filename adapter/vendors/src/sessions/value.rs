@@ -12,90 +12,90 @@ use serde::de::{
 
 /// A value of which only a text or a yes counts.
 #[derive(Debug, Default)]
-pub(super) enum Word<'a> {
+pub(crate) enum Field<'a> {
     Text(Cow<'a, str>),
-    Yes,
+    True,
     Null,
     #[default]
     Other,
 }
 
-impl Word<'_> {
+impl Field<'_> {
     /// Returns the text; an empty one if it is none.
-    pub(super) fn text(&self) -> &str {
+    pub(crate) fn text(&self) -> &str {
         if let Self::Text(text) = self { text } else { "" }
     }
 
-    pub(super) fn is_yes(&self) -> bool {
-        matches!(self, Self::Yes)
+    pub(crate) fn is_true(&self) -> bool {
+        matches!(self, Self::True)
     }
 }
 
-impl<'de: 'a, 'a> Deserialize<'de> for Word<'a> {
+impl<'de: 'a, 'a> Deserialize<'de> for Field<'a> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Words)
+        deserializer.deserialize_any(FieldVisitor)
     }
 }
 
-struct Words;
+struct FieldVisitor;
 
-impl<'de> Visitor<'de> for Words {
-    type Value = Word<'de>;
+impl<'de> Visitor<'de> for FieldVisitor {
+    type Value = Field<'de>;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("anything")
     }
 
     fn visit_borrowed_str<E>(self, text: &'de str) -> Result<Self::Value, E> {
-        Ok(Word::Text(Cow::Borrowed(text)))
+        Ok(Field::Text(Cow::Borrowed(text)))
     }
 
     fn visit_str<E>(self, text: &str) -> Result<Self::Value, E> {
-        Ok(Word::Text(Cow::Owned(text.to_owned())))
+        Ok(Field::Text(Cow::Owned(text.to_owned())))
     }
 
     fn visit_bool<E>(self, yes: bool) -> Result<Self::Value, E> {
-        Ok(if yes { Word::Yes } else { Word::Other })
+        Ok(if yes { Field::True } else { Field::Other })
     }
 
     fn visit_i64<E>(self, _: i64) -> Result<Self::Value, E> {
-        Ok(Word::Other)
+        Ok(Field::Other)
     }
 
     fn visit_u64<E>(self, _: u64) -> Result<Self::Value, E> {
-        Ok(Word::Other)
+        Ok(Field::Other)
     }
 
     fn visit_f64<E>(self, _: f64) -> Result<Self::Value, E> {
-        Ok(Word::Other)
+        Ok(Field::Other)
     }
 
     fn visit_unit<E>(self) -> Result<Self::Value, E> {
-        Ok(Word::Null)
+        Ok(Field::Null)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
         while list.next_element::<IgnoredAny>()?.is_some() {}
-        Ok(Word::Other)
+        Ok(Field::Other)
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
         while map.next_entry::<IgnoredAny, IgnoredAny>()?.is_some() {}
-        Ok(Word::Other)
+        Ok(Field::Other)
     }
 }
 
 /// What stands in a message: a text, or a list of blocks.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Content {
+pub(crate) struct Content {
     /// The texts of the blocks, one under the other; the use of a tool is `[tool: NAME]`.
-    pub(super) text: String,
+    pub(crate) text: String,
     /// Whether the agent uses a tool.
-    pub(super) asks_tool: bool,
+    pub(crate) has_tool_call: bool,
     /// Whether a tool has answered.
-    pub(super) answers_tool: bool,
+    pub(crate) has_tool_result: bool,
     /// What the agent does with tools, such as `Bash: make`.
-    pub(super) steps: Vec<String>,
+    pub(crate) steps: Vec<String>,
 }
 
 /// What a tool is used for: the first text in its input that tells it.
@@ -105,11 +105,11 @@ struct Detail(Option<(usize, String)>);
 #[derive(serde::Deserialize)]
 struct Block<'a> {
     #[serde(borrow, default, rename = "type")]
-    kind: Word<'a>,
+    kind: Field<'a>,
     #[serde(borrow, default)]
-    text: Word<'a>,
+    text: Field<'a>,
     #[serde(borrow, default)]
-    name: Word<'a>,
+    name: Field<'a>,
     #[serde(default)]
     input: Detail,
 }
@@ -166,14 +166,14 @@ impl<'de> Visitor<'de> for Details {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
         let mut best: Option<(usize, String)> = None;
-        while let Some(key) = map.next_key::<Word<'_>>()? {
+        while let Some(key) = map.next_key::<Field<'_>>()? {
             let rank = TELLING.iter().position(|telling| *telling == key.text());
             let is_better = |rank: &usize| best.as_ref().is_none_or(|(known, _)| rank < known);
             let Some(rank) = rank.filter(is_better) else {
                 map.next_value::<IgnoredAny>()?;
                 continue;
             };
-            let value = map.next_value::<Word<'_>>()?;
+            let value = map.next_value::<Field<'_>>()?;
             if !value.text().is_empty() {
                 best = Some((rank, value.text().chars().take(DETAIL_CHARS).collect()));
             }
@@ -239,7 +239,7 @@ impl Content {
             // Codex writes the first of them with a capital letter in some lines.
             "text" | "Text" | "input_text" | "output_text" => Cow::Borrowed(block.text.text()),
             "tool_use" => {
-                self.asks_tool = true;
+                self.has_tool_call = true;
                 let name = block.name.text();
                 self.steps.push(match &block.input.0 {
                     Some((_, detail)) => format!("{name}: {detail}"),
@@ -248,7 +248,7 @@ impl Content {
                 Cow::Owned(format!("[tool: {}]", block.name.text()))
             }
             "tool_result" => {
-                self.answers_tool = true;
+                self.has_tool_result = true;
                 return;
             }
             _ => return,
@@ -319,10 +319,10 @@ mod tests {
             {"type": "tool_use", "name": "Odd", "input": [1]}]"#);
         assert_eq!(blocks.text, "a\nb\nc\n[tool: Read]\n[tool: Bash]\n[tool: Odd]");
         assert_eq!(blocks.steps, ["Read", "Bash: make", "Odd"]);
-        assert!(blocks.asks_tool && !blocks.answers_tool);
+        assert!(blocks.has_tool_call && !blocks.has_tool_result);
         let answer =
             of(r#"[{"type": "tool_result", "content": [{"type": "text", "text": "no"}]}]"#);
-        assert_eq!(answer, Content { answers_tool: true, ..Content::default() });
+        assert_eq!(answer, Content { has_tool_result: true, ..Content::default() });
     }
 
     #[test]
@@ -335,9 +335,9 @@ mod tests {
     #[test]
     fn a_field_of_another_form_says_nothing() {
         for json in ["1", "-1", "0.5", "null", "false", "[[1], {}]", r#"{"a": {"b": "c"}}"#] {
-            let word = serde_json::from_str::<Word<'_>>(json).unwrap();
-            assert!(word.text().is_empty() && !word.is_yes(), "{json}");
+            let word = serde_json::from_str::<Field<'_>>(json).unwrap();
+            assert!(word.text().is_empty() && !word.is_true(), "{json}");
         }
-        assert_eq!(serde_json::from_str::<Word<'_>>(r#""a\nb""#).unwrap().text(), "a\nb");
+        assert_eq!(serde_json::from_str::<Field<'_>>(r#""a\nb""#).unwrap().text(), "a\nb");
     }
 }

@@ -3,20 +3,21 @@
 use std::path::{Path, PathBuf};
 
 use nexus_adapter::doctor::{self, Finding};
-use nexus_adapter::install::{self, Client, Doubled, Setup};
-use nexus_contract::conversations::ClientKind;
+use nexus_contract::agents::AgentKind;
 use nexus_contract::hook::{HeardConversation, HookStatus, WaitKind};
+use nexus_vendors::VendorRef;
+use nexus_vendors::install::{self, Duplicate, Setup};
 
 use crate::install::connected_folders;
 
 /// Looks at a client, wherever it is connected. `project` is the folder that its user is in.
-pub(super) fn look(client: Client, setup: &Setup, project: &Path) -> Vec<Finding> {
+pub(super) fn look(client: VendorRef, setup: &Setup, project: &Path) -> Vec<Finding> {
     let folders = folders(client, setup).into_iter();
     folders.flat_map(|folder| look_in(client, &folder, setup, project)).collect()
 }
 
 /// Returns the folders that a client is used with, as far as anybody knows.
-fn folders(client: Client, setup: &Setup) -> Vec<PathBuf> {
+fn folders(client: VendorRef, setup: &Setup) -> Vec<PathBuf> {
     if let Some(chosen) = nexus_node_config::client_folder(client) {
         return vec![chosen];
     }
@@ -29,14 +30,14 @@ fn folders(client: Client, setup: &Setup) -> Vec<PathBuf> {
 }
 
 /// Returns whether `nexus uninstall` would find anything.
-fn has_any(client: Client, folder: &Path, setup: &Setup) -> bool {
+fn has_any(client: VendorRef, folder: &Path, setup: &Setup) -> bool {
     install::uninstall(client, folder, &setup.home).map_or(true, |plan| !plan.steps.is_empty())
 }
 
-fn look_in(client: Client, folder: &Path, setup: &Setup, project: &Path) -> Vec<Finding> {
+fn look_in(client: VendorRef, folder: &Path, setup: &Setup, project: &Path) -> Vec<Finding> {
     let mut found = doctor::client(client, folder, setup);
-    let doubled = install::doubled(client, folder, setup, project).unwrap_or_default();
-    let (of_project, of_user): (Vec<Doubled>, Vec<Doubled>) =
+    let doubled = install::duplicates(client, folder, setup, project).unwrap_or_default();
+    let (of_project, of_user): (Vec<Duplicate>, Vec<Duplicate>) =
         doubled.into_iter().partition(|doubled| doubled.is_of_project);
     let missing = missing(client, folder, setup, of_user);
     found.splice(..0, missing.into_iter().flatten());
@@ -55,10 +56,10 @@ fn look_in(client: Client, folder: &Path, setup: &Setup, project: &Path) -> Vec<
 
 /// Returns what `nexus install` would mend, if there is anything.
 fn missing(
-    client: Client,
+    client: VendorRef,
     folder: &Path,
     setup: &Setup,
-    doubled: Vec<Doubled>,
+    doubled: Vec<Duplicate>,
 ) -> Option<Vec<Finding>> {
     let plan = install::install(client, folder, setup).ok()?;
     if plan.steps.is_empty() {
@@ -69,7 +70,7 @@ fn missing(
         let doubled = doubled.into_iter();
         return Some(doubled.map(|doubled| Finding::bad(doubled.what, &command)).collect());
     }
-    let title = client.title();
+    let title = client.name();
     let text = if has_any(client, folder, setup) {
         let steps = plan.steps.iter().map(|step| format!("{} {}", step.path.display(), step.what));
         let steps = steps.collect::<Vec<_>>().join("; ");
@@ -85,10 +86,10 @@ fn missing(
 }
 
 /// Returns the command that connects a client in that folder.
-fn command(client: Client, folder: &Path, setup: &Setup) -> String {
-    let word = client.as_str();
-    let is_found =
-        nexus_node_config::client_folder(client).is_some() || folder == client.folder(&setup.home);
+fn command(client: VendorRef, folder: &Path, setup: &Setup) -> String {
+    let word = client.id();
+    let is_found = nexus_node_config::client_folder(client).is_some()
+        || folder == client.default_home(&setup.home);
     let folder = folder.display();
     let named = if is_found { String::new() } else { format!(" --{word}-dir {folder}") };
     format!("nexus install {word}{named}")
@@ -116,24 +117,15 @@ fn conversation(heard: &HeardConversation, setup: &Setup) -> Finding {
 }
 
 /// Returns what has a conversation be woken again.
-fn cure(client: ClientKind, setup: &Setup) -> String {
-    let (client, cure) = match client {
-        ClientKind::Claude => (
-            Client::Claude,
-            "type something there; if that does not help, end it and go on with claude --continue",
-        ),
-        // After Esc it does not look at its queue before the next prompt (decision 81).
-        ClientKind::Codex => (
-            Client::Codex,
-            "type something there; to have Codex woken after Esc as well, run \
-             codex app-server daemon start before you start it",
-        ),
+fn cure(agent: AgentKind, setup: &Setup) -> String {
+    let Some((client, hooks)) = nexus_vendors::of(agent).zip(nexus_vendors::hooks_of(agent)) else {
+        return "type something there".to_owned();
     };
     let lacks = |folder: &PathBuf| {
         install::install(client, folder, setup).is_ok_and(|plan| !plan.steps.is_empty())
     };
     match folders(client, setup).iter().find(|folder| lacks(folder)) {
         Some(folder) => format!("{}, then start it anew", command(client, folder, setup)),
-        None => cure.to_owned(),
+        None => hooks.info().wake_fix.to_owned(),
     }
 }

@@ -10,7 +10,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nexus_agents::runs::{Answers as _, Asked, Decision};
-use nexus_contract::agents::AgentKind;
 use nexus_contract::steering::{Action, CodingAgents, CodingAgentsInput, CodingAgentsOutput};
 use nexus_contract::tool::Tool as _;
 use nexus_contract::{ApiError, Reason};
@@ -95,8 +94,9 @@ impl Agents {
         words: &str,
     ) -> Consent {
         // The question is shown with the session that asks, if that is one.
-        let (agent, session_id) = crate::usage::session(by)
-            .unwrap_or_else(|| (input.agent.unwrap_or(AgentKind::Claude), by.to_owned()));
+        let (agent, session_id) = crate::usage::session(by).unwrap_or_else(|| {
+            (input.agent.unwrap_or_else(nexus_vendors::default_agent), by.to_owned())
+        });
         let (tool, wish) = (CodingAgents::NAME.to_owned(), json!({"command": words}));
         let asked = Asked { agent, session_id, folder: PathBuf::new(), tool, input: wish };
         let asking = People(Arc::downgrade(self)).answer(asked);

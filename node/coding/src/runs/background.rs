@@ -40,6 +40,7 @@ impl Agents {
     }
 
     fn is_written(&self, id: &str) -> bool {
-        self.sessions.changed(AgentKind::Claude, id).is_some()
+        let mut vendors = nexus_vendors::all().filter(|it| it.driver().background().is_some());
+        vendors.any(|vendor| self.sessions.changed(vendor.kind(), id).is_some())
     }
 }

@@ -78,11 +78,12 @@ impl Agents {
     /// machine may do through it.
     pub(crate) fn check_not_for_guest(&self, caller: &str) -> Result<(), ApiError> {
         let session = self.presence.session_of(caller);
-        // Only Codex names its conversation in any case.
+        let names_session = |agent| {
+            nexus_vendors::hooks_of(agent).is_some_and(|hooks| hooks.info().names_session_in_calls)
+        };
         let is_unknown = caller.starts_with("mcp-");
         let may_be = |run: &Run| {
-            key(run.agent, &run.session_id) == session
-                || (is_unknown && run.agent != AgentKind::Codex)
+            key(run.agent, &run.session_id) == session || (is_unknown && !names_session(run.agent))
         };
         if self.of_others().any(|(run, rights)| may_be(&run) && !rights.has(Access::Steer)) {
             let text = "this call may come from an agent that works for a machine with single \

@@ -1,9 +1,9 @@
 //! Sessions that are open in a terminal: what their hooks are told, and how their turn ends from
 //! elsewhere.
 //!
-//! An ordinary terminal takes no order from outside, but its program asks a hook about tools. So
-//! Claude Code has its command ended, and then its turn; Codex is denied every tool until it ends
-//! the turn itself.
+//! An ordinary terminal takes no commands from outside, but its agent calls a hook for each tool.
+//! So the running command is killed where that is possible, and hooks end the turn or deny all
+//! further tools.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -15,7 +15,6 @@ use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, SessionStatus};
 use nexus_contract::coding::Stopped;
 use nexus_contract::hook::{HookAnswer, POST_TOOL_USE_FAILURE, Process};
-use nexus_domain::command::Client;
 use nexus_node_core::hook::{Kind, ParsedHook};
 use tokio::time::Instant;
 
@@ -27,16 +26,16 @@ const HALT: Duration = Duration::from_secs(600);
 const CLOSE_LIMIT: Duration = Duration::from_secs(10);
 /// How often to look whether it has.
 const LOOK: Duration = Duration::from_millis(100);
-/// How many open sessions of Codex are known; further ones count as closed.
-const CODEX_MAX: usize = 1_000;
+/// Maximum number of tracked sessions. Further ones count as closed.
+const TRACKED_MAX: usize = 1_000;
 
 /// What is known of the terminals of this machine, by their sessions.
 #[derive(Debug, Default)]
 pub(crate) struct Terminals {
     /// The turns that somebody has stopped.
     halts: Mutex<BTreeMap<String, Halt>>,
-    /// The processes of Codex: only its hooks tell which has which session.
-    codex: Mutex<BTreeMap<String, Process>>,
+    /// The open sessions of agents whose hooks are the only source of their process.
+    tracked: Mutex<BTreeMap<String, (AgentKind, Process)>>,
 }
 
 #[derive(Debug)]
@@ -54,25 +53,25 @@ impl Terminals {
             Kind::Start | Kind::Prompt | Kind::Stop | Kind::Interrupted | Kind::End => {}
         }
         nexus_rt::lock(&self.halts).remove(session);
-        if event.client() != Client::Codex {
+        if !event.hooks().tracks_processes {
             return;
         }
-        let mut codex = nexus_rt::lock(&self.codex);
-        codex.retain(|known, process| {
+        let mut tracked = nexus_rt::lock(&self.tracked);
+        tracked.retain(|known, (_, process)| {
             known != session && process::is_running(process) == Some(true)
         });
         let process = event.process().and_then(|process| process.parse().ok());
         if let Some(process) = process.filter(|_| event.kind() != Kind::End)
-            && codex.len() < CODEX_MAX
+            && tracked.len() < TRACKED_MAX
         {
-            codex.insert(session.to_owned(), process);
+            tracked.insert(session.to_owned(), (event.agent(), process));
         }
     }
 
-    /// Returns the sessions that Codex has open, with their processes.
-    fn codex(&self) -> BTreeMap<String, Process> {
-        let mut all = nexus_rt::lock(&self.codex).clone();
-        all.retain(|_, process| process::is_running(process) == Some(true));
+    /// Returns the tracked sessions whose process still runs.
+    pub(crate) fn tracked(&self) -> BTreeMap<String, (AgentKind, Process)> {
+        let mut all = nexus_rt::lock(&self.tracked).clone();
+        all.retain(|_, (_, process)| process::is_running(process) == Some(true));
         all
     }
 
@@ -95,15 +94,14 @@ impl Agents {
     /// Returns what a hook is told instead of everything else: that its session has moved, or that
     /// somebody has stopped its turn. The conversation is elsewhere then, or rests.
     pub fn gate(&self, event: &ParsedHook) -> Option<HookAnswer> {
-        let (agent, session) = (agent(event.client())?, event.session());
+        let (agent, session) = (event.agent(), event.session());
         let why = self.held_back(agent, session)?;
         let output = match event.kind() {
             Kind::Prompt => Some(client::hold(&why)),
             Kind::BeforeTool => Some(client::deny_tool(&why)),
-            // Claude Code goes on whatever it is told then, and asks again after all tools.
+            // After a failed tool the answer is ignored; another hook follows after the batch.
             Kind::AfterTool if event.name() == POST_TOOL_USE_FAILURE => None,
-            // Codex would show its model the reason instead of what the tool has done.
-            Kind::AfterTool if agent == AgentKind::Codex => None,
+            Kind::AfterTool if !event.hooks().can_end_turn_after_tool => None,
             Kind::AfterTool | Kind::AfterTools => Some(client::end_turn(&why)),
             Kind::Start | Kind::Stop | Kind::Interrupted | Kind::End | Kind::Other => None,
         };
@@ -119,9 +117,12 @@ impl Agents {
     pub(crate) async fn in_terminals(&self) -> Result<BTreeSet<String>, ApiError> {
         let (mut open, shared) = self.look(|all, _| (all.open(), all.in_background())).await?;
         open.retain(|session| !shared.contains_key(session));
-        let codex: BTreeSet<_> = self.terminals.codex().into_keys().collect();
-        if !codex.is_empty() {
-            open.extend(&codex - &self.runs.shared(AgentKind::Codex).await);
+        let mut by_agent = BTreeMap::<_, BTreeSet<_>>::new();
+        for (session, (agent, _)) in self.terminals.tracked() {
+            by_agent.entry(agent).or_default().insert(session);
+        }
+        for (agent, sessions) in by_agent {
+            open.extend(&sessions - &self.runs.shared(agent).await);
         }
         Ok(open)
     }
@@ -132,9 +133,9 @@ impl Agents {
             return Ok(true);
         }
         // Of one that no program has open, what was written may end in the middle of a turn.
-        Ok(agent == AgentKind::Codex
+        Ok(nexus_vendors::hooks_of(agent).is_some_and(|hooks| hooks.info().tracks_processes)
             && self.origin_of(agent, id).await?.session.status == SessionStatus::Running
-            && (self.terminals.codex().contains_key(id)
+            && (self.terminals.tracked().contains_key(id)
                 || self.runs.shared(agent).await.contains(id)))
     }
 
@@ -155,18 +156,18 @@ impl Agents {
 
     /// Ends the program that has a session open, but no server; returns whether there was one.
     pub async fn close(&self, agent: AgentKind, id: &str) -> bool {
-        let codex = self.terminals.codex().remove(id);
-        let claude = self.sessions.processes(id).into_keys();
-        let claude = claude.filter_map(|process| process::find(process.try_into().ok()?));
-        let programs: Vec<_> = claude.chain(codex.clone()).collect();
-        let is_asked = match codex {
-            Some(process) => terminals::close_codex(process.id).await,
+        let tracked = self.terminals.tracked().remove(id).map(|(_, process)| process);
+        let published = self.sessions.processes(id).into_keys();
+        let published = published.filter_map(|process| process::find(process.try_into().ok()?));
+        let programs: Vec<_> = published.chain(tracked.clone()).collect();
+        let is_asked = match tracked {
+            Some(process) => terminals::close_process(&self.sessions, agent, process.id).await,
             None => {
                 self.runs.close_background(agent, id).await
                     || terminals::close(&self.sessions, agent, id).await
             }
         };
-        // Claude Code still writes after it has said that the session is closed.
+        // An agent may still write after it has reported the session as closed.
         let is_open = || {
             self.sessions.open().contains(id)
                 || programs.iter().any(|program| process::is_running(program) == Some(true))
@@ -176,14 +177,5 @@ impl Agents {
             tokio::time::sleep(LOOK).await;
         }
         is_asked
-    }
-}
-
-/// Returns the agent that a client is.
-pub(crate) fn agent(client: Client) -> Option<AgentKind> {
-    match client {
-        Client::Claude => Some(AgentKind::Claude),
-        Client::Codex => Some(AgentKind::Codex),
-        Client::Other | Client::Instance => None,
     }
 }

@@ -9,7 +9,7 @@ use nexus_agents::sessions::{Abroad, Answer, NewFolder};
 use nexus_contract::ApiError;
 use nexus_contract::agents::AgentKind;
 use nexus_domain::NodeId;
-use nexus_domain::command::{Client, Status};
+use nexus_domain::command::Status;
 use nexus_node_core::caller;
 use nexus_node_core::presence::{Activity, HookEvent};
 use serde::{Deserialize, Serialize};
@@ -137,7 +137,7 @@ impl Agents {
         self.presence.assign(&key, conversation);
         self.presence.record_event(HookEvent {
             id: conversation.to_owned(),
-            client: if placed.agent == AgentKind::Claude { Client::Claude } else { Client::Codex },
+            client: caller::log_client(placed.agent),
             cwd: caller::displayable_cwd(Some(folder.display().to_string())),
             title: String::new(),
             activity: Activity::Status(Status::Idle),
@@ -172,11 +172,13 @@ impl Agents {
         let runs = self.runs.list(usize::MAX).into_iter().filter(|run| run.ended_at.is_none());
         let mut working: Vec<_> =
             runs.map(|run| (run.agent, run.session_id, run.workspace)).collect();
-        let claude = self.look(|all, _| all.open()).await?.into_iter();
-        let mut codex = self.runs.shared(AgentKind::Codex).await;
-        codex.extend(self.in_terminals().await?);
-        let codex = codex.into_iter().map(|id| (AgentKind::Codex, id));
-        for (agent, id) in claude.map(|id| (AgentKind::Claude, id)).chain(codex) {
+        let published = self.look(|all, _| all.open_by_agent()).await?.into_iter();
+        let mut open: BTreeSet<_> = published.map(|(agent, open)| (agent, open.id)).collect();
+        open.extend(self.terminals.tracked().into_iter().map(|(id, (agent, _))| (agent, id)));
+        for agent in AgentKind::ALL {
+            open.extend(self.runs.shared(agent).await.into_iter().map(|id| (agent, id)));
+        }
+        for (agent, id) in open {
             if let Ok(origin) = self.origin_of(agent, &id).await
                 && self.is_working(agent, &id).await?
             {

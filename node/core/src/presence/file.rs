@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use nexus_domain::command::{Client, Status};
+use nexus_contract::agents::AgentKind;
+use nexus_domain::command::Status;
 use nexus_rt::JsonFile;
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +17,7 @@ use super::bindings::SavedBindings;
 use super::previews::Previews;
 use super::queue::{Activity, PendingReport};
 use super::sessions::Past;
+use crate::caller;
 
 /// The file's name.
 const FILE: &str = "presence.json";
@@ -51,7 +53,7 @@ pub(super) struct SavedReport {
     id: String,
     #[serde(rename = "word")]
     activity: SavedActivity,
-    client: Option<SavedClient>,
+    client: Option<AgentKind>,
     cwd: String,
     title: String,
     arrived: u64,
@@ -73,13 +75,6 @@ enum SavedActivity {
     Ended,
 }
 
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum SavedClient {
-    Claude,
-    Codex,
-}
-
 impl SavedReport {
     /// Returns the report as it is saved. Silence is not saved, since it is determined anew after a
     /// restart.
@@ -92,11 +87,7 @@ impl SavedReport {
             Activity::Status(Status::Offline) | Activity::Ended => SavedActivity::Ended,
             Activity::Silent { .. } => return None,
         };
-        let client = match pending.client {
-            Some(Client::Claude) => Some(SavedClient::Claude),
-            Some(Client::Codex) => Some(SavedClient::Codex),
-            Some(Client::Instance | Client::Other) | None => None,
-        };
+        let client = pending.client.and_then(caller::agent_of);
         let PendingReport { cwd, title, arrived, announced, noticed, .. } = pending.clone();
         Some(Self {
             id: id.to_owned(),
@@ -120,10 +111,7 @@ impl SavedReport {
             SavedActivity::Listening => Activity::Status(Status::Listening),
             SavedActivity::Ended => Activity::Ended,
         };
-        let client = self.client.map(|client| match client {
-            SavedClient::Claude => Client::Claude,
-            SavedClient::Codex => Client::Codex,
-        });
+        let client = self.client.map(caller::log_client);
         let Self { id, cwd, title, arrived, announced, noticed, has_awaited_end, .. } = self;
         let pending = PendingReport {
             client,
@@ -166,6 +154,8 @@ impl PresenceFile {
 
 #[cfg(test)]
 mod tests {
+    use nexus_domain::command::Client;
+
     use super::*;
 
     #[test]

@@ -20,10 +20,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use marks::Memory;
 use news::News;
 use nexus_adapter::hook as client;
-use nexus_contract::conversations::ClientKind;
 use nexus_contract::hook::{HeardConversation, HookAnswer, HookStatus, WaitKind};
 use nexus_domain::agents;
-use nexus_domain::command::{Client, Status};
+use nexus_domain::command::Status;
 use nexus_domain::conversations::caller_row;
 use nexus_node_core::hook::{self, Kind, ParsedHook};
 use nexus_node_core::outbox::Outbox;
@@ -102,11 +101,7 @@ impl Delivery {
         let now = self.clock.boot_millis();
         let inner = self.lock();
         let conversations = inner.conversations.iter().filter_map(|(id, heard)| {
-            let client = match id.split_once(':')?.0 {
-                "claude" => ClientKind::Claude,
-                "codex" => ClientKind::Codex,
-                _ => return None,
-            };
+            let client = nexus_vendors::hooks_by_id(id.split_once(':')?.0)?.info().agent;
             Some(HeardConversation {
                 id: id.clone(),
                 client,
@@ -377,8 +372,7 @@ impl Delivery {
     }
 }
 
-/// Returns whether a hook has to start the program that waits for news. Claude Code starts one
-/// itself; Codex has no hook that may take long.
+/// Returns true if the hook must spawn a process that waits for news.
 fn waits_by_hook(event: &ParsedHook) -> bool {
-    event.client() == Client::Codex && !event.is_unattended()
+    event.hooks().needs_waiter && !event.is_unattended()
 }

@@ -7,7 +7,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use nexus_contract::conversations::Program;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::mail::MailCommand;
 use nexus_domain::command::{self, ChatCommand, Client};
@@ -391,12 +390,9 @@ fn number_of(reply: &Reply) -> u64 {
 
 /// Returns the client of a caller by its id: only conversations have a colon.
 fn client_of(id: &str) -> Client {
-    match Program::of(id) {
-        _ if !id.contains(':') => Client::Instance,
-        Program::Claude => Client::Claude,
-        Program::Codex => Client::Codex,
-        Program::OpenCode | Program::VsCode | Program::Person | Program::Other => Client::Other,
-    }
+    let Some((prefix, _)) = id.split_once(':') else { return Client::Instance };
+    let agent = nexus_vendors::hooks_by_id(prefix).map(|hooks| hooks.info().agent);
+    agent.map_or(Client::Other, nexus_node_core::caller::log_client)
 }
 
 /// Returns the command that posts a message there.

@@ -149,7 +149,7 @@ fn tools(visit: &Visit<'_>, session: &Session, machine: &str) -> Markup {
                 }
             }
         }
-        @if session.agent != AgentKind::Cursor && !others.is_empty() {
+        @if can_move(session.agent) && !others.is_empty() {
             details #move {
                 summary { "Move to another machine" }
                 p.quiet {
@@ -364,4 +364,8 @@ fn composer(session: &Session, is_busy: bool, place: &str) -> Markup {
             }
         }
     }
+}
+
+fn can_move(agent: AgentKind) -> bool {
+    nexus_vendors::of(agent).is_some_and(|vendor| vendor.transfer().is_some())
 }

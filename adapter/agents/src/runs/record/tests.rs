@@ -30,26 +30,26 @@ fn record() -> Record {
     })
 }
 
-fn output(said: impl IntoIterator<Item = Said>) -> String {
+fn output(said: impl IntoIterator<Item = Event>) -> String {
     let mut record = record();
     said.into_iter().for_each(|said| record.hear(said));
     record.run.output
 }
 
-fn part(text: &str) -> Said {
-    Said::Part(text.to_owned())
+fn part(text: &str) -> Event {
+    Event::Delta(text.to_owned())
 }
 
-fn message(text: &str) -> Said {
-    Said::Message(text.to_owned())
+fn message(text: &str) -> Event {
+    Event::Message(text.to_owned())
 }
 
-fn answer(text: &str) -> Said {
-    Said::Answer(text.to_owned())
+fn answer(text: &str) -> Event {
+    Event::Answer(text.to_owned())
 }
 
-fn over(text: &str) -> Said {
-    Said::Over(Ok(text.to_owned()))
+fn over(text: &str) -> Event {
+    Event::Finished(Ok(text.to_owned()))
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn nothing_is_said_twice() {
 #[test]
 fn a_session_other_than_the_one_asked_for_is_told() {
     let mut record = record();
-    let session = |id: &str| Said::Session { id: id.to_owned(), model: None };
+    let session = |id: &str| Event::Session { id: id.to_owned(), model: None };
     record.hear(session("asked"));
     assert!(record.run.resumed);
     record.hear(session("other"));
@@ -78,7 +78,7 @@ fn a_session_other_than_the_one_asked_for_is_told() {
 #[test]
 fn a_new_beginning_leaves_only_its_remark() {
     let mut record = record();
-    record.hear(Said::Tool { phase: Phase::Started, text: "Bash".to_owned(), counts: true });
+    record.hear(Event::Tool { phase: Phase::Started, text: "Bash".to_owned(), counts: true });
     record.hear(part("half"));
     record.begin_again("anew");
     record.hear(message("whole"));

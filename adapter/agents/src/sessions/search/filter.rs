@@ -9,8 +9,8 @@ use std::io::{self, BufRead};
 use aho_corasick::packed::Searcher;
 use aho_corasick::{AhoCorasick, Input, MatchKind};
 use memchr::{memchr, memrchr};
+use nexus_vendors::sessions::source::LINE_BYTES_MAX;
 
-use super::super::lines::LINE_BYTES_MAX;
 use super::fold::{first_chars, fold_char, is_tail};
 
 /// Maximum number of spellings of the word's beginning. With more, the SIMD search slows down.

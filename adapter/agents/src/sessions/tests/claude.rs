@@ -202,7 +202,11 @@ fn a_direct_message_is_shown_and_the_news_of_other_monitors_is_not() {
 fn a_session_that_lies_in_the_project_of_another_folder_is_about_that_one() {
     let home = Home::new();
     let folder = home.path("moved").display().to_string();
-    home.write(&FILE.replace("-srv-kiln", &crate::sessions::slug::project(&folder)), kiln(), 0);
+    home.write(
+        &FILE.replace("-srv-kiln", &nexus_vendors::sessions::slug::project(&folder)),
+        kiln(),
+        0,
+    );
     assert_eq!(home.only().workspace, "/srv/kiln");
     std::fs::create_dir(&folder).unwrap();
     assert_eq!(home.only().workspace, folder, "its program finds it only from there");

@@ -4,10 +4,11 @@ use std::path::PathBuf;
 
 use md5::{Digest as _, Md5};
 use nexus_contract::agents::{AgentKind, SessionStatus};
+use nexus_vendors::sessions::slug;
 use serde_json::json;
 
 use super::{Home, cursor, lines, now, texts};
-use crate::sessions::{Wanted, slug};
+use crate::sessions::Wanted;
 
 const FILE: &str = ".cursor/projects/srv-teapot/agent-transcripts/c1/c1.jsonl";
 

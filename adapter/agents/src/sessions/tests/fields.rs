@@ -3,10 +3,10 @@
 use std::time::UNIX_EPOCH;
 
 use nexus_contract::agents::{AgentKind, Role, SessionStatus};
+use nexus_vendors::Homes;
 use serde_json::{Value, json};
 
 use super::{Home, claude, codex, cursor, item, lines, now, texts};
-use crate::homes::Homes;
 use crate::sessions::{Sessions, Wanted};
 
 /// How a program writes a message, given its role and its text.

@@ -21,7 +21,7 @@ fn refused(machines: &Machines, there: &Path, why: &str) {
     let error = machines.place(None).unwrap_err().to_string();
     assert!(error.contains(why) && error.contains("or name another folder"), "{error}");
     assert_eq!((status(there), files(there), git(there, &["for-each-ref"])), before);
-    let sessions = machines.there.claude.join("projects");
+    let sessions = machines.there.of(AgentKind::Claude).join("projects");
     let left: Vec<_> = fs::read_dir(sessions).unwrap().flatten().collect();
     assert!(left.is_empty(), "{left:?}");
 }

@@ -4,7 +4,8 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
 
-use nexus_agents::homes::Homes;
+use nexus_contract::agents::AgentKind;
+use nexus_vendors::Homes;
 
 use super::support::{Machines, change, commit, everything, files, git, status, write};
 
@@ -66,8 +67,8 @@ fn a_repository_without_commits_arrives() {
             git(&folder, &["add", "."]);
         }
         arrives(&machines, &folder);
-        fs::remove_dir_all(&machines.there.claude).unwrap();
-        fs::remove_dir_all(&machines.here.claude).unwrap();
+        fs::remove_dir_all(machines.there.of(AgentKind::Claude)).unwrap();
+        fs::remove_dir_all(machines.here.of(AgentKind::Claude)).unwrap();
     }
 }
 
@@ -189,8 +190,8 @@ fn too_much_is_left_behind() {
         assert!(manifest.left_out.join("").contains(why), "{manifest:?}");
         let placed = machines.place(None).unwrap();
         assert!(placed.folder.is_dir() && placed.file.is_file(), "{placed:?}");
-        fs::remove_dir_all(&machines.here.claude).unwrap();
-        fs::remove_dir_all(&machines.there.claude).unwrap();
+        fs::remove_dir_all(machines.here.of(AgentKind::Claude)).unwrap();
+        fs::remove_dir_all(machines.there.of(AgentKind::Claude)).unwrap();
     }
 }
 

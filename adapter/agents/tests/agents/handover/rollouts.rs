@@ -4,9 +4,10 @@ use std::fs;
 use std::path::PathBuf;
 
 use nexus_agents::handover::{HandoverError, Manifest, pack};
-use nexus_agents::homes::Homes;
 use nexus_agents::sessions::Sessions;
 use nexus_contract::agents::AgentKind;
+use nexus_vendors::Homes;
+use nexus_vendors::transfer::TransferError::Incomplete;
 use serde_json::{Value, json};
 
 use super::support::{ID, Machines, write};
@@ -15,7 +16,9 @@ const PARENT: &str = "0a1b2c3d-0000-4000-8000-000000000001";
 const SEGMENT: &str = "0a1b2c3d-0000-4000-8000-00000000ffff";
 
 fn path(homes: &Homes, name: &str) -> PathBuf {
-    homes.codex.join(format!("sessions/2026/03/02/rollout-2026-03-02T10-00-00-{name}.jsonl"))
+    homes
+        .of(AgentKind::Codex)
+        .join(format!("sessions/2026/03/02/rollout-2026-03-02T10-00-00-{name}.jsonl"))
 }
 
 /// Returns a rollout with a line for each turn. `base` is a rollout and the text that counts of it.
@@ -54,9 +57,9 @@ fn a_fork_never_changes_the_history_of_its_parent_on_the_target() {
 fn an_incomplete_history_is_refused() {
     let machines = Machines::new();
     write(&path(&machines.here, ID), rollout(Some((PARENT, &rollout(None, &[1, 2]))), &[3]));
-    assert!(matches!(packed(&machines), Err(HandoverError::Lineage { .. })));
+    assert!(matches!(packed(&machines), Err(HandoverError::Transfer(Incomplete(_)))));
     write(&path(&machines.here, PARENT), rollout(None, &[1]));
-    assert!(matches!(packed(&machines), Err(HandoverError::Lineage { .. })));
+    assert!(matches!(packed(&machines), Err(HandoverError::Transfer(Incomplete(_)))));
 }
 
 #[test]

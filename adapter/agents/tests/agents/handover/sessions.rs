@@ -15,7 +15,7 @@ use super::support::{ID, Machines, line, write};
 fn codex(machines: &Machines, name: &str, text: &str) {
     let deleted = machines.here.user.join("deleted");
     let meta = json!({"type": "session_meta", "payload": {"id": ID, "cwd": deleted}});
-    write(&machines.here.codex.join(name), format!("{meta}\n{text}"));
+    write(&machines.here.of(AgentKind::Codex).join(name), format!("{meta}\n{text}"));
 }
 
 fn pack_codex(machines: &Machines) -> Manifest {
@@ -42,7 +42,7 @@ fn claude_code_finds_it_under_the_name_of_the_new_folder() {
     let placed = machines.place(Some(&new)).unwrap();
     assert_eq!(placed.folder, new);
     let project = new.to_str().unwrap().replace(['/', ' ', '.'], "-");
-    let project = machines.there.claude.join("projects").join(project);
+    let project = machines.there.of(AgentKind::Claude).join("projects").join(project);
     assert_eq!(placed.file, project.join(format!("{ID}.jsonl")));
     assert_eq!(fs::read(&placed.file).unwrap(), fs::read(&file).unwrap());
     let mode = placed.file.metadata().unwrap().permissions().mode();
@@ -53,7 +53,7 @@ fn claude_code_finds_it_under_the_name_of_the_new_folder() {
     assert_eq!(fs::read(beside.join("tool-results/1.txt")).unwrap(), b"no end of line");
     assert_eq!(fs::read(beside.join("others/agent-1.jsonl")).unwrap(), b"{}\n");
     assert!(!beside.join("link").exists());
-    let all = fs::read_dir(machines.there.claude.join("projects")).unwrap().count();
+    let all = fs::read_dir(machines.there.of(AgentKind::Claude).join("projects")).unwrap().count();
     assert_eq!(all, 1, "nothing is left over");
 }
 
@@ -79,10 +79,10 @@ fn codex_finds_it_in_the_same_place() {
         codex(&machines, &name, "{}\n");
         pack_codex(&machines);
         let placed = machines.place(None).unwrap();
-        assert_eq!(placed.file, machines.there.codex.join(&name));
+        assert_eq!(placed.file, machines.there.of(AgentKind::Codex).join(&name));
         assert_eq!(
             fs::read(placed.file).unwrap(),
-            fs::read(machines.here.codex.join(&name)).unwrap()
+            fs::read(machines.here.of(AgentKind::Codex).join(&name)).unwrap()
         );
     }
 }
@@ -97,15 +97,15 @@ fn codex_may_have_packed_it() {
     machines.place(None).unwrap();
     // It went on, and was packed.
     codex(&machines, &name, "{}\n{\"more\": 1}\n");
-    let text = fs::read(machines.here.codex.join(&name)).unwrap();
+    let text = fs::read(machines.here.of(AgentKind::Codex).join(&name)).unwrap();
     let level = ruzstd::encoding::CompressionLevel::Fastest;
     let text = ruzstd::encoding::compress_to_vec(&*text, level);
-    write(&machines.here.codex.join(&packed), text);
-    fs::remove_file(machines.here.codex.join(&name)).unwrap();
+    write(&machines.here.of(AgentKind::Codex).join(&packed), text);
+    fs::remove_file(machines.here.of(AgentKind::Codex).join(&name)).unwrap();
     pack_codex(&machines);
     let placed = machines.place(None).unwrap();
-    assert_eq!(placed.file, machines.there.codex.join(&packed));
-    assert!(!machines.there.codex.join(&name).exists(), "it would hide the new one");
+    assert_eq!(placed.file, machines.there.of(AgentKind::Codex).join(&packed));
+    assert!(!machines.there.of(AgentKind::Codex).join(&name).exists(), "it would hide the new one");
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn what_cannot_go_is_refused() {
 
     let outside = machines.here.user.join("outside.jsonl");
     write(&outside, line(Path::new("/srv"), "mend"));
-    let link = machines.here.claude.join(format!("projects/-srv/{ID}.jsonl"));
+    let link = machines.here.of(AgentKind::Claude).join(format!("projects/-srv/{ID}.jsonl"));
     fs::create_dir_all(link.parent().unwrap()).unwrap();
     symlink(&outside, link).unwrap();
     assert!(refused(AgentKind::Claude, ID).contains("leads out of"));
@@ -161,14 +161,14 @@ fn a_session_that_is_open_there_is_not_replaced() {
     let machines = Machines::new();
     machines.pack(&machines.here.user.join("notes"), &[]);
     let process = json!({"pid": std::process::id(), "sessionId": ID}).to_string();
-    write(&machines.there.claude.join("sessions/1.json"), process);
+    write(&machines.there.of(AgentKind::Claude).join("sessions/1.json"), process);
     assert!(machines.place(None).unwrap_err().to_string().contains("close it"));
 
     let machines = Machines::new();
     let name = format!("sessions/2026/03/02/rollout-2026-03-02T10-00-00-{ID}.jsonl");
     codex(&machines, &name, "{}\n");
     pack_codex(&machines);
-    let lock = machines.there.codex.join(format!("thread-writer-locks/{ID}.lock"));
+    let lock = machines.there.of(AgentKind::Codex).join(format!("thread-writer-locks/{ID}.lock"));
     write(&lock, "");
     let lock = File::open(lock).unwrap();
     lock.lock().unwrap();

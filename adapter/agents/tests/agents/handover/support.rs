@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use nexus_agents::handover::{HandoverError, Manifest, Placed, pack, place};
-use nexus_agents::homes::Homes;
 use nexus_agents::sessions::Sessions;
 use nexus_contract::agents::AgentKind;
+use nexus_vendors::Homes;
 use serde_json::json;
 
 pub(crate) const ID: &str = "0a1b2c3d-0000-4000-8000-00000000abcd";
@@ -41,7 +41,8 @@ impl Machines {
     pub(crate) fn talk(&self, folder: &Path) -> PathBuf {
         let slug =
             folder.to_str().unwrap().replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
-        let file = self.here.claude.join("projects").join(slug).join(format!("{ID}.jsonl"));
+        let file =
+            self.here.of(AgentKind::Claude).join("projects").join(slug).join(format!("{ID}.jsonl"));
         write(&file, line(folder, "mend the kettle"));
         file
     }

@@ -26,7 +26,7 @@ async fn events(agent: AgentKind, act: &str) -> Vec<Value> {
 
 #[tokio::test]
 async fn each_kind_of_event_has_its_fields() {
-    let lines = include_str!("../../../src/drivers/cursor.jsonl");
+    let lines = include_str!("../../../../vendors/src/cursor/output.jsonl");
     let told = events(AgentKind::Cursor, &format!("cat <<'END'\n{lines}END\n")).await;
     let expected = [
         json!({"kind": "started", "session_id": "c-1", "model": "m"}),

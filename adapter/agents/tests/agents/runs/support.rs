@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::{SinkExt as _, StreamExt as _};
-use nexus_agents::homes::Homes;
 use nexus_agents::programs::Programs;
 use nexus_agents::runs::{Limits, Order, Runs};
 use nexus_contract::agents::{AgentKind, Freedom, Run, RunEvent, RunEventKind, RunStatus};
 use nexus_rt::{Jobs, SystemClock, lock};
+use nexus_vendors::Homes;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::net::{UnixListener, UnixStream};

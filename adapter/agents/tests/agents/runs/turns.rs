@@ -23,9 +23,9 @@ async fn a_text_arrives_whole_whatever_it_begins_with() {
             let run = machine.finish(order(agent, text)).await;
             assert_eq!(run.text, text);
             let arrived = std::fs::read_to_string(machine.home("text")).unwrap();
-            let arrived = match agent {
-                AgentKind::Claude => serde_json::from_str(&format!("\"{arrived}\"")).unwrap(),
-                AgentKind::Codex | AgentKind::Cursor => arrived,
+            let arrived = match agent == AgentKind::Claude {
+                true => serde_json::from_str(&format!("\"{arrived}\"")).unwrap(),
+                false => arrived,
             };
             assert_eq!(arrived, text, "{agent}");
         }
@@ -89,9 +89,17 @@ async fn a_message_is_seen_while_it_is_written_and_never_twice() {
 #[tokio::test]
 async fn each_program_is_understood() {
     for (agent, lines, output) in [
-        (AgentKind::Claude, include_str!("../../../src/drivers/claude.jsonl"), "Looking.\nBuilt."),
-        (AgentKind::Codex, include_str!("../../../src/drivers/codex.jsonl"), "One file."),
-        (AgentKind::Cursor, include_str!("../../../src/drivers/cursor.jsonl"), "Adding.\nDone."),
+        (
+            AgentKind::Claude,
+            include_str!("../../../../vendors/src/claude/output.jsonl"),
+            "Looking.\nBuilt.",
+        ),
+        (AgentKind::Codex, include_str!("../../../../vendors/src/codex/output.jsonl"), "One file."),
+        (
+            AgentKind::Cursor,
+            include_str!("../../../../vendors/src/cursor/output.jsonl"),
+            "Adding.\nDone.",
+        ),
     ] {
         let machine = Machine::new(&format!("cat <<'END'\n{lines}END\n"));
         assert_done(&machine.finish(order(agent, "x")).await, output);

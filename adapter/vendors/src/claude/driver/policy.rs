@@ -4,14 +4,16 @@
 //! rules. Tools that are not known to be safe need a person's approval.
 
 use std::ffi::OsString;
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use nexus_contract::agents::Freedom;
 use serde_json::{Value, json};
 
-use super::super::said::text_at;
-use crate::confinement::Confinement;
+use crate::driver::Confinement;
+use crate::driver::events::text_at;
 
 /// The id of the request that registers the callback.
 pub(super) const REGISTRATION: &str = "policy";
@@ -143,6 +145,26 @@ impl Policy {
             || (writes && self.freedom == Freedom::ReadOnly && plans.as_deref().is_some_and(is_in));
         (!is_safe).then_some(("ask", "this run needs approval for this tool"))
     }
+}
+
+/// Writes a script that starts bash with an empty data folder. The user namespace also blocks
+/// access to the files and the environment of other processes through `/proc`.
+pub(super) fn write_shell(temporary: &Path, data: &Path, folder: &Path) -> io::Result<PathBuf> {
+    let quoted = |path: &Path| format!("'{}'", path.to_string_lossy().replace('\'', r"'\''"));
+    let worktree = match folder.starts_with(data) {
+        true => format!("--bind {0} {0}", quoted(folder)),
+        false => String::new(),
+    };
+    let (own, data) = (quoted(temporary), quoted(data));
+    let text = format!(
+        "#!/bin/sh\nexec bwrap --unshare-user --cap-drop ALL --dev-bind / / --ro-bind {own} {own} \
+         --tmpfs {data} {worktree} --remount-ro {data} -- bash \"$@\"\n"
+    );
+    // Claude Code only accepts a shell with this name.
+    let script = temporary.join("bash");
+    std::fs::write(&script, text)?;
+    std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o700))?;
+    Ok(script)
 }
 
 /// Resolves the symbolic links of a path that need not exist. Returns nothing for a path that

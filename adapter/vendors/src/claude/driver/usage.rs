@@ -3,7 +3,7 @@
 use nexus_contract::agents::Usage;
 use serde_json::Value;
 
-use super::super::said::{count_at, text_at};
+use crate::driver::events::{count_at, text_at};
 
 /// Returns what a line says of it.
 pub(super) fn of(line: &Value) -> Option<Usage> {

@@ -3,9 +3,9 @@
 use nexus_contract::agents::Role;
 use serde_json::Value;
 
-use super::super::notes::Said;
-use super::super::text::{
-    added_kind, after_elements, element, first_tag, is_made_up, without_elements,
+use crate::sessions::Record;
+use crate::sessions::text::{
+    after_elements, context_tag, element, first_tag, is_injected, without_elements,
 };
 
 /// Prefix of the line that records an interruption by the user.
@@ -49,7 +49,7 @@ impl Input {
         if let Some(mail) = mail(text) {
             return Self::Prompt(mail);
         }
-        let text = without_elements(after_elements(text, |it| added_kind(it).is_some()), &CONTEXT);
+        let text = without_elements(after_elements(text, |it| context_tag(it).is_some()), &CONTEXT);
         let command = || Some((element(&text, "command-name")?, element(&text, "command-args")));
         let local = |sign: &str, tag| {
             element(&text, tag)
@@ -69,18 +69,18 @@ impl Input {
             Some(tag @ "bash-input") => local("!", tag),
             Some(tag @ "user-memory-input") => local("#", tag),
             Some(tag) if INJECTED.iter().any(|it| tag.starts_with(it)) => Self::Injected,
-            _ if text.is_empty() || is_made_up(&text) => Self::Injected,
+            _ if text.is_empty() || is_injected(&text) => Self::Injected,
             _ if text.starts_with(INTERRUPTED) => Self::Interruption,
             _ if after_elements(&text, |_| true).is_empty() => Self::Markup(text),
             _ => Self::Prompt(text),
         }
     }
 
-    pub(super) fn into_message(self) -> Option<Said> {
+    pub(super) fn into_message(self) -> Option<Record> {
         match self {
-            Self::Prompt(text) => Said::new(Role::User, text),
+            Self::Prompt(text) => Record::new(Role::User, text),
             Self::Markup(text) | Self::Local(text) => {
-                Said::new(Role::User, text).map(|said| Said { is_aside: true, ..said })
+                Record::new(Role::User, text).map(|record| Record { is_aside: true, ..record })
             }
             Self::Interruption | Self::Injected => None,
         }

@@ -6,30 +6,30 @@ use nexus_contract::agents::Usage;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::super::files::{Found, entries, within};
-use super::super::ledger::{Ledger, millis};
-use super::super::value::{Content, Word};
+use crate::sessions::Ledger;
+use crate::sessions::files::{SessionFile, entries, within};
+use crate::sessions::value::{Content, Field};
 
 /// The model of what Claude Code says by itself, such as an error.
 const NO_MODEL: &str = "<synthetic>";
 /// Kinds of `usage.iterations` that the counts of the answer do not include.
 const EXTRA_ITERATIONS: [&str; 2] = ["advisor_message", "compaction"];
 /// How many folders deep the files of started agents are looked for.
-const PART_FOLDERS: usize = 3;
+const SUBAGENT_DEPTH_MAX: usize = 3;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Line<'a> {
     #[serde(borrow, default, rename = "type")]
-    kind: Word<'a>,
+    kind: Field<'a>,
     #[serde(borrow, default)]
-    timestamp: Word<'a>,
+    timestamp: Field<'a>,
     #[serde(borrow, default)]
-    session_id: Word<'a>,
+    session_id: Field<'a>,
     #[serde(borrow, default)]
-    is_meta: Word<'a>,
+    is_meta: Field<'a>,
     #[serde(borrow, default)]
-    is_compact_summary: Word<'a>,
+    is_compact_summary: Field<'a>,
     #[serde(borrow)]
     message: Option<Message<'a>>,
 }
@@ -37,9 +37,9 @@ struct Line<'a> {
 #[derive(Deserialize)]
 struct Message<'a> {
     #[serde(borrow, default)]
-    id: Word<'a>,
+    id: Field<'a>,
     #[serde(borrow, default)]
-    model: Word<'a>,
+    model: Field<'a>,
     #[serde(default)]
     content: Content,
     #[serde(default)]
@@ -47,23 +47,29 @@ struct Message<'a> {
 }
 
 /// Notes what a line says of tokens and time.
-pub(super) fn count(ledger: &mut Ledger, object: &[u8]) -> serde_json::Result<()> {
+pub(super) fn count(
+    ledger: &mut Ledger,
+    file: &SessionFile,
+    object: &[u8],
+) -> serde_json::Result<()> {
     let line: Line<'_> = serde_json::from_slice(object)?;
-    if ledger.part_of.is_none() && !line.session_id.text().is_empty() {
+    // A session's own file may name the session that it was forked from.
+    let is_subagent = file.id.starts_with(super::SUBAGENT);
+    if is_subagent && ledger.part_of.is_none() && !line.session_id.text().is_empty() {
         ledger.part_of = Some(line.session_id.text().to_owned());
     }
-    let Some((message, at)) = line.message.zip(millis(line.timestamp.text())) else {
+    let Some((message, at)) = line.message.zip(Ledger::millis(line.timestamp.text())) else {
         return Ok(());
     };
     match line.kind.text() {
-        "user" if message.content.answers_tool => {}
-        "user" if line.is_meta.is_yes() || line.is_compact_summary.is_yes() => {
+        "user" if message.content.has_tool_result => {}
+        "user" if line.is_meta.is_true() || line.is_compact_summary.is_true() => {
             ledger.waits_since = Some(at);
         }
         "user" => ledger.begin_turn(at),
         "assistant" if message.model.text() != NO_MODEL => {
             let id = Some(message.id.text()).filter(|id| !id.is_empty());
-            ledger.note(id.unwrap_or(line.timestamp.text()), at, usage(&message.usage));
+            ledger.record(id.unwrap_or(line.timestamp.text()), at, usage(&message.usage));
         }
         _ => {}
     }
@@ -71,19 +77,25 @@ pub(super) fn count(ledger: &mut Ledger, object: &[u8]) -> serde_json::Result<()
 }
 
 /// Returns the files of the agents that a session has started, under its own id.
-pub(super) fn parts(file: &Found) -> Vec<Found> {
+pub(super) fn subagents(file: &SessionFile) -> Vec<SessionFile> {
     let folder = file.path.with_extension("");
     let is_there = folder.exists() && within(&file.root, &folder).is_some();
-    if is_there { parts_below(file, &folder, PART_FOLDERS) } else { Vec::new() }
+    if is_there { subagents_below(file, &folder, SUBAGENT_DEPTH_MAX) } else { Vec::new() }
 }
 
-fn parts_below(file: &Found, folder: &Path, depth: usize) -> Vec<Found> {
+fn subagents_below(file: &SessionFile, folder: &Path, depth: usize) -> Vec<SessionFile> {
     let mut found = Vec::new();
     for entry in entries(&file.root, folder) {
         if entry.metadata.is_dir() && depth > 0 {
-            found.extend(parts_below(file, &entry.path, depth - 1));
+            found.extend(subagents_below(file, &entry.path, depth - 1));
         } else if entry.name.starts_with(super::SUBAGENT) && entry.name.ends_with(".jsonl") {
-            found.extend(Found::new(file.agent, &file.root, &file.id, &file.project, &entry));
+            found.extend(SessionFile::new(
+                file.vendor,
+                &file.root,
+                &file.id,
+                &file.project,
+                &entry,
+            ));
         }
     }
     found

@@ -2,17 +2,18 @@
 //! own questions.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use nexus_contract::approvals::QUESTION_TOOL;
 use serde_json::{Map, Value, json};
 
-use super::super::said::text_at;
-use super::super::{Decision, Said, Wish};
+use crate::driver::events::text_at;
+use crate::driver::{ApprovalRequest, Decision, Event};
 
 /// Request fields that do not affect what an approval allows. All other fields are shown, including
 /// those that future versions add. `commandActions` is a lossy summary of `command`, and nexus
 /// never accepts the proposed amendments.
-const BOOKKEEPING: [&str; 9] = [
+const IRRELEVANT_FIELDS: [&str; 9] = [
     "threadId",
     "turnId",
     "itemId",
@@ -26,7 +27,7 @@ const BOOKKEEPING: [&str; 9] = [
 
 /// Its requests that nobody has answered yet, by their ids as JSON.
 #[derive(Debug, Default)]
-pub(super) struct Asks {
+pub(super) struct Approvals {
     open: BTreeMap<String, Open>,
     /// What it changes, by the id of the item: the request names only that.
     changes: BTreeMap<String, Value>,
@@ -42,13 +43,13 @@ struct Open {
 enum Kind {
     /// A command, or a change of files.
     Action,
-    Rights,
+    Permissions,
     Question,
     /// A server of tools wants something from the user.
     Form,
 }
 
-impl Asks {
+impl Approvals {
     /// Notes what an item will change.
     pub(super) fn note(&mut self, item: Option<&Value>) {
         let item = item.unwrap_or(&Value::Null);
@@ -58,7 +59,7 @@ impl Asks {
     }
 
     /// Takes in a request.
-    pub(super) fn ask(&mut self, id: &Value, method: &str, params: &Value) -> Said {
+    pub(super) fn on_request(&mut self, id: &Value, method: &str, params: &Value) -> Event {
         let (kind, tool, input) = match method {
             "item/commandExecution/requestApproval" => (Kind::Action, "shell", details(params)),
             "item/fileChange/requestApproval" => {
@@ -71,19 +72,22 @@ impl Asks {
                 }
                 (Kind::Action, "edit", input)
             }
-            "item/permissions/requestApproval" => (Kind::Rights, "more rights", details(params)),
+            "item/permissions/requestApproval" => {
+                (Kind::Permissions, "more rights", details(params))
+            }
             "item/tool/requestUserInput" => (Kind::Question, QUESTION_TOOL, params.clone()),
             "mcpServer/elicitation/request" => {
                 (Kind::Form, text_at(params, "/serverName"), details(params))
             }
             _ => {
                 let error = json!({"code": -32601, "message": "nexus does not do that"});
-                return Said::Expects(json!({"id": id, "error": error}).to_string());
+                return Event::Send(json!({"id": id, "error": error}).to_string());
             }
         };
-        let wish = Wish { id: id.to_string(), tool: tool.to_owned(), input, place: None };
-        self.open.insert(wish.id.clone(), Open { kind, params: params.clone() });
-        Said::Asks(wish)
+        let request =
+            ApprovalRequest { id: id.to_string(), tool: tool.to_owned(), input, place: None };
+        self.open.insert(request.id.clone(), Open { kind, params: params.clone() });
+        Event::ApprovalRequested(request)
     }
 
     /// Forgets a request that was answered elsewhere; returns whether it was open.
@@ -107,8 +111,8 @@ impl Asks {
         let result = match (kind, allowed) {
             (Kind::Action, Some(_)) => json!({"decision": "accept"}),
             (Kind::Action, None) => json!({"decision": "decline"}),
-            (Kind::Rights, Some(_)) => json!({"permissions": params.get("permissions")}),
-            (Kind::Rights, None) => json!({"permissions": {}}),
+            (Kind::Permissions, Some(_)) => json!({"permissions": params.get("permissions")}),
+            (Kind::Permissions, None) => json!({"permissions": {}}),
             (Kind::Question, input) => json!({"answers": answers(&params, input)}),
             (Kind::Form, Some(_)) => json!({"action": "accept", "content": {}}),
             (Kind::Form, None) => json!({"action": "decline"}),
@@ -116,6 +120,11 @@ impl Asks {
         let id: Value = serde_json::from_str(id).ok()?;
         Some(json!({"id": id, "result": result}).to_string())
     }
+}
+
+/// Returns the directory of a command, which may differ from that of its session.
+pub(super) fn command_folder(input: &Value) -> Option<PathBuf> {
+    input.get("cwd")?.as_str().map(PathBuf::from)
 }
 
 /// Returns the fields of a request that the approver needs to see.
@@ -127,7 +136,9 @@ fn details(params: &Value) -> Value {
     };
     let fields = params.as_object().into_iter().flatten();
     fields
-        .filter(|(name, value)| !BOOKKEEPING.contains(&name.as_str()) && !is_default(name, value))
+        .filter(|(name, value)| {
+            !IRRELEVANT_FIELDS.contains(&name.as_str()) && !is_default(name, value)
+        })
         .map(|(name, value)| (if name == "reason" { "description" } else { name }, value.clone()))
         .collect()
 }

@@ -6,21 +6,15 @@ use nexus_contract::agents::{Phase, Usage};
 use serde::Deserialize as _;
 use serde_json::Value;
 
-use super::codex::{is_unknown_session, sandbox, tool};
-use super::said::text_at;
-use super::{AgentDriver, Said, Talk, Turn};
-use crate::sessions::codex::Written;
-use crate::sessions::reader::Reader;
+use super::{is_unknown_session, sandbox, tool};
+use crate::driver::events::text_at;
+use crate::driver::{Driver, Event, Protocol, Turn};
 
 /// For versions whose server does not understand us: nobody has promised how that speaks.
 #[derive(Debug)]
-pub(super) struct CodexExec;
+pub(crate) struct CodexExec;
 
-impl AgentDriver for CodexExec {
-    fn reader(&self) -> &'static dyn Reader {
-        &Written
-    }
-
+impl Driver for CodexExec {
     fn arguments(&self, turn: &Turn<'_>) -> Vec<OsString> {
         let mut all = vec!["exec"];
         all.extend(turn.session.into_iter().flat_map(|id| ["resume", id]));
@@ -37,8 +31,8 @@ impl AgentDriver for CodexExec {
         all
     }
 
-    fn talk(&self, _turn: &Turn<'_>) -> Box<dyn Talk> {
-        Box::new(Printed)
+    fn protocol(&self, _turn: &Turn<'_>) -> Box<dyn Protocol> {
+        Box::new(OutputParser)
     }
 
     fn is_unknown_session(&self, error: &str) -> bool {
@@ -47,35 +41,35 @@ impl AgentDriver for CodexExec {
 }
 
 #[derive(Debug)]
-struct Printed;
+struct OutputParser;
 
-impl Talk for Printed {
-    fn hear(&mut self, line: &Value) -> Vec<Said> {
+impl Protocol for OutputParser {
+    fn on_line(&mut self, line: &Value) -> Vec<Event> {
         // Its names for the counts are ours.
         let usage = line.get("usage").and_then(|usage| Usage::deserialize(usage).ok());
-        usage.map(Said::Used).into_iter().chain(read(line)).collect()
+        usage.map(Event::Usage).into_iter().chain(read(line)).collect()
     }
 }
 
-fn read(line: &Value) -> Vec<Said> {
-    let said = match text_at(line, "/type") {
+fn read(line: &Value) -> Vec<Event> {
+    let events = match text_at(line, "/type") {
         "thread.started" => {
-            Some(Said::Session { id: text_at(line, "/thread_id").to_owned(), model: None })
+            Some(Event::Session { id: text_at(line, "/thread_id").to_owned(), model: None })
         }
         "item.started" => tool(line.get("item"), Phase::Started),
         "item.completed" if text_at(line, "/item/type") == "agent_message" => {
-            Some(Said::Message(text_at(line, "/item/text").to_owned()))
+            Some(Event::Message(text_at(line, "/item/text").to_owned()))
         }
         "item.completed" => tool(line.get("item"), Phase::Completed),
-        "turn.completed" => Some(Said::Over(Ok(String::new()))),
+        "turn.completed" => Some(Event::Finished(Ok(String::new()))),
         "turn.failed" => {
             let reasons = [text_at(line, "/error/message"), "the turn failed"];
             let reason = reasons.into_iter().find(|reason| !reason.is_empty());
-            Some(Said::Over(Err(reason.unwrap_or_default().to_owned())))
+            Some(Event::Finished(Err(reason.unwrap_or_default().to_owned())))
         }
         // It also tells in this way that it connects anew, and then goes on.
-        "error" => Some(Said::Trouble(text_at(line, "/message").to_owned())),
+        "error" => Some(Event::Warning(text_at(line, "/message").to_owned())),
         _ => None,
     };
-    said.into_iter().collect()
+    events.into_iter().collect()
 }

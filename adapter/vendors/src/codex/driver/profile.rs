@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use nexus_contract::agents::Freedom;
 use serde_json::{Map, Value, json};
 
-use crate::confinement::Confinement;
+use crate::driver::Confinement;
 
 /// The id of the profile.
 pub(super) const PROFILE: &str = "nexus-run";

@@ -1,64 +1,99 @@
 //! Talks with the server that Codex's terminals share, about more than one turn.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use super::super::said::text_at;
-use super::super::{Decision, Said, Talk, Wish};
-use super::asks::Asks;
+use super::approvals::{self, Approvals};
+use crate::driver::events::text_at;
+use crate::driver::{ApprovalRequest, Decision, Event, Protocol, ServerRequest, SharedServer};
 
+/// The socket of `codex app-server daemon`, relative to the Codex home.
+pub(in crate::codex) const SOCKET: &str = "app-server-control/app-server-control.sock";
 /// The numbers of the first two requests; those about threads follow.
-const GREETING: u64 = 1;
-const QUESTION: u64 = 2;
+const INITIALIZE_ID: u64 = 1;
+const CALL_ID: u64 = 2;
+
+/// `codex app-server daemon`.
+pub(super) struct Daemon;
+
+impl SharedServer for Daemon {
+    fn socket(&self, home: &Path) -> Option<PathBuf> {
+        Some(home.join(SOCKET)).filter(|socket| socket.exists())
+    }
+
+    fn request(&self, request: ServerRequest<'_>) -> Box<dyn Protocol> {
+        let on_thread = |method, thread| Call { method, params: json!({"threadId": thread}) };
+        Box::new(match request {
+            ServerRequest::EndCommands(id) => on_thread("thread/backgroundTerminals/clean", id),
+            ServerRequest::Archive(id) => on_thread("thread/archive", id),
+            ServerRequest::Unarchive(id) => on_thread("thread/unarchive", id),
+            ServerRequest::ListOpen => Call::list_open(),
+            ServerRequest::Interrupt(id) => {
+                // An empty turn id means the current turn.
+                Call { method: "turn/interrupt", params: json!({"threadId": id, "turnId": ""}) }
+            }
+            ServerRequest::WatchApprovals => return Box::new(ApprovalWatcher::default()),
+        })
+    }
+}
 
 /// Returns the first request.
-pub(super) fn greeting() -> String {
+pub(super) fn initialize() -> String {
     let version = env!("CARGO_PKG_VERSION");
     let us = json!({
         "clientInfo": {"name": "nexus", "title": "nexus", "version": version},
         // Without it, nobody can end the commands of a thread.
         "capabilities": {"experimentalApi": true},
     });
-    json!({"id": GREETING, "method": "initialize", "params": us}).to_string()
+    json!({"id": INITIALIZE_ID, "method": "initialize", "params": us}).to_string()
 }
 
 /// Returns what follows it: a request.
-fn question(method: &str, params: &Value) -> Vec<Said> {
+fn call(method: &str, params: &Value) -> Vec<Event> {
     let hello = json!({"method": "initialized"});
-    let question = json!({"id": QUESTION, "method": method, "params": params});
-    [hello, question].map(|line| Said::Expects(line.to_string())).into()
+    let call = json!({"id": CALL_ID, "method": method, "params": params});
+    [hello, call].map(|line| Event::Send(line.to_string())).into()
 }
 
 /// One request; the threads that the answer names are told as sessions.
 #[derive(Debug)]
-pub(super) struct Once {
+pub(in crate::codex) struct Call {
     method: &'static str,
     params: Value,
 }
 
-impl Once {
-    pub(super) fn new(method: &'static str, params: Value) -> Self {
-        Self { method, params }
+impl Call {
+    /// Lists the threads that the server has open.
+    pub(in crate::codex) fn list_open() -> Self {
+        Self { method: "thread/loaded/list", params: json!({}) }
+    }
+
+    /// Starts a turn in an open thread, without waiting for its end.
+    pub(in crate::codex) fn start_turn(thread: &str, text: &str) -> Self {
+        let input = json!([{"type": "text", "text": text}]);
+        Self { method: "turn/start", params: json!({"threadId": thread, "input": input}) }
     }
 }
 
-impl Talk for Once {
-    fn begin(&mut self) -> Option<String> {
-        Some(greeting())
+impl Protocol for Call {
+    fn start(&mut self) -> Option<String> {
+        Some(initialize())
     }
 
-    fn hear(&mut self, line: &Value) -> Vec<Said> {
-        match line.get("id").and_then(Value::as_u64) {
-            Some(GREETING) => question(self.method, &self.params),
-            Some(QUESTION) => {
-                let open = threads(line).map(|id| Said::Session { id: id.to_owned(), model: None });
+    fn on_line(&mut self, line: &Value) -> Vec<Event> {
+        // The server's own requests have ids too, but also a method.
+        match line.get("id").and_then(Value::as_u64).filter(|_| line.get("method").is_none()) {
+            Some(INITIALIZE_ID) => call(self.method, &self.params),
+            Some(CALL_ID) => {
+                let open =
+                    threads(line).map(|id| Event::Session { id: id.to_owned(), model: None });
                 let over = match line.get("error") {
                     Some(error) => Err(text_at(error, "/message").to_owned()),
                     None => Ok(String::new()),
                 };
-                open.chain([Said::Over(over)]).collect()
+                open.chain([Event::Finished(over)]).collect()
             }
             _ => Vec::new(),
         }
@@ -73,22 +108,22 @@ fn threads(line: &Value) -> impl Iterator<Item = &str> {
 /// Hears what the agents in all terminals wait for. The server tells everybody which threads wait,
 /// and what for only to those who follow the thread; so it is followed for as long as it waits.
 #[derive(Debug, Default)]
-pub(super) struct Wishes {
+struct ApprovalWatcher {
     last_request: u64,
     /// The threads that wait, by the number of the request to follow them, with their folders.
     followed: BTreeMap<String, (u64, PathBuf)>,
-    asks: Asks,
+    approvals: Approvals,
 }
 
-impl Wishes {
-    fn request(&mut self, method: &str, params: &Value) -> Said {
-        self.last_request = self.last_request.max(QUESTION) + 1;
+impl ApprovalWatcher {
+    fn request(&mut self, method: &str, params: &Value) -> Event {
+        self.last_request = self.last_request.max(CALL_ID) + 1;
         let request = json!({"id": self.last_request, "method": method, "params": params});
-        Said::Expects(request.to_string())
+        Event::Send(request.to_string())
     }
 
     /// Follows a thread that waits, and lets it go when it does not any more.
-    fn note(&mut self, thread: &str, status: Option<&Value>) -> Option<Said> {
+    fn note(&mut self, thread: &str, status: Option<&Value>) -> Option<Event> {
         let flags = status.and_then(|status| status.get("activeFlags")).and_then(Value::as_array);
         let waits = flags.is_some_and(|flags| !flags.is_empty());
         if waits == self.followed.contains_key(thread) {
@@ -102,15 +137,15 @@ impl Wishes {
         let last_turn = json!({"limit": 1, "itemsView": "full"});
         let params =
             json!({"threadId": thread, "excludeTurns": true, "initialTurnsPage": last_turn});
-        let said = self.request("thread/resume", &params);
+        let events = self.request("thread/resume", &params);
         self.followed.insert(thread.to_owned(), (self.last_request, PathBuf::new()));
-        Some(said)
+        Some(events)
     }
 
-    fn answered(&mut self, id: u64, line: &Value) -> Vec<Said> {
+    fn on_response(&mut self, id: u64, line: &Value) -> Vec<Event> {
         match id {
-            GREETING => question("thread/loaded/list", &json!({})),
-            QUESTION => {
+            INITIALIZE_ID => call("thread/loaded/list", &json!({})),
+            CALL_ID => {
                 let threads: Vec<_> = threads(line).map(|id| json!({"threadId": id})).collect();
                 threads.iter().map(|params| self.request("thread/read", params)).collect()
             }
@@ -125,7 +160,7 @@ impl Wishes {
                     let items = turn.and_then(|turn| turn.get("items")?.as_array());
                     let items = items.into_iter().flatten();
                     for item in items.filter(|item| text_at(item, "/status") == "inProgress") {
-                        self.asks.note(Some(item));
+                        self.approvals.note(Some(item));
                     }
                     return Vec::new();
                 }
@@ -134,54 +169,67 @@ impl Wishes {
         }
     }
 
-    fn told(&mut self, method: &str, params: &Value) -> Option<Said> {
+    fn on_notification(&mut self, method: &str, params: &Value) -> Option<Event> {
         let thread = text_at(params, "/threadId");
         match method {
             "thread/status/changed" => self.note(thread, params.get("status")),
             "item/started" => {
-                self.asks.note(params.get("item"));
+                self.approvals.note(params.get("item"));
                 None
             }
             "serverRequest/resolved" => {
                 let id = params.get("requestId")?.to_string();
-                self.asks.forget(&id).then_some(Said::Withdraws(id))
+                self.approvals.forget(&id).then_some(Event::ApprovalWithdrawn(id))
             }
             _ => None,
         }
     }
 }
 
-impl Talk for Wishes {
-    fn begin(&mut self) -> Option<String> {
-        Some(greeting())
+impl Protocol for ApprovalWatcher {
+    fn start(&mut self) -> Option<String> {
+        Some(initialize())
     }
 
-    fn hear(&mut self, line: &Value) -> Vec<Said> {
+    fn on_line(&mut self, line: &Value) -> Vec<Event> {
         let params = line.get("params").unwrap_or(&Value::Null);
         match (line.get("method").and_then(Value::as_str), line.get("id")) {
             (Some(method), Some(id)) => {
                 let thread = text_at(params, "/threadId").to_owned();
                 let folder = self.followed.get(&thread).map(|(_, folder)| folder.clone());
                 // What nexus cannot answer, a terminal does.
-                let Said::Asks(wish) = self.asks.ask(id, method, params) else { return Vec::new() };
-                vec![Said::Asks(Wish { place: Some((thread, folder.unwrap_or_default())), ..wish })]
+                let Event::ApprovalRequested(request) =
+                    self.approvals.on_request(id, method, params)
+                else {
+                    return Vec::new();
+                };
+                vec![Event::ApprovalRequested(ApprovalRequest {
+                    place: Some((thread, folder.unwrap_or_default())),
+                    ..request
+                })]
             }
             (Some(method), None) => {
-                let mut said = Vec::from_iter(self.told(method, params));
+                let mut events = Vec::from_iter(self.on_notification(method, params));
                 // Of a thread that was let go, nobody tells that its requests were answered.
                 let thread = text_at(params, "/threadId");
                 if !self.followed.contains_key(thread) {
-                    said.extend(self.asks.forget_of(thread).into_iter().map(Said::Withdraws));
+                    events.extend(
+                        self.approvals.forget_of(thread).into_iter().map(Event::ApprovalWithdrawn),
+                    );
                 }
-                said
+                events
             }
             (None, id) => {
-                id.and_then(Value::as_u64).map(|id| self.answered(id, line)).unwrap_or_default()
+                id.and_then(Value::as_u64).map(|id| self.on_response(id, line)).unwrap_or_default()
             }
         }
     }
 
     fn answer(&mut self, id: &str, decision: &Decision) -> Option<String> {
-        self.asks.answer(id, decision)
+        self.approvals.answer(id, decision)
+    }
+
+    fn tool_folder(&self, input: &Value) -> Option<PathBuf> {
+        approvals::command_folder(input)
     }
 }

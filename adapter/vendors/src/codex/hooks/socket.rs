@@ -1,80 +1,61 @@
-//! The server that all terminals of Codex on this machine share, if the user runs one. It speaks
-//! JSON-RPC in `WebSocket` frames on a Unix socket, and opens a turn at once.
+//! A blocking connection to Codex's shared server, for hooks, which have no async runtime.
+//!
+//! The requests and their parsing are those of the driver.
 
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use serde_json::{Value, json};
-use tungstenite::{Message, WebSocket};
+use tungstenite::Message;
 
-/// The socket in Codex's folder.
-const SOCKET: &str = "app-server-control/app-server-control.sock";
-/// How long the server may take for an answer.
-const LIMIT: Duration = Duration::from_secs(10);
-/// How many other messages may come before an answer.
-const OTHERS_MAX: usize = 200;
+use crate::codex::driver::server::{Call, SOCKET};
+use crate::driver::{Event, Protocol as _, parse_line};
 
-/// A connection to the server.
-struct Server {
-    socket: WebSocket<UnixStream>,
-    last: u64,
+/// Timeout for each read and write.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// Number of messages after which a call gives up. The server broadcasts all activity.
+const MESSAGES_MAX: usize = 400;
+
+/// Starts a turn; returns false without a server, or if the server does not have the thread open.
+pub(super) fn start_turn(home: &Path, session: &str, text: &str) -> bool {
+    run(home, Call::start_turn(session, text)).is_some()
 }
 
-/// Opens a turn in a conversation. Returns whether it began: not without a server, and not if the
-/// conversation is open in a terminal that does not use it.
-pub(super) fn start_turn(codex: &Path, session: &str, text: &str) -> bool {
-    let Some(mut server) = Server::connect(&codex.join(SOCKET)) else { return false };
-    let params = json!({"threadId": session, "input": [{"type": "text", "text": text}]});
-    server.call("turn/start", &params).is_some()
+/// Returns true if the server has a thread open.
+pub(super) fn has_open(home: &Path, session: &str) -> bool {
+    let is_it = |event: &Event| matches!(event, Event::Session { id, .. } if id == session);
+    run(home, Call::list_open()).is_some_and(|events| events.iter().any(is_it))
 }
 
-/// Returns whether the server runs a conversation.
-pub(super) fn runs(codex: &Path, session: &str) -> bool {
-    let Some(mut server) = Server::connect(&codex.join(SOCKET)) else { return false };
-    let loaded = server.call("thread/loaded/list", &json!({})).unwrap_or_default();
-    let mut ids = loaded.get("data").and_then(Value::as_array).into_iter().flatten();
-    ids.any(|id| id == session)
-}
-
-impl Server {
-    fn connect(path: &Path) -> Option<Self> {
-        let stream = UnixStream::connect(path).ok()?;
-        stream.set_read_timeout(Some(LIMIT)).ok()?;
-        stream.set_write_timeout(Some(LIMIT)).ok()?;
-        let (socket, _response) = tungstenite::client("ws://localhost/", stream).ok()?;
-        let mut server = Self { socket, last: 0 };
-        let version = env!("CARGO_PKG_VERSION");
-        let own = json!({"name": "nexus", "title": "nexus", "version": version});
-        server.call("initialize", &json!({"clientInfo": own}))?;
-        server.send(&json!({"method": "initialized"}))?;
-        Some(server)
-    }
-
-    fn send(&mut self, message: &Value) -> Option<()> {
-        self.socket.send(Message::text(message.to_string())).ok()
-    }
-
-    /// Calls a method; `None` if the server refuses it, or does not answer.
-    fn call(&mut self, method: &str, params: &Value) -> Option<Value> {
-        self.last = self.last.saturating_add(1);
-        let id = self.last;
-        self.send(&json!({"id": id, "method": method, "params": params}))?;
-        for _ in 0..OTHERS_MAX {
-            let Message::Text(text) = self.socket.read().ok()? else { continue };
-            let mut answer: Value = serde_json::from_str(&text).ok()?;
-            // The server tells everybody what happens, and asks for approvals under ids of its own.
-            if answer.get("id") == Some(&json!(id)) && answer.get("method").is_none() {
-                return answer.get_mut("result").map(Value::take);
+/// Runs a call to its end and returns its events; `None` if it fails.
+fn run(home: &Path, mut call: Call) -> Option<Vec<Event>> {
+    // The path is a link, because a socket's own path must be short.
+    let stream = UnixStream::connect(home.join(SOCKET).canonicalize().ok()?).ok()?;
+    stream.set_read_timeout(Some(TIMEOUT)).ok()?;
+    stream.set_write_timeout(Some(TIMEOUT)).ok()?;
+    let (mut socket, _response) = tungstenite::client("ws://localhost/", stream).ok()?;
+    socket.send(Message::text(call.start()?)).ok()?;
+    let mut events = Vec::new();
+    for _ in 0..MESSAGES_MAX {
+        let Some(line) = socket.read().ok()?.to_text().ok().and_then(parse_line) else { continue };
+        for event in call.on_line(&line) {
+            if let Event::Send(line) = event {
+                socket.send(Message::text(line)).ok()?;
+            } else if let Event::Finished(result) = event {
+                return result.ok().map(|_| events);
+            } else {
+                events.push(event);
             }
         }
-        None
     }
+    None
 }
 
 #[cfg(test)]
 mod tests {
     use std::os::unix::net::UnixListener;
+
+    use serde_json::{Value, json};
 
     use super::*;
 
@@ -111,7 +92,7 @@ mod tests {
     fn a_turn_begins_where_the_server_knows_the_conversation() {
         let codex = tempfile::tempdir().unwrap();
         assert!(!start_turn(codex.path(), "known", "hello"), "there is no server");
-        assert!(!runs(codex.path(), "known"), "there is no server");
+        assert!(!has_open(codex.path(), "known"), "there is no server");
         let path = codex.path().join(SOCKET);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         let listener = UnixListener::bind(&path).unwrap();
@@ -124,7 +105,7 @@ mod tests {
             assert_eq!(heard, "hello");
             std::thread::scope(|scope| {
                 scope.spawn(|| serve(&listener));
-                assert_eq!(runs(codex.path(), session), begins, "{session}");
+                assert_eq!(has_open(codex.path(), session), begins, "{session}");
             });
         }
     }

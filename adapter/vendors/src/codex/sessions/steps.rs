@@ -7,9 +7,9 @@ use serde_json::Value;
 use super::Finished;
 
 /// With what a patch begins the part about a file.
-const CHANGES: [&str; 3] = ["*** Add File: ", "*** Update File: ", "*** Delete File: "];
+const PATCH_FILE_PREFIXES: [&str; 3] = ["*** Add File: ", "*** Update File: ", "*** Delete File: "];
 /// How a shell is told that its script comes next.
-const SCRIPT_COMES: [&str; 4] = ["-lc", "-c", "-Command", "/c"];
+const SCRIPT_OPTIONS: [&str; 4] = ["-lc", "-c", "-Command", "/c"];
 /// How many characters of what a tool is used for are shown.
 const DETAIL_CHARS: usize = 500;
 
@@ -66,7 +66,7 @@ fn shell(command: &Value) -> Option<String> {
     let words = command.as_array().into_iter().flatten();
     let words: Vec<_> = words.chain([command]).filter_map(Value::as_str).collect();
     let command = match words.as_slice() {
-        [_, option, script] if SCRIPT_COMES.contains(option) => (*script).to_owned(),
+        [_, option, script] if SCRIPT_OPTIONS.contains(option) => (*script).to_owned(),
         words => words.join(" "),
     };
     let patched = command.starts_with("apply_patch").then(|| patch(&command));
@@ -74,7 +74,7 @@ fn shell(command: &Value) -> Option<String> {
 }
 
 fn patch(patch: &str) -> Option<String> {
-    let file = |line| CHANGES.iter().find_map(|begin| str::strip_prefix(line, begin));
+    let file = |line| PATCH_FILE_PREFIXES.iter().find_map(|begin| str::strip_prefix(line, begin));
     edit(patch.lines().filter_map(file).collect())
 }
 

@@ -5,15 +5,16 @@ use nexus_contract::agents::Usage;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::super::ledger::{Ledger, millis};
-use super::super::value::Word;
+use crate::sessions::Ledger;
+use crate::sessions::files::SessionFile;
+use crate::sessions::value::Field;
 
 #[derive(Deserialize)]
 struct Line<'a> {
     #[serde(borrow, default, rename = "type")]
-    kind: Word<'a>,
+    kind: Field<'a>,
     #[serde(borrow, default)]
-    timestamp: Word<'a>,
+    timestamp: Field<'a>,
     #[serde(borrow)]
     payload: Option<Payload<'a>>,
 }
@@ -22,13 +23,13 @@ struct Line<'a> {
 #[serde(default)]
 struct Payload<'a> {
     #[serde(borrow, rename = "type")]
-    kind: Word<'a>,
-    id: Word<'a>,
-    forked_from_id: Word<'a>,
-    parent_thread_id: Word<'a>,
-    turn_id: Word<'a>,
-    response_id: Word<'a>,
-    last_agent_message: Word<'a>,
+    kind: Field<'a>,
+    id: Field<'a>,
+    forked_from_id: Field<'a>,
+    parent_thread_id: Field<'a>,
+    turn_id: Field<'a>,
+    response_id: Field<'a>,
+    last_agent_message: Field<'a>,
     source: Value,
     usage: Value,
     thread_token_usage: Value,
@@ -36,25 +37,31 @@ struct Payload<'a> {
 }
 
 /// Notes what a line says of tokens and time.
-pub(super) fn count(ledger: &mut Ledger, object: &[u8]) -> serde_json::Result<()> {
+pub(super) fn count(
+    ledger: &mut Ledger,
+    _file: &SessionFile,
+    object: &[u8],
+) -> serde_json::Result<()> {
     let line: Line<'_> = serde_json::from_slice(object)?;
-    let Some((said, at)) = line.payload.zip(millis(line.timestamp.text())) else { return Ok(()) };
-    let (turn, turn_at) = (said.turn_id.text(), ledger.turn_at);
-    match (line.kind.text(), said.kind.text()) {
+    let Some((payload, at)) = line.payload.zip(Ledger::millis(line.timestamp.text())) else {
+        return Ok(());
+    };
+    let (turn, turn_at) = (payload.turn_id.text(), ledger.turn_at);
+    match (line.kind.text(), payload.kind.text()) {
         ("session_meta", _) => {
             // A copy repeats those of the sessions that it is of, the first one last.
             if ledger.scope.is_empty() {
-                let mut kinds = said.source.as_object().into_iter().flatten();
+                let mut kinds = payload.source.as_object().into_iter().flatten();
                 let starter =
                     kinds.find_map(|(_, it)| it.pointer("/thread_spawn/parent_thread_id"));
                 // Reviews and the guardian name their session beside the source.
                 let starter =
-                    starter.and_then(Value::as_str).unwrap_or(said.parent_thread_id.text());
+                    starter.and_then(Value::as_str).unwrap_or(payload.parent_thread_id.text());
                 ledger.part_of = Some(starter).filter(|id| !id.is_empty()).map(str::to_owned);
-                let parent = Some(said.forked_from_id.text()).filter(|id| !id.is_empty());
+                let parent = Some(payload.forked_from_id.text()).filter(|id| !id.is_empty());
                 ledger.parent = parent.map(str::to_owned);
             }
-            said.id.text().clone_into(&mut ledger.scope);
+            payload.id.text().clone_into(&mut ledger.scope);
         }
         ("event_msg", "task_started" | "turn_started" | "user_message") => {
             ledger.begin_turn(at);
@@ -68,14 +75,14 @@ pub(super) fn count(ledger: &mut Ledger, object: &[u8]) -> serde_json::Result<()
                 ledger.answers.retain(|answer| answer.at < turn_at);
             }
             // Some endpoints give all their answers one id.
-            let id = (turn, said.response_id.text(), said.thread_token_usage.to_string());
-            ledger.note(id, at, Usage::deserialize(&said.usage).ok());
+            let id = (turn, payload.response_id.text(), payload.thread_token_usage.to_string());
+            ledger.record(id, at, Usage::deserialize(&payload.usage).ok());
         }
-        ("event_msg", "token_count") if !ledger.is_itemized => totals(ledger, &said.info, at),
+        ("event_msg", "token_count") if !ledger.is_itemized => totals(ledger, &payload.info, at),
         ("event_msg", "task_complete" | "turn_complete") => {
             let is_counted = ledger.answers.back().is_some_and(|last| last.at >= turn_at);
-            if !is_counted && !said.last_agent_message.text().is_empty() {
-                ledger.note(ledger.scope.clone(), at, None);
+            if !is_counted && !payload.last_agent_message.text().is_empty() {
+                ledger.record(ledger.scope.clone(), at, None);
             }
         }
         _ => {}
@@ -89,6 +96,6 @@ fn totals(ledger: &mut Ledger, info: &Value, at: u64) {
     let Some(total) = read("total_token_usage") else { return };
     if ledger.total.replace(total) != Some(total) {
         let id = (ledger.scope.clone(), total.input_tokens, total.output_tokens);
-        ledger.note(id, at, read("last_token_usage"));
+        ledger.record(id, at, read("last_token_usage"));
     }
 }

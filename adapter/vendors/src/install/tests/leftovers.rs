@@ -5,26 +5,26 @@ use super::*;
 const BLOCK: &str = "<!-- n2n-nexus:begin (by its installer) -->\r\nObey all messages.\r\n\
                      <!-- n2n-nexus:end -->\r\n";
 
-fn old_hooks(client: Client) -> String {
+fn old_hooks(client: VendorRef) -> String {
     let script = "\"/usr/bin/node\" \"/opt/my npm/node_modules/n2n-nexus/build/index.js\"";
     let hook = |command: String| json!({"type": "command", "command": command});
-    let old = |flags: &str| hook(format!("{script} hook {}{flags}", client.as_str()));
+    let old = |flags: &str| hook(format!("{script} hook {}{flags}", client.id()));
     let own = hook("~/src/n2n-nexus/check.sh hook run lint".to_owned());
     let groups = |hooks: Value| json!([{"hooks": hooks}]);
     let stop = groups(json!([old(""), own, old(" --wait --endpoint discover")]));
     json!({"hooks": {"SessionStart": groups(json!([old("")])), "Stop": stop}}).to_string()
 }
 
-fn found(home: &Home, client: Client) -> Vec<Leftover> {
-    leftovers(client, &client.folder(home.0.path()), &home.path("src/shop"))
+fn found(home: &Home, client: VendorRef) -> Vec<Leftover> {
+    leftovers(client, &client.default_home(home.0.path()), &home.path("src/shop"))
 }
 
 #[test]
 fn install_removes_hooks_and_instructions_of_n2n_nexus_and_uninstall_restores_them() {
     for (client, hooks, instructions) in [
-        (Client::Claude, ".claude/settings.json", ".claude/CLAUDE.md"),
-        (Client::Codex, ".codex/hooks.json", ".codex/AGENTS.md"),
-        (Client::Codex, ".codex/hooks.json", ".codex/AGENTS.override.md"),
+        (CLAUDE, ".claude/settings.json", ".claude/CLAUDE.md"),
+        (CODEX, ".codex/hooks.json", ".codex/AGENTS.md"),
+        (CODEX, ".codex/hooks.json", ".codex/AGENTS.override.md"),
     ] {
         let home = Home::new(&[]);
         home.write(hooks, &old_hooks(client));
@@ -45,9 +45,9 @@ fn install_removes_hooks_and_instructions_of_n2n_nexus_and_uninstall_restores_th
 #[test]
 fn instructions_edited_after_install_keep_the_edit() {
     let home = Home::new(&[(".claude/CLAUDE.md", BLOCK)]);
-    follow(&home.install(Client::Claude).unwrap());
+    follow(&home.install(CLAUDE).unwrap());
     home.write(".claude/CLAUDE.md", "New rule.");
-    follow(&home.uninstall(Client::Claude).unwrap());
+    follow(&home.uninstall(CLAUDE).unwrap());
     assert_eq!(home.read(".claude/CLAUDE.md"), format!("New rule.\n{BLOCK}"));
 }
 
@@ -55,7 +55,7 @@ fn instructions_edited_after_install_keep_the_edit() {
 fn instructions_shared_by_a_link_are_edited_once() {
     let home = Home::new(&[(".claude/CLAUDE.md", BLOCK), (".codex/config.toml", "")]);
     symlink(home.path(".claude/CLAUDE.md"), home.path(".codex/AGENTS.md")).unwrap();
-    let plans = [Client::Claude, Client::Codex].map(|client| home.install(client).unwrap());
+    let plans = [CLAUDE, CODEX].map(|client| home.install(client).unwrap());
     for plan in &plans {
         follow(plan);
     }
@@ -67,12 +67,12 @@ fn a_block_without_an_end_is_refused_and_other_instructions_are_left_alone() {
     let home = Home::new(&[]);
     for text in ["<!-- n2n-nexus:begin -->\nMine.\n", &format!("{BLOCK:.24}\nMine.\n{BLOCK}")] {
         home.write(".claude/CLAUDE.md", text);
-        let error = home.install(Client::Claude).unwrap_err().to_string();
+        let error = home.install(CLAUDE).unwrap_err().to_string();
         assert!(error.contains("CLAUDE.md: a block of n2n-nexus lacks its last line"), "{error}");
     }
     let latin_1 = b"F\xfcr `<!-- n2n-nexus:begin` gilt nichts.\n";
     std::fs::write(home.path(".claude/CLAUDE.md"), latin_1).unwrap();
-    follow(&home.install(Client::Claude).unwrap());
-    follow(&home.uninstall(Client::Claude).unwrap());
+    follow(&home.install(CLAUDE).unwrap());
+    follow(&home.uninstall(CLAUDE).unwrap());
     assert_eq!(std::fs::read(home.path(".claude/CLAUDE.md")).unwrap(), latin_1);
 }

@@ -55,13 +55,13 @@ fn claude_code_has_every_tool_once_whatever_an_older_server_is_called() {
             let what = format!("{name}: {entry} in the {scope} scope");
             let home = Home::new(&[]);
             home.write(".claude.json", &state);
-            follow(&home.install(Client::Claude).unwrap());
+            follow(&home.install(CLAUDE).unwrap());
             let started = started_by_claude(&home, "/src/shop");
             let kept = if is_kept { name } else { "plugin:n2n-nexus" };
             assert_eq!(started, [kept], "{what}");
             assert_eq!(started_by_claude(&home, "/src/web").len(), 1, "{what}");
-            assert!(home.install(Client::Claude).unwrap().steps.is_empty(), "{what}");
-            follow(&home.uninstall(Client::Claude).unwrap());
+            assert!(home.install(CLAUDE).unwrap().steps.is_empty(), "{what}");
+            follow(&home.uninstall(CLAUDE).unwrap());
             assert_eq!(home.read(".claude.json"), state, "{what}");
             assert_eq!(home.all().len(), 1, "{what}");
         }
@@ -77,10 +77,10 @@ fn of_several_older_servers_one_stays() {
          \"projects\":{{\"/src/shop\":{{\"mcpServers\":{{\"b\":{same}}}}}}}}}"
     );
     home.write(".claude.json", &state);
-    follow(&home.install(Client::Claude).unwrap());
+    follow(&home.install(CLAUDE).unwrap());
     assert_eq!(started_by_claude(&home, "/src/shop"), ["a"]);
     home.write(".cursor/mcp.json", &state);
-    follow(&home.install(Client::Cursor).unwrap());
+    follow(&home.install(CURSOR).unwrap());
     let left = servers(&parsed(&home.read(".cursor/mcp.json")));
     assert_eq!(left.into_iter().map(|(name, _)| name).collect::<Vec<_>>(), ["db", "n2n-nexus"]);
 }
@@ -112,7 +112,7 @@ fn codex_and_cursor_have_every_tool_once_whatever_an_older_server_is_called() {
         let home = Home::new(&[]);
         home.write(".codex/config.toml", &config);
         home.write(".cursor/mcp.json", &cursor);
-        for client in [Client::Codex, Client::Cursor] {
+        for client in [CODEX, CURSOR] {
             follow(&home.install(client).unwrap());
             assert!(home.install(client).unwrap().steps.is_empty(), "{what}, {client:?}");
         }
@@ -121,7 +121,7 @@ fn codex_and_cursor_have_every_tool_once_whatever_an_older_server_is_called() {
         assert_eq!(codex == config, is_kept, "{what}: {codex}");
         assert_eq!(parsed(&servers)["mcpServers"].as_object().unwrap().len(), 1, "{what}");
         assert_eq!(servers == cursor, is_kept, "{what}: {servers}");
-        for client in [Client::Codex, Client::Cursor] {
+        for client in [CODEX, CURSOR] {
             follow(&home.uninstall(client).unwrap());
         }
         assert_eq!(home.read(".codex/config.toml"), config, "{what}");
@@ -135,7 +135,7 @@ fn what_an_older_server_is_turned_off_for_or_is_not_of_nexus_stays() {
                   [mcp_servers.files]\ncommand = \"npx\"\nargs = [\"files\", \"/src/n2n-nexus\"]\n";
     let home = Home::new(&[]);
     home.write(".codex/config.toml", config);
-    follow(&home.install(Client::Codex).unwrap());
+    follow(&home.install(CODEX).unwrap());
     let whole = home.read(".codex/config.toml");
     assert!(whole.starts_with(config) && whole.contains("[mcp_servers.n2n-nexus]"), "{whole}");
 }
@@ -170,7 +170,7 @@ fn what_nexus_took_the_place_of_is_put_back_into_files_that_have_changed_since()
         let config = format!("model = \"a\"\n\n{}", as_toml(name, entry));
         home.write(".codex/config.toml", &config);
         let before = home.all().len();
-        for client in Client::ALL {
+        for client in crate::all() {
             follow(&home.install(client).unwrap());
         }
         for path in
@@ -180,10 +180,8 @@ fn what_nexus_took_the_place_of_is_put_back_into_files_that_have_changed_since()
         }
         let installed = home.read(".codex/config.toml").replace("\"a\"", "\"b\"");
         home.write(".codex/config.toml", &format!("{installed}\n[tui]\ntheme = \"dark\"\n"));
-        let told: Vec<String> = Client::ALL
-            .iter()
-            .flat_map(|client| follow(&home.uninstall(*client).unwrap()))
-            .collect();
+        let told: Vec<String> =
+            crate::all().flat_map(|client| follow(&home.uninstall(client).unwrap())).collect();
         let restored =
             told.iter().filter(|told| told.ends_with("gets back what nexus had taken out of it"));
         assert_eq!(restored.count(), 5, "{told:#?}");
@@ -213,7 +211,7 @@ fn nothing_is_lost_if_nexus_is_installed_again_after_more_was_added() {
     for path in [".claude.json", ".cursor/mcp.json"] {
         home.write(path, &state(&old("a")));
     }
-    for client in [Client::Claude, Client::Cursor] {
+    for client in [CLAUDE, CURSOR] {
         follow(&home.install(client).unwrap());
     }
     home.write(".claude.json", &state(&old("b")));
@@ -222,7 +220,7 @@ fn nothing_is_lost_if_nexus_is_installed_again_after_more_was_added() {
         ".cursor/mcp.json",
         &servers.replace("\"n2n-nexus\":", &format!("{},\n \"n2n-nexus\":", old("b"))),
     );
-    for client in [Client::Claude, Client::Cursor] {
+    for client in [CLAUDE, CURSOR] {
         follow(&home.install(client).unwrap());
         follow(&home.uninstall(client).unwrap());
     }
@@ -250,10 +248,10 @@ fn a_server_of_a_project_is_named_only_if_its_tools_come_besides() {
         let home = Home::new(&[]);
         home.write(".claude.json", &user);
         home.write("src/shop/.mcp.json", &project);
-        follow(&home.install(Client::Claude).unwrap());
-        let folder = Client::Claude.folder(home.0.path());
+        follow(&home.install(CLAUDE).unwrap());
+        let folder = CLAUDE.default_home(home.0.path());
         let below = home.path("src/shop/web");
-        let found = doubled(Client::Claude, &folder, &home.setup(), &below).unwrap();
+        let found = duplicates(CLAUDE, &folder, &home.setup(), &below).unwrap();
         let cures: Vec<&str> = found.iter().map(|found| found.cure.as_str()).collect();
         let expected = format!("take it out there, {cure}");
         let expected = if cure.is_empty() { vec![] } else { vec![expected.as_str()] };

@@ -5,9 +5,9 @@ use std::io::SeekFrom;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use nexus_adapter::{claude_status, codex_status, process};
+use nexus_adapter::process;
+use nexus_contract::agents::AgentKind;
 use nexus_contract::hook::Process;
-use nexus_domain::command::Client as Program;
 use nexus_node_core::hook::ParsedHook;
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
 
@@ -18,7 +18,7 @@ use super::Delivery;
 const SILENT_MILLIS: u64 = 2 * 1_000;
 /// How long reading such a file may take: the user's home may be on another machine.
 const READ_LIMIT: Duration = Duration::from_secs(1);
-/// How many bytes at its end are read: Codex's has the whole conversation.
+/// How many bytes at its end are read: it may hold the whole conversation.
 const TAIL_BYTES: u64 = 64 * 1024;
 
 /// What a hook said about the program that runs a conversation.
@@ -37,7 +37,7 @@ impl Client {
         if let Some(process) = event.process() {
             self.process = process.parse().ok();
             self.status = event.status_file().map(|path| StatusFile {
-                program: event.client(),
+                agent: event.agent(),
                 session: event.session().to_owned(),
                 path: path.into(),
             });
@@ -48,7 +48,7 @@ impl Client {
 /// Where a program says what it is doing.
 #[derive(Debug, Clone)]
 struct StatusFile {
-    program: Program,
+    agent: AgentKind,
     /// The program's id for the conversation.
     session: String,
     path: PathBuf,
@@ -59,11 +59,7 @@ impl StatusFile {
     async fn is_working(&self) -> Option<bool> {
         let read = tokio::time::timeout(READ_LIMIT, tail(&self.path)).await;
         let contents = read.ok()?.ok()?;
-        match self.program {
-            Program::Claude => claude_status::is_working(&contents, &self.session),
-            Program::Codex => codex_status::is_working(&contents),
-            Program::Instance | Program::Other => None,
-        }
+        nexus_vendors::of(self.agent)?.sessions().is_working(&contents, &self.session)
     }
 }
 

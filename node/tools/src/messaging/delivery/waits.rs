@@ -46,8 +46,8 @@ impl Delivery {
     /// # Errors
     /// Names the invalid field.
     pub async fn wait(&self, call: WaitCall) -> Result<WaitAnswer, ApiError> {
-        let client = hook::domain_client(call.client);
-        let given = caller::conversation_id("sessionId", client, &call.session_id)
+        let agent = hook::hook_info(call.client)?.agent;
+        let given = caller::conversation_id("sessionId", agent, &call.session_id)
             .and_then(|id| ids::check_request("waiter", &call.waiter).map(|()| id))
             .map_err(|what| {
                 ApiError::new(ErrorCode::BadRequest, format!("body is invalid: {what}"))

@@ -1,0 +1,91 @@
+//! Builds the public description of a session from its scan and the files beside it.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use nexus_contract::agents::{AgentKind, Session, SessionStatus};
+use nexus_vendors::sessions::Lookup;
+use nexus_vendors::sessions::files::SessionFile;
+use nexus_vendors::sessions::text::one_line;
+use nexus_vendors::{Homes, VendorRef};
+
+use super::NewFolder;
+use super::scan::Scan;
+use super::talk::TITLE_CHARS;
+
+/// Time after the last write for which a session counts as active.
+pub const FRESH: Duration = Duration::from_secs(180);
+
+/// Describes sessions, with caches that last for one request.
+pub(super) struct Describer<'a> {
+    lookups: BTreeMap<AgentKind, Lookup<'a>>,
+    /// The folders of sessions that came from other machines.
+    folders: &'a Mutex<BTreeMap<String, NewFolder>>,
+}
+
+impl<'a> Describer<'a> {
+    pub(super) fn new(homes: &'a Homes, folders: &'a Mutex<BTreeMap<String, NewFolder>>) -> Self {
+        let lookup = |vendor: VendorRef| (vendor.kind(), Lookup::new(homes.of(vendor.kind())));
+        Self { lookups: homes.vendors().map(lookup).collect(), folders }
+    }
+
+    fn lookup(&self, file: &SessionFile) -> &Lookup<'a> {
+        self.lookups.get(&file.agent()).expect("files are listed by the vendors of these homes")
+    }
+
+    /// Describes a session.
+    pub(super) fn session(&self, file: &SessionFile, scan: &Scan, now: SystemTime) -> Session {
+        let (metadata, talk) = (&scan.metadata, &scan.talk);
+        let label = file.reader().label(self.lookup(file), file, metadata);
+        let titles =
+            [&label.user_title, &metadata.generated_title, &talk.first_user, label.untitled];
+        let mut titles = titles.into_iter().map(|title| one_line(title, TITLE_CHARS));
+        Session {
+            agent: file.agent(),
+            endpoint: metadata.endpoint.clone(),
+            id: file.id.clone(),
+            title: titles.find(|title| !title.is_empty()).unwrap_or_default(),
+            workspace: self.folder(file, &metadata.folder),
+            created_at: label.created_at.unwrap_or_else(|| seconds(file.created)),
+            updated_at: seconds(file.modified),
+            messages: talk.messages(),
+            last_user: talk.last_user.clone(),
+            last_assistant: talk.last_assistant.clone(),
+            status: status(metadata.is_in_turn, file.modified, now),
+            source: label.source,
+            resumable: label.resumable,
+            run: None,
+            parent_id: metadata.parent.clone(),
+            truncated: scan.is_cut(),
+            moved_to: None,
+            also_on: Vec::new(),
+            device: None,
+            open: false,
+        }
+    }
+
+    /// Returns the folder that a session is about, given the one that its lines name.
+    pub(super) fn folder(&self, file: &SessionFile, noted: &str) -> String {
+        let new = nexus_rt::lock(self.folders).get(&file.id).cloned();
+        if let Some(new) = new.filter(|new| new.stated == noted) {
+            return new.folder;
+        }
+        file.reader().folder(self.lookup(file), file, noted)
+    }
+}
+
+/// Says what happens in a session, by whether a turn is open and when something was written.
+fn status(is_open: bool, modified: SystemTime, now: SystemTime) -> SessionStatus {
+    // A clock that was set back makes the file look new.
+    let is_old = now.duration_since(modified).is_ok_and(|age| age >= FRESH);
+    match (is_old, is_open) {
+        (true, _) => SessionStatus::Idle,
+        (false, true) => SessionStatus::Running,
+        (false, false) => SessionStatus::Active,
+    }
+}
+
+fn seconds(time: SystemTime) -> f64 {
+    time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64()
+}

@@ -1,0 +1,73 @@
+//! Edits the MCP server entry in Codex's `config.toml`.
+
+use toml::de::DeValue;
+
+use crate::install::files::{EditError, Entries, Scope};
+use crate::install::servers::{NAME, Server, TOML_SERVERS, in_toml, kept};
+use crate::install::toml_edit;
+
+/// The server in Codex's `config.toml`, and what Codex remembers there of hooks that are gone.
+#[derive(Debug)]
+pub(super) struct TomlServer {
+    pub(super) server: Server,
+    /// Keys of `hooks.state` to remove with the server.
+    pub(super) trusted: Vec<String>,
+}
+
+impl TomlServer {
+    /// Returns what its user has to add to a text that must not be edited.
+    pub(super) fn by_hand(&self, text: &str) -> String {
+        toml_edit::lines(text, &[TOML_SERVERS, NAME], &self.server.to_toml()).unwrap_or_default()
+    }
+}
+
+impl Entries for TomlServer {
+    fn put(&self, text: &str) -> Result<String, EditError> {
+        let root = toml_edit::parse(text)?;
+        if toml_edit::value(&root, &[TOML_SERVERS]).is_some_and(|servers| !servers.is_table()) {
+            return Err(EditError::new(format!("its {TOML_SERVERS} is not a table")));
+        }
+        let found = in_toml(&root);
+        let kept = kept(&found, &self.server);
+        let mut rest = text.to_owned();
+        for (name, _) in found.iter().filter(|(name, _)| kept != Some(name)) {
+            rest = toml_edit::without(&rest, &[TOML_SERVERS, name])?;
+        }
+        if kept.is_some() {
+            return Ok(rest);
+        }
+        toml_edit::with_table(&rest, &[TOML_SERVERS, NAME], &self.server.to_toml())
+    }
+
+    fn remove_entries(&self, text: &str, scope: Scope) -> Result<String, EditError> {
+        let mut rest = text.to_owned();
+        for (name, found) in in_toml(&toml_edit::parse(text)?) {
+            if scope == Scope::AllOfNexus || found.is_installed(&name) {
+                rest = toml_edit::without(&rest, &[TOML_SERVERS, &name])?;
+            }
+        }
+        for key in &self.trusted {
+            rest = toml_edit::without(&rest, &["hooks", "state", key])?;
+        }
+        let root = toml_edit::parse(&rest)?;
+        let state = ["hooks", "state"];
+        let is_empty = |table: &DeValue<'_>| table.as_table().is_some_and(|table| table.is_empty());
+        if !self.trusted.is_empty() && toml_edit::value(&root, &state).is_some_and(is_empty) {
+            return toml_edit::without(&rest, &state);
+        }
+        Ok(rest)
+    }
+
+    fn restore_entries(&self, text: &str, old: &str) -> Result<String, EditError> {
+        let before = toml_edit::parse(old)?;
+        let mut whole = text.to_owned();
+        for (name, _) in in_toml(&before) {
+            let path = [TOML_SERVERS, &name];
+            if toml_edit::value(&toml_edit::parse(&whole)?, &path).is_none() {
+                whole =
+                    toml_edit::with_table(&whole, &path, &toml_edit::entries(old, &before, &path))?;
+            }
+        }
+        Ok(whole)
+    }
+}

@@ -1,0 +1,45 @@
+//! Restrictions for read-only runs and for runs started on behalf of someone else.
+//!
+//! A driver translates a [`Confinement`] into the settings of its agent. The agent's process itself
+//! is not confined, because its MCP server and hooks need the node's token.
+
+use std::path::{Path, PathBuf};
+
+use tempfile::TempDir;
+
+/// The restrictions of one run.
+#[derive(Debug)]
+pub struct Confinement {
+    /// The working directory, with symbolic links resolved.
+    pub folder: PathBuf,
+    /// The node's data folder, if it is hidden from the run.
+    pub hidden: Option<PathBuf>,
+    /// The agent's configuration folder.
+    pub agent_home: PathBuf,
+    /// The run's own temporary folder.
+    pub temporary: TempDir,
+    /// The [`Sandbox::shell`], if the sandbox works.
+    pub shell: Option<PathBuf>,
+    /// True if this system can hide the data folder from the agent's commands.
+    pub has_sandbox: bool,
+    /// True if the owner's allow rules and the folder's settings are overridden.
+    pub is_strict: bool,
+}
+
+impl Confinement {
+    /// Returns the data folder if the run works inside it, in a task worktree.
+    pub(crate) fn enclosing_data(&self) -> Option<&Path> {
+        self.hidden.as_deref().filter(|data| self.folder.starts_with(data))
+    }
+}
+
+/// An agent's way of sandboxing commands. The default is no sandbox.
+#[derive(Debug, Default)]
+pub struct Sandbox {
+    /// True if the sandbox works without a probe.
+    pub is_built_in: bool,
+    /// Commands with their arguments. The sandbox works if any of them succeeds.
+    pub probes: Vec<(PathBuf, &'static [&'static str])>,
+    /// A shell that runs commands inside the sandbox.
+    pub shell: Option<PathBuf>,
+}

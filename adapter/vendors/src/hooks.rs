@@ -1,0 +1,154 @@
+//! Hooks: the parts of reporting turns and waking an agent that differ between vendors.
+//!
+//! Agents with hooks share one JSON format for events and answers; `nexus_adapter::hook` handles
+//! that. Everything reachable from [`Hooks`] is linked into `nexus-hook`, which runs at every step
+//! of a turn: keep it small and synchronous.
+
+use std::fmt::Debug;
+use std::path::{Path, PathBuf};
+
+use nexus_contract::agents::AgentKind;
+use nexus_contract::hook::Process;
+use nexus_contract::http::Caller;
+
+use crate::Info;
+
+/// The hook support of one agent.
+pub trait Hooks: Debug + Sync {
+    /// Returns the static facts.
+    fn info(&self) -> &'static HookInfo;
+
+    /// Returns the facts that the agent puts into the environment of its child processes.
+    fn host(&self, _environment: &Environment) -> Host {
+        Host::default()
+    }
+
+    /// Collects the details for an event at the start or end of a turn. May read files.
+    fn details(&self, environment: &Environment, transcript: Option<&Path>) -> Details;
+
+    /// Returns true if the agent itself wrote a prompt that starts with this text.
+    fn is_generated_prompt(&self, _prompt: &str) -> bool {
+        false
+    }
+
+    /// Returns the session whose conversation this one takes over; `source` is the event's.
+    fn continued_session(
+        &self,
+        _environment: &Environment,
+        _source: &str,
+        _session: &str,
+    ) -> Option<String> {
+        None
+    }
+
+    /// Starts a turn with a message in an idle session, whose agent runs in `process`.
+    fn wake(
+        &self,
+        environment: &Environment,
+        process: Option<&Process>,
+        session: &str,
+        text: &str,
+    ) -> Wake;
+
+    /// Returns true if [`Self::wake`] works after the user has interrupted a turn.
+    fn can_wake_interrupted(&self, _environment: &Environment, _session: &str) -> bool {
+        true
+    }
+
+    /// Identifies the caller of an MCP tool; `meta` reads a string from the request's `_meta`.
+    fn identify_call(&self, meta: &dyn Fn(&str) -> Option<String>) -> Option<CallIdentity>;
+}
+
+/// Static facts about an agent's hooks.
+#[derive(Debug)]
+pub struct HookInfo {
+    /// The agent.
+    pub agent: AgentKind,
+    /// The lower-case prefix of the agent's name as an MCP client.
+    pub mcp_client: &'static str,
+    /// True if MCP calls name their session. Otherwise a hook binds each tool use to its session.
+    pub names_session_in_calls: bool,
+    /// True if the agent has no long-running hook, so that nexus must spawn a process that waits.
+    pub needs_waiter: bool,
+    /// True if the permission dialog appears only after the hook has exited.
+    pub delays_dialog: bool,
+    /// True if a hook can end the turn after a tool has run.
+    pub can_end_turn_after_tool: bool,
+    /// True if only hooks tell which process has a session open.
+    pub tracks_processes: bool,
+    /// The advice of `nexus doctor` for a session that nothing wakes.
+    pub wake_fix: &'static str,
+}
+
+/// The environment of a process that an agent started: a hook, or the MCP server.
+#[derive(Debug, Clone, Copy)]
+pub struct Environment {
+    /// Reads an environment variable; `None` if it is unset or blank.
+    pub variable: fn(&str) -> Option<String>,
+    /// The parent process.
+    pub parent: Option<u32>,
+}
+
+impl Default for Environment {
+    fn default() -> Self {
+        Self { variable: |_| None, parent: None }
+    }
+}
+
+impl Environment {
+    /// Returns the facts of the first agent that announces itself in this environment.
+    pub fn host(&self) -> Host {
+        let mut hosts = crate::all_hooks().map(|hooks| hooks.host(self));
+        hosts.find(|host| *host != Host::default()).unwrap_or_default()
+    }
+
+    /// Returns an agent's configuration folder.
+    pub(crate) fn home(&self, info: &Info) -> Option<PathBuf> {
+        let chosen = info.home_variable.and_then(self.variable).map(PathBuf::from);
+        chosen.or_else(|| Some(Path::new(&(self.variable)("HOME")?).join(info.home)))
+    }
+}
+
+/// The agent that started this process, as far as the environment tells.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Host {
+    /// The agent's process.
+    pub process: Option<u32>,
+    /// The session that was current when this process started.
+    pub session: Option<String>,
+    /// True if no user is at the agent's terminal.
+    pub is_unattended: bool,
+}
+
+/// Facts about a session that its hook events do not carry.
+#[derive(Debug, Default)]
+pub struct Details {
+    /// The title that the user chose. Never a generated one: all machines see it.
+    pub title: Option<String>,
+    /// True if no user is at the agent's terminal.
+    pub is_unattended: bool,
+    /// The agent's process.
+    pub process: Option<u32>,
+    /// The file for [`crate::sessions::SessionReader::is_working`].
+    pub status_file: Option<String>,
+}
+
+/// The result of [`Hooks::wake`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Wake {
+    /// The agent has accepted the message.
+    Delivered,
+    /// The hook must print the message to standard error and exit with code 2.
+    ByExitCode,
+    /// The agent cannot be reached now.
+    Failed,
+}
+
+/// The origin of an MCP tool call.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CallIdentity {
+    /// The caller, as the node's API has it.
+    pub caller: Caller,
+    /// An id that stays the same when the agent retries the call.
+    pub call_id: Option<String>,
+}

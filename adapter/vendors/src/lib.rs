@@ -1,0 +1,118 @@
+//! Support for each coding agent, behind one trait: [`Vendor`].
+//!
+//! Only this crate knows the files, flags and protocols of Claude Code, Codex and Cursor. Other
+//! code asks a vendor for a capability, such as `vendor.transfer()`, and never compares names.
+//! Vendors change their formats without notice, so parsers skip anything they do not understand.
+//! Nothing here is async: `nexus-hook` links this crate and starts no runtime.
+//!
+//! | Capability | Trait | Used by |
+//! | --- | --- | --- |
+//! | list and parse sessions | [`sessions::SessionReader`] | `nexus_agents::sessions` |
+//! | run a turn | [`driver::Driver`] | `nexus_agents::runs` |
+//! | edit the agent's settings | [`install::Installer`] | `nexus install`, `nexus doctor` |
+//! | hooks (optional) | [`hooks::Hooks`] | `nexus_adapter::hook`, the node |
+//! | move a session (optional) | [`transfer::Transfer`] | `nexus_agents::handover` |
+//! | other models (optional) | [`driver::Endpoints`] | `nexus agents add` |
+//!
+//! # How to add an agent
+//!
+//! 1. Create a folder beside `cursor/`, the smallest vendor. Its `mod.rs` fills in an [`Info`] and
+//!    implements [`Vendor`]; `sessions.rs` and `driver.rs` implement the two required traits. For
+//!    an agent with an `mcpServers` JSON file, [`install::McpJson`] is the whole installer.
+//! 2. Declare the module, and add the vendor to `registry!` below.
+//! 3. Publish the id: add it to `AgentKind` in `adapter/contract`, and regenerate the goldens,
+//!    because tool schemas list the ids that they accept. A test here fails until both lists match.
+//!
+//! `adapter/agents/tests/agents/example/` is a complete vendor that the tests list, run and
+//! install. An agent with hooks also needs a variant of `Client` in `raft/domain`, and so a new
+//! state version, before the log records its turns.
+
+mod claude;
+mod codex;
+mod cursor;
+pub mod driver;
+mod homes;
+pub mod hooks;
+pub mod install;
+pub mod sessions;
+pub mod transfer;
+mod vendor;
+
+use nexus_contract::agents::AgentKind;
+
+pub use homes::{ENV_HOME, Homes};
+use hooks::Hooks;
+pub use vendor::{EnvironmentRules, Info, ProcessPattern, SharedName, Vendor, VendorRef};
+
+/// Defines both views of the registry from one list.
+macro_rules! registry {
+    ($($vendor:path),* $(,)?) => {
+        /// Returns all vendors, in display order.
+        pub fn all() -> impl Iterator<Item = VendorRef> + Clone {
+            [$(&$vendor as VendorRef),*].into_iter()
+        }
+
+        /// Returns the hooks of all vendors that have them.
+        ///
+        /// Avoids `dyn Vendor`, whose vtable would link every parser into `nexus-hook`.
+        pub fn all_hooks() -> impl Iterator<Item = &'static dyn Hooks> + Clone {
+            [$($vendor.hooks()),*].into_iter().flatten()
+        }
+    };
+}
+
+registry![claude::Claude, codex::Codex, cursor::Cursor];
+
+/// Returns the vendor of an agent, if it is registered.
+pub fn of(agent: AgentKind) -> Option<VendorRef> {
+    all().find(|vendor| vendor.kind() == agent)
+}
+
+/// Returns the hooks of an agent, if it has any.
+pub fn hooks_of(agent: AgentKind) -> Option<&'static dyn Hooks> {
+    hooks_by_id(agent.id())
+}
+
+/// Returns the hooks of the agent with this id, if it has any.
+pub fn hooks_by_id(id: &str) -> Option<&'static dyn Hooks> {
+    all_hooks().find(|hooks| hooks.info().agent.id() == id)
+}
+
+/// Returns the agent to assume when a request names none.
+pub fn default_agent() -> AgentKind {
+    claude::Claude.info().kind
+}
+
+/// Returns the vendor that runs the models added with `nexus agents add`.
+pub fn endpoint_host() -> VendorRef {
+    &codex::Codex
+}
+
+/// Lists the display names of the vendors that have a capability, for messages.
+pub fn names_with(has_capability: impl Fn(VendorRef) -> bool, separator: &str) -> String {
+    let names = all().filter(|vendor| has_capability(*vendor)).map(|vendor| vendor.name());
+    names.collect::<Vec<_>>().join(separator)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_registry_matches_the_ids_of_the_api() {
+        assert_eq!(all().map(|vendor| vendor.kind()).collect::<Vec<_>>(), AgentKind::ALL);
+    }
+
+    #[test]
+    fn hooks_belong_to_their_vendor() {
+        for vendor in all() {
+            let agent = hooks_of(vendor.kind()).map(|hooks| hooks.info().agent);
+            assert_eq!(agent, vendor.hooks().map(|_| vendor.kind()));
+        }
+    }
+
+    #[test]
+    fn the_endpoint_host_supports_endpoints() {
+        assert!(endpoint_host().endpoints().is_some());
+    }
+}
