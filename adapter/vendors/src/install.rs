@@ -105,28 +105,29 @@ pub struct Problem {
     pub fix: &'static str,
 }
 
-/// What is the same for all clients.
+/// The settings that are the same for all agents.
 #[derive(Debug, Clone)]
 pub struct Setup {
     /// The user's home folder.
     pub home: PathBuf,
-    /// The program that clients start, see [`program`].
+    /// The binary that agents start; see [`program`].
     pub program: PathBuf,
-    /// What it needs in its environment to find the node, if that is not where it looks by itself.
+    /// The variables that the binary needs to find a node with a non-default data folder or
+    /// address.
     pub environment: BTreeMap<String, String>,
 }
 
-/// What is to be done for one client.
+/// The changes for one agent.
 #[derive(Debug, Default)]
 pub struct Plan {
-    /// The changes, in their order. Nothing is left to do if there are none.
+    /// The steps, in order. Empty if there is nothing to do.
     pub steps: Vec<Step>,
-    /// What the user should know or do.
+    /// Hints for the user.
     pub notes: Vec<String>,
 }
 
 impl Plan {
-    /// Adds what takes the entries out of a file, and `what` they are.
+    /// Adds the step that removes entries from a file; `what` names the entries.
     pub(crate) fn remove_entries(
         &mut self,
         path: &Path,
@@ -153,25 +154,25 @@ impl Plan {
     }
 }
 
-/// One change that a user would call one.
+/// One change, as the user sees it.
 #[derive(Debug)]
 pub struct Step {
     /// The file, or the folder with the files, that changes.
     pub path: PathBuf,
-    /// What happens to it, in words that follow its path.
+    /// The description, worded to follow the path.
     pub what: String,
-    /// What the user has to do if it is read-only.
+    /// The instructions for the user if the file is read-only.
     pub by_hand: String,
     changes: Vec<files::Change>,
-    /// Folders that go if nothing is left in them, the innermost first.
+    /// Folders to remove if they are empty afterwards, innermost first.
     emptied: Vec<PathBuf>,
 }
 
 impl Step {
-    /// Does it, unless the files are read-only.
+    /// Applies the step, unless a file is read-only.
     ///
     /// # Errors
-    /// When a file cannot be written, or was changed since the plan was made.
+    /// If a file cannot be written, or has changed since the plan was made.
     pub fn apply(&self) -> Result<Outcome, InstallError> {
         if self.is_read_only() {
             return Ok(Outcome::ReadOnly);
@@ -182,7 +183,7 @@ impl Step {
             }
         }
         for folder in &self.emptied {
-            // What is still in it belongs to the user.
+            // Any remaining content belongs to the user.
             std::fs::remove_dir(folder).ok();
         }
         Ok(Outcome::Done)
@@ -194,26 +195,26 @@ impl Step {
     }
 }
 
-/// Why a plan cannot be made or followed.
+/// A failure to make or apply a plan.
 #[derive(Debug, thiserror::Error)]
 pub enum InstallError {
     /// There is no home folder to install into.
     #[error("home folder {} does not exist; set HOME to yours", .0.display())]
     Home(PathBuf),
-    /// A file cannot be understood or edited, so it is left alone.
-    #[error("{}{}: {what}; {cure} and run this again, nothing was changed",
+    /// A file cannot be parsed or edited, and is left unchanged.
+    #[error("{}{}: {what}; {fix} and run this again, nothing was changed",
         path.display(), place(*at))]
     Broken {
         /// The file.
         path: PathBuf,
         /// The line and the column, if they are known.
         at: Option<(usize, usize)>,
-        /// What is wrong.
+        /// The problem.
         what: String,
-        /// What its user has to do.
-        cure: String,
+        /// The fix.
+        fix: String,
     },
-    /// The place for a folder of ours is taken.
+    /// A folder that nexus needs exists already and is not ours.
     #[error("{} is there already and does not come from nexus; rename it and run this again",
         .0.display())]
     Taken(PathBuf),
@@ -222,7 +223,7 @@ pub enum InstallError {
     Read {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
     /// A file cannot be written.
@@ -230,10 +231,10 @@ pub enum InstallError {
     Write {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
-    /// Somebody else wrote the file at the same time.
+    /// Another program wrote the file after the plan was made.
     #[error("{} was changed by another program just now; run this again", .0.display())]
     Changed(PathBuf),
 }
@@ -242,10 +243,10 @@ fn place(at: Option<(usize, usize)>) -> String {
     at.map_or_else(String::new, |(line, column)| format!(":{line}:{column}"))
 }
 
-/// Works out what connects a client, whose configuration is in that folder, with the node.
+/// Plans the installation for the agent whose configuration is in `folder`.
 ///
 /// # Errors
-/// When a file that has to be changed cannot be read or understood.
+/// If a file that has to change cannot be read or parsed.
 pub fn install(client: VendorRef, folder: &Path, setup: &Setup) -> Result<Plan, InstallError> {
     check_home(&setup.home)?;
     let mut plan = client.installer().install(folder, setup)?;
@@ -253,10 +254,10 @@ pub fn install(client: VendorRef, folder: &Path, setup: &Setup) -> Result<Plan, 
     Ok(plan)
 }
 
-/// Works out how to take away again what [`install`] gave.
+/// Plans the removal of everything that [`install`] added.
 ///
 /// # Errors
-/// When a file that has to be changed cannot be read or understood.
+/// If a file that has to change cannot be read or parsed.
 pub fn uninstall(client: VendorRef, folder: &Path, home: &Path) -> Result<Plan, InstallError> {
     check_home(home)?;
     let mut plan = client.installer().uninstall(folder, home)?;
@@ -268,10 +269,10 @@ fn check_home(home: &Path) -> Result<(), InstallError> {
     if home.is_dir() { Ok(()) } else { Err(InstallError::Home(home.to_owned())) }
 }
 
-/// Returns how clients are to name the running program, and whether it is on the search path.
+/// Returns the path by which agents should start the running binary, and whether it is on the
+/// `PATH`.
 ///
-/// What is on the path is replaced by an upgrade, while the file behind it may have the version in
-/// its name.
+/// An entry on the `PATH` survives upgrades; the file behind it may have a version in its name.
 pub fn program(running: &Path, search_path: &OsStr) -> (PathBuf, bool) {
     let real = running.canonicalize().ok();
     let on_path = std::env::split_paths(search_path)
@@ -284,7 +285,7 @@ pub fn program(running: &Path, search_path: &OsStr) -> (PathBuf, bool) {
     }
 }
 
-/// Returns a word as a shell reads it back.
+/// Quotes a word for a shell.
 fn quoted(word: &str) -> String {
     let plain = |letter: char| letter.is_ascii_alphanumeric() || "/._-+:@%".contains(letter);
     if !word.is_empty() && word.chars().all(plain) {

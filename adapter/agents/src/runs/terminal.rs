@@ -14,22 +14,22 @@ use tokio::process::Child;
 use tokio::time::timeout;
 
 const ENTER: &str = "\r";
-/// How long the program may take to show the session, or to take keys.
+/// Timeout for showing the session, and for accepting keys.
 const LIMIT: Duration = Duration::from_secs(20);
-/// The pause after keys: some mean something else if another one follows at once.
+/// Delay after keys. Some keys change their meaning if another one follows at once.
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// The way to such a session.
+/// The command that attaches to a background session.
 #[derive(Debug)]
 pub(super) struct Background {
     pub(super) ui: &'static BackgroundUi,
     pub(super) program: PathBuf,
     pub(super) environment: Vec<(OsString, OsString)>,
-    /// The program's name for it.
+    /// The agent's name for the background job.
     pub(super) job: String,
 }
 
-/// A terminal that shows it. The session goes on when this is dropped.
+/// An attached terminal. Dropping it leaves the session running.
 pub(super) struct Attached {
     ui: &'static BackgroundUi,
     terminal: Pty,
@@ -45,7 +45,7 @@ impl Background {
         Ok(attached)
     }
 
-    /// Ends the session's process, so that its service does not start it again.
+    /// Stops the job, so that the agent's daemon does not restart it.
     pub(super) async fn close(&self) -> io::Result<()> {
         let mut stopping = self.start(self.ui.stop)?;
         timeout(LIMIT, stopping.program.wait()).await?.map(drop)
@@ -68,23 +68,23 @@ impl Background {
 }
 
 impl Attached {
-    /// Writes a message, without sending it.
+    /// Types a message without sending it.
     pub(super) async fn write(&mut self, text: &str) -> io::Result<()> {
         self.press(self.ui.stash_key).await?;
         self.press(&pasted(text, self.ui.paste_characters_max)).await
     }
 
-    /// Sends what was written. In a dialog, the same key would say yes.
+    /// Sends the typed message. In a dialog, the same key would approve.
     pub(super) async fn send(&mut self) -> io::Result<()> {
         self.press(ENTER).await
     }
 
-    /// Ends the turn that goes on.
+    /// Interrupts the current turn.
     pub(super) async fn interrupt(&mut self) -> io::Result<()> {
         self.press(self.ui.interrupt_key).await
     }
 
-    /// Lets a moment pass. The screen is read meanwhile, or the program would wait for that.
+    /// Waits briefly. Drains the screen meanwhile, or the agent would block on its output.
     pub(super) async fn pause(&mut self) {
         timeout(PAUSE, discard(&mut self.terminal)).await.ok();
     }
@@ -112,7 +112,7 @@ impl Attached {
     }
 }
 
-/// Reads a screen for as long as it is polled; its end is noticed by whoever writes.
+/// Drains a screen for as long as it is polled. The writer notices when the terminal closes.
 async fn discard(mut screen: impl tokio::io::AsyncRead + Unpin) {
     tokio::io::copy(&mut screen, &mut tokio::io::sink()).await.ok();
     std::future::pending::<()>().await;
@@ -123,13 +123,13 @@ pub(super) fn is_command(ui: &BackgroundUi, text: &str) -> bool {
     printable(text).trim_start().starts_with(ui.command_prefixes)
 }
 
-/// Leaves out what a terminal would take for a key.
+/// Removes control characters, which a terminal would treat as keys.
 fn printable(text: &str) -> String {
     text.chars().filter(|letter| !letter.is_control() || "\n\t".contains(*letter)).collect()
 }
 
-/// Returns a text as a terminal pastes it. The blank at its end keeps Enter from completing a
-/// file's name, or from beginning a line after a backslash.
+/// Encodes a text as bracketed pastes. The trailing space keeps Enter from completing a file name,
+/// or from continuing the line after a backslash.
 fn pasted(text: &str, characters_max: usize) -> String {
     let mut keys = String::new();
     for line in format!("{} ", printable(text).trim()).split_inclusive('\n') {
@@ -148,7 +148,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn no_text_presses_a_key(text in "(a|ü{390}|\r|\n|\x03|\u{9b}|\x1b\\[201~){0,20}") {
+        fn pasted_text_never_contains_control_keys(text in "(a|ü{390}|\r|\n|\x03|\u{9b}|\x1b\\[201~){0,20}") {
             let keys = pasted(&text, 400);
             let mut whole = String::new();
             for paste in keys.split_terminator("\x1b[201~") {
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_is_known_behind_what_is_not_typed() {
+    fn a_command_is_detected_after_control_characters() {
         let ui = nexus_vendors::all().find_map(|vendor| vendor.driver().background()).unwrap();
         assert!(["/clear", " !ls", "\x03\n/exit"].into_iter().all(|text| is_command(ui, text)));
         assert!(!is_command(ui, "look at /srv!"));

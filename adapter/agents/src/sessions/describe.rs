@@ -65,7 +65,7 @@ impl<'a> Describer<'a> {
         }
     }
 
-    /// Returns the folder that a session is about, given the one that its lines name.
+    /// Returns the working directory of a session, given the one that its lines record.
     pub(super) fn folder(&self, file: &SessionFile, noted: &str) -> String {
         let new = nexus_rt::lock(self.folders).get(&file.id).cloned();
         if let Some(new) = new.filter(|new| new.stated == noted) {
@@ -75,7 +75,7 @@ impl<'a> Describer<'a> {
     }
 }
 
-/// Says what happens in a session, by whether a turn is open and when something was written.
+/// Derives the status from an open turn and the time of the last write.
 fn status(is_open: bool, modified: SystemTime, now: SystemTime) -> SessionStatus {
     // A clock that was set back makes the file look new.
     let is_old = now.duration_since(modified).is_ok_and(|age| age >= FRESH);

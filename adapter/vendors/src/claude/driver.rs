@@ -1,4 +1,4 @@
-//! Claude Code: `claude -p` that speaks and reads JSON, and asks for permission over its pipes.
+//! Runs Claude Code: `claude -p` with streamed JSON, and permission requests on its pipes.
 
 mod policy;
 mod usage;
@@ -88,13 +88,13 @@ fn policy(turn: &Turn<'_>) -> Option<Policy> {
     Some(Policy { confinement: Arc::clone(turn.confinement?), freedom: turn.freedom })
 }
 
-/// The conversation over its pipes.
+/// The state of a `stream-json` exchange.
 #[derive(Debug)]
 struct StreamJson {
     text: String,
     policy: Option<Policy>,
-    /// How many messages it was told, and how many it has repeated, which it does when it begins
-    /// to work on one: a message that comes too late for a turn opens the next one.
+    /// Messages sent, and messages echoed. Claude Code echoes a message when it starts to work on
+    /// it; one that arrives too late for a turn starts the next turn.
     sent: u32,
     acknowledged: u32,
     is_interrupted: bool,
@@ -162,7 +162,7 @@ impl Protocol for StreamJson {
 }
 
 fn read(line: &Value) -> Vec<Event> {
-    // Somebody whom the agent has sent speaks to the agent, not to us.
+    // Output of a subagent is addressed to its parent agent.
     if line.get("parent_tool_use_id").is_some_and(|id| !id.is_null()) {
         return Vec::new();
     }

@@ -26,11 +26,11 @@ const BRANCH_SUFFIX: &str = " (Branch";
 const TITLE_FILE: &str = "custom-title.json";
 /// Authors in [`TITLE_FILE`] that stand for a title which the user chose.
 const USER_AUTHORS: [&str; 5] = ["user", "command", "hook", "collision", "carried"];
-/// Where its service lists the sessions in the background, in Claude Code's folder.
+/// The daemon's list of background sessions, relative to the configuration folder.
 const ROSTER: &str = "daemon/roster.json";
-/// What it gives as the source of a session that came from `/background`.
+/// The source of a session that `/background` started.
 const TYPED: &str = "slash";
-/// How many bytes of that are read: some kilobytes stand there for each session.
+/// Size limit of the roster, which has a few kilobytes per session.
 const ROSTER_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
 static HOOK_INFO: HookInfo = HookInfo {
@@ -128,7 +128,7 @@ fn tail(path: &Path) -> Option<String> {
     Some(String::from_utf8_lossy(&text).into_owned())
 }
 
-/// What Claude Code's service says of the sessions that it runs in the background.
+/// The daemon's list of background sessions.
 #[derive(Deserialize)]
 struct Roster {
     workers: BTreeMap<String, Worker>,
@@ -151,7 +151,7 @@ struct Dispatch {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Launch {
-    /// The session that it began with, or the file with its record.
+    /// The id of the original session, or the path of its transcript.
     #[serde(default)]
     session_id: String,
     #[serde(default)]
@@ -162,7 +162,7 @@ fn origin(roster: &[u8], session: &str) -> Option<String> {
     let roster: Roster = serde_json::from_slice(roster).ok()?;
     let mut all = roster.workers.into_values().map(|worker| worker.dispatch);
     let dispatch = all.find(|dispatch| dispatch.session_id == session)?;
-    // Whoever asks for a copy otherwise keeps the session that it is of.
+    // Any other fork leaves the conversation with the original session.
     let is_moved = dispatch.launch.fork && dispatch.source == TYPED;
     let record = Path::new(&dispatch.launch.session_id).file_stem().filter(|_| is_moved)?;
     record.to_str().map(str::to_owned)
@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_session_in_the_background_names_the_one_that_it_came_from() {
+    fn a_background_session_links_to_its_origin() {
         let roster = |launch: &str| {
             format!(
                 r#"{{"proto": 1, "workers": {{"b": {{"dispatch": {{"sessionId": "b-2",

@@ -1,9 +1,9 @@
-//! Claude Code: a plugin in a folder of its own, which every session loads by itself.
+//! Connects Claude Code with a plugin in its own folder, which every session loads automatically.
 //!
-//! Nobody's settings are edited for it. Only what would run besides the plugin has to go: hooks in
-//! `settings.json`, and MCP servers of nexus that `claude mcp add` made, whatever they are called.
-//! Claude Code leaves out a plugin's server that has the command line of one that its user added.
-//! So the plugin's takes that of one that is there already.
+//! The user's settings are edited only to remove duplicates: hooks in `settings.json`, and MCP
+//! servers of nexus that `claude mcp add` created under any name. Claude Code skips a plugin's
+//! server if a user's server has the same command line, so the plugin copies the command line of an
+//! existing entry.
 
 use std::path::{Path, PathBuf};
 
@@ -24,26 +24,25 @@ const HOOKS_FILE: &str = "hooks/hooks.json";
 const SERVER: &str = ".mcp.json";
 const MONITORS: &str = "monitors/monitors.json";
 const SKILL: &str = "skills/nexus/SKILL.md";
-/// The manifest first: it says whose folder it is.
+/// The manifest comes first, because it marks the folder as ours.
 const FILES: [&str; 5] = [MANIFEST, HOOKS_FILE, SERVER, MONITORS, SKILL];
 
-/// What the names of the plugin's tools begin with; as a rule on permissions, it means all of them.
+/// Prefix of the plugin's tool names. As a permission rule, it matches all of them.
 const TOOLS: &str = "mcp__plugin_nexus_n2n-nexus";
 
 const SETTINGS: &str = "settings.json";
-/// What Claude Code writes itself, servers that were added by hand among it.
+/// Claude Code's state file, which includes the servers that the user added.
 const STATE: &str = ".claude.json";
-/// Where that has what belongs to one project, by its path.
+/// The key of the per-project state, by project path.
 const PROJECTS: &str = "projects";
 
-/// The tools whose use the node has to hear of before it begins: those of MCP servers, because the
-/// call alone does not say whose it is, and those that wait for the person at the keyboard.
+/// The tools that the node must hear about before they run: MCP tools, whose calls do not name
+/// their session, and tools that wait for the user.
 const BEFORE_TOOLS: &str = "mcp__.*|AskUserQuestion|ExitPlanMode";
 
-/// What the node and the conversation have to hear of. Claude Code does not let a tool that failed
-/// end the turn, but lets `PostToolBatch` do it. `Stop` may wait for news until its time is
-/// over; after that, the one that wakes waits for an hour beside the idle conversation. The one for
-/// permissions waits beside the dialog, which may stay open for a day.
+/// The installed hooks. A failed tool's hook cannot end the turn, but `PostToolBatch` can. `Stop`
+/// may wait for news until its timeout; then the waking hook waits for an hour while the session is
+/// idle. The permission hook waits while the dialog is open, for up to a day.
 const HOOKS: [Hook; 11] = [
     Hook::new("SessionStart", "claude", 10),
     Hook::new("UserPromptSubmit", "claude", 10),
@@ -156,8 +155,8 @@ fn install(at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
     Ok(plan)
 }
 
-/// Returns how to let a woken conversation use the tools, unless its user has seen to that: nobody
-/// may be there to answer when Claude Code asks. The tools of a server that was kept have its name.
+/// Returns a hint on allowing the tools, unless they are allowed already: a woken session may have
+/// no user to approve them. The tools of a kept server are prefixed with that server's name.
 fn permission(settings: &Path, kept: Option<&str>) -> Result<Option<String>, InstallError> {
     let plain = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_');
     let of_kept = kept.map(|name| format!("mcp__{}", name.replace(|letter| !plain(letter), "_")));
@@ -205,8 +204,8 @@ fn plugin(setup: &Setup, server: &Server) -> [(&'static str, String); 5] {
     ]
 }
 
-/// Returns the files in which Claude Code keeps servers that were added by hand, as far as they are
-/// there. Only its usual folder has that file beside it instead of in it.
+/// Reads the state files that exist. Only the default folder has its state file beside it, in the
+/// user's home.
 fn states(at: &Path, home: &Path) -> Result<Vec<(PathBuf, Value)>, InstallError> {
     let beside = (at == home.join(INFO.home)).then(|| home.join(STATE));
     let mut states = Vec::new();
@@ -216,10 +215,10 @@ fn states(at: &Path, home: &Path) -> Result<Vec<(PathBuf, Value)>, InstallError>
     Ok(states)
 }
 
-/// A server of nexus or n2n-nexus in such a file.
+/// A server of nexus or n2n-nexus in a state file.
 #[derive(Debug)]
 struct UserEntry {
-    /// Whose it is: all projects' or one's.
+    /// The project's path, or "all projects".
     place: String,
     name: String,
     server: Server,
@@ -239,8 +238,8 @@ fn projects(state: &Value) -> impl Iterator<Item = &String> {
     state.get(PROJECTS).and_then(Value::as_object).into_iter().flatten().map(|(path, _)| path)
 }
 
-/// Returns the plugin's server, and those that its user added and Claude Code starts besides it:
-/// the file, and the name. There are none before the plugin is installed.
+/// Returns the plugin's server, and the user's servers that Claude Code starts in addition. There
+/// are no such duplicates before the plugin is installed.
 fn beside_plugin(at: &Path, setup: &Setup) -> Result<UserServers, InstallError> {
     let states = states(at, &setup.home)?;
     let mut others = OtherServers::new(&states, setup);
@@ -258,18 +257,18 @@ fn beside_plugin(at: &Path, setup: &Setup) -> Result<UserServers, InstallError> 
     Ok(UserServers { kept: others.own(), others: beside.collect() })
 }
 
-/// The servers of nexus that Claude Code would start besides the plugin's.
+/// The user's servers of nexus, which would duplicate the plugin's.
 #[derive(Debug, Default)]
 struct OtherServers {
-    /// What the one is called that its user added and that stays, if there is one.
+    /// The name of the user's server that stays, if any.
     kept: Option<String>,
     wanted: Server,
-    /// The plugin's.
+    /// The plugin's server.
     server: Server,
 }
 
 impl OtherServers {
-    /// Chooses the one that stays, whose command line the plugin's server gets.
+    /// Chooses the server that stays; the plugin's server copies its command line.
     fn new(states: &[(PathBuf, Value)], setup: &Setup) -> Self {
         let wanted = Server::new(setup);
         let mut found = states.iter().flat_map(|(_, state)| servers_in(state));
@@ -280,13 +279,13 @@ impl OtherServers {
         Self { kept, wanted, server }
     }
 
-    /// Returns the one that Claude Code starts: what is kept, else the plugin's.
+    /// Returns the server that Claude Code starts: the kept one, or else the plugin's.
     fn own(&self) -> NamedServer {
         (self.kept.clone().unwrap_or_default(), self.server.clone())
     }
 
-    /// Returns whether a server has to go. Of two that their user added, Claude Code starts both,
-    /// even if they are the same.
+    /// Returns true if a server must be removed. Claude Code starts all of the user's servers, even
+    /// identical ones.
     fn should_remove(&self, name: &str, server: &Server) -> bool {
         let is_kept = self.kept.as_deref() == Some(name);
         !(is_kept && server.starts_like(&self.server) && server.is_equivalent(&self.wanted))

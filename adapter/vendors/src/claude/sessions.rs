@@ -58,8 +58,8 @@ impl SessionReader for ClaudeSessions {
         usage::subagents(file)
     }
 
-    /// It looks for a session by the project's name, and the lines of one that was handed over name
-    /// a folder of another machine.
+    /// Claude Code finds a session by its project name, and the lines of a moved session record a
+    /// directory of another machine.
     fn folder(&self, lookup: &Lookup<'_>, file: &SessionFile, recorded: &str) -> String {
         if slug::project(recorded) == file.project {
             return recorded.to_owned();
@@ -125,7 +125,7 @@ struct Line<'a> {
     attachment: Option<Attachment<'a>>,
 }
 
-/// What came during a turn.
+/// Input that arrived during a turn.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Attachment<'a> {
@@ -154,7 +154,7 @@ struct Message<'a> {
     content: Content,
 }
 
-/// Takes notes of a line, and returns what is said in it.
+/// Updates the metadata from a line, and returns the line's message.
 fn parse_line(metadata: &mut Metadata, object: &[u8]) -> serde_json::Result<Option<Record>> {
     let line: Line<'_> = serde_json::from_slice(object)?;
     if line.is_sidechain.is_true() {
@@ -167,7 +167,7 @@ fn parse_line(metadata: &mut Metadata, object: &[u8]) -> serde_json::Result<Opti
     let mut is_prompt = false;
     let mut record = match (line.kind.text(), &line.message) {
         ("user", Some(message)) if message.content.has_tool_result => {
-            // The agent goes on with what the tool has answered.
+            // The turn continues with the tool's result.
             metadata.is_in_turn = true;
             let reply = input::reply_to_tool(object).and_then(|text| Record::new(Role::User, text));
             reply.or_else(|| user(metadata, &line, &message.content))
@@ -213,7 +213,7 @@ fn user(metadata: &mut Metadata, line: &Line<'_>, content: &Content) -> Option<R
     input.into_message().inspect(|_| metadata.init_created_at(line.timestamp.text()))
 }
 
-/// Returns what the user has typed, or nexus has told the agent, during a turn.
+/// Returns a message that the user or nexus sent during a turn.
 fn queued(attachment: &Attachment<'_>) -> Option<Record> {
     let is_typed = attachment.kind.text() == "queued_command"
         && matches!(attachment.command_mode.text(), "prompt" | "")

@@ -12,9 +12,9 @@ use crate::sessions::{Activity, OpenSession};
 
 /// The folder of the files, relative to the configuration folder.
 const PROCESSES: &str = "sessions";
-/// How many bytes of such a file are read: it has a few lines.
+/// Size limit of a status file, which has a few lines.
 const BYTES_MAX: u64 = 64 * 1024;
-/// How many of them are read.
+/// Maximum number of status files that are read.
 const FILES_MAX: usize = 1_000;
 
 #[derive(Deserialize)]
@@ -25,10 +25,10 @@ struct StatusFile {
     session_id: String,
     #[serde(default)]
     status: String,
-    /// Since when, in milliseconds since 1970.
+    /// The time of the last status change, in milliseconds since 1970.
     #[serde(default)]
     status_updated_at: u64,
-    /// Only one in the background has it.
+    /// Set for background sessions only.
     job_id: Option<String>,
     /// The start time of the process; on Linux, in clock ticks since boot.
     proc_start: Option<String>,
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_status_says_nothing() {
+    fn an_unknown_status_is_ignored() {
         for (status, says) in [
             ("busy", Some(true)),
             ("waiting", Some(true)),

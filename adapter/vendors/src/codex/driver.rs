@@ -1,7 +1,7 @@
-//! Codex: `codex app-server`, which speaks JSON-RPC over its pipes.
+//! Runs Codex: `codex app-server`, which speaks JSON-RPC on its pipes.
 //!
-//! So it tells every word as it comes, asks for permission, takes further messages during a turn,
-//! and ends one without losing what was written.
+//! Unlike `codex exec`, the server streams text, asks for approvals, accepts messages during a
+//! turn, and can be interrupted without losing history.
 
 mod approvals;
 pub(crate) mod exec;
@@ -74,41 +74,41 @@ impl Driver for CodexDriver {
     }
 }
 
-/// The conversation with a server about one of its threads, as it calls sessions.
+/// The state of one turn in a thread, which is Codex's term for a session.
 #[derive(Debug)]
 struct AppServerTurn {
-    /// What is asked for after the greeting: the thread.
+    /// The request that opens the thread after initialisation.
     open: (&'static str, Value),
-    /// What it was asked, by the number of the request.
+    /// The pending requests, by id.
     requests: BTreeMap<u64, Request>,
     last_request: u64,
     thread: String,
-    /// The turn that goes on.
+    /// The id of the current turn.
     turn: String,
     text: String,
-    /// What the thread may do at most; one that terminals share has its own.
+    /// The most that the thread may do. A shared thread keeps its own permissions.
     freedom: Freedom,
     confinement: Option<Arc<Confinement>>,
-    /// How the last turn ended, until the server has let the thread go.
+    /// The result of the last turn, held back until the server has released the thread.
     over: Option<Result<String, String>>,
     is_interrupted: bool,
     /// Its terminals share it: what they are asked, [`ApprovalWatcher`] hears.
     is_shared: bool,
     approvals: Approvals,
-    /// The tokens of the whole thread, as it named them last.
+    /// The thread's latest token total.
     tokens: u64,
 }
 
-/// What an answer of the server is about.
+/// The purpose of a pending request.
 #[derive(Debug)]
 enum Request {
     Initialize,
     /// The configuration that a confined thread has to override.
     Config,
     Thread,
-    /// A message, with which a turn begins.
+    /// A message that starts a turn.
     Turn,
-    /// A message for the turn that goes on: if that is over, it begins another one.
+    /// A message for the current turn. If that turn has ended, the message starts a new one.
     Added(String),
     Interrupt,
     Leave,
@@ -178,7 +178,7 @@ impl AppServerTurn {
         Event::Send(self.request(Request::Turn, "turn/start", &params))
     }
 
-    /// Lets the thread go: the server has written everything down when it answers.
+    /// Unsubscribes from the thread. The server has saved the history by the time it responds.
     fn leave(&mut self) -> Vec<Event> {
         let waits = |request: &Request| matches!(request, Request::Added(_));
         if self.over.is_none() || self.requests.values().any(waits) {
@@ -235,8 +235,8 @@ impl AppServerTurn {
         }
     }
 
-    /// Reads what the last answer of the model has cost. The server repeats that now and then, and
-    /// tells it of an earlier turn when a thread is opened.
+    /// Parses the tokens of the model's last answer. The server sometimes repeats them, and reports
+    /// those of an earlier turn when a thread is opened.
     fn used(&mut self, params: &Value) -> Option<Event> {
         let tokens = count_at(params, "/tokenUsage/total/totalTokens");
         let is_new = std::mem::replace(&mut self.tokens, tokens) != tokens;
@@ -253,7 +253,7 @@ impl AppServerTurn {
     fn on_notification(&mut self, method: &str, params: &Value) -> Vec<Event> {
         let is_other = text_at(params, "/threadId") != self.thread;
         if is_other {
-            // Somebody whom the agent has sent speaks to the agent, not to us.
+            // Output of a subagent is addressed to its parent agent.
             return Vec::new();
         }
         let item = params.get("item");
@@ -276,7 +276,7 @@ impl AppServerTurn {
                 let id = params.get("requestId").map(ToString::to_string);
                 id.and_then(|id| self.approvals.forget(&id).then_some(Event::ApprovalWithdrawn(id)))
             }
-            // It also tells in this way that it connects anew, and then goes on.
+            // Reconnects are reported this way too, and the turn continues.
             "error" => Some(Event::Warning(text_at(params, "/error/message").to_owned())),
             "turn/completed" => {
                 self.over = Some(match text_at(params, "/turn/status") {
@@ -361,7 +361,7 @@ pub(super) fn sandbox(freedom: Freedom) -> &'static str {
     }
 }
 
-/// Returns whether a thread that was opened may do more than was asked: one that goes on may keep
+/// Returns true if an opened thread has more permissions than requested: a resumed thread may keep
 /// an earlier sandbox.
 fn is_more_permissive(opened: &Value, asked: Freedom) -> bool {
     match text_at(opened, "/sandbox/type") {
@@ -371,7 +371,7 @@ fn is_more_permissive(opened: &Value, asked: Freedom) -> bool {
     }
 }
 
-/// Reads the use of a tool. Its server writes the kinds of items otherwise than `codex exec`.
+/// Parses a tool call. The server and `codex exec` spell the item types differently.
 pub(super) fn tool(item: Option<&Value>, phase: Phase) -> Option<Event> {
     let item = item?;
     let text = match text_at(item, "/type") {
@@ -389,7 +389,7 @@ pub(super) fn tool(item: Option<&Value>, phase: Phase) -> Option<Event> {
         "web_search" | "webSearch" => format!("search: {}", step_text(text_at(item, "/query"))),
         _ => return None,
     };
-    // Some are only told when they are over.
+    // Some calls are reported only when they complete.
     Some(Event::Tool { phase, text, counts: phase == Phase::Completed })
 }
 

@@ -89,8 +89,8 @@ fn is_exec(transcript: Option<&Path>) -> bool {
         && String::from_utf8_lossy(&head).contains(CODEX_EXEC)
 }
 
-/// Returns the command that runs Codex: what the user says, else the very program that runs the
-/// conversation, which need not be on the search path.
+/// Returns the command that runs Codex: the user's override, or else the binary of the session's
+/// own process, which need not be on the `PATH`.
 fn command(given: Option<&str>, client: Option<&Process>) -> Command {
     if let Some(given) = given {
         let mut words = given.split_whitespace();

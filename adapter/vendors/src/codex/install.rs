@@ -1,8 +1,7 @@
-//! Codex: hooks in `hooks.json`, the MCP server in `config.toml`, and the skill.
+//! Connects Codex: hooks in `hooks.json`, the MCP server in `config.toml`, and the skill.
 //!
-//! Codex can take all that as a plugin too. But a plugin is a copy that an upgrade of nexus does
-//! not reach, needs the program `codex` to install, which its users in an editor do not have on
-//! their path, and offers its user no place to set how the tools are approved.
+//! Codex supports plugins too. But a plugin is a copy that upgrades of nexus do not reach, needs
+//! the `codex` binary to install, which editor users lack, and has no setting for tool approvals.
 
 mod config;
 
@@ -18,11 +17,10 @@ const CONFIG: &str = "config.toml";
 const SKILL: &str = "skills/nexus";
 const SKILL_FILES: [&str; 1] = ["SKILL.md"];
 
-/// What the node and the conversation have to hear of.
+/// The installed hooks.
 ///
 /// Any change here makes every user review the hooks again. `Stop` may wait for news until its
-/// time is over, and the one for permissions while its user is away; Codex gives the last two 3
-/// seconds at most.
+/// timeout, and the permission hook while the user is away. Codex allows the last two 3 seconds.
 const HOOKS: [Hook; 8] = [
     Hook::new("SessionStart", "codex", 10),
     Hook::new("UserPromptSubmit", "codex", 10),
@@ -104,11 +102,11 @@ impl Installer for CodexInstaller {
     }
 }
 
-/// Returns how many of our hooks are in place without Codex remembering that its user trusts them.
+/// Counts the installed hooks that the user has not trusted yet.
 fn untrusted(at: &Path) -> Result<usize, InstallError> {
     let config = files::read_text(&at.join(CONFIG))?.unwrap_or_default();
     let keys = trusted(&at.join(HOOKS_FILE))?;
-    // Each hook has a key for each name of its file.
+    // A hook has one key for each path of its file.
     let places: std::collections::BTreeSet<&str> =
         keys.iter().filter_map(|key| place_of(key)).collect();
     let is_known = |place: &&&str| {
@@ -122,7 +120,7 @@ fn place_of(key: &str) -> Option<&str> {
     key.rsplit_once(HOOKS_FILE).map(|(_, place)| place)
 }
 
-/// Returns the keys under which Codex remembers that its user trusts our hooks.
+/// Returns the keys under which Codex records that the user trusts our hooks.
 fn trusted(file: &Path) -> Result<Vec<String>, InstallError> {
     let Some(text) = files::read_text(file)? else { return Ok(Vec::new()) };
     let names: [Option<PathBuf>; 2] = [Some(file.to_owned()), file.canonicalize().ok()];

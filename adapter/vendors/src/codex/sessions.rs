@@ -28,18 +28,18 @@ use crate::sessions::{
     Label, Lookup, Metadata, Position, Record, SessionReader, ToolOutput, UsageParser,
 };
 
-/// Under what Codex's extension for editors puts the user's own words.
+/// The heading under which Codex's editor extension puts the user's own text.
 const REQUEST: &str = "## My request for Codex:";
 /// Beginnings of the warnings that Codex gives the model in the user's role.
 const WARNINGS: [&str; 2] =
     ["Warning: apply_patch was requested via", "Warning: The maximum number of unified exec"];
-/// What Codex says of those that another session has started; the case of letters varies.
+/// The source of a subagent's thread, in varying case.
 const SUBAGENT_SOURCE: &str = "SubAgent";
-/// How deep Codex's files lie: in a folder for each year, month and day.
+/// Depth of the session files: one folder each for year, month and day.
 const DATE_FOLDERS: usize = 3;
-/// How many characters a UUID has.
+/// Length of a UUID.
 const UUID_CHARS: usize = 36;
-/// How much is read of the end of Codex's list of names, in which the newest ones stand last.
+/// Bytes read from the end of the title index, where the newest titles are.
 const NAMES_BYTES_MAX: u64 = 1024 * 1024;
 
 pub(super) struct CodexSessions;
@@ -138,7 +138,7 @@ struct Finished<'a> {
     query: Field<'a>,
 }
 
-/// Takes notes of a line, and returns what is said in it.
+/// Updates the metadata from a line, and returns the line's message.
 fn parse_line(metadata: &mut Metadata, object: &[u8]) -> serde_json::Result<Option<Record>> {
     let line: Line<'_> = serde_json::from_slice(object)?;
     let value = || serde_json::from_slice::<Value>(object);
@@ -153,13 +153,13 @@ fn parse_line(metadata: &mut Metadata, object: &[u8]) -> serde_json::Result<Opti
         });
     };
     Ok(match (line.kind.text(), item.kind.text()) {
-        // A copy repeats those of the session that it is of.
+        // A fork repeats the header lines of its parent.
         ("session_meta", _) if !metadata.has_header => {
             begin(metadata, &value()?);
             None
         }
         ("turn_context", _) => {
-            // A thread can go on elsewhere, and Codex then counts it to that folder.
+            // A thread can resume in another directory, and Codex then lists it there.
             metadata.update_folder(item.cwd.text());
             None
         }
@@ -178,7 +178,7 @@ fn parse_line(metadata: &mut Metadata, object: &[u8]) -> serde_json::Result<Opti
             })
         }
         ("event_msg", "user_message") if !metadata.has_items => {
-            // It repeats the model's item, but only for the user's own messages.
+            // The event repeats the response item, but only for the user's own messages.
             let line = value()?;
             let text = line.pointer("/payload/message").and_then(Value::as_str).unwrap_or_default();
             Some(without_context(text)).filter(|text| is_only_markup(text)).and_then(prompt)
@@ -233,7 +233,7 @@ fn is_call(kind: &str) -> bool {
     kind.ends_with("_call")
 }
 
-/// Reads the first line of a file: what it says of its session.
+/// Parses the header line of a file.
 fn begin(metadata: &mut Metadata, line: &Value) {
     let text = |key: &str| line.pointer(key).and_then(Value::as_str).unwrap_or_default();
     metadata.has_header = true;
@@ -329,7 +329,7 @@ fn split_uuid(text: &str) -> Option<(&str, &str)> {
     is_uuid.then_some((before, uuid))
 }
 
-/// Reads Codex's list of names: of several for one session, the last one counts.
+/// Reads the title index. The last entry for a thread wins.
 fn names(path: &Path) -> Option<BTreeMap<String, String>> {
     #[derive(Deserialize)]
     struct Name {
@@ -366,7 +366,7 @@ mod tests {
             ("", None),
         ] {
             let lines: Vec<String> = kinds.split_whitespace().map(line).collect();
-            // The first line may have lost its beginning, and the last one its end.
+            // The tail may cut the first and the last line.
             let text = format!("cut\": 1}}\n{}\n{{\"payload\": {{\"ty", lines.join("\n"));
             assert_eq!(CodexSessions.is_working(text.as_bytes(), "s"), says, "{kinds}");
         }

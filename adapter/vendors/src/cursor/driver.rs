@@ -17,7 +17,7 @@ impl Driver for CursorDriver {
         let mut all = vec!["-p", "--output-format", "stream-json", "--stream-partial-output"];
         // Without this flag it exits in any folder that was not trusted interactively.
         all.push("--trust");
-        // There is nothing between asking for everything and asking for nothing.
+        // Cursor either asks for every command or for none.
         all.extend((turn.freedom == Freedom::Full).then_some("--force"));
         if turn.freedom == Freedom::ReadOnly {
             all.extend(["--mode", "ask"]);
@@ -58,8 +58,8 @@ fn read(line: &Value) -> Vec<Event> {
     events.into_iter().collect()
 }
 
-/// Parts have a time; what repeats the parts so far has the id of a call besides; else it is the
-/// end, which may repeat the whole answer.
+/// A delta has a timestamp. A repetition of the deltas also has a call id. The final message has
+/// neither, and may repeat the whole answer.
 fn message(line: &Value) -> Option<Event> {
     let text = message_text(line);
     if text.is_empty() {

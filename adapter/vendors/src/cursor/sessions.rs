@@ -1,4 +1,4 @@
-//! The files and lines of Cursor.
+//! The session files of Cursor: `projects/PROJECT/agent-transcripts`, and the CLI's `chats`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -15,7 +15,7 @@ use crate::sessions::text::{is_injected, user_text};
 use crate::sessions::value::{Content, Field};
 use crate::sessions::{Label, Lookup, Metadata, Record, SessionReader};
 
-/// What Cursor leaves where it has cut out what the agent was thinking.
+/// The placeholder for removed reasoning.
 const REDACTED: &str = "[REDACTED]";
 
 pub(super) struct CursorSessions;
@@ -46,7 +46,7 @@ impl SessionReader for CursorSessions {
     fn label(&self, lookup: &Lookup<'_>, file: &SessionFile, metadata: &Metadata) -> Label {
         let recorded = Label::from_metadata(metadata, "Untitled chat");
         let Some(chat) = chat(lookup, file) else {
-            // Its program does not find the chats of its editor.
+            // The CLI cannot resume the editor's chats.
             return Label { source: "ide".to_owned(), resumable: false, ..recorded };
         };
         let created_at = Some(chat.created_at_ms / 1000.0).filter(|at| *at > 0.0);
@@ -78,7 +78,7 @@ struct Message {
     content: Content,
 }
 
-/// Takes notes of a line, and returns what is said in it.
+/// Updates the metadata from a line, and returns the line's message.
 fn parse_line(metadata: &mut Metadata, object: &[u8]) -> serde_json::Result<Option<Record>> {
     let line: Line<'_> = serde_json::from_slice(object)?;
     if line.kind.text() == "turn_ended" {
@@ -105,26 +105,26 @@ fn without_marks(text: &str) -> String {
     lines.collect::<Vec<_>>().join("\n").trim().to_owned()
 }
 
-/// A chat of Cursor's command-line program.
+/// A chat of Cursor's CLI.
 struct Chat {
-    /// The checksum of its folder, under which it is kept.
+    /// The MD5 of the working directory, which names the chat's parent folder.
     sum: String,
     cwd: String,
     title: String,
     created_at_ms: f64,
 }
 
-/// Returns what Cursor's command-line program knows of a chat; `None` if it does not know it.
+/// Returns the CLI's record of a chat; `None` if it has none.
 ///
-/// The program finds a chat only from the folder that has its checksum, so that one wins over what
-/// is stated. If none has it, the chat stays as it is stated: nobody has promised that checksum.
+/// The CLI finds a chat only from the directory with the matching MD5, so that directory wins over
+/// the recorded one. If none matches, the recorded one is used: the checksum is undocumented.
 fn chat(lookup: &Lookup<'_>, file: &SessionFile) -> Option<Chat> {
     let root = lookup.home.join("chats");
     let places = lookup.locations.get_or_init(|| chats(&root)).get(&file.id)?;
     let mut all: Vec<_> = places.iter().filter_map(|place| read_chat(&root, place)).collect();
     let is_confirmed = |chat: &Chat| checksum(&chat.cwd) == chat.sum;
     if all.len() > 1 || !all.iter().all(is_confirmed) {
-        // Asked for an id in another folder, it begins a second chat: the transcript tells which.
+        // Resuming an id in another directory creates a second chat; the transcript tells which.
         for folder in trusted(lookup, file).into_iter().chain(lookup.candidates(file)) {
             let sum = checksum(&folder);
             if let Some(at) = all.iter().position(|chat| chat.sum == sum) {
@@ -137,7 +137,7 @@ fn chat(lookup: &Lookup<'_>, file: &SessionFile) -> Option<Chat> {
 
 fn read_chat(root: &Path, place: &Path) -> Option<Chat> {
     let chat = Lookup::read_json(root, &place.join("meta.json"));
-    // Older ones have only their database.
+    // Older chats have only a database.
     let is_known = chat.is_some() || place.join("store.db").exists();
     let field = |name: &str| chat.as_ref()?.get(name);
     let text = |name| field(name).and_then(Value::as_str).unwrap_or_default().to_owned();
@@ -153,14 +153,14 @@ fn trusted(lookup: &Lookup<'_>, file: &SessionFile) -> Option<String> {
     trusted.get("workspacePath")?.as_str().map(str::to_owned)
 }
 
-/// Returns the MD5 sum of a folder's real path; of one that is gone, of the path as it is given.
+/// Returns the MD5 of a directory's canonical path, or of the given path if it no longer exists.
 fn checksum(folder: &str) -> String {
     let real = fs::canonicalize(folder).unwrap_or_else(|_| folder.into());
     let sum = Md5::digest(real.as_os_str().as_encoded_bytes());
     format!("{:032x}", u128::from_be_bytes(sum.into()))
 }
 
-/// Returns where the chats of each id are kept.
+/// Returns the folders of the chats, by id.
 fn chats(root: &Path) -> BTreeMap<String, BTreeSet<PathBuf>> {
     let below = |folder: &Path| fs::read_dir(folder).ok().into_iter().flatten().flatten();
     let mut chats = BTreeMap::<_, BTreeSet<_>>::new();

@@ -66,24 +66,24 @@ pub enum Decision {
     Deny(String),
 }
 
-/// Returns a text at a place in a value; an empty one if there is none.
+/// Returns the string at a JSON pointer; empty if there is none.
 pub(crate) fn text_at<'a>(value: &'a Value, pointer: &str) -> &'a str {
     value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// Returns a number at a place in a value; 0 if there is none.
+/// Returns the number at a JSON pointer; 0 if there is none.
 pub(crate) fn count_at(value: &Value, pointer: &str) -> u64 {
     value.pointer(pointer).and_then(Value::as_u64).unwrap_or_default()
 }
 
-/// Returns the text of a message, whose blocks belong together.
+/// Joins the text blocks of a message.
 pub(crate) fn message_text(line: &Value) -> String {
     let blocks = line.pointer("/message/content").and_then(Value::as_array);
     let texts = blocks.into_iter().flatten().filter(|block| text_at(block, "/type") == "text");
     texts.map(|block| text_at(block, "/text")).collect()
 }
 
-/// Says what a tool is used for, with the first argument that tells it.
+/// Describes a tool call by its name and its most informative argument.
 pub(crate) fn tool_label(name: &str, arguments: &Value) -> String {
     const DETAIL_KEYS: [&str; 6] = ["command", "path", "file_path", "pattern", "query", "url"];
     let mut details = DETAIL_KEYS.iter().filter_map(|key| arguments.get(key)?.as_str());
@@ -105,7 +105,7 @@ pub(crate) fn step_text(text: &str) -> String {
     }
 }
 
-/// Returns how a turn ended according to a `result` of Claude Code or Cursor.
+/// Parses a `result` line of the `stream-json` format.
 pub(crate) fn result(line: &Value) -> Event {
     let subtype = text_at(line, "/subtype");
     let is_error = line.get("is_error").and_then(Value::as_bool).unwrap_or_default();
@@ -115,7 +115,7 @@ pub(crate) fn result(line: &Value) -> Event {
     failure(line)
 }
 
-/// Returns the end of a turn whose `result` is no success, with the best reason in it.
+/// Parses a failed `result` line, with the most specific reason that it has.
 pub(crate) fn failure(line: &Value) -> Event {
     let errors = line.get("errors").and_then(Value::as_array).into_iter().flatten();
     let errors: Vec<_> = errors.filter_map(Value::as_str).collect();

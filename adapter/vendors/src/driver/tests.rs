@@ -1,4 +1,4 @@
-//! Lines as the programs print them, lines that nobody prints, and what they are told.
+//! Command lines of the drivers, and their parsing of recorded and malformed output.
 
 use serde_json::json;
 
@@ -35,7 +35,7 @@ fn tool(phase: Phase, text: &str, counts: bool) -> Event {
 }
 
 #[test]
-fn claude_code_is_told_how_free_it_is() {
+fn claude_code_gets_the_permission_mode() {
     let begin = "-p --input-format stream-json --output-format stream-json --verbose \
                  --permission-prompt-tool stdio --replay-user-messages --include-partial-messages";
     let of = |freedom, session| line(&ClaudeDriver, &turn(freedom, session, "-x"));
@@ -46,7 +46,7 @@ fn claude_code_is_told_how_free_it_is() {
 }
 
 #[test]
-fn codex_is_told_its_sandbox_also_when_it_goes_on() {
+fn codex_gets_its_sandbox_also_on_resume() {
     let options = "--json --skip-git-repo-check -c sandbox_mode";
     let of = |freedom, session| line(&CodexExec, &turn(freedom, session, "-x"));
     let new = of(Freedom::Edit, None);
@@ -70,7 +70,7 @@ fn cursor_is_forced_only_with_full_freedom() {
 }
 
 #[test]
-fn only_a_programs_own_words_say_that_a_session_is_unknown() {
+fn each_driver_recognises_only_its_own_unknown_session_error() {
     let claude = "No conversation found with session ID: 1";
     assert!(of(AgentKind::Claude).is_unknown_session(claude));
     assert!(!of(AgentKind::Codex).is_unknown_session(claude));
@@ -94,7 +94,7 @@ fn a_message_that_comes_too_late_for_a_turn_opens_the_next_one() {
 }
 
 #[test]
-fn claude_code_speaks_in_parts_and_then_as_a_whole_and_whom_it_has_sent_is_not_heard() {
+fn claude_code_streams_deltas_and_subagents_are_ignored() {
     let events = all(AgentKind::Claude, include_str!("../claude/output.jsonl"));
     let expected = [
         Event::Session { id: "s-1".to_owned(), model: Some("m".to_owned()) },
@@ -121,7 +121,7 @@ fn a_result_is_a_success_only_if_it_says_so() {
 }
 
 #[test]
-fn codex_tells_trouble_that_does_not_end_its_turn() {
+fn codex_reports_warnings_without_ending_the_turn() {
     let events = all_of(&CodexExec, include_str!("../codex/output.jsonl"));
     let expected = [
         Event::Session { id: "t-1".to_owned(), model: None },
@@ -139,7 +139,7 @@ fn codex_tells_trouble_that_does_not_end_its_turn() {
 }
 
 #[test]
-fn cursor_repeats_what_came_in_parts() {
+fn cursor_repeats_its_deltas() {
     let events = all(AgentKind::Cursor, include_str!("../cursor/output.jsonl"));
     let expected = [
         Event::Session { id: "c-1".to_owned(), model: Some("m".to_owned()) },
@@ -154,7 +154,7 @@ fn cursor_repeats_what_came_in_parts() {
 }
 
 #[test]
-fn a_tool_is_named_with_the_first_argument_that_tells_its_use() {
+fn a_tool_is_labelled_with_its_most_informative_argument() {
     let keys = ["command", "path", "file_path", "pattern", "query", "url"];
     for (at, key) in keys.iter().enumerate() {
         let input: Value = keys[at..].iter().map(|key| (*key, *key)).collect();
@@ -170,7 +170,7 @@ fn a_tool_is_named_with_the_first_argument_that_tells_its_use() {
 }
 
 #[test]
-fn each_tool_of_codex_is_told_when_it_begins_and_counted_when_it_ends() {
+fn codex_tools_are_reported_at_start_and_counted_at_completion() {
     for (item, label) in [
         (json!({"type": "command_execution", "command": "ls"}), "shell: ls"),
         (json!({"type": "file_change", "changes": [{"path": "a"}]}), "edit: a"),
@@ -192,7 +192,7 @@ fn cursor_names_its_session_rather_than_its_chat() {
 }
 
 #[test]
-fn what_codex_keeps_on_disk_is_not_what_it_prints() {
+fn session_file_lines_are_not_parsed_as_output() {
     let kept = r#"{"type":"response_item","payload":{"type":"message","role":"assistant",
         "content":[{"type":"output_text","text":"x"}]}}"#;
     let kept = kept.replace('\n', "");
@@ -210,7 +210,7 @@ proptest::proptest! {
     })]
 
     #[test]
-    fn no_line_is_too_strange(
+    fn arbitrary_lines_do_not_panic(
         kind in proptest::sample::select(vec![
             "system", "assistant", "stream_event", "result", "tool_call", "error", "item.started",
             "item.completed", "turn.failed", "thread.started",

@@ -1,16 +1,15 @@
-//! Recognises nexus, and the program that it replaces, by what an entry starts: people give their
-//! servers names of their own.
+//! Recognises nexus and n2n-nexus by a server's command line, because users choose their own names.
 
 /// The program that nexus replaces, and the name of its package.
 const PREDECESSOR: &str = "n2n-nexus";
-/// Programs that start another one, which is named on the same line.
+/// Commands that launch another command named on the same line.
 const LAUNCHERS: [&str; 13] = [
     "env", "exec", "nice", "sudo", "npx", "npm", "pnpm", "yarn", "dlx", "bunx", "bun", "deno",
     "node",
 ];
-/// Programs that are given a whole line as one word.
+/// Shells, which take a whole command line as one argument.
 const SHELLS: [&str; 4] = ["sh", "bash", "zsh", "dash"];
-/// The port at which a node serves, unless it was told otherwise.
+/// The default port of a node.
 const PORT: &str = ":5688";
 
 /// Returns whether a command line starts an MCP server of nexus or n2n-nexus.
@@ -50,7 +49,7 @@ pub(crate) fn leads_to_node(url: &str) -> bool {
     })
 }
 
-/// Returns the name of a program, without its folder, version and ending.
+/// Returns the name of a binary without folder, version and extension.
 fn program_of(word: &str) -> &str {
     let name = word.rsplit(['/', '\\']).next().unwrap_or(word);
     name.split(['.', '@']).next().unwrap_or(name)
@@ -69,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nexus_is_recognised_by_what_is_started() {
+    fn nexus_is_recognised_by_its_command_line() {
         for (line, is_nexus) in [
             (&["nexus", "mcp"][..], true),
             (&["/opt/my tools/nexus", "mcp", "--tools", "core"], true),

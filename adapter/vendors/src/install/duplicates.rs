@@ -1,7 +1,7 @@
-//! Tools that a conversation has twice, because something starts nexus besides what is installed.
+//! Finds MCP servers that give a conversation the tools of nexus twice.
 //!
-//! [`super::install`] leaves one server in the settings of a user. But people add others later, and
-//! a project may bring its own, which belongs to all who work on it: that is only named.
+//! [`super::install`] leaves one server in the user's settings, but users add others later. A
+//! project may have its own server, which is shared with its other users and is only reported.
 
 use std::path::{Path, PathBuf};
 
@@ -9,14 +9,14 @@ use super::servers::{self, Server};
 use super::{InstallError, Setup, files};
 use crate::VendorRef;
 
-/// A server whose tools come besides those that are installed.
+/// A server that duplicates the installed tools.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Duplicate {
-    /// What is doubled, and by which server.
+    /// The description, which names the server and its file.
     pub what: String,
-    /// What its user has to do.
-    pub cure: String,
-    /// Whether that server belongs to a project, and not to its user alone.
+    /// The fix.
+    pub fix: String,
+    /// True if the server belongs to a project, not to the user.
     pub is_of_project: bool,
 }
 
@@ -27,13 +27,13 @@ impl Duplicate {
             client.name(),
             file.display()
         );
-        Self { what, cure: format!("nexus install {}", client.id()), is_of_project: false }
+        Self { what, fix: format!("nexus install {}", client.id()), is_of_project: false }
     }
 }
 
 impl std::fmt::Display for Duplicate {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(out, "{}: {}", self.what, self.cure)
+        write!(out, "{}: {}", self.what, self.fix)
     }
 }
 
@@ -58,7 +58,8 @@ pub fn duplicates(
     Ok(all)
 }
 
-/// A server with its name. That of a plugin has none which others could take.
+/// A server with its name. The name of a plugin's server is empty, because no entry can override
+/// it.
 pub(crate) type NamedServer = (String, Server);
 
 /// The MCP servers of nexus in a user's own settings.
@@ -83,9 +84,8 @@ impl UserServers {
     }
 }
 
-/// Returns the servers in the file of a project that come besides the user's.
-///
-/// A project that is gone, or broken, is none of our business.
+/// Returns the servers in a project's file that duplicate the user's. Ignores a missing or invalid
+/// file.
 pub(crate) fn in_project(
     client: VendorRef,
     (own, server): &NamedServer,
@@ -94,16 +94,16 @@ pub(crate) fn in_project(
     let by_command = client.installer().layout().merges_servers_by_command;
     let found = all_in(file).unwrap_or_default().into_iter();
     let duplicate = found.filter_map(|(name, found)| {
-        // Claude Code leaves out the plugin's server for one that starts like it. Otherwise, a
-        // project's server takes the place of the user's if they have the same name.
+        // Some agents skip the plugin's server if another has the same command line. Otherwise a
+        // project's server overrides the user's server of the same name.
         let (is_one, way) = if by_command && !found.starts_like(server) {
             (false, format!("have it start `{}`", server.command_line()))
         } else {
             (own.is_empty() || name == *own, format!("call it {own}"))
         };
-        let cure = format!("take it out there, or {way}");
+        let fix = format!("take it out there, or {way}");
         let is_of_project = true;
-        (!is_one).then(|| Duplicate { cure, is_of_project, ..Duplicate::new(client, &name, file) })
+        (!is_one).then(|| Duplicate { fix, is_of_project, ..Duplicate::new(client, &name, file) })
     });
     duplicate.collect()
 }

@@ -1,11 +1,10 @@
-//! Careful changes to files that belong to the user.
+//! Safe edits to the user's files.
 //!
-//! People keep these files in repositories, write comments into them, and change them while nexus
-//! is installed. So a file is replaced as a whole or not at all; a link stays a link; what is
-//! read-only stays as it is; and beside the file there is one copy of what it was before nexus
-//! came. Uninstalling puts that copy back, byte for byte, if nobody has changed the file since.
-//! Otherwise it takes out what nexus put in, and puts back what nexus had taken out, which is in
-//! the copy; all else stays as it is by then.
+//! Users keep these files in repositories, comment them, and edit them while nexus is installed. So
+//! a file is replaced atomically, a symbolic link stays a link, a read-only file is left alone, and
+//! one backup beside the file holds its content from before nexus. Uninstalling restores the backup
+//! byte for byte if the file has not been edited since. Otherwise it removes the entries of nexus,
+//! restores the replaced entries from the backup, and keeps everything else.
 
 use std::fs::Permissions;
 use std::io::ErrorKind;
@@ -16,73 +15,73 @@ use serde_json::Value;
 use super::servers::{self, Server};
 use super::{InstallError, Step, toml_edit};
 
-/// What the name of the copy ends with.
+/// Suffix of the backup's file name.
 const BACKUP_SUFFIX: &str = ".before-nexus";
 /// Some editors begin a file with this; parsers do not expect it.
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
-/// Whose entries are meant.
+/// The entries that a removal covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scope {
-    /// What nexus installed.
+    /// The entries that nexus installed.
     Ours,
-    /// That, and what nexus takes the place of. Nothing empty is left behind, so that two files
-    /// that differ in such entries alone become the same.
+    /// Those, and the entries that nexus replaces. Empty containers are removed too, so that two
+    /// files which differ only in such entries become equal.
     AllOfNexus,
 }
 
-/// What is wrong with a file, and where.
+/// A problem in a file, with its position.
 #[derive(Debug)]
 pub(crate) struct EditError {
     at: Option<(usize, usize)>,
     what: String,
-    /// What its user has to do about it, in words that `and run this again` may follow.
-    cure: String,
+    /// The fix, worded so that `and run this again` can follow.
+    fix: String,
 }
 
 impl EditError {
     pub(crate) fn new(what: impl Into<String>) -> Self {
-        Self { at: None, what: what.into(), cure: "mend it".to_owned() }
+        Self { at: None, what: what.into(), fix: "fix it".to_owned() }
     }
 
-    /// Returns one at a line and a column.
+    /// Returns an error at a line and a column.
     pub(crate) fn at(at: Option<(usize, usize)>, what: impl Into<String>) -> Self {
         Self { at, ..Self::new(what) }
     }
 
-    /// Returns that of a file with which nothing is wrong, but which its user has to edit.
-    pub(crate) fn by_hand(what: impl Into<String>, cure: impl Into<String>) -> Self {
-        Self { at: None, what: what.into(), cure: cure.into() }
+    /// Returns an error for a valid file that only the user can edit.
+    pub(crate) fn by_hand(what: impl Into<String>, fix: impl Into<String>) -> Self {
+        Self { at: None, what: what.into(), fix: fix.into() }
     }
 
     fn of(self, path: &Path) -> InstallError {
-        let Self { at, what, cure } = self;
-        InstallError::Broken { path: path.to_owned(), at, what, cure }
+        let Self { at, what, fix } = self;
+        InstallError::Broken { path: path.to_owned(), at, what, fix }
     }
 }
 
-/// What nexus has to say in one kind of file. Nothing foreign changes, white space included.
+/// The entries of nexus in one kind of file. Other content never changes, including white space.
 pub(crate) trait Entries {
-    /// Returns the text with all that nexus needs, and without what it takes the place of.
+    /// Returns the text with the entries of nexus, and without those that they replace.
     fn put(&self, text: &str) -> Result<String, EditError>;
 
-    /// Returns the text without such entries.
+    /// Returns the text without the entries in `scope`.
     fn remove_entries(&self, text: &str, scope: Scope) -> Result<String, EditError>;
 
-    /// Returns the text with the entries of nexus and n2n-nexus that an older one has besides.
+    /// Returns the text with the entries of nexus and n2n-nexus that only `old` has.
     fn restore_entries(&self, text: &str, old: &str) -> Result<String, EditError>;
 }
 
-/// What became of a step.
+/// The result of a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
-    /// It is done.
+    /// The step was applied.
     Done,
-    /// The user has to do it.
+    /// A file is read-only, so the user has to apply the step.
     ReadOnly,
 }
 
-/// What happens to the copy beside a file.
+/// The change to a file's backup.
 #[derive(Debug, PartialEq, Eq)]
 enum Copy {
     Leave,
@@ -90,7 +89,7 @@ enum Copy {
     Remove,
 }
 
-/// A file that changes.
+/// A planned change to a file.
 pub(crate) struct Change {
     path: PathBuf,
     before: Option<Vec<u8>>,
@@ -99,13 +98,13 @@ pub(crate) struct Change {
 }
 
 impl std::fmt::Debug for Change {
-    /// Names the file alone: settings hold secrets.
+    /// Prints only the path: settings contain secrets.
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(out, "Change({})", self.path.display())
     }
 }
 
-/// Puts entries into a file, which may not be there yet. Returns nothing if they are there already.
+/// Plans adding entries to a file, which need not exist. `None` if the file has them already.
 pub(crate) fn put(path: &Path, entries: &dyn Entries) -> Result<Option<Change>, InstallError> {
     let before = read(path)?;
     let (mark, text) = decode(path, before.as_deref().unwrap_or_default())?;
@@ -115,7 +114,7 @@ pub(crate) fn put(path: &Path, entries: &dyn Entries) -> Result<Option<Change>, 
     }
     let copy = match &before {
         Some(before) => copy(path, entries, text)?.map_or(Copy::Leave, |copy| {
-            // What is the same as text is so to the byte.
+            // Keeps the original bytes if the text is unchanged.
             Copy::Write(if copy == text { before.clone() } else { [mark, &copy].concat().into() })
         }),
         None => Copy::Remove,
@@ -124,8 +123,8 @@ pub(crate) fn put(path: &Path, entries: &dyn Entries) -> Result<Option<Change>, 
     Ok(Some(Change { path: path.to_owned(), before, after, copy }))
 }
 
-/// Returns what the copy beside a file has to say, if it does not say so yet: what the user has
-/// without nexus, and all that nexus ever took the place of.
+/// Returns the new content of the backup, if it has to change: the user's own settings, and every
+/// entry that nexus has replaced.
 fn copy(path: &Path, entries: &dyn Entries, text: &str) -> Result<Option<String>, InstallError> {
     let rest = entries.remove_entries(text, Scope::Ours).map_err(|error| error.of(path))?;
     let older = read_text(&beside(path, BACKUP_SUFFIX)).ok().flatten();
@@ -133,7 +132,7 @@ fn copy(path: &Path, entries: &dyn Entries, text: &str) -> Result<Option<String>
         let whole = older.and_then(|older| entries.restore_entries(text, &older).ok());
         return Ok(Some(whole.unwrap_or(rest)));
     }
-    // With entries of ours in it, it is not what the user had: then an older copy stays.
+    // A file with our entries is not the user's original, so an existing backup is kept.
     let Some(older) = older else {
         let bare =
             entries.remove_entries(&rest, Scope::AllOfNexus).map_err(|error| error.of(path))?;
@@ -142,28 +141,28 @@ fn copy(path: &Path, entries: &dyn Entries, text: &str) -> Result<Option<String>
     Ok(entries.restore_entries(&older, &rest).ok().filter(|whole| *whole != older))
 }
 
-/// What is left to do for a file when nexus goes.
+/// The plan for a file when nexus is uninstalled.
 #[derive(Debug, Default)]
 pub(crate) struct TakenOut {
     pub(crate) change: Option<Change>,
     pub(crate) restoration: Restoration,
-    /// A copy with entries that nexus took the place of, if they cannot be put back by themselves.
+    /// The backup, if its entries cannot be restored automatically.
     pub(crate) kept_copy: Option<PathBuf>,
 }
 
-/// What a file is without nexus.
+/// The state of a file after uninstalling.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Restoration {
-    /// What it was before nexus, to the byte.
+    /// The original, byte for byte.
     AsBefore,
-    /// What it is by now, with the entries that nexus had taken out.
+    /// The current content, with the replaced entries restored.
     Restored,
-    /// What it is by now.
+    /// The current content, without the entries of nexus.
     #[default]
     Stripped,
 }
 
-/// Takes entries out of a file again, or puts back what it was.
+/// Plans removing entries from a file, or restoring its backup.
 pub(crate) fn remove_entries(path: &Path, entries: &dyn Entries) -> Result<TakenOut, InstallError> {
     let Some(before) = read(path)? else { return Ok(TakenOut::default()) };
     let (mark, text) = decode(path, &before)?;
@@ -174,7 +173,7 @@ pub(crate) fn remove_entries(path: &Path, entries: &dyn Entries) -> Result<Taken
         |after, copy| Change { path: path.to_owned(), before: Some(before.clone()), after, copy };
     let copy = beside(path, BACKUP_SUFFIX);
     let Some(old) = read(&copy)? else {
-        // Without a copy there was no file. But a link is not ours to remove.
+        // Without a backup, nexus created the file. A symbolic link still belongs to the user.
         let is_left = !matches!(rest.trim(), "" | "{}") || path.is_symlink();
         let after = whole(&rest).filter(|_| is_left);
         let change = is_changed.then(|| change(after, Copy::Leave));
@@ -184,7 +183,7 @@ pub(crate) fn remove_entries(path: &Path, entries: &dyn Entries) -> Result<Taken
     let (restoration, after, kept_copy) = match restored {
         Some((Restoration::AsBefore, _)) => (Restoration::AsBefore, Some(old), None),
         Some((restoration, restored)) => (restoration, whole(&restored), None),
-        // A copy that nobody can read any more was changed by its user, who may want to have it.
+        // An unreadable backup was edited by the user, who may still want it.
         None => (Restoration::Stripped, whole(&rest), Some(copy)),
     };
     let change = match &kept_copy {
@@ -194,12 +193,11 @@ pub(crate) fn remove_entries(path: &Path, entries: &dyn Entries) -> Result<Taken
     Ok(TakenOut { change, restoration, kept_copy })
 }
 
-/// Returns a text with what nexus had taken out, according to the copy, and what that makes of it.
-/// Returns nothing if the two cannot be brought together.
+/// Restores the replaced entries from the backup `old`; `None` if the two cannot be merged.
 fn restore(entries: &dyn Entries, text: &str, old: &str) -> Option<(Restoration, String)> {
     let bare = |text: &str| entries.remove_entries(text, Scope::AllOfNexus).ok();
     let restored = entries.restore_entries(text, old).ok()?;
-    // Its user may have added entries of nexus meanwhile, which the copy does not have.
+    // The user may have added entries of nexus that the backup lacks.
     let has_all = is_same(&entries.restore_entries(old, text).ok()?, old);
     let restoration = if has_all && is_same(&bare(old)?, &bare(text)?) {
         Restoration::AsBefore
@@ -211,7 +209,7 @@ fn restore(entries: &dyn Entries, text: &str, old: &str) -> Option<(Restoration,
     Some((restoration, restored))
 }
 
-/// Returns a change that writes a file of ours, if it is not so already.
+/// Plans writing a file that nexus owns; `None` if it is up to date.
 pub(crate) fn write(path: PathBuf, text: &str) -> Result<Option<Change>, InstallError> {
     let before = read(&path)?;
     let is_there = before.as_deref() == Some(text.as_bytes());
@@ -219,13 +217,13 @@ pub(crate) fn write(path: PathBuf, text: &str) -> Result<Option<Change>, Install
     Ok((!is_there).then_some(Change { path, before, after, copy: Copy::Leave }))
 }
 
-/// Returns a change that removes a file of ours, if it is there.
+/// Plans removing a file that nexus owns; `None` if it does not exist.
 pub(crate) fn remove(path: PathBuf) -> Result<Option<Change>, InstallError> {
     let before = read(&path)?;
     Ok(before.map(|before| Change { path, before: Some(before), after: None, copy: Copy::Leave }))
 }
 
-/// Returns whether nexus has saved a copy of a file beside it.
+/// Returns true if a file has a backup.
 pub(crate) fn has_copy(path: &Path) -> bool {
     beside(path, BACKUP_SUFFIX).exists()
 }
@@ -242,21 +240,21 @@ pub(crate) fn read_json(path: &Path) -> Result<Option<Value>, InstallError> {
     super::json::read(&text).map(Some).map_err(|error| error.of(path))
 }
 
-/// Returns the servers of nexus and n2n-nexus in a file as Codex has it.
+/// Returns the servers of nexus and n2n-nexus in a TOML file.
 pub(crate) fn read_toml(path: &Path) -> Result<Vec<(String, Server)>, InstallError> {
     let text = read_text(path)?.unwrap_or_default();
     let root = toml_edit::parse(&text).map_err(|error| error.of(path))?;
     Ok(servers::in_toml(&root))
 }
 
-/// Returns entries as the whole text of a file.
+/// Renders entries as a whole file.
 pub(crate) fn render(entries: &dyn Entries) -> String {
-    // Only what is in a file can be in their way.
+    // Only existing content can cause an error.
     entries.put("").unwrap_or_default()
 }
 
 impl Change {
-    /// Makes a step of it.
+    /// Wraps the change in a step.
     pub(crate) fn step(self, what: impl Into<String>, by_hand: impl Into<String>) -> Step {
         let path = self.path.clone();
         Step {
@@ -268,21 +266,21 @@ impl Change {
         }
     }
 
-    /// Returns what to add about n2n-nexus, if the file had entries of it.
+    /// Returns a remark for the description if the file had entries of n2n-nexus.
     pub(crate) fn replacement_note(&self) -> &'static str {
         let before = self.before.as_deref().and_then(|before| std::str::from_utf8(before).ok());
         let had = before.is_some_and(|before| before.contains("n2n-nexus"));
         if had { ", in place of what it had of n2n-nexus" } else { "" }
     }
 
-    /// Returns whether its user does not want the file to be changed.
+    /// Returns true if the file is marked read-only.
     ///
-    /// The system would let a file be replaced all the same, and root write everywhere.
+    /// The system would still allow a rename over the file, and root can write anywhere.
     pub(crate) fn is_read_only(&self) -> bool {
         std::fs::metadata(&self.path).is_ok_and(|found| found.permissions().readonly())
     }
 
-    /// Writes the file, unless somebody else has meanwhile, and the copy beside it.
+    /// Writes the file and its backup, unless the file has changed since the plan was made.
     pub(crate) fn apply(&self) -> Result<Outcome, InstallError> {
         let current = read(&self.path)?;
         if current != self.before {
@@ -307,7 +305,7 @@ impl Change {
     }
 
     fn write(&self) -> std::io::Result<()> {
-        // A link stays a link: the file that it leads to is replaced.
+        // Replaces the target of a symbolic link, not the link.
         let target = real_path(&self.path)?;
         let permissions = std::fs::metadata(&target).ok().map(|found| found.permissions());
         let copy = beside(&self.path, BACKUP_SUFFIX);
@@ -330,7 +328,7 @@ fn remove_if_there(path: &Path) -> std::io::Result<()> {
     }
 }
 
-/// Follows links, the last of which may lead to a file that is not there.
+/// Resolves symbolic links, the last of which may be dangling.
 fn real_path(path: &Path) -> std::io::Result<PathBuf> {
     match path.canonicalize() {
         Err(error) if error.kind() == ErrorKind::NotFound && path.is_symlink() => {

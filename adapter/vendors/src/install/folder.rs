@@ -1,17 +1,17 @@
-//! A folder of ours among those of a client.
+//! A folder that nexus owns inside an agent's configuration folder.
 
 use std::path::{Path, PathBuf};
 
 use super::files::{self, Change};
 use super::{InstallError, Step};
 
-/// What the first file of such a folder says: then it is ours to change and to remove.
+/// Text in the first file of a folder that marks the folder as ours.
 pub(crate) const MARK: &str = "nexus install";
 
-/// Works out what writes the files that are not so already, the first one first.
+/// Plans writing the files that are not up to date, in order.
 ///
 /// # Errors
-/// When something else has that name.
+/// If the folder exists and is not ours.
 pub(crate) fn put(
     path: &Path,
     files: &[(&str, String)],
@@ -26,12 +26,12 @@ pub(crate) fn put(
     step(path, changes, what, Vec::new())
 }
 
-/// Works out what removes the files, and the folder if nothing else is in it.
+/// Plans removing the files, and the folder if it is empty afterwards.
 pub(crate) fn remove_entries(path: &Path, files: &[&str]) -> Result<Option<Step>, InstallError> {
     if !is_ours(path, files.first().copied())? {
         return Ok(None);
     }
-    // The first one goes last: until then the folder is known as ours.
+    // The marker file goes last, so that an interrupted removal can be repeated.
     let changes = files.iter().rev().map(|name| files::remove(path.join(name)));
     let mut emptied: Vec<PathBuf> = files
         .iter()
@@ -39,7 +39,7 @@ pub(crate) fn remove_entries(path: &Path, files: &[&str]) -> Result<Option<Step>
         .collect();
     emptied.sort_by_key(|folder| std::cmp::Reverse(folder.components().count()));
     emptied.dedup();
-    // The client's folder for all of them may have been made for this one.
+    // The parent folder may have been created for this one.
     emptied.extend(path.parent().map(Path::to_owned));
     step(path, changes, "is removed", emptied)
 }

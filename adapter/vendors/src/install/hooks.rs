@@ -1,4 +1,4 @@
-//! Hooks in the form that Claude Code and Codex share: events, groups with a matcher, commands.
+//! Edits hooks in the JSON format that agents share: events, groups with a matcher, commands.
 
 use std::path::{Path, PathBuf};
 
@@ -9,33 +9,33 @@ use serde_json::Value;
 use super::files::{EditError, Entries, Scope};
 use super::{Setup, json, quoted};
 
-/// The object that holds them all.
+/// The key of all hooks, and of a group's handlers.
 const HOOKS: &str = "hooks";
-/// The program that does what `nexus hook` does, and nothing else.
+/// The small binary that only runs `nexus hook`.
 const HOOK_BINARY: &str = "nexus-hook";
 
-/// A command that a client runs when something happens.
+/// A command that an agent runs on an event.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Hook {
     pub(crate) event: &'static str,
-    /// The tools it is for, if not all.
+    /// The pattern of tool names; `None` for all tools.
     pub(crate) matcher: Option<&'static str>,
-    /// What follows the command for all hooks.
+    /// The arguments after the shared command.
     pub(crate) arguments: &'static str,
-    /// After how many seconds the client ends it.
+    /// The timeout in seconds.
     pub(crate) timeout: u32,
-    /// Whether it runs beside the conversation, and opens a turn when it ends with code 2.
+    /// True if the hook runs in the background, and starts a turn by exiting with code 2.
     pub(crate) wakes: bool,
 }
 
 impl Hook {
-    /// Returns one that gets an event of a client.
+    /// Returns a plain hook for an event.
     pub(crate) const fn new(event: &'static str, arguments: &'static str, timeout: u32) -> Self {
         Self { event, matcher: None, arguments, timeout, wakes: false }
     }
 
-    /// Returns its group. Codex asks its user about each group that is not as it was: so this
-    /// stays the same from version to version.
+    /// Returns the hook's group. It must not change between versions, because Codex asks its user
+    /// to review every changed group.
     fn group(&self, command: &str) -> CstInputValue {
         let mut handler = vec![
             ("type".to_owned(), input!("command")),
@@ -55,13 +55,13 @@ impl Hook {
     }
 }
 
-/// Returns what starts `nexus hook` in a shell.
+/// Returns the shell command for `nexus hook`.
 pub(crate) fn command(setup: &Setup) -> String {
     format!("{} hook", started(&setup.program, setup))
 }
 
-/// Returns the same for a client whose user need not review what changed: the program that starts
-/// sooner, where it is installed.
+/// Returns the shell command for the faster `nexus-hook`, if that is installed. Only for agents
+/// that do not ask their user to review changed hooks.
 pub(crate) fn quick_command(setup: &Setup) -> String {
     match quick_program(&setup.program) {
         Some(program) => started(&program, setup),
@@ -88,7 +88,7 @@ pub(crate) struct HookEntries {
 }
 
 impl HookEntries {
-    /// Wants these, which a command starts.
+    /// Returns these hooks, each started by `command`.
     pub(crate) fn new(hooks: &[Hook], command: &str) -> Self {
         let wanted = hooks.iter().map(|hook| {
             let group = hook.group(command);
@@ -97,7 +97,7 @@ impl HookEntries {
         Self { wanted: wanted.collect() }
     }
 
-    /// Wants none: another file has them.
+    /// Returns no hooks, for a file that must have none of ours.
     pub(crate) fn none() -> Self {
         Self { wanted: Vec::new() }
     }
@@ -110,7 +110,7 @@ impl HookEntries {
 impl Entries for HookEntries {
     fn put(&self, text: &str) -> Result<String, EditError> {
         json::edit(text, |root| {
-            // What is as it should be stays in its place: Codex trusts a hook by that, too.
+            // Correct entries keep their position, which is part of Codex's trust key.
             remove(root, Scope::Ours, |event, group, _| !self.wants(event, group));
             if self.wanted.is_empty() {
                 return Ok(());
@@ -152,8 +152,7 @@ impl Entries for HookEntries {
     }
 }
 
-/// Adds those hooks of a group that are of nexus or its predecessor: to what is left of the group,
-/// if that can be found.
+/// Restores a group's hooks of nexus and n2n-nexus, into the rest of the group if it still exists.
 fn restore_entries(root: &CstObject, event: &str, old: &CstNode) -> Result<(), EditError> {
     let gone = missing(root, event, old);
     if gone.is_empty() {
@@ -184,8 +183,7 @@ fn handlers_in(group: &CstNode) -> Vec<CstNode> {
     handlers.map(|handlers| handlers.elements()).unwrap_or_default()
 }
 
-/// Returns the hooks of nexus and its predecessor in a group that a file does not have for that
-/// event, each with its place.
+/// Returns a group's hooks of nexus and n2n-nexus that the file lacks, each with its index.
 fn missing(root: &CstObject, event: &str, group: &CstNode) -> Vec<(usize, CstInputValue)> {
     let groups = root.object_value(HOOKS).and_then(|hooks| hooks.array_value(event));
     let groups = groups.map(|groups| groups.elements()).unwrap_or_default();
@@ -200,7 +198,7 @@ fn missing(root: &CstObject, event: &str, group: &CstNode) -> Vec<(usize, CstInp
     gone.collect()
 }
 
-/// Returns the matcher of a group, and its hooks of others.
+/// Returns the matcher of a group, and its unrelated hooks.
 fn others_in(group: &CstNode) -> (Option<Value>, Vec<Value>) {
     let handlers = handlers_in(group).into_iter().filter_map(|node| node.to_serde_value());
     let others = handlers.filter(|handler| Program::of_handler(handler).is_none()).collect();
@@ -208,11 +206,11 @@ fn others_in(group: &CstNode) -> (Option<Value>, Vec<Value>) {
     (matcher, others)
 }
 
-/// Whose hook a command is.
+/// The program that a hook runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Program {
     Nexus,
-    /// Its predecessor, whose hooks would tell a host that is gone.
+    /// The predecessor of nexus, whose hooks report to a host that no longer runs.
     N2nNexus,
 }
 
@@ -221,7 +219,7 @@ impl Program {
         Self::of(handler.get("command")?.as_str()?)
     }
 
-    /// Reads it from a command line: a program, without folder and quotes, and the word after it.
+    /// Recognises a command line by a binary's name and the following word.
     fn of(command: &str) -> Option<Self> {
         let words: Vec<&str> = command.split_whitespace().collect();
         let by_name = words.windows(2).find_map(|pair| {
@@ -287,7 +285,7 @@ fn remove(root: &CstObject, scope: Scope, should_remove: impl Fn(&str, &Value, P
     }
 }
 
-/// Returns where the hooks of nexus stand in a file: the event, the group and the place in it.
+/// Returns the position of each hook of nexus: event, group index and handler index.
 pub(crate) fn places(text: &str) -> Vec<(String, usize, usize)> {
     let hooks: Value = serde_json::from_str(text).unwrap_or_default();
     let mut places = Vec::new();

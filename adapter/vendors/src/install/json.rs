@@ -1,4 +1,4 @@
-//! JSON settings as a tree that keeps all that is foreign as it was written, comments too.
+//! Edits JSON settings through a syntax tree that keeps formatting and comments.
 
 use jsonc_parser::cst::{CstInputValue, CstNode, CstObject, CstRootNode};
 use jsonc_parser::{ParseOptions, json as input};
@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::files::EditError;
 
-/// Some clients allow both, and their users write them.
+/// Comments and trailing commas are allowed, because some agents accept them.
 const OPTIONS: ParseOptions = ParseOptions {
     allow_comments: true,
     allow_trailing_commas: true,
@@ -36,12 +36,12 @@ pub(crate) fn edit(
     Ok(if is_still_empty { text.to_owned() } else { root.to_string() })
 }
 
-/// Returns what a text says.
+/// Parses a text into a value.
 pub(crate) fn read(text: &str) -> Result<Value, EditError> {
     Ok(parse(text)?.to_serde_value().unwrap_or_default())
 }
 
-/// Returns a text as a tree.
+/// Parses a text into a syntax tree.
 pub(crate) fn parse(text: &str) -> Result<CstRootNode, EditError> {
     CstRootNode::parse(text, &OPTIONS).map_err(|error| {
         let at = Some((error.line_display(), error.column_display()));
@@ -49,13 +49,13 @@ pub(crate) fn parse(text: &str) -> Result<CstRootNode, EditError> {
     })
 }
 
-/// Returns the object that has that name, or makes it.
+/// Returns the object with this key, and creates it if it is missing.
 pub(crate) fn object(parent: &CstObject, name: &str) -> Result<CstObject, EditError> {
     let found = parent.object_value_or_create(name);
     found.ok_or_else(|| EditError::new(format!("its {name:?} is not an object")))
 }
 
-/// Removes an object that has nothing in it.
+/// Removes an object if it is empty.
 pub(crate) fn remove_if_empty(parent: &CstObject, name: &str) {
     let found = parent.get(name);
     let is_empty = |object: CstObject| object.properties().is_empty();
@@ -64,7 +64,7 @@ pub(crate) fn remove_if_empty(parent: &CstObject, name: &str) {
     }
 }
 
-/// Returns a value as another text gets it: in the same order, without comments.
+/// Copies a value for insertion into another text, in the same order and without comments.
 pub(crate) fn copied(node: &CstNode) -> Option<CstInputValue> {
     if let Some(object) = node.as_object() {
         let entries = object.properties().into_iter();

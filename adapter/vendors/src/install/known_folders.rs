@@ -1,5 +1,4 @@
-//! The folders of clients that are not the usual ones and were connected all the same, so that
-//! `nexus uninstall` finds them by itself.
+//! Records the non-default configuration folders that were connected, for `nexus uninstall`.
 
 use std::path::{Path, PathBuf};
 
@@ -8,12 +7,12 @@ use serde_json::{Map, Value};
 use super::{InstallError, Outcome, files};
 use crate::VendorRef;
 
-/// Below the home folder: it must be found whatever data folder the clients were given.
+/// Relative to the user's home, so that it is found with any data folder.
 const FILE: &str = ".local/state/nexus/clients.json";
 
-/// Returns the folders of a client that are noted.
+/// Returns the recorded folders of an agent.
 pub fn known_folders(client: VendorRef, home: &Path) -> Vec<PathBuf> {
-    // The file is ours alone. One that is broken knows nothing.
+    // Only nexus writes this file. An invalid one counts as empty.
     let all = files::read_json(&home.join(FILE)).ok().flatten().unwrap_or_default();
     let folders = all.get(client.id()).and_then(Value::as_array).into_iter().flatten();
     folders.filter_map(|folder| Some(PathBuf::from(folder.as_str()?))).collect()

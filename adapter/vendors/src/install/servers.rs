@@ -1,8 +1,8 @@
-//! The MCP server in a client's settings: `nexus mcp`, under the name `n2n-nexus`.
+//! The MCP server in an agent's settings: `nexus mcp`, under the name `n2n-nexus`.
 //!
-//! An entry that its user made is left alone if it starts nexus on the same data, with whatever
-//! name and whatever else it has. Any other that starts nexus, or the program that nexus replaces,
-//! gives way: a model would have every tool twice.
+//! A user's own entry is kept if it starts nexus with the same data folder, whatever its name and
+//! other options. Any other entry that starts nexus or n2n-nexus is replaced, or the model would
+//! see every tool twice.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -22,19 +22,19 @@ pub(crate) const NAME: &str = "n2n-nexus";
 const JSON_SERVERS: &str = "mcpServers";
 pub(crate) const TOML_SERVERS: &str = "mcp_servers";
 
-/// How a client starts a server, or where it finds one.
+/// A server entry: a command, or a URL.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Server {
     pub(crate) command: String,
     pub(crate) args: Vec<String>,
     pub(crate) environment: BTreeMap<String, String>,
     url: String,
-    /// Whether its user has turned it off.
+    /// True if the user has disabled the entry.
     is_disabled: bool,
 }
 
 impl Server {
-    /// Returns ours.
+    /// Returns the entry that nexus installs.
     pub(crate) fn new(setup: &Setup) -> Self {
         Self {
             command: setup.program.display().to_string(),
@@ -44,7 +44,7 @@ impl Server {
         }
     }
 
-    /// Reads an entry; one that is not started by the client has no command.
+    /// Reads a JSON entry. A remote server has no command.
     pub(crate) fn read(entry: &Value) -> Self {
         let text = |value: &Value| value.as_str().map(str::to_owned);
         let args = entry.get("args").and_then(Value::as_array).into_iter().flatten();
@@ -110,12 +110,12 @@ impl Server {
             && self.args == ["mcp"]
     }
 
-    /// Returns whether Claude Code takes both for one, and starts only one of them.
+    /// Returns true if both entries have the same command line and URL.
     pub(crate) fn starts_like(&self, other: &Self) -> bool {
         (&self.command, &self.args, &self.url) == (&other.command, &other.args, &other.url)
     }
 
-    /// Returns it as its user would type it.
+    /// Returns the command line, quoted for a shell.
     pub(crate) fn command_line(&self) -> String {
         let words = std::iter::once(&self.command).chain(&self.args);
         words.map(|word| quoted(word)).collect::<Vec<_>>().join(" ")
@@ -134,7 +134,7 @@ impl Server {
         CstInputValue::Object(entry)
     }
 
-    /// Returns the lines of its table. What JSON makes of a text is a text in TOML too.
+    /// Returns the lines of the entry's table. A JSON string is also a valid TOML string.
     pub(crate) fn to_toml(&self) -> Vec<String> {
         let text = |text: &String| Value::from(text.as_str()).to_string();
         let args: Vec<String> = self.args.iter().map(text).collect();
@@ -151,20 +151,20 @@ impl Server {
     }
 }
 
-/// Returns the name of the entry that may stay, if one starts nexus as wanted: ours before others.
+/// Returns the name of the entry to keep, if one is equivalent to `wanted`. Ours is preferred.
 pub(crate) fn kept<'a>(found: &'a [(String, Server)], wanted: &Server) -> Option<&'a str> {
     let good = found.iter().filter(|(_, server)| server.is_equivalent(wanted));
     good.min_by_key(|(name, _)| name != NAME).map(|(name, _)| name.as_str())
 }
 
-/// Returns the servers of nexus and n2n-nexus in an object that has others, too.
+/// Returns the servers of nexus and n2n-nexus in JSON settings.
 pub(crate) fn in_json(place: &Value) -> Vec<(String, Server)> {
     let servers = place.get(JSON_SERVERS).and_then(Value::as_object).into_iter().flatten();
     let servers = servers.map(|(name, entry)| (name.clone(), Server::read(entry)));
     servers.filter(|(name, server)| server.is_nexus(name)).collect()
 }
 
-/// Returns the servers of nexus and n2n-nexus in Codex's settings.
+/// Returns the servers of nexus and n2n-nexus in TOML settings.
 pub(crate) fn in_toml(root: &DeTable<'_>) -> Vec<(String, Server)> {
     let servers = toml_edit::value(root, &[TOML_SERVERS]).and_then(DeValue::as_table);
     let servers = servers
@@ -223,7 +223,7 @@ fn entries(servers: &CstObject) -> Vec<(String, Server, CstObjectProp)> {
     all.filter(|(name, server, _)| server.is_nexus(name)).collect()
 }
 
-/// Returns whether a place has servers of nexus or n2n-nexus.
+/// Returns true if an object has servers of nexus or n2n-nexus.
 pub(crate) fn has_any(place: &CstObject) -> bool {
     place.object_value(JSON_SERVERS).is_some_and(|servers| !entries(&servers).is_empty())
 }
@@ -244,8 +244,7 @@ pub(crate) fn remove_json(
     is_changed
 }
 
-/// Adds those servers of nexus and n2n-nexus that were in a place before, unless their names are
-/// taken.
+/// Restores the servers of nexus and n2n-nexus from `old`, unless their names are taken.
 pub(crate) fn put_back_json(place: &CstObject, old: &CstObject) -> Result<(), EditError> {
     let before = old.object_value(JSON_SERVERS).map(|servers| entries(&servers));
     for (name, _, entry) in before.into_iter().flatten() {

@@ -1,4 +1,4 @@
-//! The skill that teaches a model to use nexus, in the form that Claude Code and Codex share.
+//! The skill that teaches a model to use nexus.
 
 use nexus_contract::catalog::ToolSet;
 

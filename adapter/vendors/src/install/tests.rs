@@ -1,4 +1,4 @@
-//! Homes as people have them, with nexus and without.
+//! Installing into, and uninstalling from, realistic home folders.
 
 use std::fs::Permissions;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
@@ -57,7 +57,7 @@ impl Home {
         uninstall(client, &client.default_home(self.0.path()), self.0.path())
     }
 
-    /// Returns all files, what is in them or where they lead, and their modes.
+    /// Returns all files, with their content or link target, and their modes.
     fn all(&self) -> BTreeMap<PathBuf, (String, u32)> {
         let mut all = BTreeMap::new();
         let mut folders = vec![self.0.path().to_owned()];
@@ -80,7 +80,7 @@ impl Home {
     }
 }
 
-/// Does all of it; returns what was done.
+/// Applies all steps, and returns their descriptions.
 fn follow(plan: &Plan) -> Vec<String> {
     let told = |step: &Step| {
         assert_eq!(step.apply().unwrap(), Outcome::Done, "{step:?}");
@@ -90,7 +90,7 @@ fn follow(plan: &Plan) -> Vec<String> {
 }
 
 #[test]
-fn what_is_installed_and_uninstalled_leaves_every_file_as_it_was() {
+fn uninstall_restores_every_file() {
     for (what, files) in HOMES {
         let home = Home::new(files);
         let before = home.all();
@@ -113,7 +113,7 @@ fn what_is_installed_and_uninstalled_leaves_every_file_as_it_was() {
 }
 
 #[test]
-fn what_others_change_meanwhile_stays() {
+fn edits_after_install_survive_uninstall() {
     let home = Home::new(&[
         (".codex/config.toml", "model = \"a\" # mine\n"),
         (".codex/hooks.json", "{\"hooks\": {}}"),
@@ -121,7 +121,7 @@ fn what_others_change_meanwhile_stays() {
     for client in [CODEX, CURSOR] {
         follow(&home.install(client).unwrap());
     }
-    // Codex writes at the end of its settings, among other things that its user trusts the hooks.
+    // Codex appends to its settings, for example when the user trusts the hooks.
     let hooks = home.path(".codex/hooks.json");
     let trusted = format!(
         "\n[tui]\ntheme = \"dark\"\n\n[hooks.state]\n\n[hooks.state.\"{0}:pre_tool_use:0:0\"]\n\
@@ -177,13 +177,13 @@ fn a_link_to_a_repository_of_settings_stays_a_link() {
         follow(&home.uninstall(client).unwrap());
     }
     let mut after = home.all();
-    // The link led nowhere before; a link is not ours to remove, nor to break again.
+    // The link was dangling before. It belongs to the user, so it stays and keeps its target.
     assert_eq!(after.remove(&home.path("dotfiles/hooks.json")).unwrap().0, "{}\n");
     assert_eq!(before, after);
 }
 
 #[test]
-fn what_is_read_only_stays_so_and_its_user_is_told_what_to_add() {
+fn read_only_files_are_left_alone_with_instructions() {
     let home = Home::new(&[(".codex/config.toml", "model = \"a\"\n"), (".codex/hooks.json", "{}")]);
     for file in [".codex/config.toml", ".codex/hooks.json"] {
         std::fs::set_permissions(home.path(file), Permissions::from_mode(0o444)).unwrap();
@@ -207,7 +207,7 @@ fn what_is_read_only_stays_so_and_its_user_is_told_what_to_add() {
 }
 
 #[test]
-fn what_cannot_be_understood_is_left_alone_and_named_by_line() {
+fn invalid_files_are_left_alone_and_reported_by_line() {
     for (client, file, text, told) in [
         (
             CODEX,
@@ -219,7 +219,7 @@ fn what_cannot_be_understood_is_left_alone_and_named_by_line() {
             CODEX,
             ".codex/config.toml",
             "mcp_servers = []\n",
-            "its mcp_servers is not a table; mend it and run this again",
+            "its mcp_servers is not a table; fix it and run this again",
         ),
         (CODEX, ".codex/hooks.json", "{\n  \"hooks\": {\n", "hooks.json:2:12: this is not JSON"),
         (CODEX, ".codex/hooks.json", "{\"hooks\": []}", "its \"hooks\" is not an object"),
@@ -248,7 +248,7 @@ fn what_cannot_be_understood_is_left_alone_and_named_by_line() {
 }
 
 #[test]
-fn servers_of_codex_between_braces_get_one_more_and_lose_it_again() {
+fn an_inline_server_table_is_edited_and_restored() {
     for (text, whole) in [
         (
             "a = 1\nmcp_servers = { other = { command = \"db\", args = [\"}\"] } } # all\n",
@@ -283,7 +283,7 @@ fn servers_of_codex_between_braces_get_one_more_and_lose_it_again() {
 }
 
 #[test]
-fn what_nexus_cannot_edit_or_must_not_is_told_as_it_has_to_be_written_there() {
+fn manual_instructions_match_the_syntax_of_the_file() {
     let text = "mcp_servers = { n2n-nexus.command = \"x\", b.url = \"x\", n2n-nexus.args = [] }\n";
     let home = Home::new(&[]);
     home.write(".codex/config.toml", text);
@@ -305,7 +305,7 @@ fn what_nexus_cannot_edit_or_must_not_is_told_as_it_has_to_be_written_there() {
 }
 
 #[test]
-fn claude_code_starts_the_quick_program_where_there_is_one() {
+fn claude_code_uses_nexus_hook_if_it_is_installed() {
     let home = Home::new(&[]);
     let setup = Setup { program: home.path("bin/nexus"), ..home.setup() };
     let commands = |client: VendorRef, file: &str| {
@@ -347,7 +347,7 @@ fn hooks_of_codex_stay_the_same_from_version_to_version() {
 }
 
 #[test]
-fn a_new_place_of_the_program_or_the_data_takes_that_of_the_old_one() {
+fn a_new_binary_or_data_path_replaces_the_old_one() {
     let home = Home::new(&[(
         ".codex/hooks.json",
         r#"{"hooks": {"Stop": [{"hooks": [{"command": "beep"}]}]}}"#,
@@ -410,7 +410,7 @@ fn claude_code_starts_one_server_whatever_was_added_before() {
             ),
         "{notes}"
     );
-    // It starts one of those with the same command line.
+    // Claude Code starts only one of the servers that have the same command line.
     let plugin: Value = serde_json::from_str(&home.read(".claude/skills/nexus/.mcp.json")).unwrap();
     let server = &plugin["mcpServers"]["n2n-nexus"];
     assert_eq!(server, &json!({"command": "nexus", "args": ["mcp", "--tools", "core"]}));
@@ -428,7 +428,7 @@ fn a_folder_of_the_same_name_is_not_taken_over() {
     let error = home.install(CLAUDE).unwrap_err().to_string();
     assert!(error.contains("skills/nexus is there already"), "{error}");
     assert!(home.uninstall(CLAUDE).unwrap().steps.is_empty());
-    // What its user puts into ours stays when ours goes.
+    // A user's file in our folder survives the uninstall.
     let home = Home::new(&[]);
     follow(&home.install(CLAUDE).unwrap());
     home.write(".claude/skills/nexus/notes.md", "mine");
@@ -450,7 +450,7 @@ fn a_file_that_changes_between_plan_and_step_is_not_overwritten() {
 }
 
 #[test]
-fn settings_of_claude_code_that_are_in_nobodys_way_are_not_touched() {
+fn unrelated_claude_code_settings_are_not_touched() {
     let home = Home::new(&[
         (".claude/settings.json", r#"{"hooks": {}, "x": {"hooks": "nexus hook claude"}}"#),
         (".claude.json", "{}"),
@@ -461,7 +461,7 @@ fn settings_of_claude_code_that_are_in_nobodys_way_are_not_touched() {
 }
 
 #[test]
-fn a_missing_home_is_told_in_words() {
+fn a_missing_home_is_reported() {
     let home = Home::new(&[]);
     let mut setup = home.setup();
     setup.home = home.path("gone");

@@ -1,5 +1,5 @@
-//! TOML settings, in which whole lines come and go and all others stay as they are. Of a table that
-//! is written between braces, only the entry itself does.
+//! Edits TOML settings by adding and removing whole lines. In an inline table, only the entry
+//! itself changes.
 
 use std::ops::Range;
 
@@ -11,7 +11,7 @@ use super::files::EditError;
 /// A key, its place in the text, and its value.
 type Entry<'t, 'i> = (&'t Spanned<toml::de::DeString<'i>>, &'t Spanned<DeValue<'i>>);
 
-/// Parses a text, and says where it is wrong.
+/// Parses a text. An error has its line and column.
 pub(crate) fn parse(text: &str) -> Result<DeTable<'_>, EditError> {
     let root = DeTable::parse(text).map_err(|error| {
         let before = error.span().and_then(|span| text.get(..span.start));
@@ -35,14 +35,13 @@ fn entry<'t, 'i>(table: &'t DeTable<'i>, path: &[&str]) -> Option<Entry<'t, 'i>>
     if rest.is_empty() { Some(found) } else { entry(found.1.get_ref().as_table()?, rest) }
 }
 
-/// Returns the text with a table, whose entries are `KEY = VALUE` each.
+/// Adds a table whose entries are `KEY = VALUE` lines.
 ///
-/// It comes at the end, where it can be in nobody's way: a line that a user has commented out still
-/// belongs to the table that it is in. Only if what it belongs to is written between braces, it has
-/// to be there too.
+/// The table goes at the end, because a commented-out line still belongs to the table above it. If
+/// the parent is an inline table, the new table is added inline.
 ///
 /// # Errors
-/// When the text does not say that afterwards.
+/// If the result does not parse to that table.
 pub(crate) fn with_table(
     text: &str,
     path: &[&str],
@@ -57,12 +56,12 @@ pub(crate) fn with_table(
     let is_there = parse(&whole).is_ok_and(|root| value(&root, path).is_some());
     is_there.then_some(whole).ok_or_else(|| {
         let (last, parents) = path.split_last().unwrap_or((&"", &[]));
-        let cure = format!("add `{last} = {{ {} }}` there yourself", entries.join(", "));
-        EditError::by_hand(format!("nexus cannot add to its {}", parents.join(".")), cure)
+        let fix = format!("add `{last} = {{ {} }}` there yourself", entries.join(", "));
+        EditError::by_hand(format!("nexus cannot add to its {}", parents.join(".")), fix)
     })
 }
 
-/// Returns what adds a table to that text, as it has to be written there.
+/// Returns the lines that add a table, in the form that this text needs.
 pub(crate) fn lines(text: &str, path: &[&str], entries: &[String]) -> Result<String, EditError> {
     let root = parse(text)?;
     let keys: Vec<String> = path.iter().map(|key| written(key)).collect();
@@ -84,7 +83,7 @@ fn at_end(text: &str, table: &str) -> String {
     whole
 }
 
-/// Returns a key as TOML writes it.
+/// Quotes a key if TOML requires it.
 fn written(key: &str) -> String {
     let is_bare = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_');
     if !key.is_empty() && key.chars().all(is_bare) {
@@ -93,7 +92,7 @@ fn written(key: &str) -> String {
     serde_json::Value::from(key).to_string()
 }
 
-/// Returns what is in a table, each entry as [`with_table`] takes it.
+/// Returns the entries of a table, in the form that [`with_table`] takes.
 pub(crate) fn entries(text: &str, root: &DeTable<'_>, path: &[&str]) -> Vec<String> {
     let table = value(root, path).and_then(DeValue::as_table).into_iter().flatten();
     table.map(|entry| copied(text, entry)).collect()
@@ -110,8 +109,7 @@ fn copied(text: &str, (key, value): Entry<'_, '_>) -> String {
     format!("{} = {value}", written(key.get_ref()))
 }
 
-/// Finds the outermost table on the way to an entry that is written between braces: where its
-/// inside is, and how many keys lead to it.
+/// Finds the outermost inline table on a path: the range inside its braces, and its depth.
 fn braces(text: &str, root: &DeTable<'_>, path: &[&str]) -> Option<(Range<usize>, usize)> {
     (1..path.len()).find_map(|depth| {
         let (_, value) = entry(root, path.get(..depth)?)?;
@@ -130,10 +128,10 @@ fn between_braces(text: &str, inside: Range<usize>, entry: &str) -> String {
     format!("{before}{others}{comma} {entry} {after}")
 }
 
-/// Returns the text without an entry and all that is below it.
+/// Removes an entry and its children.
 ///
 /// # Errors
-/// When others are mixed with it.
+/// If the entry shares lines with others.
 pub(crate) fn without(text: &str, path: &[&str]) -> Result<String, EditError> {
     let root = parse(text)?;
     let Some(entry) = entry(&root, path) else { return Ok(text.to_owned()) };
@@ -148,7 +146,7 @@ pub(crate) fn without(text: &str, path: &[&str]) -> Result<String, EditError> {
     })
 }
 
-/// Takes an entry out of braces, with the comma that parted it from the others.
+/// Removes an entry from an inline table, with its separating comma.
 fn without_between(text: &str, inside: Range<usize>, (key, value): Entry<'_, '_>) -> String {
     let before = text.get(..key.span().start).unwrap_or_default();
     let after = text.get(value.span().end..).unwrap_or_default();
@@ -193,7 +191,7 @@ fn without_lines(text: &str, entry: Entry<'_, '_>) -> String {
     rest
 }
 
-/// Collects where an entry stands: its key or header, its value, and all that is below it.
+/// Collects the spans of an entry: its key or header, its value, and its children.
 fn collect((key, value): Entry<'_, '_>, places: &mut Vec<Range<usize>>) {
     places.push(key.span());
     match value.get_ref().as_table() {

@@ -1,17 +1,17 @@
-//! From the name that a program has given to a project back to the project's folder.
+//! Converts between a working directory and the project name that agents derive from it.
 //!
-//! All characters but ASCII letters and digits have become `-`, so several folders can have one
-//! name. It is asked only where no file says which folder it was.
+//! Every character except ASCII letters and digits becomes `-`, so several directories can have one
+//! name. The reverse search is used only if no file records the directory.
 
-/// How long Claude Code lets the name of a project become.
+/// Maximum length of a project name in Claude Code.
 const PROJECT_CHARS_MAX: usize = 200;
-/// How many folders are looked at for all that have one name: links can make them very many.
+/// Maximum number of directories visited in one search. Symbolic links can make it unbounded.
 const CANDIDATE_STEPS_MAX: usize = 256;
 
-/// Returns the folder of a project with this name; the name itself if there is none like it.
+/// Returns the directory with this project name, or the name itself if none is similar.
 ///
-/// `children` are the folders in a folder, whose path ends with a separator. Of several that fit,
-/// the one of which most is there wins, then the one with the longest names.
+/// `children` lists the subdirectories of a path that ends with a separator. The candidate that
+/// matches most of the name wins, then the one with the longest components.
 pub(crate) fn folder(
     name: &str,
     is_windows: bool,
@@ -29,7 +29,7 @@ pub(crate) fn folder(
     }
 }
 
-/// Returns all folders that are there and have this name, for whoever can tell them apart.
+/// Returns all existing directories with this project name.
 pub(crate) fn candidates(name: &str, children: &impl Fn(&str) -> Vec<String>) -> Vec<String> {
     let mut found = Vec::new();
     let mut open = vec![(String::new(), name.strip_prefix('-').unwrap_or(name))];
@@ -54,7 +54,7 @@ fn drive(name: &str) -> Option<(String, &str)> {
 
 struct Match<'a> {
     path: String,
-    /// What of the name is left, because no folder there has it.
+    /// The rest of the name, for which no directory exists.
     left: &'a str,
     separator: char,
 }
@@ -84,7 +84,7 @@ fn deepest<'a>(
     best
 }
 
-/// Returns what is left of a name after its first folder, if that is this one.
+/// Strips the first path component from a name, if it matches.
 fn without<'a>(name: &'a str, first: &str) -> Option<&'a str> {
     let (start, rest) = name.split_at_checked(first.len())?;
     // Cursor does not keep the case of letters.
@@ -93,7 +93,7 @@ fn without<'a>(name: &'a str, first: &str) -> Option<&'a str> {
     left.filter(|_| is_first)
 }
 
-/// Names the project of a folder as Claude Code does: a long name is cut, and ends with a checksum.
+/// Returns the project name of a directory. Like Claude Code, cuts a long name and adds a checksum.
 pub fn project(folder: &str) -> String {
     let name = slug(folder);
     let Some(start) = name.get(..PROJECT_CHARS_MAX).filter(|start| *start != name) else {
@@ -113,7 +113,7 @@ fn base_36(mut number: u32) -> String {
     digits.iter().rev().collect()
 }
 
-/// Names a folder as the programs do, which count in the units of UTF-16.
+/// Replaces special characters, with one `-` per UTF-16 unit as in JavaScript.
 fn slug(folder: &str) -> String {
     let letter = |letter: char| {
         let (kept, times) =
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_project_is_found_where_its_folders_are() {
+    fn a_project_name_resolves_to_an_existing_directory() {
         let pot = "data-src-tea-pot";
         for (disk, name, found) in [
             (&["/data/src/tea-pot"][..], pot, "/data/src/tea-pot"),
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn the_search_for_all_folders_of_one_name_ends_in_a_maze_of_links() {
+    fn the_candidate_search_is_bounded_despite_link_cycles() {
         let everywhere = |_: &str| vec!["a".to_owned(), "A".to_owned()];
         let mut all = candidates("a-a", &everywhere);
         all.sort();

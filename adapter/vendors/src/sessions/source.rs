@@ -1,4 +1,4 @@
-//! Opening a session's file, packed or not.
+//! Opens a session file, which may be compressed with zstd.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Seek, SeekFrom};
@@ -15,9 +15,9 @@ pub const WHOLE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 pub const UNPACKED_BYTES_MAX: u64 = 4 << 30;
 /// Maximum length of a line. Longer ones hold images or tool output, and are skipped.
 pub const LINE_BYTES_MAX: u64 = 16 * 1024 * 1024;
-/// How much is read at once.
+/// Size of the read buffer.
 const BUFFER_BYTES: usize = 128 * 1024;
-/// How often a file is looked for again that has neither of its names, and after what pause.
+/// Retries, and their delay, for a file that exists under neither name.
 const RETRIES: usize = 3;
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
@@ -66,7 +66,7 @@ pub fn open_all(path: &Path) -> io::Result<Box<dyn BufRead>> {
     Ok(Box::new(BufReader::with_capacity(BUFFER_BYTES, unpacked)))
 }
 
-/// Returns the packed name of an unpacked file, and the reverse.
+/// Returns the compressed name of an uncompressed file, and the reverse.
 pub(crate) fn other_name(path: &Path) -> PathBuf {
     if is_compressed(path) { path.with_extension("") } else { path.with_added_extension("zst") }
 }
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_has_neither_name_is_waited_for_three_times() {
+    fn a_missing_file_is_retried_three_times() {
         for (comes_in, is_found) in [(1, true), (3, true), (4, false)] {
             let (folder, mut pauses) = (tempfile::tempdir().unwrap(), 0);
             let pause = || {
@@ -126,7 +126,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_damaged_packed_file_is_no_fault(at in 0usize..300, byte: u8, cut in 0usize..300) {
+        fn a_damaged_compressed_file_does_not_panic(at in 0usize..300, byte: u8, cut in 0usize..300) {
             let lines = (0..200).map(|number| format!("{{\"line\": {number}}}\n"));
             let text = lines.collect::<String>();
             let mut packed = compress_to_vec(text.as_bytes(), CompressionLevel::Fastest);

@@ -1,6 +1,6 @@
-//! What people have said, without what the programs have put around it.
+//! Separates the user's text from the context that agents add to a message.
 
-/// What the programs put into a user's message by themselves.
+/// Tags of the context that agents add to a user's message.
 const CONTEXT_TAGS: [&str; 9] = [
     "timestamp",
     "system_reminder",
@@ -12,18 +12,18 @@ const CONTEXT_TAGS: [&str; 9] = [
     "app-context",
     "multi_agent_role",
 ];
-/// With what the names of some more of them begin.
+/// Prefix of further context tags.
 const CONTEXT_TAG_PREFIX: &str = "permissions";
-/// With what the messages begin that a program writes as if the user had said them.
+/// Prefixes of messages that an agent writes in the user's role.
 const INJECTED_PREFIXES: [&str; 4] = [
     "<user_instructions>",
     "<turn_aborted>",
     "# AGENTS.md instructions for",
     "# AGENTS.md instructions\n",
 ];
-/// What Claude Code puts around a long text that its user has pasted.
+/// The tag around a long pasted text.
 const PASTED: &str = "pasted_content";
-/// How long the name of a tag is at most, in bytes.
+/// Maximum length of a tag.
 const TAG_BYTES_MAX: usize = 64;
 
 /// Returns the user's own words in a message.
@@ -66,7 +66,7 @@ pub(crate) fn after_elements(mut text: &str, is_skipped: impl Fn(&str) -> bool) 
     }
 }
 
-/// Returns whether a program has written a message in its user's place.
+/// Returns true if the agent, not the user, wrote a message.
 pub(crate) fn is_injected(text: &str) -> bool {
     INJECTED_PREFIXES.iter().any(|begin| text.starts_with(begin))
 }
@@ -80,7 +80,7 @@ fn without_context_tags(
     drops_empty: bool,
 ) -> String {
     let mut kept = String::with_capacity(text.len());
-    // The added parts in which we may be, one of each kind, and where they began in `kept`.
+    // The open context elements, one per kind, each with its start in `kept`.
     let mut added: Vec<(&str, usize)> = Vec::new();
     let mut rest = text;
     while let Some(at) = rest.find('<') {
@@ -116,7 +116,7 @@ fn without_context_tags(
     kept
 }
 
-/// Returns which of the added parts a tag stands for, whatever attributes it has.
+/// Returns the kind of context that a tag stands for, ignoring attributes.
 pub(crate) fn context_tag(tag: &str) -> Option<&'static str> {
     let name = tag.split(' ').next()?;
     let named = CONTEXT_TAGS.into_iter().find(|added| *added == name);
@@ -167,12 +167,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_pasted_was_said() {
+    fn pasted_text_is_kept() {
         assert_eq!(user_text("\n<pasted_content id=\"1\">\na log\n</pasted_content>"), "a log");
     }
 
     #[test]
-    fn what_the_programs_have_added_is_left_out() {
+    fn added_context_is_removed() {
         for (text, own) in [
             ("plain", "plain"),
             ("<timestamp>noon</timestamp> keep <gap></gap> these", "keep  these"),
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_counts_characters_and_says_that_it_was_cut() {
+    fn one_line_counts_characters_and_marks_truncation() {
         assert_eq!(one_line("  a \n\t b  ", 80), "a b");
         assert_eq!(one_line("äöü", 3), "äöü");
         assert_eq!(one_line("äöüß", 3), "äö…");

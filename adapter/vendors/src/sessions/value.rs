@@ -1,6 +1,6 @@
-//! Values in the programs' lines, whose form nobody has promised.
+//! Lenient types for fields of session files, whose formats are undocumented.
 //!
-//! A field that has another form than expected says nothing, instead of making its line unreadable.
+//! A field of an unexpected type counts as empty, and the rest of the line is still read.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -10,7 +10,7 @@ use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor,
 };
 
-/// A value of which only a text or a yes counts.
+/// A JSON value of which only a string or `true` matters.
 #[derive(Debug, Default)]
 pub(crate) enum Field<'a> {
     Text(Cow<'a, str>),
@@ -21,7 +21,7 @@ pub(crate) enum Field<'a> {
 }
 
 impl Field<'_> {
-    /// Returns the text; an empty one if it is none.
+    /// Returns the string; empty for other types.
     pub(crate) fn text(&self) -> &str {
         if let Self::Text(text) = self { text } else { "" }
     }
@@ -85,20 +85,20 @@ impl<'de> Visitor<'de> for FieldVisitor {
     }
 }
 
-/// What stands in a message: a text, or a list of blocks.
+/// The content of a message: a string, or a list of blocks.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Content {
-    /// The texts of the blocks, one under the other; the use of a tool is `[tool: NAME]`.
+    /// The texts of the blocks, one per line. A tool call appears as `[tool: NAME]`.
     pub(crate) text: String,
-    /// Whether the agent uses a tool.
+    /// True if a block is a tool call.
     pub(crate) has_tool_call: bool,
-    /// Whether a tool has answered.
+    /// True if a block is a tool result.
     pub(crate) has_tool_result: bool,
-    /// What the agent does with tools, such as `Bash: make`.
+    /// Descriptions of the tool calls, such as `Bash: make`.
     pub(crate) steps: Vec<String>,
 }
 
-/// What a tool is used for: the first text in its input that tells it.
+/// The most informative string in a tool's input.
 #[derive(Debug, Default)]
 struct Detail(Option<(usize, String)>);
 
@@ -114,10 +114,10 @@ struct Block<'a> {
     input: Detail,
 }
 
-/// What tells most, first.
+/// The keys of that string, best first.
 const TELLING: [&str; 8] =
     ["command", "file_path", "path", "notebook_path", "pattern", "query", "url", "description"];
-/// How many characters of it are shown.
+/// Maximum length of that string.
 const DETAIL_CHARS: usize = 500;
 
 impl<'de> Deserialize<'de> for Detail {
@@ -304,7 +304,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_is_its_texts_and_the_names_of_its_tools() {
+    fn content_joins_texts_and_tool_names() {
         let of = |json: &str| serde_json::from_str::<Content>(json).unwrap();
         assert_eq!(of(r#""plain""#).text, "plain");
         for nothing in ["null", "{\"a\": [1]}", "[]"] {
@@ -326,14 +326,14 @@ mod tests {
     }
 
     #[test]
-    fn a_block_that_is_no_object_loses_only_itself() {
+    fn a_block_that_is_no_object_is_skipped() {
         let blocks = r#"[null, 1, -1, 0.5, true, "no", ["text", "no"],
             {"type": "text", "text": "a"}]"#;
         assert_eq!(serde_json::from_str::<Content>(blocks).unwrap().text, "a");
     }
 
     #[test]
-    fn a_field_of_another_form_says_nothing() {
+    fn a_field_of_another_type_counts_as_empty() {
         for json in ["1", "-1", "0.5", "null", "false", "[[1], {}]", r#"{"a": {"b": "c"}}"#] {
             let word = serde_json::from_str::<Field<'_>>(json).unwrap();
             assert!(word.text().is_empty() && !word.is_true(), "{json}");

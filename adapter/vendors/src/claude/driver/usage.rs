@@ -1,11 +1,11 @@
-//! What a turn of Claude Code costs: tokens with each answer of the model, dollars at the end.
+//! Parses the usage of a run: tokens with each answer of the model, dollars at the end.
 
 use nexus_contract::agents::Usage;
 use serde_json::Value;
 
 use crate::driver::events::{count_at, text_at};
 
-/// Returns what a line says of it.
+/// Returns the usage that a line reports.
 pub(super) fn of(line: &Value) -> Option<Usage> {
     match (text_at(line, "/type"), text_at(line, "/event/type")) {
         ("stream_event", "message_start") => {

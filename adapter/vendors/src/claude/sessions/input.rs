@@ -87,7 +87,7 @@ impl Input {
     }
 }
 
-/// Returns what nexus has told the agent, such as a direct message, if a text is that.
+/// Extracts a message from nexus, such as a direct message, from a task notification.
 pub(super) fn mail(text: &str) -> Option<String> {
     let events = text.strip_prefix("<task-notification>")?;
     let event = events.get(events.find(MAIL)?..)?.strip_prefix("<event>")?;

@@ -1,4 +1,4 @@
-//! What Claude Code writes down of its tokens: each line of an answer repeats its id and its count.
+//! Parses token counts in session files. Each line of an answer repeats its id and its counts.
 
 use std::path::Path;
 
@@ -10,11 +10,11 @@ use crate::sessions::Ledger;
 use crate::sessions::files::{SessionFile, entries, within};
 use crate::sessions::value::{Content, Field};
 
-/// The model of what Claude Code says by itself, such as an error.
+/// The model name of messages that Claude Code generates itself, such as errors.
 const NO_MODEL: &str = "<synthetic>";
 /// Kinds of `usage.iterations` that the counts of the answer do not include.
 const EXTRA_ITERATIONS: [&str; 2] = ["advisor_message", "compaction"];
-/// How many folders deep the files of started agents are looked for.
+/// Maximum folder depth of subagent files.
 const SUBAGENT_DEPTH_MAX: usize = 3;
 
 #[derive(Deserialize)]
@@ -46,7 +46,7 @@ struct Message<'a> {
     usage: Value,
 }
 
-/// Notes what a line says of tokens and time.
+/// Records the tokens and the time of a line.
 pub(super) fn count(
     ledger: &mut Ledger,
     file: &SessionFile,
@@ -76,7 +76,7 @@ pub(super) fn count(
     Ok(())
 }
 
-/// Returns the files of the agents that a session has started, under its own id.
+/// Returns the files of a session's subagents, under the session's id.
 pub(super) fn subagents(file: &SessionFile) -> Vec<SessionFile> {
     let folder = file.path.with_extension("");
     let is_there = folder.exists() && within(&file.root, &folder).is_some();

@@ -1,5 +1,4 @@
-//! What Codex asks while it works: may it run a command, change files, have more rights; and its
-//! own questions.
+//! Codex's requests during a turn: approvals for commands, edits and permissions, and questions.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -25,11 +24,11 @@ const IRRELEVANT_FIELDS: [&str; 9] = [
     "proposedNetworkPolicyAmendments",
 ];
 
-/// Its requests that nobody has answered yet, by their ids as JSON.
+/// The unanswered requests, by their ids in JSON form.
 #[derive(Debug, Default)]
 pub(super) struct Approvals {
     open: BTreeMap<String, Open>,
-    /// What it changes, by the id of the item: the request names only that.
+    /// The file changes of each item. An approval request names only the item's id.
     changes: BTreeMap<String, Value>,
 }
 
@@ -45,12 +44,12 @@ enum Kind {
     Action,
     Permissions,
     Question,
-    /// A server of tools wants something from the user.
+    /// An MCP server asks the user for input.
     Form,
 }
 
 impl Approvals {
-    /// Notes what an item will change.
+    /// Records the file changes of an item.
     pub(super) fn note(&mut self, item: Option<&Value>) {
         let item = item.unwrap_or(&Value::Null);
         if let Some(changes) = item.get("changes") {
@@ -58,7 +57,7 @@ impl Approvals {
         }
     }
 
-    /// Takes in a request.
+    /// Handles a request of the server.
     pub(super) fn on_request(&mut self, id: &Value, method: &str, params: &Value) -> Event {
         let (kind, tool, input) = match method {
             "item/commandExecution/requestApproval" => (Kind::Action, "shell", details(params)),
@@ -95,7 +94,7 @@ impl Approvals {
         self.open.remove(id).is_some()
     }
 
-    /// Forgets the requests of a thread that waits for nothing; returns their ids.
+    /// Forgets the requests of a thread that no longer waits; returns their ids.
     pub(super) fn forget_of(&mut self, thread: &str) -> Vec<String> {
         let gone = self.open.extract_if(.., |_, open| text_at(&open.params, "/threadId") == thread);
         gone.map(|(id, _)| id).collect()
@@ -143,7 +142,7 @@ fn details(params: &Value) -> Value {
         .collect()
 }
 
-/// Returns what was chosen, by the ids of the questions instead of their texts.
+/// Returns the chosen answers, keyed by question id instead of question text.
 fn answers(params: &Value, input: Option<&Value>) -> Map<String, Value> {
     let questions = params.get("questions").and_then(Value::as_array).into_iter().flatten();
     let chosen = |question: &Value| {

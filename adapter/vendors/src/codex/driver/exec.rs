@@ -1,4 +1,4 @@
-//! Codex without its server: `codex exec --json`. It asks nothing, and takes no second message.
+//! The fallback driver: `codex exec --json`, without approvals or messages during a turn.
 
 use std::ffi::OsString;
 
@@ -10,7 +10,7 @@ use super::{is_unknown_session, sandbox, tool};
 use crate::driver::events::text_at;
 use crate::driver::{Driver, Event, Protocol, Turn};
 
-/// For versions whose server does not understand us: nobody has promised how that speaks.
+/// For versions whose server rejects our requests: the server's protocol is not stable.
 #[derive(Debug)]
 pub(crate) struct CodexExec;
 
@@ -18,14 +18,14 @@ impl Driver for CodexExec {
     fn arguments(&self, turn: &Turn<'_>) -> Vec<OsString> {
         let mut all = vec!["exec"];
         all.extend(turn.session.into_iter().flat_map(|id| ["resume", id]));
-        // A session that goes on takes no other option for this, and may not keep what it had.
+        // `exec resume` has no sandbox option, and must not keep the session's earlier sandbox.
         let sandbox = format!("sandbox_mode=\"{}\"", sandbox(turn.freedom));
         all.extend(["--json", "--skip-git-repo-check", "-c", &sandbox]);
         let mut all: Vec<_> = all.into_iter().map(OsString::from).collect();
         if turn.session.is_none() {
             all.extend(["-C".into(), turn.folder.into()]);
         }
-        // It takes a lone `-` for standard input, even behind `--`.
+        // Codex reads a lone `-` as standard input, even after `--`.
         let text = if turn.text == "-" { " -" } else { turn.text };
         all.extend(["--".into(), text.into()]);
         all
@@ -45,7 +45,7 @@ struct OutputParser;
 
 impl Protocol for OutputParser {
     fn on_line(&mut self, line: &Value) -> Vec<Event> {
-        // Its names for the counts are ours.
+        // Codex's field names match those of `Usage`.
         let usage = line.get("usage").and_then(|usage| Usage::deserialize(usage).ok());
         usage.map(Event::Usage).into_iter().chain(read(line)).collect()
     }
@@ -67,7 +67,7 @@ fn read(line: &Value) -> Vec<Event> {
             let reason = reasons.into_iter().find(|reason| !reason.is_empty());
             Some(Event::Finished(Err(reason.unwrap_or_default().to_owned())))
         }
-        // It also tells in this way that it connects anew, and then goes on.
+        // Reconnects are reported this way too, and the turn continues.
         "error" => Some(Event::Warning(text_at(line, "/message").to_owned())),
         _ => None,
     };

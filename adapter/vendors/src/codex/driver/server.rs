@@ -1,4 +1,4 @@
-//! Talks with the server that Codex's terminals share, about more than one turn.
+//! Requests to the server that Codex's terminals share, other than running a turn.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use crate::driver::{ApprovalRequest, Decision, Event, Protocol, ServerRequest, S
 
 /// The socket of `codex app-server daemon`, relative to the Codex home.
 pub(in crate::codex) const SOCKET: &str = "app-server-control/app-server-control.sock";
-/// The numbers of the first two requests; those about threads follow.
+/// The ids of the first two requests. Requests about threads use the following ids.
 const INITIALIZE_ID: u64 = 1;
 const CALL_ID: u64 = 2;
 
@@ -39,25 +39,25 @@ impl SharedServer for Daemon {
     }
 }
 
-/// Returns the first request.
+/// Returns the `initialize` request.
 pub(super) fn initialize() -> String {
     let version = env!("CARGO_PKG_VERSION");
     let us = json!({
         "clientInfo": {"name": "nexus", "title": "nexus", "version": version},
-        // Without it, nobody can end the commands of a thread.
+        // Required for killing the commands of a thread.
         "capabilities": {"experimentalApi": true},
     });
     json!({"id": INITIALIZE_ID, "method": "initialize", "params": us}).to_string()
 }
 
-/// Returns what follows it: a request.
+/// Returns the lines that complete the handshake and send a request.
 fn call(method: &str, params: &Value) -> Vec<Event> {
     let hello = json!({"method": "initialized"});
     let call = json!({"id": CALL_ID, "method": method, "params": params});
     [hello, call].map(|line| Event::Send(line.to_string())).into()
 }
 
-/// One request; the threads that the answer names are told as sessions.
+/// A single request. Threads in its response are reported as sessions.
 #[derive(Debug)]
 pub(in crate::codex) struct Call {
     method: &'static str,
@@ -105,12 +105,12 @@ fn threads(line: &Value) -> impl Iterator<Item = &str> {
     threads.into_iter().flatten().filter_map(Value::as_str)
 }
 
-/// Hears what the agents in all terminals wait for. The server tells everybody which threads wait,
-/// and what for only to those who follow the thread; so it is followed for as long as it waits.
+/// Reports the approval requests of all terminals. The server broadcasts which threads wait, but
+/// sends the requests only to subscribers, so a thread is subscribed to while it waits.
 #[derive(Debug, Default)]
 struct ApprovalWatcher {
     last_request: u64,
-    /// The threads that wait, by the number of the request to follow them, with their folders.
+    /// The waiting threads, each with the id of its subscription request and its folder.
     followed: BTreeMap<String, (u64, PathBuf)>,
     approvals: Approvals,
 }
@@ -122,7 +122,7 @@ impl ApprovalWatcher {
         Event::Send(request.to_string())
     }
 
-    /// Follows a thread that waits, and lets it go when it does not any more.
+    /// Subscribes to a thread when it starts to wait, and unsubscribes when it stops.
     fn note(&mut self, thread: &str, status: Option<&Value>) -> Option<Event> {
         let flags = status.and_then(|status| status.get("activeFlags")).and_then(Value::as_array);
         let waits = flags.is_some_and(|flags| !flags.is_empty());
@@ -153,7 +153,7 @@ impl ApprovalWatcher {
                 let Some(thread) = line.pointer("/result/thread") else { return Vec::new() };
                 if let Some((_, folder)) = self.followed.values_mut().find(|(own, _)| *own == id) {
                     *folder = text_at(thread, "/cwd").into();
-                    // What it wants to change was told before anybody here followed it.
+                    // The file changes were announced before the subscription.
                     let turn =
                         thread.get("turns").and_then(Value::as_array).and_then(|all| all.last());
                     let turn = line.pointer("/result/initialTurnsPage/data/0").or(turn);
@@ -197,7 +197,7 @@ impl Protocol for ApprovalWatcher {
             (Some(method), Some(id)) => {
                 let thread = text_at(params, "/threadId").to_owned();
                 let folder = self.followed.get(&thread).map(|(_, folder)| folder.clone());
-                // What nexus cannot answer, a terminal does.
+                // A terminal handles the requests that nexus cannot answer.
                 let Event::ApprovalRequested(request) =
                     self.approvals.on_request(id, method, params)
                 else {
@@ -210,7 +210,7 @@ impl Protocol for ApprovalWatcher {
             }
             (Some(method), None) => {
                 let mut events = Vec::from_iter(self.on_notification(method, params));
-                // Of a thread that was let go, nobody tells that its requests were answered.
+                // After unsubscribing, the server no longer reports that requests were resolved.
                 let thread = text_at(params, "/threadId");
                 if !self.followed.contains_key(thread) {
                     events.extend(

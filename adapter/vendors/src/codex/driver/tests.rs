@@ -1,18 +1,18 @@
-//! Talks with a server of Codex, as the real one has led them.
+//! Exchanges with Codex's server, as recorded from the real one.
 
 use nexus_contract::approvals::QUESTION_TOOL;
 
 use super::*;
 use crate::driver::{ApprovalRequest, ServerRequest};
 
-/// A talk whose turn goes on, and how the server was brought there.
+/// Returns a protocol in the middle of a turn, and the lines that it has sent.
 fn begun(session: Option<&str>) -> (Box<dyn Protocol>, Vec<Value>) {
     let folder = Path::new("/w");
     let mut protocol = CodexDriver.protocol(&Turn {
         session,
         folder,
         freedom: Freedom::Edit,
-        text: "mend it",
+        text: "fix it",
         is_shared: false,
         confinement: None,
     });
@@ -42,7 +42,7 @@ fn methods(sent: &[Value]) -> Vec<&str> {
     sent.iter().map(|line| text_at(line, "/method")).collect()
 }
 
-/// Something that the server tells about the thread.
+/// Returns a notification about the thread.
 fn event(method: &str, more: &Value) -> Value {
     let mut params = json!({"threadId": "t-1", "turnId": "u-1"});
     params.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
@@ -53,7 +53,7 @@ fn completed(status: &str) -> Value {
     event("turn/completed", &json!({"turn": {"id": "u-1", "status": status}}))
 }
 
-/// Ends a talk after its turn: the server lets the thread go first.
+/// Completes the exchange after a turn: the server releases the thread first.
 fn leave(protocol: &mut dyn Protocol, events: &[Event]) -> Vec<Event> {
     let sent = expected(events);
     assert_eq!(methods(&sent), ["thread/unsubscribe"]);
@@ -61,13 +61,13 @@ fn leave(protocol: &mut dyn Protocol, events: &[Event]) -> Vec<Event> {
 }
 
 #[test]
-fn a_session_begins_in_its_folder_and_goes_on_by_its_id() {
+fn a_thread_starts_in_its_folder_and_resumes_by_id() {
     let (_, sent) = begun(None);
     assert_eq!(methods(&sent), ["initialize", "initialized", "thread/start", "turn/start"]);
     let thread = json!({"sandbox": "workspace-write", "approvalPolicy": "on-request", "cwd": "/w"});
     assert_eq!(sent[2]["params"], thread);
     assert_eq!(sent[3]["params"]["threadId"], "t-1");
-    assert_eq!(sent[3]["params"]["input"], json!([{"type": "text", "text": "mend it"}]));
+    assert_eq!(sent[3]["params"]["input"], json!([{"type": "text", "text": "fix it"}]));
     let (_, sent) = begun(Some("t-1"));
     assert_eq!(methods(&sent)[2], "thread/resume");
     assert_eq!(sent[2]["params"]["threadId"], "t-1");
@@ -75,7 +75,7 @@ fn a_session_begins_in_its_folder_and_goes_on_by_its_id() {
 }
 
 #[test]
-fn a_server_that_terminals_share_keeps_what_they_have_allowed() {
+fn a_shared_thread_keeps_its_own_permissions() {
     let folder = Path::new("/w");
     let freedom = Freedom::Full;
     let turn = Turn {
@@ -97,7 +97,7 @@ fn a_server_that_terminals_share_keeps_what_they_have_allowed() {
 }
 
 #[test]
-fn a_server_names_the_threads_that_are_open() {
+fn the_server_lists_open_threads() {
     let mut protocol = server::Daemon.request(ServerRequest::ListOpen);
     assert!(protocol.start().unwrap().contains("initialize"));
     let sent = expected(&protocol.on_line(&json!({"id": 1, "result": {}})));
@@ -108,7 +108,7 @@ fn a_server_names_the_threads_that_are_open() {
 }
 
 #[test]
-fn a_thread_is_followed_for_as_long_as_it_waits() {
+fn a_thread_is_subscribed_to_while_it_waits() {
     let mut protocol = server::Daemon.request(ServerRequest::WatchApprovals);
     protocol.start();
     protocol.on_line(&json!({"id": 1, "result": {}}));
@@ -139,7 +139,7 @@ fn a_thread_is_followed_for_as_long_as_it_waits() {
 }
 
 #[test]
-fn it_speaks_in_parts_and_other_threads_are_not_heard() {
+fn deltas_are_streamed_and_other_threads_ignored() {
     let (mut protocol, _) = begun(None);
     let part = event("item/agentMessage/delta", &json!({"delta": "Do"}));
     assert_eq!(protocol.on_line(&part), [Event::Delta("Do".to_owned())]);
@@ -169,7 +169,7 @@ fn a_message_joins_the_turn_or_begins_another_one() {
         (text_at(&added, "/method"), &added["params"]["expectedTurnId"]),
         ("turn/steer", &json!("u-1"))
     );
-    // The turn ended before the message came: nothing is over until that is known.
+    // The turn ended before the message arrived, so the run waits for the steer response.
     assert_eq!(protocol.on_line(&completed("completed")), []);
     let late = json!({"id": added["id"], "error": {"message": "no active turn to steer"}});
     let sent = expected(&protocol.on_line(&late));
@@ -201,7 +201,7 @@ fn a_turn_can_be_interrupted_also_before_it_has_an_id() {
 }
 
 #[test]
-fn what_it_asks_is_answered_in_its_own_words() {
+fn approvals_are_answered_in_the_format_of_their_request() {
     let allow = |input: Value| Decision::Allow(input);
     let deny = Decision::Deny("no".to_owned());
     let ask = |method: &str, params: &Value, decision: &Decision| {
@@ -242,7 +242,7 @@ fn what_it_asks_is_answered_in_its_own_words() {
 }
 
 #[test]
-fn a_request_that_is_answered_elsewhere_is_withdrawn_and_a_strange_one_refused() {
+fn resolved_requests_are_withdrawn_and_unknown_ones_rejected() {
     let (mut protocol, _) = begun(None);
     let request = json!({"id": 7, "method": "item/commandExecution/requestApproval", "params": {}});
     protocol.on_line(&request);
@@ -263,7 +263,7 @@ proptest::proptest! {
     })]
 
     #[test]
-    fn no_line_is_too_strange(
+    fn arbitrary_lines_do_not_panic(
         method in proptest::sample::select(vec![
             "turn/started", "turn/completed", "item/started", "item/completed", "error",
             "item/tool/requestUserInput", "item/fileChange/requestApproval", "x",
@@ -285,7 +285,7 @@ proptest::proptest! {
 }
 
 #[test]
-fn a_thread_with_a_wider_sandbox_than_was_asked_is_told_nothing() {
+fn a_thread_with_a_wider_sandbox_gets_no_prompt() {
     let (folder, kinds) = (Path::new("/w"), ["readOnly", "workspaceWrite", "dangerFullAccess"]);
     for (freedom, is_shared, widest) in [
         (Freedom::ReadOnly, false, 0),

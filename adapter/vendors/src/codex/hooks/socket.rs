@@ -59,8 +59,8 @@ mod tests {
 
     use super::*;
 
-    /// Answers like the server, which knows one conversation; returns the text of the turn, or
-    /// nothing after it has listed that conversation.
+    /// Serves one connection like a server with one thread. Returns the text of the started turn,
+    /// or nothing after a list request.
     fn serve(listener: &UnixListener) -> String {
         let (stream, _) = listener.accept().unwrap();
         let mut socket = tungstenite::accept(stream).unwrap();
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_turn_begins_where_the_server_knows_the_conversation() {
+    fn a_turn_starts_only_in_a_thread_that_the_server_has_open() {
         let codex = tempfile::tempdir().unwrap();
         assert!(!start_turn(codex.path(), "known", "hello"), "there is no server");
         assert!(!has_open(codex.path(), "known"), "there is no server");

@@ -6,7 +6,7 @@ use crate::install::files::{EditError, Entries, Scope};
 use crate::install::servers::{NAME, Server, TOML_SERVERS, in_toml, kept};
 use crate::install::toml_edit;
 
-/// The server in Codex's `config.toml`, and what Codex remembers there of hooks that are gone.
+/// The server entry, and Codex's trust records for removed hooks.
 #[derive(Debug)]
 pub(super) struct TomlServer {
     pub(super) server: Server,
@@ -15,7 +15,7 @@ pub(super) struct TomlServer {
 }
 
 impl TomlServer {
-    /// Returns what its user has to add to a text that must not be edited.
+    /// Returns the lines that the user has to add to a read-only file.
     pub(super) fn by_hand(&self, text: &str) -> String {
         toml_edit::lines(text, &[TOML_SERVERS, NAME], &self.server.to_toml()).unwrap_or_default()
     }

@@ -1,4 +1,4 @@
-//! What Codex's agent does with tools, in the same words as in its runs.
+//! Describes the tool calls in a session file, in the same words as in a run.
 
 use std::path::Path;
 
@@ -6,14 +6,14 @@ use serde_json::Value;
 
 use super::Finished;
 
-/// With what a patch begins the part about a file.
+/// Prefixes of the lines in a patch that name a file.
 const PATCH_FILE_PREFIXES: [&str; 3] = ["*** Add File: ", "*** Update File: ", "*** Delete File: "];
-/// How a shell is told that its script comes next.
+/// Shell options that are followed by a script.
 const SCRIPT_OPTIONS: [&str; 4] = ["-lc", "-c", "-Command", "/c"];
-/// How many characters of what a tool is used for are shown.
+/// Maximum length of the detail in a description.
 const DETAIL_CHARS: usize = 500;
 
-/// Says what the model calls a tool for; `None` if it is none that counts as a step.
+/// Describes a tool call of the model; `None` if it does not count as a step.
 pub(super) fn called(call: &Value) -> Option<String> {
     let name = text(call, "/name");
     match text(call, "/type") {
@@ -38,7 +38,7 @@ pub(super) fn called(call: &Value) -> Option<String> {
     }
 }
 
-/// Says what was done in a finished item, with files as they are called in the session's folder.
+/// Describes a completed item, with paths relative to the session's folder.
 pub(super) fn done(item: &Finished<'_>, folder: &str) -> Option<String> {
     match item.kind.text() {
         "CommandExecution" => shell(&item.command),
@@ -53,7 +53,7 @@ pub(super) fn done(item: &Finished<'_>, folder: &str) -> Option<String> {
     }
 }
 
-/// Splits the name of another program's tool, of which older versions write only one part.
+/// Splits the name of an MCP tool. Older versions write server and tool as one name.
 fn server_and_tool<'a>(namespace: &'a str, name: &'a str) -> Option<(&'a str, &'a str)> {
     let without_prefix = |name: &'a str| name.strip_prefix("mcp__").unwrap_or(name);
     match namespace.strip_prefix("mcp__") {
@@ -102,7 +102,7 @@ mod tests {
         "*** Begin Patch\n*** Update File: b.rs\n@@\n-b\n+c\n*** Add File: a.rs\n+a\n*** End Patch";
 
     #[test]
-    fn a_call_is_told_by_what_it_is_for() {
+    fn tool_calls_are_described_by_their_arguments() {
         let function = |name: &str, arguments: Value| {
             let arguments = arguments.to_string();
             json!({"type": "function_call", "name": name, "arguments": arguments})
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_finished_item_is_told_as_in_a_run() {
+    fn completed_items_are_described_as_in_a_run() {
         let files = json!({"/srv/b.rs": {"type": "add"}, "/srv/a.rs": {}, "/tmp/c.rs": {}});
         for (item, step) in [
             (

@@ -1,5 +1,5 @@
-//! What Codex writes down of its tokens: a record for each answer, and in older versions only the
-//! totals of the thread. It repeats those, and a copy of a thread goes on from them.
+//! Parses token counts in session files: one record per answer, or in older versions only the
+//! thread's totals. Totals are repeated, and a fork continues from those of its parent.
 
 use nexus_contract::agents::Usage;
 use serde::Deserialize;
@@ -36,7 +36,7 @@ struct Payload<'a> {
     info: Value,
 }
 
-/// Notes what a line says of tokens and time.
+/// Records the tokens and the time of a line.
 pub(super) fn count(
     ledger: &mut Ledger,
     _file: &SessionFile,
@@ -49,7 +49,7 @@ pub(super) fn count(
     let (turn, turn_at) = (payload.turn_id.text(), ledger.turn_at);
     match (line.kind.text(), payload.kind.text()) {
         ("session_meta", _) => {
-            // A copy repeats those of the sessions that it is of, the first one last.
+            // A fork repeats the headers of its ancestors, the oldest one last.
             if ledger.scope.is_empty() {
                 let mut kinds = payload.source.as_object().into_iter().flatten();
                 let starter =
@@ -71,7 +71,7 @@ pub(super) fn count(
         }
         ("token_usage_record", _) => {
             if !std::mem::replace(&mut ledger.is_itemized, true) {
-                // Totals before the first record of a turn only repeat what was there.
+                // Totals before the first record of a turn only repeat earlier ones.
                 ledger.answers.retain(|answer| answer.at < turn_at);
             }
             // Some endpoints give all their answers one id.
@@ -91,7 +91,7 @@ pub(super) fn count(
 }
 
 fn totals(ledger: &mut Ledger, info: &Value, at: u64) {
-    // Its names for the counts are ours.
+    // Codex's field names match those of `Usage`.
     let read = |name| Usage::deserialize(info.get(name)?).ok();
     let Some(total) = read("total_token_usage") else { return };
     if ledger.total.replace(total) != Some(total) {

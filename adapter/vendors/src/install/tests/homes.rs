@@ -1,9 +1,9 @@
-//! Homes as people have them: ten that were used, and one that was not.
+//! Sample home folders: ten used ones and an empty one.
 
-/// Files of a home: the path, and what is in it.
+/// The files of a home folder, as path and content.
 pub(super) type Files = &'static [(&'static str, &'static str)];
 
-/// What each of them is about, and its files.
+/// The samples, each with a description.
 pub(super) const HOMES: [(&str, Files); 11] = [
     ("nothing was ever set", &[]),
     (

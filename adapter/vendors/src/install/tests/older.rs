@@ -1,9 +1,9 @@
-//! Servers and hooks that were there before nexus, whatever they are called: they never run besides
-//! what is installed, and are there again when it goes.
+//! Existing servers and hooks never run in addition to the installed ones, and are restored on
+//! uninstall.
 
 use super::*;
 
-/// Entries as people have written them, and whether nexus can leave them as they are.
+/// Entries that users have written, each with whether nexus can keep it.
 const OLDER: [(&str, &str, bool); 9] = [
     ("n2n-nexus", r#"{"command":"nexus","args":["mcp"]}"#, true),
     ("nexus", r#"{"type":"stdio","command":"nexus","args":["mcp"],"env":{}}"#, true),
@@ -26,8 +26,8 @@ fn servers(place: &Value) -> Vec<(String, Value)> {
     all.map(|(name, server)| (name.clone(), server.clone())).collect()
 }
 
-/// What Claude Code starts in a project besides `db`: all that was added, and the plugin's unless
-/// one of them has the same command line.
+/// Returns the servers that Claude Code starts in a project, except `db`: all added ones, and the
+/// plugin's unless one of those has the same command line.
 fn started_by_claude(home: &Home, project: &str) -> Vec<String> {
     let state = parsed(&home.read(".claude.json"));
     let mut all: BTreeMap<String, Value> = servers(&state).into_iter().collect();
@@ -85,7 +85,7 @@ fn of_several_older_servers_one_stays() {
     assert_eq!(left.into_iter().map(|(name, _)| name).collect::<Vec<_>>(), ["db", "n2n-nexus"]);
 }
 
-/// Returns an entry as Codex has it.
+/// Converts an entry to Codex's format.
 fn as_toml(name: &str, entry: &str) -> String {
     let entry = parsed(entry);
     let name = if name.contains(' ') { json!(name).to_string() } else { name.to_owned() };
@@ -130,7 +130,7 @@ fn codex_and_cursor_have_every_tool_once_whatever_an_older_server_is_called() {
 }
 
 #[test]
-fn what_an_older_server_is_turned_off_for_or_is_not_of_nexus_stays() {
+fn disabled_and_unrelated_servers_are_kept() {
     let config = "[mcp_servers.off]\ncommand = \"nexus\"\nargs = [\"mcp\"]\nenabled = false\n\n\
                   [mcp_servers.files]\ncommand = \"npx\"\nargs = [\"files\", \"/src/n2n-nexus\"]\n";
     let home = Home::new(&[]);
@@ -140,7 +140,7 @@ fn what_an_older_server_is_turned_off_for_or_is_not_of_nexus_stays() {
     assert!(whole.starts_with(config) && whole.contains("[mcp_servers.n2n-nexus]"), "{whole}");
 }
 
-/// Writes JSON anew as a client does: in an order and with white space of its own, and with news.
+/// Rewrites JSON as an agent does: with its own order and white space, and with a new key.
 fn rewrite(home: &Home, path: &str) -> Value {
     let mut all = parsed(&home.read(path));
     all["numStartups"] = json!(8);
@@ -149,7 +149,7 @@ fn rewrite(home: &Home, path: &str) -> Value {
 }
 
 #[test]
-fn what_nexus_took_the_place_of_is_put_back_into_files_that_have_changed_since() {
+fn replaced_entries_are_restored_into_edited_files() {
     let hooks = r#"{"hooks": {
         "Stop": [{"matcher": "x", "hooks": [
             {"type": "command", "command": "n2n-nexus hook claude"},
@@ -232,11 +232,11 @@ fn nothing_is_lost_if_nexus_is_installed_again_after_more_was_added() {
 }
 
 #[test]
-fn a_server_of_a_project_is_named_only_if_its_tools_come_besides() {
+fn a_project_server_is_reported_only_if_it_duplicates_tools() {
     let ours = r#"{"command":"nexus","args":["mcp"]}"#;
     let theirs = r#"{"command":"n2n-nexus"}"#;
     let one = |name: &str, server: &str| format!("{{\"mcpServers\":{{\"{name}\":{server}}}}}");
-    for (user, project, cure) in [
+    for (user, project, fix) in [
         (one("db", "{}"), one("nexus", ours), "or have it start `/usr/local/bin/nexus mcp`"),
         (one("db", "{}"), one("nexus", &ours.replace("nexus", "/usr/local/bin/nexus")), ""),
         (one("nexus", ours), one("nexus", ours), ""),
@@ -252,9 +252,9 @@ fn a_server_of_a_project_is_named_only_if_its_tools_come_besides() {
         let folder = CLAUDE.default_home(home.0.path());
         let below = home.path("src/shop/web");
         let found = duplicates(CLAUDE, &folder, &home.setup(), &below).unwrap();
-        let cures: Vec<&str> = found.iter().map(|found| found.cure.as_str()).collect();
-        let expected = format!("take it out there, {cure}");
-        let expected = if cure.is_empty() { vec![] } else { vec![expected.as_str()] };
-        assert_eq!(cures, expected, "{user}, {project}");
+        let fixes: Vec<&str> = found.iter().map(|found| found.fix.as_str()).collect();
+        let expected = format!("take it out there, {fix}");
+        let expected = if fix.is_empty() { vec![] } else { vec![expected.as_str()] };
+        assert_eq!(fixes, expected, "{user}, {project}");
     }
 }
