@@ -57,7 +57,7 @@ fn a_parcel_that_was_cut_off_is_refused() {
     for cut in cuts {
         fs::write(machines.parcel(), &whole[..cut]).unwrap();
         let error = refused(&machines);
-        assert!(error.contains("pack the session again"), "{cut}: {error}");
+        assert!(error.contains("try the move again"), "{cut}: {error}");
     }
     for at in (0..whole.len()).step_by(1999) {
         let mut damaged = whole.clone();
@@ -134,7 +134,7 @@ fn a_newer_form_asks_for_a_newer_nexus() {
     let machines = Machines::new();
     machines.pack(&machines.here.user.join("gone"), &[]);
     rewrite(&machines, &json!({"format": 3, "other": true}), str::to_owned);
-    assert!(refused(&machines).contains("upgrade nexus here"));
+    assert!(refused(&machines).contains("upgrade it"));
     fs::write(machines.parcel(), "no tar").unwrap();
     assert!(refused(&machines).contains("pack the session again"));
     assert!(Manifest::read(Path::new("/nowhere")).is_err());
