@@ -1,5 +1,5 @@
-//! The client's half of `nexus doctor`: whether a client is connected as `nexus install` connects
-//! it, and whether what it starts runs in the environment that the client gives it.
+//! The client checks of `nexus doctor`: whether an agent is connected, and whether its MCP server
+//! starts in the environment that the agent gives it.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -11,15 +11,15 @@ use nexus_vendors::VendorRef;
 use nexus_vendors::install::{self, Setup};
 use serde_json::json;
 
-/// How long the MCP server may take to answer the first request: clients wait about as long.
+/// Timeout for the MCP server's first answer, about that of real clients.
 const ANSWER_MILLIS: u64 = 10_000;
-/// How often to look whether it has.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+/// Interval for checking the server.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How bad something is.
+/// The severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Grade {
-    /// As it should be.
+    /// No problem.
     Good,
     /// It works, and could be better.
     Warning,
@@ -27,36 +27,36 @@ pub enum Grade {
     Bad,
 }
 
-/// Something that was looked at.
+/// The result of a check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// How bad it is.
+    /// The severity.
     pub grade: Grade,
-    /// What was found, in words.
+    /// The description.
     pub text: String,
-    /// The command that mends it, or what else does.
+    /// The command or action that fixes the problem.
     pub cure: Option<String>,
 }
 
 impl Finding {
-    /// Returns one that is as it should be.
+    /// Returns a finding without a problem.
     pub fn good(text: impl Into<String>) -> Self {
         Self { grade: Grade::Good, text: text.into(), cure: None }
     }
 
-    /// Returns one that could be better.
+    /// Returns a warning.
     pub fn warning(text: impl Into<String>, cure: impl Into<String>) -> Self {
         Self { grade: Grade::Warning, text: text.into(), cure: Some(cure.into()) }
     }
 
-    /// Returns one that does not work.
+    /// Returns a failure.
     pub fn bad(text: impl Into<String>, cure: impl Into<String>) -> Self {
         Self { grade: Grade::Bad, text: text.into(), cure: Some(cure.into()) }
     }
 }
 
-/// Looks at a client whose configuration is in that folder. What `nexus install` would mend there
-/// is for the caller to say.
+/// Checks the agent whose configuration is in `folder`. The caller reports what `nexus install`
+/// would fix.
 pub fn client(client: VendorRef, folder: &Path, setup: &Setup) -> Vec<Finding> {
     let title = client.name();
     let plan = match install::install(client, folder, setup) {
@@ -77,7 +77,7 @@ pub fn client(client: VendorRef, folder: &Path, setup: &Setup) -> Vec<Finding> {
     found
 }
 
-/// Starts the MCP server as a client does, with little of the environment, and says hello.
+/// Starts the MCP server with a minimal environment, as a client does, and initialises it.
 fn server(title: &str, setup: &Setup) -> Finding {
     let program = setup.program.display();
     match first_answer(setup) {
@@ -109,7 +109,7 @@ fn first_answer(setup: &Setup) -> std::io::Result<String> {
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
         .spawn()?;
-    // It ends when its input does, and has answered by then.
+    // The server answers, and exits at the end of its input.
     if let Some(mut input) = server.stdin.take() {
         writeln!(input, "{hello}")?;
     }
@@ -128,7 +128,7 @@ fn first_answer(setup: &Setup) -> std::io::Result<String> {
 
 #[expect(clippy::disallowed_methods, reason = "nothing else runs in this program meanwhile")]
 fn pause() {
-    std::thread::sleep(LOOK_EVERY);
+    std::thread::sleep(POLL_INTERVAL);
 }
 
 #[cfg(test)]

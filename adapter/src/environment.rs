@@ -1,5 +1,4 @@
-//! What this process finds in its environment. Only the programs of nexus ask, never what they are
-//! made of: that gets it as arguments.
+//! Reads this process's environment. Only entry points call this; libraries take arguments.
 
 use std::path::PathBuf;
 
@@ -20,14 +19,13 @@ pub fn token_given() -> Option<String> {
     variable("NEXUS_TOKEN")
 }
 
-/// Returns whether an address is the word with which programs of n2n-nexus look for their host.
-/// Here they find the node of their machine anyway.
+/// Returns true for the address `discover`, with which n2n-nexus searched for its host.
 pub fn is_discover(endpoint: &str) -> bool {
     endpoint.trim().eq_ignore_ascii_case("discover")
 }
 
-/// Returns how to find the node of this machine: as given, else as the environment says
-/// (`NEXUS_ROOT`, `NEXUS_ENDPOINT`, `NEXUS_TOKEN`). `None` if that cannot be.
+/// Returns the location of the local node: the arguments, or else `NEXUS_ROOT`, `NEXUS_ENDPOINT`
+/// and `NEXUS_TOKEN`. `None` if they are unusable.
 pub(crate) fn node(data: Option<PathBuf>, endpoint: Option<String>) -> Option<EndpointSource> {
     let data = match data.or_else(|| variable("NEXUS_ROOT").map(PathBuf::from)) {
         Some(given) => std::path::absolute(given).ok()?,

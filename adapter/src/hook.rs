@@ -1,10 +1,9 @@
-//! `nexus hook`: tells the local node what a conversation does, prints what the node has to say to
-//! the model, and waits for news.
+//! `nexus hook`: reports an agent's events to the local node, prints the node's answers, and waits
+//! for news.
 //!
-//! A client runs it at every step of a turn, so it must be quick, and must never get in the way:
-//! there is no runtime here, everything has a deadline, and whatever fails, the client goes on as
-//! if there were no hook (decision 11). Only the node knows what a model was told; this program
-//! keeps nothing. The one exception is a session that has moved away ([`closed`]).
+//! An agent runs it at every step of a turn, so it must be fast and must never block the agent. It
+//! has no async runtime, every wait has a deadline, and after any failure the agent continues as if
+//! there were no hook (decision 11). It keeps no state; only [`closed`] reads a file of the node.
 
 mod ask;
 pub mod closed;
@@ -27,15 +26,15 @@ use http::Connection;
 pub use output::{context, deny_tool, end_turn, hold, with_remark};
 pub use program::{Start, main};
 
-/// How every text of nexus for a model begins, so that a prompt that it wrote is known again.
+/// Prefix of every text that nexus gives a model, which identifies such prompts.
 pub const NOTICE: &str = "[nexus]";
 
-/// How long the client may have to wait for a hook whose node does not answer.
+/// Timeout for the node's answer to an event.
 const LIMIT: Duration = Duration::from_secs(2);
 /// The same at the end of a conversation: Claude Code gives all of its hooks 1.5 s together.
 const END_LIMIT: Duration = Duration::from_millis(1_200);
 
-/// What the program is to do.
+/// The task of a hook process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
     /// Report the event on standard input.
@@ -56,7 +55,7 @@ pub use wait::Outcome;
 pub struct Hook {
     /// The hooks of the agent that started this process.
     pub hooks: &'static dyn Hooks,
-    /// How to find the node.
+    /// The location of the node.
     pub node: EndpointSource,
     /// This process's environment.
     pub environment: Environment,

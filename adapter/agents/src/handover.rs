@@ -1,16 +1,15 @@
-//! Handing over: a session with the files of its folder, from one machine to another.
+//! Moves a session and the files of its folder to another machine.
 //!
-//! [`pack`] writes both into one file, a parcel, and changes nothing of what it reads. [`place()`]
-//! puts a parcel where the session's program finds it. Uncommitted changes arrive as uncommitted
-//! changes. How the parcel travels is not known here. To send only what is missing there:
+//! [`pack`] writes both into one archive, and changes nothing that it reads. [`place()`] puts an
+//! archive where the agent finds it. Uncommitted changes arrive as uncommitted changes. The caller
+//! transports the archive. To send only the missing commits:
 //!
-//! 1. [`offer`] says on this machine what the folder is,
-//! 2. [`Offer::destination`] and [`known_commits`] say on the other one what is there already,
+//! 1. [`offer`] describes the folder on the source machine,
+//! 2. [`Offer::destination`] and [`known_commits`] find what the target has already,
 //! 3. [`pack`] leaves that out.
 //!
-//! Everything here reads and writes files, and waits for git: it belongs on a thread that may
-//! block. The files of a folder are read and written byte for byte; those that were not changed
-//! since the last commit look as git checks them out on the other machine.
+//! Everything here blocks on files and on git. Changed files are copied byte for byte; unchanged
+//! ones look as git checks them out on the target.
 
 mod advance;
 mod arrival;
@@ -44,19 +43,19 @@ use state::State;
 pub const FORMAT: u32 = 2;
 /// The format of all other archives, which every version can read.
 const FIRST_FORMAT: u32 = 1;
-/// How the names of folders begin in which something is made ready.
+/// Prefix of temporary folders.
 const SCRATCH: &str = ".nexus-parcel-";
 
-/// What a folder is, for the machine to which it may go.
+/// A description of a folder, for the machine that may receive it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offer {
     /// The folder whose files go along: the top of the repository, if there is one.
     pub root: PathBuf,
-    /// The home of its user.
+    /// The user's home.
     pub home: PathBuf,
-    /// Whether it is a repository of git.
+    /// True for a git repository.
     pub is_repository: bool,
-    /// The branch that is checked out; none for a commit by itself.
+    /// The checked-out branch; `None` for a detached HEAD.
     pub branch: Option<String>,
     /// The commit that is checked out; none before the first one.
     pub commit: Option<String>,
@@ -64,48 +63,48 @@ pub struct Offer {
     pub commits: Vec<String>,
 }
 
-/// What is in a parcel.
+/// The table of contents of a session archive.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     format: u32,
-    /// Whose session it is.
+    /// The session's agent.
     pub agent: AgentKind,
     /// The session's id, which stays the same.
     pub session: String,
-    /// Its title.
+    /// The session's title.
     pub title: String,
-    /// The folder that it is about, on the machine from which it comes.
+    /// The working directory on the source machine.
     pub folder: PathBuf,
     /// The folder whose files go along: the top of the repository, if there is one.
     pub root: PathBuf,
-    /// The home of the user there.
+    /// The user's home on the source machine.
     pub home: PathBuf,
     /// The branch that was checked out.
     pub branch: Option<String>,
     /// The commit that was checked out.
     pub commit: Option<String>,
-    /// What stays behind, and why, each in a few words for people.
+    /// Short notes on the files that stay behind.
     pub left_out: Vec<String>,
-    /// The files of the folder; without them, the session goes alone.
+    /// The state of the folder; `None` if only the session moves.
     state: Option<State>,
-    /// What else is in the parcel, with its length.
+    /// The other files of the archive, with their sizes.
     files: BTreeMap<String, u64>,
 }
 
-/// Where a parcel was put.
+/// The result of placing an archive.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placed {
-    /// Whose session it is.
+    /// The session's agent.
     pub agent: AgentKind,
     /// The session's id.
     pub session: String,
-    /// The folder in which to go on with it.
+    /// The working directory in which to resume.
     pub folder: PathBuf,
     /// The folder into which the files went: the same, or one above it.
     pub root: PathBuf,
     /// The session's file.
     pub file: PathBuf,
-    /// Where that is kept which was here of the session, if it had gone another way.
+    /// The folder with copies of local session files that had diverged.
     pub set_aside: Option<PathBuf>,
     /// Changes to the folder that its user should know of, and where replaced content is kept.
     #[serde(default)]
@@ -115,45 +114,45 @@ pub struct Placed {
     pub left_out: Vec<String>,
 }
 
-/// Why a session could not be handed over; then nothing has changed.
+/// A failed move. Nothing has changed.
 #[derive(Debug, thiserror::Error)]
 pub enum HandoverError {
-    /// The program keeps its sessions in another way.
+    /// The vendor does not support transfers.
     #[error("sessions of {0} cannot be handed over: only those of {able} can",
         able = nexus_vendors::names_with(|vendor| vendor.transfer().is_some(), " and "))]
     Agent(AgentKind),
-    /// There is none with this id.
+    /// The session does not exist.
     #[error("{agent} has no session {id:?} here: take an id that `nexus sessions` shows")]
     Session {
-        /// Whose it should be.
+        /// The agent.
         agent: AgentKind,
-        /// Its id.
+        /// The session's id.
         id: String,
     },
-    /// The session's file, or a folder on the way to it, is elsewhere.
+    /// A symbolic link leads the session's file out of the agent's folder.
     #[error(
         "{} leads out of {}: put the files themselves there instead of the link",
         link.display(),
         home.display()
     )]
     Link {
-        /// What leads out.
+        /// The link.
         link: PathBuf,
-        /// Out of which folder.
+        /// The agent's folder.
         home: PathBuf,
     },
     /// The archive is damaged, or the vendor refuses the move.
     #[error(transparent)]
     Transfer(#[from] TransferError),
-    /// A newer nexus has made the parcel.
+    /// The archive has a newer format.
     #[error("the session archive has format {0}, but this nexus reads {FORMAT}: upgrade it")]
     Newer(u32),
     /// The folder on this machine cannot take the files.
     #[error("{} {why}; or name another folder", folder.display())]
     Folder {
-        /// Which folder.
+        /// The folder.
         folder: PathBuf,
-        /// What is wrong with it, and what to do.
+        /// The problem and its fix.
         why: String,
     },
     /// git cannot pack the session's folder.
@@ -162,24 +161,23 @@ pub enum HandoverError {
          missing objects first)"
     )]
     Unpackable(#[source] GitError),
-    /// git did not do what it had to.
+    /// git failed.
     #[error(transparent)]
     Git(#[from] GitError),
     /// A file could not be read or written.
     #[error("{} cannot be read or written", path.display())]
     File {
-        /// Which one.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
 }
 
-/// Says what a folder is, and which commits it has.
+/// Describes a folder and its commits.
 ///
 /// # Errors
-///
-/// If git fails. Where there is none, a folder is no repository.
+/// If git fails. Without git, a folder counts as no repository.
 pub fn offer(homes: &Homes, folder: &Path) -> Result<Offer, HandoverError> {
     let repository = match Repository::find(folder) {
         Err(GitError::Missing) => None,
@@ -198,28 +196,27 @@ pub fn offer(homes: &Homes, folder: &Path) -> Result<Offer, HandoverError> {
 }
 
 impl Offer {
-    /// Returns the folder into which the files go on this machine if nobody names another.
+    /// Returns the default target folder on this machine.
     #[must_use]
     pub fn destination(&self, homes: &Homes) -> PathBuf {
         place::destination(&self.root, &self.home, &homes.user)
     }
 }
 
-/// Returns those of the commits that this folder has, with all that came before them.
+/// Returns those of the commits that this folder has, with their complete history.
 #[must_use]
 pub fn known_commits(folder: &Path, commits: &[String]) -> Vec<String> {
-    // Without an answer everything travels, which is slower and as good.
+    // Without an answer the whole history is sent, which is only slower.
     let repository = place::repository_at(folder).ok().flatten();
     repository.and_then(|repository| repository.known(commits).ok()).unwrap_or_default()
 }
 
-/// Writes a session and the files of its folder into a new parcel, which only its owner can read.
+/// Writes a session and the files of its folder into a new archive that only its owner can read.
 ///
-/// `known` are commits that the other machine has; their history is left out. If the folder is
-/// no project, such as the home, the session goes alone, and [`Manifest::left_out`] says why.
+/// `known` are commits that the other machine has; their history is left out. If the folder is no
+/// project, such as the home, only the session is packed, and [`Manifest::left_out`] says why.
 ///
 /// # Errors
-///
 /// If there is no such session, git fails, or a file cannot be read or written.
 pub fn pack(
     sessions: &Sessions,
@@ -254,11 +251,10 @@ pub fn pack(
 }
 
 impl Manifest {
-    /// Reads what is in a parcel.
+    /// Reads the manifest of an archive.
     ///
     /// # Errors
-    ///
-    /// If it is damaged, or was made by a newer nexus.
+    /// If the archive is damaged, or has a newer format.
     pub fn read(parcel: &Path) -> Result<Self, HandoverError> {
         parcel::manifest(parcel)
     }
@@ -282,25 +278,24 @@ impl Manifest {
         self.files.keys().filter_map(|name| name.strip_prefix(session::FOLDER))
     }
 
-    /// Returns whether the files of the folder are in the parcel, and not the session alone.
+    /// Returns true if the archive has the folder's files, not only the session.
     #[must_use]
     pub fn has_files(&self) -> bool {
         self.state.is_some()
     }
 }
 
-/// Puts a session and the files of its folder where its program finds them.
+/// Puts a session and the files of its folder where its agent finds them.
 ///
-/// `folder` is where the files go, else the same place as on the other machine, or in this user's
-/// home if it was in that user's. It can be new or empty, or a repository with the same history and
-/// without changes of its own, which is brought to the same commit and the same changes.
+/// `folder` is the target. The default is the path on the source machine, relative to the home if
+/// it was inside it. The target may be missing, empty, or a clean repository with the same history,
+/// which is advanced to the same commit and uncommitted changes.
 ///
-/// If the session has gone another way here, what it was is kept in the folder `aside`: programs
-/// write into a session even when its prompts are held back.
+/// Local session files that have diverged are copied to `aside`: an agent writes to a session even
+/// when its prompts are blocked.
 ///
 /// # Errors
-///
-/// If something is in the way, or the parcel is damaged.
+/// If something is in the way, or the archive is damaged.
 pub fn place(
     parcel: &Path,
     homes: &Homes,
@@ -340,7 +335,7 @@ fn damaged(what: impl ToString) -> HandoverError {
     TransferError::Damaged(what.to_string()).into()
 }
 
-/// Makes a folder that is gone when it is dropped.
+/// Creates a temporary folder.
 fn scratch(parent: &Path) -> Result<tempfile::TempDir, HandoverError> {
     let parent = std::path::absolute(parent).map_err(at(parent))?;
     tempfile::Builder::new().prefix(SCRATCH).tempdir_in(&parent).map_err(at(&parent))

@@ -1,7 +1,7 @@
-//! Which programs are installed on this machine, and how many of them run.
+//! Finds the installed agents, and counts their running processes.
 //!
-//! A program is asked for its version, and one called `agent` for its help. What cannot be found
-//! out is left empty: a machine with a broken program still shows its sessions.
+//! Anything that cannot be determined is left empty: a machine with a broken binary still shows its
+//! sessions.
 
 mod find;
 mod identity;
@@ -23,17 +23,17 @@ use tokio::time::{Instant, timeout};
 use find::Search;
 use identity::Identities;
 
-/// How long it is believed what is installed; installing something is rare.
+/// Cache lifetime of the list of installed agents.
 const INSTALLED_FOR: Duration = Duration::from_secs(60);
-/// How long a count of processes is believed, so that several readers cause one.
+/// Cache lifetime of the process counts.
 const COUNTED_FOR: Duration = Duration::from_secs(2);
-/// How long a program may take to tell its version; then there is none.
+/// Timeout for `--version`.
 const VERSION_LIMIT: Duration = Duration::from_secs(8);
-/// How long it is waited whether a program fails that has written to its standard error only; else
-/// that is its version.
+/// Time to wait for the exit code of a binary that only wrote to standard error. Unless it fails,
+/// that text is its version.
 const FAILURE_LIMIT: Duration = Duration::from_secs(1);
 const VERSION_CHARACTERS_MAX: usize = 60;
-/// How much of what a program prints is looked at for its version.
+/// Number of output bytes that are searched for the version.
 const VERSION_BYTES_MAX: u64 = 4_096;
 
 /// The programs of the coding agents on this machine.
@@ -45,7 +45,7 @@ pub struct Programs {
     seen: Mutex<Seen>,
 }
 
-/// What was found out, and when.
+/// Cached results, each with its time.
 #[derive(Debug, Default)]
 struct Seen {
     installed: Option<(Instant, Vec<Agent>)>,
@@ -53,17 +53,17 @@ struct Seen {
 }
 
 impl Programs {
-    /// Looks for programs on `path`, and then in the folders below `home` in which they install
-    /// themselves: a service often has a short path.
+    /// Searches `path`, and then the usual install folders below `home`: a service often has a
+    /// short `PATH`.
     #[must_use]
     pub fn new(homes: Homes, path: Option<OsString>, home: &Path) -> Self {
         let search = Search { path: path.unwrap_or_default(), home: home.to_owned() };
         Self { homes, search, identities: Identities::default(), seen: Mutex::default() }
     }
 
-    /// Returns what this machine has of each agent; `fresh` looks anew.
+    /// Describes each agent on this machine; `fresh` bypasses the cache.
     pub async fn agents(&self, fresh: bool) -> Vec<Agent> {
-        // Held while looking, so that several readers look once.
+        // Held during the search, so that concurrent callers share one.
         let mut seen = self.seen.lock().await;
         if fresh {
             let shared = |vendor: VendorRef| vendor.info().shared_name.as_ref();
@@ -89,15 +89,15 @@ impl Programs {
         agents
     }
 
-    /// Returns where the program of an agent is, as far as that is known without starting any.
+    /// Returns the binary of an agent, as far as it is known without running anything.
     pub fn cli(&self, kind: AgentKind) -> Option<PathBuf> {
         let info = self.info(kind);
         let is_it = |program: &PathBuf| self.is_identified(info, program) == Some(true);
         self.search.program(info).or_else(|| self.search.ambiguous(info).into_iter().find(is_it))
     }
 
-    /// Returns where the program of an agent is. One whose name others use too is first asked whose
-    /// it is, once, for up to 8 seconds; [`Self::cli`] then knows the answer too.
+    /// Returns the binary of an agent. A binary with an ambiguous name is run once to identify it,
+    /// for up to 8 seconds; afterwards [`Self::cli`] knows the result too.
     pub async fn find(&self, kind: AgentKind) -> Option<PathBuf> {
         if let Some(program) = self.cli(kind) {
             return Some(program);
@@ -110,7 +110,7 @@ impl Programs {
         self.cli(kind)
     }
 
-    /// Returns whether the program of an agent is there, or one that was not asked yet whose it is.
+    /// Returns true if the agent's binary exists, or an ambiguous one that has not been identified.
     pub(crate) fn may_have(&self, kind: AgentKind) -> bool {
         let info = self.info(kind);
         let may_be = |program: &PathBuf| self.is_identified(info, program) != Some(false);
@@ -135,12 +135,12 @@ impl Programs {
         &self.search.home
     }
 
-    /// Returns the search path with which a program is started: with its own folder, in which the
-    /// interpreter of a script often is.
+    /// Returns the `PATH` for a binary. It includes the binary's folder, which often has the
+    /// interpreter of a script.
     pub(crate) fn path_for(&self, program: &Path) -> OsString {
         let own = program.parent().map(Path::to_owned);
         let folders = std::env::split_paths(&self.search.path).chain(own);
-        // An empty one would stand for the folder in which the agent works.
+        // An empty entry would mean the agent's working directory.
         let folders = folders.filter(|folder| !folder.as_os_str().is_empty());
         std::env::join_paths(folders).unwrap_or_else(|_| self.search.path.clone())
     }
@@ -191,7 +191,7 @@ async fn version(program: &Path, path: &OsString) -> String {
         if matches!(ended, Ok(Ok(status)) if !status.success()) { String::new() } else { said }
     };
     let line = timeout(VERSION_LIMIT, line).await.unwrap_or_default();
-    // It may hang, or be a script whose program does.
+    // The binary may hang, or be a script whose child hangs.
     if let Some(group) = group {
         kill_process_group(group, Signal::KILL).ok();
     }

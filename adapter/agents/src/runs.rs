@@ -1,32 +1,31 @@
-//! Runs: a message given to an agent, and what comes of it.
+//! Runs: prompts that nexus gives to an agent, and their results.
 //!
-//! There is one owner of all runs of a machine. In one session there is one run at a time, so that
-//! it never becomes two; further messages wait for it. A run is written down before its program
-//! starts: what a node leaves behind when it dies is found, and ended, by the next one.
+//! One [`Runs`] owns all runs of a machine. A session has one active run at a time, so that it
+//! never forks; further prompts are queued. A run is saved before its agent starts, so that the
+//! next node can find and kill its processes if this one dies.
 //!
-//! 1. `board`: who works, who waits behind whom, and who has ended.
-//! 2. `record`: a run as others see it, with its events.
-//! 3. `attempt`: one start of a program, and what comes of it.
-//! 4. `conversation`: what it asks, and what it is told while it works.
-//! 5. `process`: the life of a program; `family`: all that belongs to it; `shared`: a server that
-//!    was there before; `typed`: a session in the background.
-//! 6. `listening`: what is heard of either, and how long it is waited for more.
+//! 1. `table`: the active, queued and ended runs; `record`: the public view of one run.
+//! 2. `attempt`: starts the agent, and determines the outcome.
+//! 3. `conversation`: the vendor's protocol, further messages and approval requests.
+//! 4. The three ways to reach an agent: `process` starts one, `shared` uses a shared server, and
+//!    `background` types into a background session through `terminal`.
+//! 5. `listening`: reads the output, with timeouts; `process_tree`: kills what a run leaves.
 
 mod attempt;
-mod board;
+mod background;
 mod conversation;
 mod environment;
 mod fallback;
-mod family;
 mod file;
 mod lines;
 mod listening;
 mod order;
 mod process;
+mod process_tree;
 mod record;
 mod shared;
+mod table;
 mod terminal;
-mod typed;
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -42,38 +41,38 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 
 use crate::programs::Programs;
-use board::{Board, Task};
-use conversation::Word;
+use background::BackgroundSession;
+use conversation::Input;
 pub use conversation::{Answers, Asked};
-use family::Family;
 use file::RunsFile;
 pub use order::{Order, Prior, RunError};
+use process_tree::ProcessTree;
 use record::Record;
-use typed::Typed;
+use table::{RunTable, Task};
 
-/// How long [`Runs::shutdown`] waits besides for processes that have to be killed.
+/// Extra time that [`Runs::shutdown`] waits for processes that have to be killed.
 const KILL_LIMIT: Duration = Duration::from_secs(5);
-/// How much can be said to a program before it has taken the first word.
-const WORDS_MAX: usize = 16;
+/// Capacity of a run's queue of inputs.
+const INPUTS_MAX: usize = 16;
 
-/// How long a run may take, and how long it is waited for what its program does.
+/// The timeouts of a run.
 #[derive(Debug, Clone)]
 pub struct Limits {
     /// For the whole run, all its attempts included.
     pub whole: Duration,
-    /// Between two lines of a program that works.
+    /// Between two lines of a working agent.
     pub silence: Duration,
-    /// For the end of a program whose turn is over.
+    /// For the agent to exit after its turn.
     pub exit: Duration,
-    /// For the end of a program that has closed its output without a result.
+    /// For the agent to exit after it closed its output without a result.
     pub closed: Duration,
-    /// Between two lines that come after a program has ended.
+    /// Between two lines that arrive after the agent has exited.
     pub rest: Duration,
     /// For all such lines.
     pub rest_whole: Duration,
-    /// For the end of a turn, after its program was asked to end it.
+    /// For the turn to end after an interrupt.
     pub interrupt: Duration,
-    /// Between asking a program to end and killing it.
+    /// Between `SIGTERM` and `SIGKILL`.
     pub polite: Duration,
 }
 
@@ -98,7 +97,7 @@ pub struct Runs(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
-    board: Mutex<Board>,
+    table: Mutex<RunTable>,
     file: RunsFile,
     changes: watch::Sender<u64>,
     programs: Arc<Programs>,
@@ -111,10 +110,10 @@ struct Shared {
 }
 
 impl Runs {
-    /// Reads the runs that `folder` holds, and keeps the last 50 there.
+    /// Loads the runs from `folder`, which keeps the last 50. Must be called within a runtime.
     ///
-    /// What was going on when the last node died is shown as stopped, and what is left of it is
-    /// ended. It is called within a runtime.
+    /// Runs that were active when the node died are marked as stopped, and their processes are
+    /// killed.
     #[must_use]
     pub fn open(
         folder: PathBuf,
@@ -136,11 +135,11 @@ impl Runs {
     ) -> Self {
         let file = RunsFile::new(folder);
         let earlier = file.load();
-        let board = Mutex::default();
+        let table = Mutex::default();
         let (changes, answers) = (watch::Sender::new(0), OnceLock::new());
         let watched = Mutex::default();
         let shared =
-            Shared { board, file, changes, programs, jobs, clock, limits, answers, watched };
+            Shared { table, file, changes, programs, jobs, clock, limits, answers, watched };
         let runs = Self(Arc::new(shared));
         for run in earlier {
             runs.take_over(run);
@@ -148,19 +147,16 @@ impl Runs {
         runs
     }
 
-    /// Has somebody answer what agents ask while they work; without that, it is refused. Called
-    /// once.
+    /// Sets the handler of approval requests. Without one, they are denied.
     pub fn answer_with(&self, answers: Arc<dyn Answers>) {
-        // Whoever answers first goes on.
+        // The first handler stays.
         self.0.answers.set(answers).ok();
     }
 
-    /// Gives an agent a message, and returns at once. If a run is going on in the session, this one
-    /// begins after it.
+    /// Starts a run, and returns at once. If the session has an active run, the new one is queued.
     ///
     /// # Errors
-    ///
-    /// [`RunError`] says what to do; then there is no run.
+    /// If the request is refused. No run is created.
     pub fn start(&self, order: Order) -> Result<Run, RunError> {
         let shared = &self.0;
         let folder = order.check(&shared.programs)?;
@@ -191,11 +187,11 @@ impl Runs {
         };
         tracing::info!(run = id, agent = order.agent.id(), by = order.by, "a message for an agent");
         let stop = shared.jobs.token().child_token();
-        let task = Task { run: id, order, folder, stop, words: mpsc::channel(WORDS_MAX) };
+        let task = Task { run: id, order, folder, stop, inputs: mpsc::channel(INPUTS_MAX) };
         // The run may continue in a shared server, which reports approval requests separately.
         self.watch_approvals(run.agent);
         let mut begun = run.clone();
-        let task = lock(&shared.board).add(run, task)?;
+        let task = lock(&shared.table).add(run, task)?;
         match task {
             Some(task) => shared.jobs.spawn("agent run", work(Arc::clone(shared), task)),
             None => {
@@ -207,17 +203,17 @@ impl Runs {
         Ok(begun)
     }
 
-    /// Gives an agent a message for the turn that it works on in a session; returns that run. There
-    /// is none if nothing goes on there, or if the program takes no message during a turn: then the
-    /// message can wait, with [`Runs::start`].
+    /// Adds a message to the current turn of a session, and returns that turn's run. `None` if
+    /// there is no such run, or the agent takes no messages during a turn; use [`Runs::start`]
+    /// then.
     pub async fn add(&self, agent: AgentKind, session: &str, text: &str) -> Option<Run> {
-        let (run, words) = {
-            let board = lock(&self.0.board);
-            let (run, words) = board.at_work(agent, session)?;
-            (run.id.clone(), words)
+        let (run, inputs) = {
+            let table = lock(&self.0.table);
+            let (run, inputs) = table.active_run(agent, session)?;
+            (run.id.clone(), inputs)
         };
         let (taken, is_taken) = oneshot::channel();
-        words.send(Word::Add { text: text.to_owned(), taken }).await.ok()?;
+        inputs.send(Input::Add { text: text.to_owned(), taken }).await.ok()?;
         is_taken.await.ok()?;
         self.get(&run)
     }
@@ -225,23 +221,21 @@ impl Runs {
     /// Returns whether a run may still write into a session, also one that was stopped.
     pub fn is_live(&self, agent: AgentKind, session: &str) -> bool {
         let is_there = |run: &Run| run.agent == agent && run.session_id == session;
-        lock(&self.0.board).runs().any(|run| is_there(run) && run.ended_at.is_none())
+        lock(&self.0.table).runs().any(|run| is_there(run) && run.ended_at.is_none())
     }
 
-    /// Returns the sessions that are open in the server which the terminals of a program share.
+    /// Returns the sessions that are open in the agent's shared server.
     pub async fn shared(&self, agent: AgentKind) -> BTreeSet<String> {
         shared::sessions(&self.0.programs, agent).await.unwrap_or_default()
     }
 
-    /// Ends the turn that goes on in a session, whoever has begun it; returns whether something was
-    /// asked to end.
-    ///
-    /// That is a run of this node, or a terminal whose program lets others do that.
+    /// Interrupts the current turn of a session: a run of this node, a background session, or a
+    /// turn in the shared server. Returns true if there was one.
     pub async fn interrupt(&self, agent: AgentKind, session: &str) -> bool {
-        let run = lock(&self.0.board).at_work(agent, session).map(|(run, _)| run.id.clone());
-        match (run, Typed::find(&self.0, agent, session)) {
+        let run = lock(&self.0.table).active_run(agent, session).map(|(run, _)| run.id.clone());
+        match (run, BackgroundSession::find(&self.0, agent, session)) {
             (Some(run), _) => self.stop(&run),
-            (None, Some(typed)) => typed.interrupt().await,
+            (None, Some(background)) => background.interrupt().await,
             (None, None) => {
                 shared::order(&self.0.programs, agent, session, ServerRequest::Interrupt(session))
                     .await
@@ -249,20 +243,20 @@ impl Runs {
         }
     }
 
-    /// Ends the commands that a session has left running in a server that terminals share.
+    /// Kills the commands that a session left running in the shared server.
     pub async fn end_commands(&self, agent: AgentKind, session: &str) {
         shared::order(&self.0.programs, agent, session, ServerRequest::EndCommands(session)).await;
     }
 
-    /// Ends the program of a session that runs in the background; returns whether there was one.
+    /// Stops a background session; returns true if there was one.
     pub async fn close_background(&self, agent: AgentKind, session: &str) -> bool {
-        match Typed::find(&self.0, agent, session) {
-            Some(typed) => typed.close().await,
+        match BackgroundSession::find(&self.0, agent, session) {
+            Some(background) => background.close().await,
             None => false,
         }
     }
 
-    /// Has a server that terminals share let go of a session during some work on its files.
+    /// Makes the shared server release a session while `work` changes the session's files.
     pub async fn while_let_go<T>(
         &self,
         agent: AgentKind,
@@ -274,7 +268,7 @@ impl Runs {
             shared::order(programs, agent, session, ServerRequest::Archive(session)).await;
         let done = work.await;
         if was_open {
-            shared::take_up(programs, agent, session).await;
+            shared::reopen(programs, agent, session).await;
         }
         done
     }
@@ -296,7 +290,7 @@ impl Runs {
     ///
     /// The session is free once its processes have ended.
     pub fn stop(&self, run: &str) -> bool {
-        let is_stopped = lock(&self.0.board).stop(run, self.0.now());
+        let is_stopped = lock(&self.0.table).stop(run, self.0.now());
         if is_stopped {
             self.0.tell_change();
             self.save_soon();
@@ -306,26 +300,26 @@ impl Runs {
 
     /// Returns the last runs, newest first.
     pub fn list(&self, limit: usize) -> Vec<Run> {
-        lock(&self.0.board).runs().rev().take(limit).cloned().collect()
+        lock(&self.0.table).runs().rev().take(limit).cloned().collect()
     }
 
     /// Returns a run.
     pub fn get(&self, run: &str) -> Option<Run> {
-        lock(&self.0.board).record(run).map(|record| record.run.clone())
+        lock(&self.0.table).record(run).map(|record| record.run.clone())
     }
 
-    /// Returns what happened in a run after an event: at once if there is something, or if the run
-    /// has ended; else when something happens, or nothing after `limit`.
+    /// Returns the events of a run after number `after`; `None` for an unknown run. Waits up to
+    /// `limit` if there are none yet and the run is active.
     ///
-    /// Events are numbered from 1 on. Only the last ones are kept: whoever misses some reads the
-    /// run again. There is none for a run that is not known.
+    /// Events are numbered from 1. Only the latest are kept: a caller that misses some reads the
+    /// run again.
     pub async fn follow(&self, run: &str, after: u64, limit: Duration) -> Option<Vec<RunEvent>> {
-        let mut last = lock(&self.0.board).record(run)?.last.subscribe();
+        let mut last = lock(&self.0.table).record(run)?.last.subscribe();
         let something = async {
             loop {
                 let (events, has_ended) = {
-                    let board = lock(&self.0.board);
-                    let record = board.record(run)?;
+                    let table = lock(&self.0.table);
+                    let record = table.record(run)?;
                     (record.after(after), record.run.ended_at.is_some())
                 };
                 if !events.is_empty() || has_ended || last.changed().await.is_err() {
@@ -345,9 +339,9 @@ impl Runs {
     /// Stops all runs, and returns when their processes have ended. No other run begins.
     pub async fn shutdown(&self) {
         let mut changes = self.changes();
-        lock(&self.0.board).close(self.0.now());
+        lock(&self.0.table).close(self.0.now());
         let quiet =
-            async { while !lock(&self.0.board).is_quiet() && changes.changed().await.is_ok() {} };
+            async { while !lock(&self.0.table).is_quiet() && changes.changed().await.is_ok() {} };
         if timeout(self.0.limits.polite + KILL_LIMIT, quiet).await.is_err() {
             tracing::warn!("some processes of agents do not end");
         }
@@ -357,24 +351,24 @@ impl Runs {
     /// Takes over a run of an earlier process of the node.
     fn take_over(&self, mut run: Run) {
         let shared = &self.0;
-        // With an end and such a status, it would else seem to go on for ever.
+        // A record with an end time and an active status would otherwise look active forever.
         let was_live =
             run.ended_at.is_none() || matches!(run.status, RunStatus::Running | RunStatus::Queued);
         if !was_live {
-            lock(&shared.board).add_earlier(run, None);
+            lock(&shared.table).add_earlier(run, None);
             return;
         }
         let moment =
             if run.status == RunStatus::Queued { "before this began" } else { "meanwhile" };
         run.status = RunStatus::Stopped;
         run.error = format!("the node of this machine ended {moment}");
-        // Nobody knows when it really ended.
+        // The real end time is unknown.
         run.ended_at.get_or_insert(run.started_at);
         let id = run.id.clone();
-        lock(&shared.board).add_earlier(run, Some(shared.jobs.token().child_token()));
+        lock(&shared.table).add_earlier(run, Some(shared.jobs.token().child_token()));
         let shared = Arc::clone(shared);
         self.0.jobs.spawn("end of an earlier agent run", async move {
-            Family { run: &id, group: None }.end(shared.limits.polite).await;
+            ProcessTree { run: &id, group: None }.end(shared.limits.polite).await;
             let next = shared.finish(&id, None);
             shared.save().await;
             if let Some(next) = next {
@@ -389,11 +383,11 @@ impl Runs {
     }
 }
 
-/// Does one task, and then those that have waited for it.
+/// Runs a task, and then those that are queued behind it.
 async fn work(shared: Arc<Shared>, first: Task) {
     let mut next = Some(first);
     while let Some(task) = next {
-        // Before the program starts: if the node dies, the next one finds what is left of it.
+        // Saved before the agent starts, so that the next node can clean up if this one dies.
         shared.save().await;
         let run = task.run.clone();
         let outcome = attempt::run(&shared, task).await;
@@ -415,13 +409,13 @@ impl Shared {
     }
 
     fn change(&self, run: &str, change: impl FnOnce(&mut Record)) {
-        if let Some(record) = lock(&self.board).record_mut(run) {
+        if let Some(record) = lock(&self.table).record_mut(run) {
             change(record);
         }
     }
 
     fn finish(&self, run: &str, outcome: Option<record::Outcome>) -> Option<Task> {
-        let next = lock(&self.board).finish(run, outcome, self.now());
+        let next = lock(&self.table).finish(run, outcome, self.now());
         self.tell_change();
         next
     }
@@ -430,11 +424,11 @@ impl Shared {
         self.changes.send_modify(|count| *count = count.wrapping_add(1));
     }
 
-    /// Writes all runs down. If that fails, they go on: only what is shown after a restart is lost.
+    /// Saves all runs. A failure only loses the history after a restart.
     async fn save(self: &Arc<Self>) {
         let shared = Arc::clone(self);
         let saved = self.jobs.blocking("write agent runs", move || {
-            shared.file.save(|| lock(&shared.board).runs().cloned().collect())
+            shared.file.save(|| lock(&shared.table).runs().cloned().collect())
         });
         let error = match saved.await {
             Ok(Ok(())) => return,

@@ -1,18 +1,17 @@
-//! What the programs have written down: lists of sessions, transcripts and searches.
+//! Lists, transcripts and searches of the agents' sessions.
 //!
-//! Everything here reads files and takes its time: it belongs on a thread that may block. A session
-//! is found only by an id that is the name of a file in its program's folder. What the programs
-//! have in databases is not read.
+//! Everything here blocks on file reads. A session is found only by an id that is a file name in
+//! its agent's folder. The agents' databases are not read.
 
 mod describe;
 mod known;
 mod ledger;
 mod lines;
+mod outline;
 mod scan;
 mod search;
 mod segments;
 mod spent;
-mod talk;
 mod threads;
 
 #[cfg(test)]
@@ -32,15 +31,15 @@ use nexus_vendors::sessions::{Activity, OpenSession};
 
 use describe::Describer;
 pub use describe::FRESH;
-use known::{Cache, Known};
+use known::{Cache, Scanned};
 use ledger::Ledgers;
+use outline::TEXT_BYTES_MAX;
 use scan::Depth;
 pub use spent::Abroad;
-use talk::TEXT_BYTES_MAX;
 
-/// How many messages a page has at most.
+/// Maximum number of messages in a page.
 const PAGE_MESSAGES_MAX: usize = 400;
-/// How many sessions are looked at together when most of them may not be wanted.
+/// Batch size for reading sessions when a filter may drop most of them.
 const TOGETHER: usize = 32;
 
 /// The sessions of all programs on this machine.
@@ -55,19 +54,19 @@ pub struct Sessions {
 /// The folder of a session that came from another machine, whose file still names the one there.
 #[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]
 pub struct NewFolder {
-    /// What the file says. Once it says something else, that counts.
+    /// The folder that the file records. If that changes, the override no longer applies.
     stated: String,
     folder: String,
 }
 
-/// Which sessions are wanted.
+/// A filter for sessions.
 #[derive(Debug, Clone)]
 pub struct Wanted {
-    /// Those of one program; else of all.
+    /// Only this agent's sessions.
     pub agent: Option<AgentKind>,
-    /// Those about this folder; else about any.
+    /// Only sessions with this working directory.
     pub workspace: Option<PathBuf>,
-    /// How many at most.
+    /// The maximum number.
     pub limit: usize,
 }
 
@@ -80,24 +79,24 @@ pub struct Listing<T> {
     pub unreadable: Vec<String>,
 }
 
-/// Says by their program and their folder which sessions somebody may see.
+/// Decides by agent and folder whether the caller may see a session.
 pub type Visible<'a> = &'a dyn Fn(AgentKind, &str) -> bool;
 
-/// Which messages of a session are wanted.
+/// A range of messages.
 #[derive(Debug, Clone, Copy)]
 pub struct Page {
-    /// Those before this place; else the last ones.
+    /// The messages before this index; `None` for the last ones.
     pub before: Option<u32>,
-    /// How many at most; there are never more than 400, or than about 512 KiB.
+    /// The maximum number. A page never exceeds 400 messages or about 512 KiB.
     pub limit: usize,
 }
 
-/// What somebody needs who goes on with a session.
+/// The facts needed to resume a session.
 #[derive(Debug, Clone)]
 pub struct Origin {
-    /// The file in which it is written down.
+    /// The session's current file.
     pub file: PathBuf,
-    /// The folder in which it goes on: its program looks for it there.
+    /// The working directory, from which the agent finds the session.
     pub folder: Option<PathBuf>,
     /// The session, as it was when something was last written.
     pub session: Session,
@@ -117,8 +116,8 @@ impl Sessions {
         }
     }
 
-    /// Has a session be about another folder than its file says. What is returned outlives this
-    /// value by [`Self::restore_folders`].
+    /// Overrides the working directory that a session's file records. Save the result, and pass it
+    /// to [`Self::restore_folders`] after a restart.
     pub fn set_folder(&self, agent: AgentKind, id: &str, folder: &Path) -> Option<NewFolder> {
         let stated = self.known(agent, id, Depth::Summary)?.scan.metadata.folder.clone();
         let new = NewFolder { stated, folder: folder.display().to_string() };
@@ -131,7 +130,7 @@ impl Sessions {
         *nexus_rt::lock(&self.folders) = folders;
     }
 
-    /// Returns where the programs keep their files.
+    /// Returns the vendors and their configuration folders.
     #[must_use]
     pub fn homes(&self) -> &Homes {
         &self.homes
@@ -189,14 +188,14 @@ impl Sessions {
         self.agents().flat_map(|agent| self.open_of(agent))
     }
 
-    /// Returns sessions, those first in which something was written last.
+    /// Lists sessions, most recently written first.
     #[must_use]
     pub fn list(&self, wanted: &Wanted, now: SystemTime) -> Vec<Session> {
         self.list_named("", wanted, None, now).found
     }
 
-    /// Returns those of them whose ids begin so, however old they are. Of one that is not visible,
-    /// only the first lines are read.
+    /// Lists the sessions whose ids start with `begin`. Of an invisible session, only the first
+    /// lines are read.
     #[must_use]
     pub fn list_named(
         &self,
@@ -255,7 +254,7 @@ impl Sessions {
         Some(Transcript { session, transcript, first, runs: Vec::new(), last_turn })
     }
 
-    /// Returns what somebody needs who goes on with a session.
+    /// Returns the facts needed to resume a session.
     #[must_use]
     pub fn origin(&self, agent: AgentKind, id: &str) -> Option<Origin> {
         let known = self.known(agent, id, Depth::Summary)?;
@@ -290,7 +289,7 @@ impl Sessions {
         let agents = self.agents().filter(|kind| agent.is_none_or(|only| only == *kind));
         let mut files: Vec<_> =
             agents.flat_map(|agent| segments::current(&self.homes, agent)).collect();
-        // Of equal times, the order of the programs and of their ids stays.
+        // The sort is stable, so ties keep the order of agents and ids.
         files.sort_by_key(|file| Reverse(file.modified));
         files
     }
@@ -325,7 +324,7 @@ impl Sessions {
         (is_shown && file.path.exists()).then(|| format!("{}:{}", file.agent().id(), file.id))
     }
 
-    fn known(&self, agent: AgentKind, id: &str, depth: Depth) -> Option<Arc<Known>> {
+    fn known(&self, agent: AgentKind, id: &str, depth: Depth) -> Option<Arc<Scanned>> {
         let known = self.known.read(&self.file(agent, id)?, depth)?;
         Some(known).filter(|known| !known.scan.metadata.is_hidden)
     }
@@ -363,8 +362,8 @@ fn length(message: &SessionMessage) -> usize {
 }
 
 /// Returns a page of a session's messages, and which one is the first.
-fn messages(known: &Known, page: Page) -> Option<(u32, Vec<SessionMessage>)> {
-    let all = known.scan.talk.messages();
+fn messages(known: &Scanned, page: Page) -> Option<(u32, Vec<SessionMessage>)> {
+    let all = known.scan.outline.messages();
     let end = page.before.map_or(all, |before| before.min(all));
     let limit = u32::try_from(page.limit.min(PAGE_MESSAGES_MAX)).unwrap_or(u32::MAX);
     let mut first = end.saturating_sub(limit);

@@ -26,11 +26,11 @@ pub async fn end_commands(sessions: &Sessions, agent: AgentKind, session: &str) 
         is_command && programs.get(&process.parent).is_some_and(is_of_turn)
     });
     let groups: Vec<_> = of_session.filter_map(|process| Pid::from_raw(process.group)).collect();
-    // One that has ended meanwhile needs no signal.
+    // A group may have exited meanwhile.
     groups.iter().filter(|group| kill_process_group(**group, Signal::TERM).is_ok()).count()
 }
 
-/// Asks the programs to end that have a session open; returns whether there was one.
+/// Terminates the processes that have a session open; returns true if there was one.
 pub async fn close(sessions: &Sessions, agent: AgentKind, session: &str) -> bool {
     let programs = programs(sessions, agent, session).await.into_keys().filter_map(Pid::from_raw);
     programs.filter(|program| kill_process(*program, Signal::TERM).is_ok()).count() > 0

@@ -1,8 +1,8 @@
-//! Waits beside a dialog of a client for somebody who answers it from elsewhere.
+//! Waits for a remote answer to an agent's permission dialog.
 //!
-//! Whoever sits there never waits for this program. Claude Code has the dialog on its screen all
-//! the time, and ignores an answer that comes too late. Codex shows it only after its hooks: there
-//! it waits only for somebody who is away, and ends at their first key (decision 129).
+//! A user at the terminal never waits for this hook. If the agent shows its dialog meanwhile, it
+//! ignores a late answer. If it shows the dialog only after its hooks, the hook waits only while
+//! the user is away, and exits at their first key (decision 129).
 
 use std::io::{Read, Write};
 use std::time::{Duration, UNIX_EPOCH};
@@ -16,15 +16,15 @@ use serde_json::Value;
 use super::{Connection, Hook, LIMIT, Outcome};
 use crate::process;
 
-/// How many bytes of the event are read: a file that is to be written comes along.
+/// Size limit of the event, which may include a file to be written.
 const EVENT_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// Size limit of an input that is passed on for remote approval.
 const INPUT_BYTES_MAX: usize = 256 * 1024;
-/// How long it waits: as long as its client lets it, less a little.
+/// Maximum wait: slightly less than the hook's timeout.
 const ASK_MILLIS: u64 = 86_000_000;
-/// How much later than the node's longest answer one may arrive.
+/// Extra time beyond the node's longest answer.
 const SLACK: Duration = Duration::from_secs(10);
-/// The pauses between attempts while the node is away.
+/// Shortest and longest delay between attempts while the node is down.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(10));
 
 /// The event, as both clients write it.

@@ -1,11 +1,11 @@
-//! Sessions that have moved away stay closed while their old machine's node is down: it leaves a
-//! file for each, which says why.
+//! Keeps moved sessions closed while the node is down. The node leaves a file for each, with the
+//! reason.
 
 use std::path::{Path, PathBuf};
 
 use nexus_contract::hook::{HookAnswer, HookInput, USER_PROMPT_SUBMIT};
 
-/// Where the files are in the data folder.
+/// The folder of the files, relative to the data folder.
 pub const FOLDER: &str = "coding/closed";
 
 /// Returns the file of a session.

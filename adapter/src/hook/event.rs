@@ -1,5 +1,4 @@
-//! What a client tells its hook: read from standard input, and completed with what the client says
-//! elsewhere.
+//! Reads a hook event from standard input, and adds the details that the vendor knows.
 
 use std::io::Read;
 use std::path::PathBuf;
@@ -17,7 +16,7 @@ use sha2::{Digest as _, Sha256};
 use super::NOTICE;
 use crate::process;
 
-/// How many bytes of an event are read: results of tools come along, and may be long.
+/// Size limit of an event, which includes tool results.
 const EVENT_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Bytes of a prompt that are read: enough to recognise one that a program wrote.
 const PROMPT_BYTES_MAX: usize = 1024;
@@ -38,7 +37,7 @@ struct Event {
     agent_id: Option<Value>,
     transcript_path: Option<PathBuf>,
     prompt: Option<Beginning>,
-    /// What this program itself adds when it passes an event on to the one that waits.
+    /// Set by this program when it passes an event to the waiting process.
     process: Option<String>,
 }
 
@@ -88,7 +87,7 @@ pub(super) fn read(
     })
 }
 
-/// Returns what tells one use of a tool from another.
+/// Returns a hash that identifies a tool call by its input.
 pub(super) fn fingerprint(input: &Value) -> String {
     let hash = Sha256::digest(input.to_string());
     data_encoding::HEXLOWER.encode(hash.get(..8).unwrap_or_default())

@@ -1,5 +1,4 @@
-//! HTTP for a program that lives for two milliseconds: one connection to the local node, blocking,
-//! with a deadline, and without a runtime.
+//! A minimal blocking HTTP client for hooks: one connection to the local node, with a deadline.
 
 use std::io::{Error, ErrorKind, Read as _, Result, Write as _};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs as _};
@@ -12,12 +11,12 @@ use crate::endpoint::EndpointSource;
 use crate::process;
 use crate::proof::Question;
 
-/// How many bytes the head of an answer may have.
+/// Size limit of a response's head.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
-/// How many bytes an answer may have: it is text for a model.
+/// Size limit of a response's body.
 const BODY_BYTES_MAX: usize = 1024 * 1024;
-/// How often to look whether the client still runs while the node has nothing to say.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+/// Interval for checking that the agent still runs while the node is silent.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The shortest wait that the system takes.
 const SHORTEST: Duration = Duration::from_millis(1);
 
@@ -118,7 +117,7 @@ impl Connection {
     fn read_more(&mut self, bytes: &mut Vec<u8>) -> Result<()> {
         let mut chunk = [0; 8 * 1024];
         let count = loop {
-            self.stream.set_read_timeout(Some(self.left()?.min(LOOK_EVERY)))?;
+            self.stream.set_read_timeout(Some(self.left()?.min(POLL_INTERVAL)))?;
             match self.stream.read(&mut chunk) {
                 Err(error) if is_silence(&error) => {
                     let has_ended = |client| process::is_running(client) == Some(false);

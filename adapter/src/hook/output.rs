@@ -1,4 +1,4 @@
-//! What a hook prints, in the words of Claude Code and Codex, which understand the same.
+//! The JSON answers of a hook, in the format that all agents with hooks share.
 
 use nexus_contract::hook::{
     POST_TOOL_USE, POST_TOOL_USE_FAILURE, SESSION_START, USER_PROMPT_SUBMIT,
@@ -18,7 +18,7 @@ pub fn hold(text: &str) -> Value {
     json!({"decision": "block", "reason": text})
 }
 
-/// Returns what keeps a tool from running; the model reads why.
+/// Returns the output that denies a tool call, with a reason for the model.
 #[must_use]
 pub fn deny_tool(why: &str) -> Value {
     json!({"hookSpecificOutput": {
@@ -28,7 +28,7 @@ pub fn deny_tool(why: &str) -> Value {
     }})
 }
 
-/// Returns what ends a turn of Claude Code after a tool; its user reads why.
+/// Returns the output that ends the turn after a tool, with a reason for the user.
 #[must_use]
 pub fn end_turn(why: &str) -> Value {
     json!({"continue": false, "stopReason": why})

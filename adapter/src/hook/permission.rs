@@ -1,8 +1,8 @@
-//! What a hook prints to answer a dialog, in the words of Claude Code and Codex.
+//! The JSON answers of a hook to a permission dialog.
 
 use serde_json::{Value, json};
 
-/// Returns a yes; for questions, with the input that has their answers.
+/// Returns an approval. For a question, `input` carries the answers.
 #[must_use]
 pub fn allow(input: Option<Value>) -> Value {
     decided(&match input {
@@ -11,16 +11,16 @@ pub fn allow(input: Option<Value>) -> Value {
     })
 }
 
-/// Returns a no; the model reads why.
+/// Returns a denial, with a reason for the model.
 #[must_use]
 pub fn deny(why: &str) -> Value {
     decided(&json!({"behavior": "deny", "message": why}))
 }
 
-/// Reads what [`allow`] was given.
+/// Returns the input of an approval.
 ///
 /// # Errors
-/// What [`deny`] was given: whatever is no yes is a no.
+/// The reason of a denial. Anything that is not an approval is a denial.
 pub fn read(output: &Value) -> Result<Option<&Value>, &str> {
     let field = |name| output.pointer("/hookSpecificOutput/decision")?.get(name);
     if field("behavior").is_some_and(|word| word == "allow") {

@@ -17,9 +17,9 @@ const WAKE: u8 = 2;
 /// A command line of `nexus hook`.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Start {
-    /// The program whose hook this is.
+    /// The agent that runs the hook.
     pub client: AgentKind,
-    /// What is to be done.
+    /// The task.
     pub mode: Mode,
     /// The node's data folder, if it is not the one of the environment.
     pub data: Option<PathBuf>,

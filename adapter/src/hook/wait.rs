@@ -15,27 +15,27 @@ use super::http::Connection;
 use super::{Hook, event, output};
 use crate::process;
 
-/// How long the end of a turn is held while the conversation listens: less than the ten minutes
-/// that clients give a hook.
+/// Time for which a listening conversation holds the end of its turn: less than the hook's timeout
+/// of ten minutes.
 const LISTEN_MILLIS: u64 = 590 * 1_000;
-/// How long an idle conversation is waited for: less than what the installed hook may take.
+/// Time to wait for news of an idle conversation: less than the hook's timeout.
 const IDLE_MILLIS: u64 = 60 * 60 * 1_000;
-/// How much longer than the node's own limit a request may take.
+/// Extra time beyond the node's own limit for a request.
 const SLACK: Duration = Duration::from_secs(10);
-/// The pauses while no node answers.
+/// Shortest and longest delay while the node is down.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
-/// The pauses while the client cannot be woken.
+/// Shortest and longest delay while the agent cannot be woken.
 const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
 
-/// How often a monitor may speak, and how many lines beyond that. Claude Code shows one in two
-/// seconds, and ten more; it keeps back what comes faster until the next line. That may never come.
+/// The rate limit of a monitor: an interval and a burst. Claude Code shows one line per two seconds
+/// with a burst of ten, and holds back faster lines until another one arrives.
 const LINE_MILLIS: u64 = 2_500;
 const LINES_AHEAD: u64 = 8;
 
-/// Keeps a monitor from speaking faster than its client listens.
+/// The rate limiter of a monitor.
 #[derive(Debug, Default)]
 struct Pace {
-    /// When the client has room again for as many lines as it takes at once.
+    /// The time at which the full burst is available again.
     rested_at: u64,
 }
 
@@ -147,7 +147,7 @@ impl Hook {
         let Some(event) = event::read(input, self.hooks, &self.environment) else {
             return Outcome::Done;
         };
-        // It must be able to end, and would not before its hooks have.
+        // An unattended agent exits only after its hooks have.
         if event.unattended == Some(true) {
             return Outcome::Done;
         }

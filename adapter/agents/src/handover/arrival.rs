@@ -65,13 +65,13 @@ impl Arrival {
         transfer.merge(home, session, &incoming(&self.main), &all)
     }
 
-    /// Makes the folders for them, and refuses those that are elsewhere.
+    /// Creates the destination folders. Refuses one that a link leads out of the agent's folder.
     pub(super) fn make_folders(&self) -> Result<(), HandoverError> {
         for ((_, place), store) in self.places.iter().zip(&self.stores) {
             let store =
                 fs::create_dir_all(store).and_then(|()| store.canonicalize()).map_err(at(store))?;
             let Some(folder) = place.parent() else { continue };
-            // The first one that is there decides where the others come to be.
+            // The deepest existing folder decides where the new ones are created.
             let there = folder.ancestors().find(|folder| folder.exists()).unwrap_or(folder);
             let real = there.canonicalize().map_err(at(there))?;
             if !real.starts_with(&store) {

@@ -1,7 +1,7 @@
-//! The file that travels: a tar with `manifest.json` first, then the session, then the folder.
+//! The session archive: a tar file with `manifest.json`, the session, and then the folder.
 //!
-//! The manifest names every other file with its length, so a parcel that was cut off or changed is
-//! noticed before anything is put into place.
+//! The manifest lists every other file with its size, so a truncated or altered archive is detected
+//! before anything is placed.
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write as _};
@@ -17,11 +17,11 @@ use super::state::BUNDLE;
 use super::{FORMAT, HandoverError, Manifest, at, damaged};
 
 const MANIFEST: &str = "manifest.json";
-/// How long a manifest is at most: one names a session's files, of which there are hundreds.
+/// Size limit of a manifest, which lists up to hundreds of files.
 const MANIFEST_BYTES_MAX: u64 = 4 * 1024 * 1024;
 const BUFFER_BYTES: usize = 256 * 1024;
 
-/// Writes a parcel, which is there as a whole or not at all.
+/// Writes an archive atomically.
 pub(super) fn write(
     manifest: &mut Manifest,
     parts: &[Part],
@@ -32,7 +32,7 @@ pub(super) fn write(
     let bundle = bundle.map(|path| Part::whole(path, BUNDLE)).transpose()?;
     let parts = || parts.iter().chain(&bundle);
     manifest.files = parts().map(|part| (part.name.clone(), part.bytes)).collect();
-    // Such files are made so that only their owner can read them.
+    // Temporary files are readable by their owner only.
     let file = tempfile::NamedTempFile::new_in(scratch).map_err(at(scratch))?;
     let mut archive = Builder::new(BufWriter::with_capacity(BUFFER_BYTES, file));
     let text = serde_json::to_vec_pretty(manifest).map_err(|error| at(to)(error.into()))?;
@@ -70,7 +70,7 @@ fn append(
     archive.append_data(&mut header, name, from)
 }
 
-/// Reads the manifest of a parcel.
+/// Reads the manifest of an archive.
 pub(super) fn manifest(parcel: &Path) -> Result<Manifest, HandoverError> {
     #[derive(Deserialize)]
     struct Format {
@@ -94,7 +94,7 @@ pub(super) fn manifest(parcel: &Path) -> Result<Manifest, HandoverError> {
     }
 }
 
-/// Writes the other files of a parcel to new files, where `place` says.
+/// Unpacks the other files of an archive into new files at the paths that `place` returns.
 pub(super) fn unpack(
     parcel: &Path,
     manifest: &Manifest,
@@ -110,7 +110,7 @@ pub(super) fn unpack(
             return Err(damaged(format!("{name:?} is not what the manifest says")));
         }
         let path = place(&name);
-        // The programs let nobody else read them.
+        // The agents keep their session files private too.
         let mut file = File::options();
         let file = file.write(true).create_new(true).mode(0o600).open(&path);
         let mut file = file.map_err(at(&path))?;

@@ -1,4 +1,4 @@
-//! Putting a parcel into place: everything is made ready beside its place, and moved at the end.
+//! Places an archive: everything is staged beside its destination, and renamed at the end.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -19,17 +19,17 @@ use super::{HandoverError, Manifest, Placed, at, damaged, parcel, rules, scratch
 use crate::git::GitError;
 use crate::preserve::SetAside;
 
-/// What is to be done with the folder.
+/// The change to the target folder.
 enum Step {
-    /// Nothing: it is as it should be.
+    /// None: the folder is up to date.
     Done,
-    /// A new one is moved there.
+    /// A new folder is moved into place.
     Fresh(Fresh),
-    /// A repository is brought forward.
+    /// A repository is advanced.
     Advance(Box<Advance>),
 }
 
-/// Puts a parcel into place.
+/// Places an archive.
 pub(super) fn place(
     parcel: &Path,
     homes: &Homes,
@@ -129,7 +129,7 @@ pub(super) fn repository_at(folder: &Path) -> Result<Option<Repository>, GitErro
     Ok(Repository::find(&folder)?.filter(|found| found.checkout.root == folder))
 }
 
-/// Looks at the folder, and makes ready what it needs.
+/// Inspects the target folder, and stages its change.
 fn step(
     manifest: &Manifest,
     state: &State,
@@ -163,7 +163,7 @@ fn step(
     }
 }
 
-/// Returns whether a path only leads down.
+/// Returns true if a path has only normal components.
 fn is_plain(path: &Path) -> bool {
     path.components().all(|part| matches!(part, Component::Normal(_)))
 }

@@ -1,4 +1,4 @@
-//! The files of a session that go along.
+//! Collects the files of a session for an archive.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read, Seek as _, SeekFrom};
@@ -12,25 +12,25 @@ use nexus_vendors::transfer::Transfer;
 use super::{FIRST_FORMAT, FORMAT, HandoverError, at, rules};
 use crate::sessions::{Origin, Sessions};
 
-/// What the names of a session's files begin with in a parcel.
+/// Prefix of the session's files in an archive.
 pub(super) const FOLDER: &str = "session/";
-/// How much is read at once to find the end of a line.
+/// Block size for finding the end of the last line.
 const BLOCK_BYTES: u64 = 64 * 1024;
 
-/// A file for a parcel.
+/// A file for an archive.
 #[derive(Debug)]
 pub(super) struct Part {
-    /// Its name in the parcel.
+    /// The name in the archive.
     pub(super) name: String,
     pub(super) path: PathBuf,
-    /// How much of it goes along: it may grow meanwhile.
+    /// The number of bytes to pack. The file may grow meanwhile.
     pub(super) bytes: u64,
-    /// When it was last written, in seconds since 1970.
+    /// The modification time, in seconds since 1970.
     pub(super) modified: u64,
 }
 
 impl Part {
-    /// A file as long as it is now.
+    /// Describes a file at its current size.
     pub(super) fn whole(path: &Path, name: impl Into<String>) -> Result<Self, HandoverError> {
         let metadata = fs::metadata(path).map_err(at(path))?;
         let modified = metadata.modified().map_err(at(path))?;
@@ -78,7 +78,7 @@ fn part(path: &Path, name: String) -> Result<Part, HandoverError> {
     Ok(part)
 }
 
-/// Returns how long a file is up to the end of its last whole line: the next one may be half.
+/// Returns the length of a file up to the end of its last complete line.
 fn whole_lines(path: &Path, mut end: u64) -> io::Result<u64> {
     let mut file = File::open(path)?;
     while end > 0 {
@@ -94,7 +94,7 @@ fn whole_lines(path: &Path, mut end: u64) -> io::Result<u64> {
     Ok(0)
 }
 
-/// Looks for a link that hides a session: such a one is not followed out of the program's folder.
+/// Finds a symbolic link that hides a session. Links out of the agent's folder are not followed.
 fn link(folder: &Path, id: &str, depth: usize) -> Option<PathBuf> {
     let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
     let has_id = |entry: &fs::DirEntry| entry.file_name().to_string_lossy().contains(id);

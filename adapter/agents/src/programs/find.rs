@@ -22,10 +22,10 @@ const INSTALL_FOLDERS: [&str; 10] = [
     ".local/share/fnm/aliases/default/bin",
     "bin",
 ];
-/// Below it, nvm has a folder for each version of Node.js.
+/// The folder in which nvm keeps one folder per version of Node.js.
 const NVM_FOLDER: &str = ".nvm/versions/node";
 
-/// Where programs are looked for.
+/// The places to search.
 #[derive(Debug)]
 pub(super) struct Search {
     pub(super) path: OsString,

@@ -56,7 +56,7 @@ fn stamp(program: &Path) -> Option<Stamp> {
     Some((file.len(), file.modified().ok()?))
 }
 
-/// Returns the beginnings of a program's output and of its errors, as far as they came in time.
+/// Returns the start of a binary's standard output and error, as far as they arrive in time.
 async fn printed(program: &Path, option: &str, path: &OsStr, home: &Path) -> [String; 2] {
     let mut command = Command::new(program);
     command.arg(option).env_clear().env("PATH", path).env("HOME", home).env("NO_COLOR", "1");
@@ -69,7 +69,7 @@ async fn printed(program: &Path, option: &str, path: &OsStr, home: &Path) -> [St
         tokio::join!(read(child.stdout.take(), &mut output), read(child.stderr.take(), &mut errors))
     };
     timeout(VERSION_LIMIT, reading).await.ok();
-    // One that knows neither option may have begun its work.
+    // A binary that knows neither option may have started its normal work.
     if let Some(group) = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)) {
         kill_process_group(group, Signal::KILL).ok();
     }

@@ -1,4 +1,4 @@
-//! One run: what its program is told, and what comes of it.
+//! One run: starts the agent, with fallbacks, and determines the outcome.
 
 use std::ffi::OsString;
 use std::mem;
@@ -12,22 +12,22 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::Shared;
-use super::board::Task;
-use super::conversation::{Conversation, Word};
+use super::background::BackgroundSession;
+use super::conversation::{Conversation, Input};
 use super::fallback::with_prior;
-use super::listening::{Listener, Others, Turn, Why};
+use super::listening::{Controls, EndReason, Listener, Turn};
 use super::process::{Ended, Launch, live};
 use super::record::Outcome;
 use super::shared;
-use super::typed::Typed;
+use super::table::Task;
 use crate::confinement;
 use crate::endpoints::Endpoint;
 use crate::endpoints::relay::{ENV_TOKEN, Relay};
 
-/// How much of a program's output that is no JSON is kept.
+/// Number of characters of non-JSON output that are kept.
 const PRINTED_CHARACTERS_MAX: usize = 300;
 
-/// What is noted where a session may get two ends.
+/// Shown when a run may fork a session.
 const IN_TURN: &str = "a turn in this session had not ended: if a program still works there, \
                        neither sees what the other says";
 
@@ -35,12 +35,12 @@ const IN_TURN: &str = "a turn in this session had not ended: if a program still 
 const NO_SANDBOX: &str = "no sandbox is available for this agent here: its commands can read the \
                           node's keys (on Linux, install bubblewrap)";
 
-/// Gives an agent its message, in a new session if it does not know the one that was asked for.
+/// Runs a task. Falls back to a new session if the agent does not have the requested one.
 pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
     let (_, unused) = mpsc::channel(1);
     let mut work = Work {
         shared,
-        words: mem::replace(&mut task.words.1, unused),
+        inputs: mem::replace(&mut task.inputs.1, unused),
         task: &task,
         until: Instant::now() + shared.limits.whole,
     };
@@ -53,13 +53,13 @@ pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
     let Some(session) = order.session_id.as_deref() else {
         return work.attempt(None, &order.text).await.outcome();
     };
-    if let Some(typed) = Typed::find(shared, order.agent, session) {
+    if let Some(background) = BackgroundSession::find(shared, order.agent, session) {
         if let Some(reason) = order.refuses_open() {
             return Outcome::Failed(reason);
         }
         // Further messages wait for the end of the turn.
-        drop(work.words);
-        return typed.run(&task, work.until).await;
+        drop(work.inputs);
+        return background.run(&task, work.until).await;
     }
     let is_known = work.vendor().driver().rejects_unknown_sessions();
     if !order.prior.as_ref().map_or(is_known, |prior| prior.resumable) {
@@ -74,11 +74,11 @@ pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
     work.attempt(None, &continued()).await.outcome()
 }
 
-/// A task at work.
+/// A running task.
 struct Work<'a> {
     shared: &'a Shared,
     task: &'a Task,
-    words: mpsc::Receiver<Word>,
+    inputs: mpsc::Receiver<Input>,
     until: Instant,
 }
 
@@ -87,8 +87,8 @@ impl Work<'_> {
         self.shared.programs.homes().vendor(self.task.order.agent)
     }
 
-    /// Goes on where a terminal has the session open, if that can be shared; else starts the
-    /// program, and once more in another way if it does not understand the first one.
+    /// Uses the shared server if it has the session open. Otherwise starts the agent, and retries
+    /// with the fallback driver if the agent does not support the protocol.
     async fn attempt(&mut self, session: Option<&str>, text: &str) -> Attempt {
         let (agent, driver) = (self.task.order.agent, self.vendor().driver());
         if let Some(session) = session
@@ -106,7 +106,7 @@ impl Work<'_> {
             self.shared.change(&self.task.run, |record| record.note(IN_TURN.to_owned()));
         }
         let first = self.start(driver, session, text).await;
-        // A version that old may pass over an endpoint, and ask its own model.
+        // Such an old version may ignore the endpoint, and use its own model.
         match driver
             .fallback()
             .filter(|_| !first.understood() && self.task.order.endpoint.is_none())
@@ -125,13 +125,18 @@ impl Work<'_> {
     ) -> Attempt {
         let Self { shared, task, until, .. } = *self;
         let turn = self.turn(&task.folder, Some(session), text, true);
-        let (mut ear, input) = Ear::new(shared, task, driver.protocol(&turn));
-        let others = Others { stop: &task.stop, words: &mut self.words };
+        let (mut listener, input) = RunListener::new(shared, task, driver.protocol(&turn));
+        let controls = Controls { stop: &task.stop, inputs: &mut self.inputs };
         let limits = (&shared.limits, until);
         let ended = server
-            .live(input.unwrap_or_else(|| mpsc::unbounded_channel().1), others, limits, &mut ear)
+            .live(
+                input.unwrap_or_else(|| mpsc::unbounded_channel().1),
+                controls,
+                limits,
+                &mut listener,
+            )
             .await;
-        Attempt { driver, heard: ear.heard, ended: Ok(ended) }
+        Attempt { driver, progress: listener.progress, ended: Ok(ended) }
     }
 
     async fn start(
@@ -158,22 +163,22 @@ impl Work<'_> {
         let turn = self.turn(&folder, session, text, false);
         let turn = driver::Turn { confinement: confinement.as_ref(), ..turn };
         let arguments = driver.arguments(&turn);
-        let (mut ear, input) = Ear::new(shared, task, driver.protocol(&turn));
+        let (mut listener, input) = RunListener::new(shared, task, driver.protocol(&turn));
         let mut launch = Launch { run: &task.run, arguments, folder, program, environment, input };
-        let others = Others { stop: &task.stop, words: &mut self.words };
+        let controls = Controls { stop: &task.stop, inputs: &mut self.inputs };
         let limits = (&shared.limits, until);
         let life = async {
             let Some(endpoint) = &task.order.endpoint else {
-                return live(launch, others, limits, &mut ear).await;
+                return live(launch, controls, limits, &mut listener).await;
             };
             let relay = Relay::open(endpoint).await?;
             launch.arguments.splice(..0, relay_arguments(vendor, endpoint, relay.port)?);
             launch.environment.extend(relay.environment());
-            relay.during(Box::pin(live(launch, others, limits, &mut ear))).await
+            relay.during(Box::pin(live(launch, controls, limits, &mut listener))).await
         };
         let ended = life.await;
         let ended = ended.map_err(|error| format!("{agent} cannot be started: {error}"));
-        Attempt { driver, heard: ear.heard, ended }
+        Attempt { driver, progress: listener.progress, ended }
     }
 
     /// Prepares the restrictions that the run needs, or explains why it is refused.
@@ -240,51 +245,51 @@ fn relay_arguments(
     }))
 }
 
-/// Listens to a program, for the run's record and its outcome.
-struct Ear<'a> {
+/// Passes an agent's events to the run's record, and tracks its progress.
+struct RunListener<'a> {
     shared: &'a Shared,
     task: &'a Task,
     conversation: Conversation,
-    heard: Heard,
+    progress: Progress,
 }
 
-impl<'a> Ear<'a> {
-    /// Begins to listen; the receiver has what the program is to read, if it reads anything.
+impl<'a> RunListener<'a> {
+    /// Starts the exchange. The receiver yields the agent's input, if it reads any.
     fn new(
         shared: &'a Shared,
         task: &'a Task,
         protocol: Box<dyn Protocol>,
     ) -> (Self, Option<mpsc::UnboundedReceiver<String>>) {
-        let (agent, words) = (task.order.agent, task.words.0.clone());
+        let (agent, inputs) = (task.order.agent, task.inputs.0.clone());
         let (conversation, input) =
-            Conversation::begin(agent, task.folder.clone(), protocol, words);
-        (Self { shared, task, conversation, heard: Heard::default() }, input)
+            Conversation::begin(agent, task.folder.clone(), protocol, inputs);
+        (Self { shared, task, conversation, progress: Progress::default() }, input)
     }
 }
 
-impl Listener for Ear<'_> {
+impl Listener for RunListener<'_> {
     fn line(&mut self, line: &str) -> Turn {
         let mut waits = false;
         match driver::parse_line(line) {
             Some(object) => {
-                self.heard.is_json = true;
-                for said in self.conversation.hear(&object, self.shared, &self.task.stop) {
-                    self.heard.note(&said);
-                    waits |= matches!(said, Event::ApprovalRequested(_));
-                    self.shared.change(&self.task.run, |record| record.hear(said));
+                self.progress.is_json = true;
+                for event in self.conversation.hear(&object, self.shared, &self.task.stop) {
+                    self.progress.note(&event);
+                    waits |= matches!(event, Event::ApprovalRequested(_));
+                    self.shared.change(&self.task.run, |record| record.hear(event));
                 }
             }
-            None => self.heard.print(line),
+            None => self.progress.print(line),
         }
-        match (self.heard.over.is_some(), waits) {
+        match (self.progress.over.is_some(), waits) {
             (true, _) => Turn::Over,
-            (false, true) => Turn::Waits,
-            (false, false) => Turn::Goes,
+            (false, true) => Turn::Waiting,
+            (false, false) => Turn::Running,
         }
     }
 
-    fn word(&mut self, word: Word) {
-        if let Some(text) = self.conversation.say(word) {
+    fn input(&mut self, input: Input) {
+        if let Some(text) = self.conversation.say(input) {
             self.shared.change(&self.task.run, |record| record.note(format!("told: {text}")));
         }
     }
@@ -294,35 +299,35 @@ impl Listener for Ear<'_> {
     }
 }
 
-/// What one start of a program has come to.
+/// The result of starting an agent once.
 #[derive(Debug)]
 struct Attempt {
     driver: &'static dyn Driver,
-    heard: Heard,
+    progress: Progress,
     ended: Result<Ended, String>,
 }
 
-/// What a program has said, as far as it matters for the outcome.
+/// The events so far, as far as they decide the outcome.
 #[derive(Debug, Default)]
-struct Heard {
+struct Progress {
     is_json: bool,
     has_begun: bool,
     has_spoken: bool,
-    /// How the turn ended. A success counts, whatever error comes after it.
+    /// The result of the turn. A success is final, even if an error follows.
     over: Option<Result<(), String>>,
-    trouble: String,
+    warning: String,
     printed: String,
 }
 
-impl Heard {
-    fn note(&mut self, said: &Event) {
-        match said {
+impl Progress {
+    fn note(&mut self, event: &Event) {
+        match event {
             Event::Session { .. } | Event::Tool { .. } | Event::ApprovalRequested(_) => {
                 self.has_begun = true;
             }
             Event::ApprovalWithdrawn(_) | Event::Send(_) | Event::Usage(_) => {}
             Event::Delta(_) | Event::Message(_) | Event::Answer(_) => self.has_spoken = true,
-            Event::Warning(text) => self.trouble.clone_from(text),
+            Event::Warning(text) => self.warning.clone_from(text),
             Event::Finished(_) if self.over == Some(Ok(())) => {}
             Event::Finished(result) => {
                 self.over = Some(result.as_ref().map(|_| ()).map_err(Clone::clone));
@@ -339,67 +344,69 @@ impl Heard {
 }
 
 impl Attempt {
-    /// One in which no program was told anything.
+    /// Returns an attempt in which no agent was started.
     fn refused(driver: &'static dyn Driver, reason: String) -> Self {
-        Self { driver, heard: Heard::default(), ended: Err(reason) }
+        Self { driver, progress: Progress::default(), ended: Err(reason) }
     }
 
-    /// Returns whether nothing was done because the program does not know the session: only then
-    /// can it be done in another one.
+    /// Returns true if the agent did nothing because it lacks the session. Only then is a retry in
+    /// a new session safe.
     fn knew_no_session(&self) -> bool {
         let Ok(ended) = &self.ended else { return false };
-        let said = match &self.heard.over {
+        let event = match &self.progress.over {
             Some(Err(error)) => error.as_str(),
             Some(Ok(())) => return false,
             None if ended.code == Some(0) => return false,
             None => &ended.errors,
         };
-        self.did_nothing() && self.driver.is_unknown_session(said)
+        self.did_nothing() && self.driver.is_unknown_session(event)
     }
 
-    /// Returns whether the program knows this way of being spoken to.
+    /// Returns true if the agent supports the driver's protocol.
     fn understood(&self) -> bool {
-        let is_foreign = match &self.heard.over {
+        let is_foreign = match &self.progress.over {
             Some(Err(error)) => self.driver.is_unsupported(error),
             Some(Ok(())) => false,
-            None => self.ended.as_ref().is_ok_and(|ended| ended.why == Why::Exited),
+            None => self.ended.as_ref().is_ok_and(|ended| ended.why == EndReason::Exited),
         };
         !(is_foreign && self.did_nothing())
     }
 
     fn did_nothing(&self) -> bool {
-        let was_stopped = self.ended.as_ref().is_ok_and(|ended| ended.why == Why::Stopped);
-        !was_stopped && !self.heard.has_begun && !self.heard.has_spoken
+        let was_stopped = self.ended.as_ref().is_ok_and(|ended| ended.why == EndReason::Stopped);
+        !was_stopped && !self.progress.has_begun && !self.progress.has_spoken
     }
 
     fn outcome(self) -> Outcome {
-        let (heard, ended) = match self.ended {
-            Ok(ended) => (self.heard, ended),
+        let (progress, ended) = match self.ended {
+            Ok(ended) => (self.progress, ended),
             Err(error) => return Outcome::Failed(error),
         };
-        match (ended.why, heard.over) {
-            (Why::Stopped, _) => Outcome::Stopped,
+        match (ended.why, progress.over) {
+            (EndReason::Stopped, _) => Outcome::Stopped,
             (_, Some(Ok(()))) => Outcome::Done,
             (_, Some(Err(error))) => Outcome::Failed(error),
-            (Why::TooLong, None) => Outcome::Failed("the agent took too long".to_owned()),
-            (Why::Oversized, None) => Outcome::Failed(format!(
+            (EndReason::TooLong, None) => Outcome::Failed("the agent took too long".to_owned()),
+            (EndReason::Oversized, None) => Outcome::Failed(format!(
                 "the agent sent a message over the limit of {} MiB: update the agent, or continue \
                  the session in a terminal",
                 super::lines::LINE_BYTES_MAX >> 20
             )),
-            (Why::Silent, None) => {
+            (EndReason::Silent, None) => {
                 Outcome::Failed("nothing came from the agent any longer".to_owned())
             }
-            (Why::Exited, None) if ended.code == Some(0) && heard.has_spoken => Outcome::Done,
-            (Why::Exited, None) => {
+            (EndReason::Exited, None) if ended.code == Some(0) && progress.has_spoken => {
+                Outcome::Done
+            }
+            (EndReason::Exited, None) => {
                 let last_error = ended.errors.trim().lines().last().unwrap_or_default().to_owned();
                 let code = ended.code.map_or("a signal".to_owned(), |code| format!("exit {code}"));
-                // One that first asks for something prints that, and ends as if all were well.
-                let told = if heard.is_json { String::new() } else { heard.printed };
+                // An agent that needs setup first prints a notice, and exits with code 0.
+                let told = if progress.is_json { String::new() } else { progress.printed };
                 let reasons = if ended.code == Some(0) {
-                    [heard.trouble, told, last_error, code]
+                    [progress.warning, told, last_error, code]
                 } else {
-                    [heard.trouble, last_error, told, code]
+                    [progress.warning, last_error, told, code]
                 };
                 let reason = reasons.into_iter().find(|reason| !reason.trim().is_empty());
                 Outcome::Failed(reason.unwrap_or_default())

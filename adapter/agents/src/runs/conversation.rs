@@ -1,4 +1,4 @@
-//! What a program and the people around it say to each other while it works.
+//! The exchange with a running agent: its protocol, further messages, and approval requests.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -13,33 +13,33 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::Shared;
 
-/// A tool that an agent may only use if somebody allows it, or a question to its user.
+/// A tool call that needs approval, or a question for the user.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Asked {
-    /// Which agent.
+    /// The agent.
     pub agent: AgentKind,
-    /// Its session.
+    /// The session.
     pub session_id: String,
-    /// The folder in which it works.
+    /// The working directory.
     pub folder: PathBuf,
     /// The tool.
     pub tool: String,
-    /// With what it is to be used.
+    /// The tool's input.
     pub input: Value,
 }
 
-/// Who answers agents.
+/// The handler of approval requests.
 pub trait Answers: Debug + Send + Sync {
-    /// Returns what was decided, however long that takes. Whoever asks may give up before.
+    /// Waits for the decision, without a timeout. The caller may drop the future.
     fn answer(&self, asked: Asked) -> Pin<Box<dyn Future<Output = Decision> + Send>>;
 }
 
-/// What somebody says to a program that works.
+/// An input for a running agent.
 #[derive(Debug)]
-pub(super) enum Word {
-    /// A message for the turn that goes on, and who wants to know that the program has it.
+pub(super) enum Input {
+    /// A message for the current turn; `taken` confirms that the agent got it.
     Add { text: String, taken: oneshot::Sender<()> },
-    /// What the agent has asked for is decided.
+    /// The decision on an approval request.
     Decided { id: String, decision: Decision },
 }
 
@@ -50,53 +50,53 @@ pub(super) struct Conversation {
     folder: PathBuf,
     session_id: String,
     protocol: Box<dyn Protocol>,
-    /// What the program reads. Closed when the turn is over: then the program ends.
+    /// The agent's input. Closing it at the end of the turn makes the agent exit.
     lines: Option<mpsc::UnboundedSender<String>>,
-    words: mpsc::Sender<Word>,
+    inputs: mpsc::Sender<Input>,
     open: BTreeMap<String, CancellationToken>,
 }
 
 impl Drop for Conversation {
     fn drop(&mut self) {
-        // What a program has asked goes with it.
+        // Cancels the agent's open requests.
         self.end();
     }
 }
 
 impl Conversation {
-    /// Begins one. The receiver has what the program is to read; there is none if it reads nothing.
+    /// Starts an exchange. The receiver yields the agent's input; `None` if it reads none.
     pub(super) fn begin(
         agent: AgentKind,
         folder: PathBuf,
         mut protocol: Box<dyn Protocol>,
-        words: mpsc::Sender<Word>,
+        inputs: mpsc::Sender<Input>,
     ) -> (Self, Option<mpsc::UnboundedReceiver<String>>) {
         let (lines, reader) = match protocol.start() {
             Some(line) => {
                 let (lines, reader) = mpsc::unbounded_channel();
-                // The reader is here.
+                // The receiver still exists.
                 lines.send(line).ok();
                 (Some(lines), Some(reader))
             }
             None => (None, None),
         };
         let (session_id, open) = (String::new(), BTreeMap::new());
-        (Self { agent, folder, session_id, protocol, lines, words, open }, reader)
+        (Self { agent, folder, session_id, protocol, lines, inputs, open }, reader)
     }
 
-    /// Takes in a line of the program, and does what it waits for; the rest is returned.
+    /// Handles a line of the agent's output, and returns its events.
     pub(super) fn hear(
         &mut self,
         line: &Value,
         shared: &Shared,
         stop: &CancellationToken,
     ) -> Vec<Event> {
-        let said = self.protocol.on_line(line);
-        for said in &said {
-            match said {
+        let events = self.protocol.on_line(line);
+        for events in &events {
+            match events {
                 Event::Session { id, .. } => id.clone_into(&mut self.session_id),
                 Event::Send(line) => self.tell(Some(line.clone())),
-                Event::ApprovalRequested(wish) => self.ask(shared, wish.clone(), stop),
+                Event::ApprovalRequested(request) => self.ask(shared, request.clone(), stop),
                 Event::ApprovalWithdrawn(id) => self.withdraw(id),
                 Event::Finished(_) => self.end(),
                 Event::Delta(_)
@@ -107,29 +107,29 @@ impl Conversation {
                 | Event::Warning(_) => {}
             }
         }
-        said
+        events
     }
 
-    /// Passes on what somebody says; returns the message that the turn has got besides.
-    pub(super) fn say(&mut self, word: Word) -> Option<String> {
-        match word {
-            Word::Decided { id, decision } => {
+    /// Passes an input to the agent. Returns the message that was added to the turn, if any.
+    pub(super) fn say(&mut self, input: Input) -> Option<String> {
+        match input {
+            Input::Decided { id, decision } => {
                 self.withdraw(&id);
                 let line = self.protocol.answer(&id, &decision);
                 self.tell(line);
                 None
             }
-            Word::Add { text, taken } => {
+            Input::Add { text, taken } => {
                 let line = self.lines.as_ref().and_then(|_| self.protocol.steer(&text))?;
                 self.tell(Some(line));
-                // Whoever has said it may have gone.
+                // The sender may have given up.
                 taken.send(()).ok();
                 Some(text)
             }
         }
     }
 
-    /// Asks the program to end its turn; returns whether it can be asked.
+    /// Asks the agent to end its turn; returns false if the protocol has no way to do that.
     pub(super) fn interrupt(&mut self) -> bool {
         let line = self.lines.as_ref().and_then(|_| self.protocol.interrupt());
         let can = line.is_some();
@@ -139,22 +139,27 @@ impl Conversation {
 
     fn tell(&self, line: Option<String>) {
         if let (Some(lines), Some(line)) = (&self.lines, line) {
-            // A program that has ended needs none.
+            // The agent may have exited.
             lines.send(line).ok();
         }
     }
 
-    /// Has somebody decide.
-    fn ask(&mut self, shared: &Shared, wish: ApprovalRequest, stop: &CancellationToken) {
+    /// Forwards an approval request to the handler.
+    fn ask(&mut self, shared: &Shared, request: ApprovalRequest, stop: &CancellationToken) {
         let gone = stop.child_token();
-        self.open.insert(wish.id.clone(), gone.clone());
+        self.open.insert(request.id.clone(), gone.clone());
         let own = || (self.session_id.clone(), self.folder.clone());
-        let (session_id, folder) = wish.place.unwrap_or_else(own);
-        let folder = self.protocol.tool_folder(&wish.input).unwrap_or(folder);
-        let asked =
-            Asked { agent: self.agent, session_id, folder, tool: wish.tool, input: wish.input };
+        let (session_id, folder) = request.place.unwrap_or_else(own);
+        let folder = self.protocol.tool_folder(&request.input).unwrap_or(folder);
+        let asked = Asked {
+            agent: self.agent,
+            session_id,
+            folder,
+            tool: request.tool,
+            input: request.input,
+        };
         let answer = shared.answers.get().map(|answers| answers.answer(asked));
-        let words = self.words.clone();
+        let inputs = self.inputs.clone();
         shared.jobs.spawn("question of an agent", async move {
             let decided = async {
                 match answer {
@@ -164,18 +169,18 @@ impl Conversation {
             };
             let Some(decision) = gone.run_until_cancelled(decided).await else { return };
             // A program that has ended needs no answer.
-            words.send(Word::Decided { id: wish.id, decision }).await.ok();
+            inputs.send(Input::Decided { id: request.id, decision }).await.ok();
         });
     }
 
-    /// Forgets what the program does not want to know any more.
+    /// Cancels a request that needs no answer any more.
     fn withdraw(&mut self, id: &str) {
         if let Some(gone) = self.open.remove(id) {
             gone.cancel();
         }
     }
 
-    /// Tells the program that nothing more will come.
+    /// Closes the agent's input.
     fn end(&mut self) {
         self.lines = None;
         self.open.values().for_each(CancellationToken::cancel);

@@ -1,11 +1,11 @@
-//! The environment in which a program is started: ours, without what is not its business.
+//! The environment of a run: the node's own, without unrelated secrets.
 
 use std::ffi::{OsStr, OsString};
 
 use nexus_contract::agents::AgentKind;
 use nexus_vendors::Homes;
 
-/// Tells, in a process's environment, to which run it belongs.
+/// Marks the processes of a run with the run's id.
 pub(super) const ENV_RUN: &str = "NEXUS_RUN";
 
 /// A name with one of these parts may hold a secret.
@@ -21,11 +21,10 @@ const SECRET_PARTS: [&str; 10] = [
     "COOKIE",
     "SESSION",
 ];
-/// These belong to other services, and to us.
+/// Prefixes of the variables of other services, and of nexus.
 const FOREIGN: [&str; 7] = ["NEXUS_", "AWS_", "AZURE_", "GOOGLE_", "GH_", "GITHUB_", "NPM_"];
 const FOREIGN_NAMES: [&str; 2] = ["SSH_AUTH_SOCK", "GPG_AGENT_INFO"];
-/// Without these, a program does not find the keyring with its login; and the last one leads the
-/// agent's own `nexus` to this node.
+/// Always passed on: the agent needs D-Bus for its keyring, and its `nexus` needs the data folder.
 const NEEDED: [&str; 2] = ["DBUS_SESSION_BUS_ADDRESS", "NEXUS_ROOT"];
 
 /// Returns the environment of an agent, given ours.

@@ -1,4 +1,4 @@
-//! A session with which its program cannot go on: its end is quoted in a new one.
+//! Continues a session that cannot be resumed, by quoting its end in a new one.
 
 use nexus_contract::agents::{Role, SessionMessage};
 
@@ -7,7 +7,7 @@ use super::Prior;
 const QUOTED_MESSAGES: usize = 2;
 const QUOTED_CHARACTERS_MAX: usize = 800;
 
-/// Returns a message with what went before it, for an agent that has not seen that.
+/// Returns a prompt that quotes the last messages of the earlier session.
 pub(super) fn with_prior(prior: Option<&Prior>, text: &str) -> String {
     let Some(prior) = prior.filter(|prior| !prior.last.is_empty()) else {
         return text.to_owned();

@@ -1,4 +1,4 @@
-//! Lines of a program's output, of which none is too long for us.
+//! Reads an agent's output line by line, with a size limit.
 
 use tokio::io::{AsyncBufRead, AsyncBufReadExt as _};
 
@@ -11,7 +11,7 @@ const HEAD_BYTES: usize = 128;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Oversized;
 
-/// Reads lines; what was read stays here when nobody waits any longer.
+/// A line reader that is safe to cancel: a partial line stays buffered.
 #[derive(Debug)]
 pub(super) struct Lines<R> {
     from: R,
@@ -27,7 +27,7 @@ impl<R: AsyncBufRead + Unpin> Lines<R> {
     /// Returns the next line; none at the end, or when reading fails.
     pub(super) async fn next(&mut self) -> Option<Result<String, Oversized>> {
         loop {
-            // A flood is always there to be read, and would keep everything else from its turn.
+            // A flood of output is always ready, and would starve other futures.
             tokio::task::coop::consume_budget().await;
             let chunk = self.from.fill_buf().await.unwrap_or_default();
             if chunk.is_empty() {

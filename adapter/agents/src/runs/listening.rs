@@ -1,7 +1,7 @@
-//! Listening to a program until there is nothing more to hear.
+//! Reads an agent's output until it ends or times out.
 //!
-//! The end of its turn, of its output and of its process are three things, which may come in any
-//! order or never. So at each moment there is one deadline.
+//! The turn, the output and the process can end in any order, or never. Each state therefore has
+//! one deadline.
 
 use std::pin::pin;
 
@@ -11,74 +11,74 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
 use super::Limits;
-use super::conversation::Word;
+use super::conversation::Input;
 use super::lines::{Lines, Oversized};
 
-/// How much of what a program writes to its standard error is kept.
+/// Number of characters of standard error that are kept.
 const ERRORS_CHARACTERS_MAX: usize = 2_000;
 const ERRORS_BYTES_MAX: usize = ERRORS_CHARACTERS_MAX * char::MAX.len_utf8();
 const OUTPUT_BUFFER_BYTES: usize = 64 * 1024;
 
-/// Who listens to a program.
+/// The consumer of an agent's output.
 pub(super) trait Listener {
-    /// Takes in a line of its output; returns where the turn is.
+    /// Handles a line of output, and returns the state of the turn.
     fn line(&mut self, line: &str) -> Turn;
-    /// Takes in what somebody says to it.
-    fn word(&mut self, word: Word);
-    /// Asks it to end its turn; returns whether that can be asked.
+    /// Handles an input for the agent.
+    fn input(&mut self, input: Input);
+    /// Asks the agent to end its turn; returns false if that is not possible.
     fn stop(&mut self) -> bool;
 }
 
-/// Where a turn is after a line.
+/// The state of a turn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Turn {
-    /// It goes on.
-    Goes,
-    /// It goes on when somebody has answered.
-    Waits,
-    /// It is over.
+    /// In progress.
+    Running,
+    /// Waiting for an approval.
+    Waiting,
+    /// Ended.
     Over,
 }
 
-/// Why nobody listens to a program any longer.
+/// The reason why listening ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Why {
-    /// It has ended by itself.
+pub(super) enum EndReason {
+    /// The agent exited.
     Exited,
-    /// Somebody has stopped the run.
+    /// The run was stopped.
     Stopped,
-    /// Nothing came from it for too long.
+    /// The agent was silent for too long.
     Silent,
-    /// It has taken longer than a run may take.
+    /// The run exceeded its time limit.
     TooLong,
     /// A message that the run needs was too large to read.
     Oversized,
 }
 
-/// What is heard of a program.
+/// The outputs of an agent.
 pub(super) struct Sources<O, E, X> {
     pub(super) output: O,
     pub(super) errors: E,
-    /// Its end.
+    /// Completes when the agent exits.
     pub(super) exited: X,
 }
 
-/// Somebody else who has something to say.
-pub(super) struct Others<'a> {
+/// The controls of a run: its stop signal, and its queue of inputs.
+pub(super) struct Controls<'a> {
     pub(super) stop: &'a CancellationToken,
-    pub(super) words: &'a mut mpsc::Receiver<Word>,
+    pub(super) inputs: &'a mut mpsc::Receiver<Input>,
 }
 
-/// Passes on each line of a program, and what others say to it; returns why that is over, and the
-/// end of what the program wrote to its standard error.
+/// Passes output lines and inputs to a listener. Returns the reason for the end, and the tail of
+/// standard error.
 ///
-/// One that is to stop is first asked to end its turn, so that its session stays whole.
+/// On a stop, the agent is first asked to end its turn, so that its session stays consistent.
 pub(super) async fn listen<O: AsyncRead + Unpin, E: AsyncRead + Unpin, X: Future>(
     mut from: Sources<O, E, X>,
-    others: Others<'_>,
+    controls: Controls<'_>,
     (limits, until): (&Limits, Instant),
     listener: &mut impl Listener,
-) -> (Why, String) {
+) -> (EndReason, String) {
     let mut watch = Watch::new(limits, until);
     let mut lines = Lines::new(BufReader::with_capacity(OUTPUT_BUFFER_BYTES, from.output));
     let mut exited = pin!(from.exited);
@@ -86,32 +86,32 @@ pub(super) async fn listen<O: AsyncRead + Unpin, E: AsyncRead + Unpin, X: Future
     let why = loop {
         let has_exited = watch.exited.is_some();
         if has_exited && (watch.stopped.is_some() || !(watch.has_output || has_errors)) {
-            break if watch.stopped.is_some() { Why::Stopped } else { Why::Exited };
+            break if watch.stopped.is_some() { EndReason::Stopped } else { EndReason::Exited };
         }
         let (deadline, why) = watch.next();
         tokio::select! {
             biased;
-            () = others.stop.cancelled(), if watch.stopped.is_none() => {
+            () = controls.stop.cancelled(), if watch.stopped.is_none() => {
                 if watch.turn == Turn::Over || has_exited || !listener.stop() {
-                    break Why::Stopped;
+                    break EndReason::Stopped;
                 }
                 watch.stopped = Some(Instant::now());
             }
             () = sleep_until(deadline) => break why,
             _ended = &mut exited, if !has_exited => watch.exited = Some(Instant::now()),
-            Some(word) = others.words.recv() => {
+            Some(input) = controls.inputs.recv() => {
                 watch.heard = Instant::now();
-                listener.word(word);
+                listener.input(input);
             }
             line = lines.next(), if watch.has_output => {
-                // What it says after its turn gives it no more time.
+                // Output after the turn does not extend the deadline.
                 if watch.turn != Turn::Over {
                     watch.heard = Instant::now();
                 }
                 match line {
                     Some(Ok(line)) if watch.turn != Turn::Over => watch.turn = listener.line(&line),
                     Some(Ok(line)) => drop(listener.line(&line)),
-                    Some(Err(Oversized)) => break Why::Oversized,
+                    Some(Err(Oversized)) => break EndReason::Oversized,
                     None => watch.has_output = false,
                 }
             }
@@ -128,47 +128,50 @@ pub(super) async fn listen<O: AsyncRead + Unpin, E: AsyncRead + Unpin, X: Future
     (why, errors.chars().skip(excess).collect())
 }
 
-/// What is known of a program that is listened to.
+/// The state that determines the next deadline.
 #[derive(Debug)]
 struct Watch<'a> {
     limits: &'a Limits,
     until: Instant,
-    /// When something last came from it.
+    /// The time of the last activity.
     heard: Instant,
     turn: Turn,
     has_output: bool,
     exited: Option<Instant>,
-    /// When it was asked to end its turn.
+    /// The time of the interrupt.
     stopped: Option<Instant>,
 }
 
 impl<'a> Watch<'a> {
     fn new(limits: &'a Limits, until: Instant) -> Self {
         let heard = Instant::now();
-        let turn = Turn::Goes;
+        let turn = Turn::Running;
         Self { limits, until, heard, turn, has_output: true, exited: None, stopped: None }
     }
 
-    /// Returns how long it is waited for the next thing to happen, and what it means if nothing
-    /// does.
-    fn next(&self) -> (Instant, Why) {
+    /// Returns the next deadline, and the reason to report if it passes.
+    fn next(&self) -> (Instant, EndReason) {
         let limits = self.limits;
         if let Some(stopped) = self.stopped {
-            return (stopped + limits.interrupt, Why::Stopped);
+            return (stopped + limits.interrupt, EndReason::Stopped);
         }
         if let Some(exited) = self.exited {
             // A child that it left behind may hold its output open, and even write to it.
             let quiet = self.heard.max(exited) + limits.rest;
-            return (quiet.min(exited + limits.rest_whole), Why::Exited);
+            return (quiet.min(exited + limits.rest_whole), EndReason::Exited);
         }
         let quiet = match (self.turn, self.has_output) {
             (Turn::Over, _) => limits.exit,
             (_, false) => limits.closed,
-            (Turn::Waits, true) => limits.whole,
-            (Turn::Goes, true) => limits.silence,
+            (Turn::Waiting, true) => limits.whole,
+            (Turn::Running, true) => limits.silence,
         };
         let silent = self.heard + quiet;
-        if silent < self.until { (silent, Why::Silent) } else { (self.until, Why::TooLong) }
+        if silent < self.until {
+            (silent, EndReason::Silent)
+        } else {
+            (self.until, EndReason::TooLong)
+        }
     }
 }
 
@@ -184,15 +187,15 @@ mod tests {
         let new = || Watch { heard: now, ..Watch::new(&limits, now + limits.whole) };
         let later = |seconds| now + Duration::from_secs(seconds);
         for (watch, seconds, why) in [
-            (new(), 3_600.0, Why::Silent),
-            (Watch { turn: Turn::Waits, ..new() }, 12.0 * 3_600.0, Why::TooLong),
-            (Watch { heard: later(12 * 3_600 - 1), ..new() }, 12.0 * 3_600.0, Why::TooLong),
-            (Watch { turn: Turn::Over, ..new() }, 15.0, Why::Silent),
-            (Watch { has_output: false, ..new() }, 60.0, Why::Silent),
-            (Watch { exited: Some(now), ..new() }, 0.5, Why::Exited),
-            (Watch { exited: Some(now), heard: later(2), ..new() }, 2.5, Why::Exited),
-            (Watch { exited: Some(now), heard: later(5), ..new() }, 5.0, Why::Exited),
-            (Watch { stopped: Some(now), ..new() }, 3.0, Why::Stopped),
+            (new(), 3_600.0, EndReason::Silent),
+            (Watch { turn: Turn::Waiting, ..new() }, 12.0 * 3_600.0, EndReason::TooLong),
+            (Watch { heard: later(12 * 3_600 - 1), ..new() }, 12.0 * 3_600.0, EndReason::TooLong),
+            (Watch { turn: Turn::Over, ..new() }, 15.0, EndReason::Silent),
+            (Watch { has_output: false, ..new() }, 60.0, EndReason::Silent),
+            (Watch { exited: Some(now), ..new() }, 0.5, EndReason::Exited),
+            (Watch { exited: Some(now), heard: later(2), ..new() }, 2.5, EndReason::Exited),
+            (Watch { exited: Some(now), heard: later(5), ..new() }, 5.0, EndReason::Exited),
+            (Watch { stopped: Some(now), ..new() }, 3.0, EndReason::Stopped),
         ] {
             assert_eq!(watch.next(), (now + Duration::from_secs_f64(seconds), why), "{watch:?}");
         }

@@ -1,4 +1,4 @@
-//! What somebody wants an agent to do, and why that may be refused.
+//! A request for a run, and its validation.
 
 use std::path::{Path, PathBuf};
 
@@ -16,50 +16,50 @@ const FOLDER_UNKNOWN: &str = "this session is open in a folder that is not known
 /// A message for an agent.
 #[derive(Debug, Clone)]
 pub struct Order {
-    /// For whom.
+    /// The agent.
     pub agent: AgentKind,
     /// The added model to use in place of the agent's own.
     pub endpoint: Option<Box<Endpoint>>,
     /// The message.
     pub text: String,
-    /// The session in which the agent goes on; none for a new one.
+    /// The session to resume; `None` starts a new one.
     pub session_id: Option<String>,
-    /// The folder in which it works: else that of the session, or the user's home.
+    /// The working directory. The default is the session's, or else the user's home.
     pub workspace: Option<PathBuf>,
-    /// The folders in one of which that has to lie, with their links resolved; empty for anywhere.
+    /// The canonical folders that the working directory must be inside; empty for no limit.
     pub within: Vec<PathBuf>,
-    /// How much it may do without asking.
+    /// The permission mode.
     pub freedom: Freedom,
-    /// Whether it must not come to more, as it would in a session that is open.
+    /// True if the run must not get more permissions, as it would in an open session.
     pub stays_held: bool,
     /// The node's data, if the run is started for someone else and must not access it.
     pub protected: Option<Protected>,
     /// A remark that is shown as the first step of the run.
     pub remark: Option<&'static str>,
-    /// Who gives the message.
+    /// The sender.
     pub by: String,
-    /// The id of the member from which it comes, if that is another machine.
+    /// The id of the sender's node, if that is another machine.
     pub from_node: Option<u64>,
-    /// What the session's file says; none if it was not read.
+    /// Facts from the session's file; `None` if it was not read.
     pub prior: Option<Prior>,
 }
 
-/// What is known of the session in which an agent shall go on.
+/// Facts about the session to resume.
 #[derive(Debug, Clone, Default)]
 pub struct Prior {
-    /// The folder in which it was begun.
+    /// The working directory.
     pub folder: Option<PathBuf>,
-    /// Its title.
+    /// The title.
     pub title: String,
-    /// Whether its program can go on with it. If not, its end is quoted in a new session.
+    /// True if the agent can resume it. Otherwise its end is quoted in a new session.
     pub resumable: bool,
-    /// Whether a turn seems to go on there, of which no program has told the node.
+    /// True if the file shows an open turn that no process has reported.
     pub is_in_turn: bool,
-    /// Its last messages, oldest first.
+    /// The last messages, oldest first.
     pub last: Vec<SessionMessage>,
 }
 
-/// Why there is no run.
+/// The reason for refusing a run.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RunError {
     /// There is no text.
@@ -71,10 +71,10 @@ pub enum RunError {
          file and name it"
     )]
     TooLong(usize),
-    /// The id is not one of a session.
+    /// The session id is invalid.
     #[error("{0:?} is no id of a session: take one from the list of sessions, or none")]
     NoSession(String),
-    /// The folder is not there.
+    /// The folder does not exist.
     #[error("there is no folder {} there: give the whole path of one", .0.display())]
     NoFolder(PathBuf),
     /// The folder lies in none of those that are allowed.
@@ -84,13 +84,13 @@ pub enum RunError {
         .0.display()
     )]
     Outside(PathBuf),
-    /// The program is not there.
+    /// The agent is not installed.
     #[error("{0} is not installed on this machine{hint}", hint = install_hint(*.0))]
     NoProgram(AgentKind),
-    /// The node is root, and the agent's files are not.
+    /// The node runs as root, and the agent's files belong to another user.
     #[error("{} belongs to another user: run the node as that user", .0.display())]
     OtherUser(PathBuf),
-    /// Too many runs are going on.
+    /// Too many runs are active.
     #[error("4 agents work on this machine already: wait until one has finished, or stop one")]
     TooManyLive,
     /// Too many messages wait for the session.
@@ -109,7 +109,7 @@ fn install_hint(agent: AgentKind) -> String {
 }
 
 impl Order {
-    /// Returns the folder in which the agent will work, if everything is as it should be.
+    /// Validates the request, and returns the working directory.
     pub(super) fn check(&self, programs: &Programs) -> Result<PathBuf, RunError> {
         if self.text.trim().is_empty() {
             return Err(RunError::NoText(self.agent));
@@ -134,8 +134,8 @@ impl Order {
         allowed.filter(|real| real.is_dir()).ok_or_else(|| RunError::NoFolder(folder.to_owned()))
     }
 
-    /// Returns why it must not go into a session that is open, and so keeps the freedom which its
-    /// user gave it.
+    /// Returns the reason not to use an open session, which keeps the permissions that its user
+    /// gave it.
     pub(super) fn refuses_open(&self) -> Option<String> {
         let limit = match self.freedom {
             Freedom::ReadOnly => "reading",
@@ -148,13 +148,13 @@ impl Order {
         ))
     }
 
-    /// Returns a folder as a program is given it, if it is allowed now: where there are bounds,
-    /// with its links resolved, so that the program does not follow them again.
+    /// Checks that a folder is allowed. With limits, returns the canonical path, so that the agent
+    /// does not resolve links again.
     pub(super) fn confine(&self, folder: &Path) -> Result<PathBuf, RunError> {
         if self.within.is_empty() {
             return Ok(folder.to_owned());
         }
-        // One that is missing counts as what is above it: a refusal tells nothing of the outside.
+        // A missing folder is judged by its parent, so that an error reveals nothing outside.
         let real = folder.ancestors().find_map(|part| Some((part, part.canonicalize().ok()?)));
         match real.filter(|(_, real)| self.within.iter().any(|root| real.starts_with(root))) {
             Some((part, real)) if part == folder => Ok(real),
@@ -163,8 +163,7 @@ impl Order {
         }
     }
 
-    /// Does the same for a session that is open already, and says why not. Such a one works in its
-    /// own folder, whichever was named.
+    /// Checks the folders of an open session, which works in its own folder whatever was requested.
     pub(super) fn confine_open(&self, folder: &Path) -> Result<(), String> {
         let own = self.prior.as_ref().and_then(|prior| prior.folder.as_deref());
         if own.is_none() && !self.within.is_empty() {
@@ -175,7 +174,7 @@ impl Order {
     }
 }
 
-/// Returns whether an id can be one: else a program takes it for an option, or for a search.
+/// Returns true for a valid id. An agent would take other text for an option or a search.
 fn is_session_id(id: &str) -> bool {
     let is_part = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
     (1..=SESSION_CHARACTERS_MAX).contains(&id.len())
@@ -183,7 +182,7 @@ fn is_session_id(id: &str) -> bool {
         && id.chars().all(is_part)
 }
 
-/// Returns whether root would write into the files of somebody else, who could not use them then.
+/// Returns true if root would write files that their owner could then not use.
 fn belongs_to_another(files: &Path) -> bool {
     let owner = files.metadata().map(|file| std::os::unix::fs::MetadataExt::uid(&file));
     rustix::process::geteuid().is_root() && owner.is_ok_and(|owner| owner != 0)

@@ -1,4 +1,4 @@
-//! The life of a program: it is started, listened to, and ended with all that belongs to it.
+//! Starts an agent's process, listens to it, and kills what is left of it.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -13,10 +13,10 @@ use tokio::time::Instant;
 
 use super::Limits;
 use super::environment::ENV_RUN;
-use super::family::Family;
-use super::listening::{Listener, Others, Sources, Why, listen};
+use super::listening::{Controls, EndReason, Listener, Sources, listen};
+use super::process_tree::ProcessTree;
 
-/// What is started.
+/// The command to start.
 #[derive(Debug)]
 pub(super) struct Launch<'a> {
     pub(super) run: &'a str,
@@ -24,36 +24,35 @@ pub(super) struct Launch<'a> {
     pub(super) arguments: Vec<OsString>,
     pub(super) folder: PathBuf,
     pub(super) environment: Vec<(OsString, OsString)>,
-    /// What it reads, line by line, until the sender is gone. Others read nothing.
+    /// The lines for standard input; `None` if the agent reads none.
     pub(super) input: Option<mpsc::UnboundedReceiver<String>>,
 }
 
-/// How the life of a program ended.
+/// The end of an agent's process.
 #[derive(Debug)]
 pub(super) struct Ended {
-    pub(super) why: Why,
-    /// Its exit code; none if a signal ended it.
+    pub(super) why: EndReason,
+    /// The exit code; `None` after a signal.
     pub(super) code: Option<i32>,
-    /// The end of what it wrote to its standard error.
+    /// The tail of standard error.
     pub(super) errors: String,
 }
 
-/// Starts a program, and listens to it until it ends.
+/// Starts an agent, and listens to it until it ends.
 ///
-/// What the program leaves running when it ends well is left alone: somebody may have asked for a
-/// server. When it fails, or has to be ended, all that belongs to it ends too.
+/// After a clean exit, its remaining processes stay: the user may have asked for a server. After a
+/// failure or a stop, all of them are killed.
 ///
 /// # Errors
-///
-/// If it cannot be started.
+/// If the agent cannot be started.
 pub(super) async fn live(
     mut launch: Launch<'_>,
-    others: Others<'_>,
+    controls: Controls<'_>,
     (limits, until): (&Limits, Instant),
     listener: &mut impl Listener,
 ) -> std::io::Result<Ended> {
-    if others.stop.is_cancelled() {
-        return Ok(Ended { why: Why::Stopped, code: None, errors: String::new() });
+    if controls.stop.is_cancelled() {
+        return Ok(Ended { why: EndReason::Stopped, code: None, errors: String::new() });
     }
     let (run, input) = (launch.run, launch.input.take());
     let mut child = start(launch, input.is_some())?;
@@ -64,7 +63,7 @@ pub(super) async fn live(
     let (output, errors) = pipes.ok_or_else(|| std::io::Error::other("it has no output"))?;
     let listening = async {
         let sources = Sources { output, errors, exited: child.wait() };
-        let listening = listen(sources, others, (limits, until), listener);
+        let listening = listen(sources, controls, (limits, until), listener);
         tokio::pin!(feeding, listening);
         tokio::select! {
             heard = &mut listening => heard,
@@ -72,21 +71,22 @@ pub(super) async fn live(
         }
     };
     let (why, errors) = listening.await;
-    // A program that cannot even be killed has none.
+    // A process that survives `SIGKILL` has no exit code.
     let mut code = || child.try_wait().ok().flatten().and_then(|status| status.code());
-    if why != Why::Exited || code() != Some(0) {
-        Family { run, group }.end(limits.polite).await;
+    if why != EndReason::Exited || code() != Some(0) {
+        ProcessTree { run, group }.end(limits.polite).await;
     }
     Ok(Ended { why, code: code(), errors })
 }
 
-/// Has a program's group ended if this node is killed: nobody could stop it then, and its task goes
-/// to somebody else. A shell waits for the end of a pipe from here; dropped, it is killed first.
+/// Kills the agent's process group if this node dies: the run could no longer be stopped, and its
+/// task is reassigned. A shell waits for a pipe from this process to close; dropping the guard
+/// kills that shell first.
 fn guard(group: Pid) -> Option<Child> {
     let mut shell = Command::new("/bin/sh");
     shell.arg("-c").arg(format!("read -r _; kill -s TERM -- -{}", group.as_raw_nonzero()));
     shell.env_clear().stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-    // Without one, the node's next start ends the program.
+    // Without a guard, the node's next start kills the agent.
     shell.process_group(0).kill_on_drop(true).spawn().ok()
 }
 
@@ -94,20 +94,20 @@ fn guard(group: Pid) -> Option<Child> {
 async fn feed(input: Option<ChildStdin>, lines: Option<mpsc::UnboundedReceiver<String>>) {
     let (Some(mut input), Some(mut lines)) = (input, lines) else { return };
     while let Some(line) = lines.recv().await {
-        // One that has ended reads nothing, and its end is noticed elsewhere.
+        // The agent has exited, which the listener notices.
         if input.write_all(format!("{line}\n").as_bytes()).await.is_err() {
             return;
         }
     }
 }
 
-/// Starts a program as the leader of a session, and so of a group: neither it nor its tools can ask
-/// for a password in the node's terminal, or be halted for trying.
+/// Starts an agent as a session leader, so that neither it nor its tools can prompt for a password
+/// on the node's terminal, or be suspended for trying.
 fn start(launch: Launch<'_>, reads: bool) -> std::io::Result<Box<dyn ChildWrapper>> {
     let mut command = Command::new(launch.program);
     command.args(launch.arguments).current_dir(launch.folder);
     command.env_clear().envs(launch.environment).env(ENV_RUN, launch.run);
-    // Codex waits for the end of its standard input.
+    // An agent that takes its prompt as an argument may still wait for the end of its input.
     command
         .stdin(if reads { Stdio::piped() } else { Stdio::null() })
         .stdout(Stdio::piped())

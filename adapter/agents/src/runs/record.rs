@@ -1,4 +1,4 @@
-//! A run as others see it: its record, and the events of late.
+//! The public record of a run, with its latest events.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -8,11 +8,11 @@ use nexus_vendors::VendorRef;
 use nexus_vendors::driver::Event;
 use tokio::sync::watch;
 
-/// How many steps with tools are shown.
+/// Number of tool steps that are shown.
 const STEPS_MAX: usize = 12;
 const OUTPUT_CHARACTERS_MAX: usize = 200_000;
 const ERROR_CHARACTERS_MAX: usize = 300;
-/// Whoever is further behind reads the run again.
+/// A reader that is further behind reads the run again.
 const EVENTS_MAX: usize = 1_000;
 const EVENT_BYTES_MAX: usize = 1024 * 1024;
 
@@ -28,11 +28,11 @@ pub(super) enum Outcome {
 #[derive(Debug)]
 pub(super) struct Record {
     pub(super) run: Run,
-    /// Tells the number of the last event.
+    /// The number of the last event.
     pub(super) last: watch::Sender<u64>,
     events: VecDeque<RunEvent>,
     event_bytes: usize,
-    /// Where in the output the present message begins, while it comes in parts.
+    /// The start of the current message in the output, while it arrives as deltas.
     message: Option<usize>,
 }
 
@@ -47,9 +47,9 @@ impl Record {
         self.events.iter().filter(|event| event.seq > seq).cloned().collect()
     }
 
-    /// Takes in what the program says.
-    pub(super) fn hear(&mut self, said: Event) {
-        match said {
+    /// Applies an event of the agent.
+    pub(super) fn hear(&mut self, event: Event) {
+        match event {
             Event::Session { id, model } => {
                 self.run.resumed = !id.is_empty() && id == self.run.asked_session_id;
                 if !id.is_empty() {
@@ -78,8 +78,8 @@ impl Record {
                 self.run.tools = self.run.tools.saturating_add(u32::from(counts));
                 self.tool(phase, text);
             }
-            Event::ApprovalRequested(wish) => {
-                self.tool(Phase::Note, format!("asks for {}", wish.tool));
+            Event::ApprovalRequested(request) => {
+                self.tool(Phase::Note, format!("asks for {}", request.tool));
             }
             Event::ApprovalWithdrawn(_) | Event::Send(_) => {}
             Event::Usage(more) => self.run.usage.get_or_insert_default().add(more),
@@ -100,7 +100,7 @@ impl Record {
         self.tool(Phase::Note, text);
     }
 
-    /// Begins anew, after a remark that says why.
+    /// Restarts the record, with a remark that gives the reason.
     pub(super) fn begin_again(&mut self, remark: &str) {
         self.run.output.clear();
         self.run.steps.clear();
@@ -135,7 +135,7 @@ impl Record {
         });
     }
 
-    /// Puts a whole message in the place of what came of it in parts.
+    /// Replaces the deltas of a message with its complete text.
     fn message(&mut self, text: String) {
         self.begin_message();
         self.run.output.truncate(self.message.take().unwrap_or_default());
@@ -201,7 +201,7 @@ impl Record {
     }
 }
 
-/// Returns how many bytes at the begin of a text are more than is kept.
+/// Returns the number of leading bytes that exceed the limit.
 fn excess(text: &str) -> usize {
     if text.len() <= OUTPUT_CHARACTERS_MAX {
         return 0;

@@ -1,5 +1,5 @@
-//! A program's server that its terminals share: whoever works in a session there is heard by all,
-//! and several can steer it together.
+//! The client of a server that an agent's terminals share. All clients of a session see its output,
+//! and can steer it.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,26 +17,26 @@ use tokio::time::{Instant, timeout};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 
-use super::conversation::{Conversation, Word};
-use super::listening::{Listener, Others, Sources, Turn, Why, listen};
+use super::conversation::{Conversation, Input};
+use super::listening::{Controls, EndReason, Listener, Sources, Turn, listen};
 use super::process::Ended;
-use super::{Limits, Shared, WORDS_MAX};
+use super::{INPUTS_MAX, Limits, Shared};
 use crate::programs::Programs;
 
-/// How long a server may take to say which sessions it has.
+/// Timeout for connecting, and for listing sessions.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
-/// How long it may take to do something with one.
+/// Timeout for other requests.
 const ORDER_LIMIT: Duration = Duration::from_secs(10);
-/// How long a terminal may take to open its session again, and how often to look.
+/// Time for a terminal to reopen its session, and the interval for checking that.
 const REOPEN_LIMIT: Duration = Duration::from_secs(5);
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const BUFFER_BYTES: usize = 64 * 1024;
 
 /// A connection to such a server.
 #[derive(Debug)]
 pub(super) struct Server(WebSocketStream<UnixStream>);
 
-/// Has the server do something with a session; returns whether it had that open.
+/// Sends a request about a session; returns true if the server has the session open.
 pub(super) async fn order(
     programs: &Programs,
     agent: AgentKind,
@@ -49,22 +49,22 @@ pub(super) async fn order(
     true
 }
 
-/// Gives the server a session back that it has let go, and its terminal a moment to open it again:
-/// a run would take it away meanwhile. `None` if none does.
-pub(super) async fn take_up(programs: &Programs, agent: AgentKind, session: &str) -> Option<()> {
+/// Unarchives a session, and waits briefly for its terminal to reopen it: a run would take it over
+/// meanwhile. `None` if no terminal does.
+pub(super) async fn reopen(programs: &Programs, agent: AgentKind, session: &str) -> Option<()> {
     let (kind, socket) = locate(programs, agent)?;
     let server = Server::connect(&socket).await?;
     server.ask(kind.request(ServerRequest::Unarchive(session)), ORDER_LIMIT).await;
     let opened = async {
         while !sessions(programs, agent).await?.contains(session) {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Some(())
     };
     timeout(REOPEN_LIMIT, opened).await.ok()?
 }
 
-/// Has others answer what agents ask in terminals, for as long as their server runs.
+/// Forwards the approval requests of all terminals, for as long as the server runs.
 pub(super) async fn forward_approvals(shared: &Shared, agent: AgentKind) {
     let stop = shared.jobs.token();
     while let Some((kind, socket)) = locate(&shared.programs, agent)
@@ -72,14 +72,14 @@ pub(super) async fn forward_approvals(shared: &Shared, agent: AgentKind) {
         && !stop.is_cancelled()
     {
         let protocol = kind.request(ServerRequest::WatchApprovals);
-        let (sender, mut words) = mpsc::channel(WORDS_MAX);
+        let (sender, mut inputs) = mpsc::channel(INPUTS_MAX);
         let (conversation, input) = Conversation::begin(agent, PathBuf::new(), protocol, sender);
         let Some(input) = input else { return };
-        let mut ear = Terminals { shared, conversation, stop: stop.clone() };
-        let others = Others { stop: &stop, words: &mut words };
+        let mut listener = Terminals { shared, conversation, stop: stop.clone() };
+        let controls = Controls { stop: &stop, inputs: &mut inputs };
         let until = Instant::now() + shared.limits.whole;
-        server.live(input, others, (&shared.limits, until), &mut ear).await;
-        // One that ends each connection at once is not asked for ever.
+        server.live(input, controls, (&shared.limits, until), &mut listener).await;
+        // Avoids a busy loop if the server closes every connection at once.
         stop.run_until_cancelled(tokio::time::sleep(ANSWER_LIMIT)).await;
     }
 }
@@ -96,12 +96,12 @@ impl Listener for Terminals<'_> {
         if let Some(line) = parse_line(line) {
             self.conversation.hear(&line, self.shared, &self.stop);
         }
-        // Nobody knows when the next one asks something.
-        Turn::Waits
+        // The next request can come at any time.
+        Turn::Waiting
     }
 
-    fn word(&mut self, word: Word) {
-        self.conversation.say(word);
+    fn input(&mut self, input: Input) {
+        self.conversation.say(input);
     }
 
     fn stop(&mut self) -> bool {
@@ -139,7 +139,7 @@ impl Server {
     /// Connects; nothing if no server is there.
     pub(super) async fn connect(socket: &Path) -> Option<Self> {
         let connecting = async {
-            // It is a link, since the path of a socket has to be short and a home's may not be.
+            // The path is a link, because a socket's own path must be short.
             let stream = UnixStream::connect(socket.canonicalize().ok()?).await.ok()?;
             let opened = tokio_tungstenite::client_async("ws://localhost/", stream).await;
             opened.ok().map(|(socket, _)| Self(socket))
@@ -147,7 +147,7 @@ impl Server {
         timeout(ANSWER_LIMIT, connecting).await.ok().flatten()
     }
 
-    /// Has a talk that ends by itself, such as a question; returns what was said.
+    /// Runs a short request to its end, and returns its events.
     pub(super) async fn ask(
         mut self,
         mut protocol: Box<dyn Protocol>,
@@ -170,7 +170,7 @@ impl Server {
             }
             None
         };
-        // A server that says nothing has nothing.
+        // A timeout counts as an empty answer.
         timeout(limit, talking).await.ok();
         heard
     }
@@ -179,23 +179,22 @@ impl Server {
         self.0.send(Message::text(line?)).await.ok()
     }
 
-    /// Listens to the server until the talk is over. Nothing of the server's ends with it.
+    /// Listens to the server until the exchange ends. The server and its sessions keep running.
     pub(super) async fn live(
         self,
         input: mpsc::UnboundedReceiver<String>,
-        others: Others<'_>,
+        controls: Controls<'_>,
         limits: (&Limits, Instant),
         listener: &mut impl Listener,
     ) -> Ended {
         let (output, writer) = tokio::io::duplex(BUFFER_BYTES);
         let sources =
             Sources { output, errors: tokio::io::empty(), exited: self.pass(input, writer) };
-        let (why, errors) = listen(sources, others, limits, listener).await;
-        // The server goes on.
-        Ended { why, code: (why == Why::Exited).then_some(0), errors }
+        let (why, errors) = listen(sources, controls, limits, listener).await;
+        Ended { why, code: (why == EndReason::Exited).then_some(0), errors }
     }
 
-    /// Passes lines on in both directions, until nobody has any more.
+    /// Relays lines in both directions until either side closes.
     async fn pass(
         mut self,
         mut input: mpsc::UnboundedReceiver<String>,

@@ -11,8 +11,8 @@ use nexus_vendors::sessions::text::one_line;
 use nexus_vendors::{Homes, VendorRef};
 
 use super::NewFolder;
+use super::outline::TITLE_CHARS;
 use super::scan::Scan;
-use super::talk::TITLE_CHARS;
 
 /// Time after the last write for which a session counts as active.
 pub const FRESH: Duration = Duration::from_secs(180);
@@ -36,10 +36,10 @@ impl<'a> Describer<'a> {
 
     /// Describes a session.
     pub(super) fn session(&self, file: &SessionFile, scan: &Scan, now: SystemTime) -> Session {
-        let (metadata, talk) = (&scan.metadata, &scan.talk);
+        let (metadata, outline) = (&scan.metadata, &scan.outline);
         let label = file.reader().label(self.lookup(file), file, metadata);
         let titles =
-            [&label.user_title, &metadata.generated_title, &talk.first_user, label.untitled];
+            [&label.user_title, &metadata.generated_title, &outline.first_user, label.untitled];
         let mut titles = titles.into_iter().map(|title| one_line(title, TITLE_CHARS));
         Session {
             agent: file.agent(),
@@ -49,9 +49,9 @@ impl<'a> Describer<'a> {
             workspace: self.folder(file, &metadata.folder),
             created_at: label.created_at.unwrap_or_else(|| seconds(file.created)),
             updated_at: seconds(file.modified),
-            messages: talk.messages(),
-            last_user: talk.last_user.clone(),
-            last_assistant: talk.last_assistant.clone(),
+            messages: outline.messages(),
+            last_user: outline.last_user.clone(),
+            last_assistant: outline.last_assistant.clone(),
             status: status(metadata.is_in_turn, file.modified, now),
             source: label.source,
             resumable: label.resumable,

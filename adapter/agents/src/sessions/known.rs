@@ -1,4 +1,4 @@
-//! The sessions that were read before: only what has changed is read again.
+//! A cache of scanned sessions. Only changed files are read again.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,20 +11,20 @@ use super::scan::{Depth, Scan};
 use super::segments::SegmentIndex;
 use super::threads::on_threads;
 
-/// How many sessions are kept; beyond that all are forgotten, and read when they are asked for.
+/// Number of cached sessions. Beyond that the cache is cleared.
 const KNOWN_MAX: usize = 20_000;
 
-type Entries = BTreeMap<(AgentKind, String), Arc<Known>>;
+type Entries = BTreeMap<(AgentKind, String), Arc<Scanned>>;
 
 /// A session that was read.
 #[derive(Debug)]
-pub(super) struct Known {
+pub(super) struct Scanned {
     pub(super) file: SessionFile,
     pub(super) scan: Scan,
     depth: Depth,
 }
 
-/// Those that were read.
+/// The scanned sessions.
 #[derive(Debug)]
 pub(super) struct Cache {
     entries: Mutex<Entries>,
@@ -37,22 +37,26 @@ impl Cache {
     }
 
     fn entries(&self) -> MutexGuard<'_, Entries> {
-        // An entry is put in whole, so nothing is half done.
+        // Entries are inserted whole, so a poisoned lock is safe to use.
         self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns what was read of a session, which may be old.
-    pub(super) fn get(&self, agent: AgentKind, id: &str) -> Option<Arc<Known>> {
+    /// Returns the cached scan of a session, which may be outdated.
+    pub(super) fn get(&self, agent: AgentKind, id: &str) -> Option<Arc<Scanned>> {
         self.entries().get(&(agent, id.to_owned())).cloned()
     }
 
     /// Reads files, several at a time, and returns the results in the same order.
-    pub(super) fn read_all(&self, files: &[SessionFile], depth: Depth) -> Vec<Option<Arc<Known>>> {
+    pub(super) fn read_all(
+        &self,
+        files: &[SessionFile],
+        depth: Depth,
+    ) -> Vec<Option<Arc<Scanned>>> {
         on_threads(files, |file| self.read(file, depth))
     }
 
     /// Reads what has changed in a file; `None` if it cannot be read.
-    pub(super) fn read(&self, file: &SessionFile, depth: Depth) -> Option<Arc<Known>> {
+    pub(super) fn read(&self, file: &SessionFile, depth: Depth) -> Option<Arc<Scanned>> {
         let before = self.get(file.agent(), &file.id).filter(|known| {
             known.file.segment == file.segment
                 && known.scan.lineage.is_current()
@@ -66,7 +70,7 @@ impl Cache {
         };
         scan.read_on(file, depth, &self.index).ok()?;
         let depth = if depth == Depth::Summary && !scan.is_partial { Depth::Whole } else { depth };
-        let known = Arc::new(Known { file: file.clone(), scan, depth });
+        let known = Arc::new(Scanned { file: file.clone(), scan, depth });
         let mut entries = self.entries();
         if entries.len() >= KNOWN_MAX {
             entries.clear();

@@ -1,7 +1,8 @@
-//! Lines of a program's file, however they were left behind.
+//! Reads the lines of a session file, tolerating damage.
 //!
-//! Such files have halves of lines after a crash, runs of NUL bytes, two objects on one line and
-//! lines of 100 MB. Whatever is no JSON loses only itself, and the memory stays bounded.
+//! Real files have partial lines after a crash, runs of NUL bytes, two objects on one line, and
+//! lines of 100 MB. Invalid JSON is skipped without affecting other lines, and memory use is
+//! bounded.
 
 use std::io::{self, BufRead, Read as _};
 
@@ -9,10 +10,10 @@ use nexus_vendors::sessions::source::LINE_BYTES_MAX;
 use nexus_vendors::sessions::{Metadata, Record, SessionReader};
 use serde::de::IgnoredAny;
 
-/// How far a walk has come.
+/// The progress of a walk.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Walked {
-    /// Where the next one goes on: after the last line that was finished.
+    /// The position after the last complete line.
     pub(super) end: u64,
     /// Whether a line was left out because it is too long.
     pub(super) is_cut: bool,
@@ -20,9 +21,9 @@ pub(super) struct Walked {
     pub(super) is_half: bool,
 }
 
-/// Reads lines, which begin at this place of their file, and takes notes of them.
+/// Parses lines that start at position `from`, and updates the metadata.
 ///
-/// What was said is given to `each`, with the place where it stands, until that returns false.
+/// Passes each record and its position to `each`, until that returns false.
 pub(super) fn walk(
     reader: &dyn SessionReader,
     mut lines: impl BufRead,
@@ -34,14 +35,14 @@ pub(super) fn walk(
     let mut line = Vec::new();
     // An error ends the file: what comes after it may be readable the next time.
     while let Ok(bytes @ 1..) = next(&mut lines, &mut line) {
-        let said = take_line(reader, metadata, &line);
-        if said.is_none() && !line.is_empty() && !line.ends_with(b"\n") {
+        let record = take_line(reader, metadata, &line);
+        if record.is_none() && !line.is_empty() && !line.ends_with(b"\n") {
             // The program is still writing it.
             walked.is_half = true;
             break;
         }
-        for (at, said) in said.into_iter().flatten() {
-            if !each(walked.end + at, said) {
+        for (at, record) in record.into_iter().flatten() {
+            if !each(walked.end + at, record) {
                 return walked;
             }
         }
@@ -54,8 +55,8 @@ pub(super) fn walk(
     walked
 }
 
-/// Gives the objects of all finished lines to `take`, which says whether it could read one; returns
-/// how many bytes those lines have.
+/// Passes the objects of all complete lines to `take`, which returns whether it could parse one.
+/// Returns the length of those lines.
 pub(super) fn each_object(mut lines: impl BufRead, mut take: impl FnMut(&[u8]) -> bool) -> u64 {
     let (mut line, mut end) = (Vec::new(), 0);
     while let Ok(bytes @ 1..) = next(&mut lines, &mut line) {
@@ -83,7 +84,7 @@ fn next(lines: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<u64> {
     Ok(bytes)
 }
 
-/// Returns what is said in a line, and where in it; `None` if there is no JSON in it.
+/// Returns the records of a line with their offsets; `None` if it has no JSON.
 fn take_line(
     reader: &dyn SessionReader,
     metadata: &mut Metadata,
@@ -96,13 +97,13 @@ fn take_line(
         }
         reader.parse(metadata, object)
     };
-    if let Ok(said) = take(line) {
-        return Some(said.map(|said| (0, said)).into_iter().collect());
+    if let Ok(record) = take(line) {
+        return Some(record.map(|record| (0, record)).into_iter().collect());
     }
     let mut all = None;
     for (at, object) in objects(&repaired(line)) {
-        if let Ok(said) = take(object) {
-            all.get_or_insert_with(Vec::new).extend(said.map(|said| (at, said)));
+        if let Ok(record) = take(object) {
+            all.get_or_insert_with(Vec::new).extend(record.map(|record| (at, record)));
         }
     }
     all
@@ -169,22 +170,22 @@ mod tests {
         nexus_vendors::of(AgentKind::Cursor).unwrap().sessions()
     }
 
-    fn said(text: &str) -> String {
+    fn record(text: &str) -> String {
         format!(r#"{{"role": "user", "message": {{"content": "{text}"}}}}"#)
     }
 
     fn texts(file: &[u8]) -> (Vec<String>, u64) {
         let mut texts = Vec::new();
-        let walked = walk(cursor(), file, 0, &mut Metadata::default(), |at, said| {
-            // What is said can be read again from its place on.
+        let walked = walk(cursor(), file, 0, &mut Metadata::default(), |at, record| {
+            // A record can be parsed again from its position.
             let again = file.get(usize::try_from(at).unwrap()..).unwrap();
             let mut first = None;
-            walk(cursor(), again, at, &mut Metadata::default(), |_, said| {
-                first = Some(said.text);
+            walk(cursor(), again, at, &mut Metadata::default(), |_, record| {
+                first = Some(record.text);
                 false
             });
-            assert_eq!(first.as_ref(), Some(&said.text));
-            texts.push(said.text);
+            assert_eq!(first.as_ref(), Some(&record.text));
+            texts.push(record.text);
             true
         });
         (texts, walked.end)
@@ -192,7 +193,7 @@ mod tests {
 
     #[test]
     fn a_line_that_was_left_behind_in_pieces_loses_only_itself() {
-        let (a, b, c) = (said("a"), said("b"), said("c"));
+        let (a, b, c) = (record("a"), record("b"), record("c"));
         for file in [
             format!("{a}\n{b}\n{c}\n"),
             format!("\u{feff}{a}\r\n\r\n{b}\r\n{c}"),
@@ -211,8 +212,8 @@ mod tests {
 
     #[test]
     fn a_half_last_line_is_read_when_it_is_whole() {
-        let whole = format!("{}\n", said("a"));
-        let file = format!("{whole}{}", said("b"));
+        let whole = format!("{}\n", record("a"));
+        let file = format!("{whole}{}", record("b"));
         let half = file.get(..file.len() - 5).unwrap();
         assert_eq!(texts(half.as_bytes()), (vec!["a".to_owned()], whole.len() as u64));
     }
@@ -220,11 +221,11 @@ mod tests {
     #[test]
     fn a_line_that_is_too_long_is_left_out() {
         let long = usize::try_from(LINE_BYTES_MAX).unwrap();
-        let file = format!("{}\n{}\n{}\n", said("a"), said(&"x".repeat(long)), said("b"));
+        let file = format!("{}\n{}\n{}\n", record("a"), record(&"x".repeat(long)), record("b"));
         let mut metadata = Metadata::default();
         let mut texts = Vec::new();
-        let walked = walk(cursor(), file.as_bytes(), 0, &mut metadata, |_, said| {
-            texts.push(said.text);
+        let walked = walk(cursor(), file.as_bytes(), 0, &mut metadata, |_, record| {
+            texts.push(record.text);
             true
         });
         assert_eq!(texts, ["a", "b"]);
@@ -260,17 +261,17 @@ mod tests {
                 0x75 => "ud83d".to_owned(),
                 _ => format!("\\u{unit:04x}"),
             };
-            let file = format!("{}\n", said(&units.iter().map(escape).collect::<String>()));
+            let file = format!("{}\n", record(&units.iter().map(escape).collect::<String>()));
             let expected = String::from_utf16_lossy(&units).replace('u', "ud83d");
             prop_assert_eq!(texts(file.as_bytes()).0, [expected]);
         }
 
         #[test]
         fn a_bad_line_in_the_middle_loses_only_itself(bad in "[^\n]{0,80}", cut in 0usize..50) {
-            let half = said("b");
+            let half = record("b");
             let half = half.get(..cut.min(half.len() - 1)).unwrap();
             for bad in [bad.as_str(), half] {
-                let file = format!("{}\n{bad}\n{}", said("a"), said("c"));
+                let file = format!("{}\n{bad}\n{}", record("a"), record("c"));
                 prop_assert_eq!(texts(file.as_bytes()).0, ["a", "c"]);
             }
         }

@@ -13,18 +13,18 @@ use nexus_vendors::sessions::lineage::{Lineage, first_line};
 use nexus_vendors::sessions::source::{UNPACKED_BYTES_MAX, WHOLE_BYTES_MAX, open};
 
 use super::lines::walk;
+use super::outline::{Messages, Outline};
 use super::segments::SegmentIndex;
-use super::talk::{Messages, Talk};
 
-/// How much is read of the beginning and the end of a longer one: more while there is no message in
-/// that. The last step gets past a line of 100 MB; what lies further in is left out.
+/// Sizes read from both ends of a very long session, increasing while no message is found. The last
+/// step gets past a line of 100 MB.
 const END_BYTES: [u64; 3] = [4 * 1024 * 1024, 32 * 1024 * 1024, 128 * 1024 * 1024];
-/// How much says in which folder a session is.
+/// Number of leading bytes that usually record the working directory.
 const HEAD_BYTES: u64 = 64 * 1024;
-/// How many bytes before the place where it stopped tell whether a file is still the same.
+/// Number of bytes before the last position that identify an unchanged file.
 const MARK_BYTES: u64 = 64;
 
-/// How much of a file is wanted.
+/// The part of a file to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Depth {
     /// Its first lines, for the folder.
@@ -35,21 +35,21 @@ pub(super) enum Depth {
     Whole,
 }
 
-/// What was read of a session's file.
+/// The index of a session.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Scan {
     pub(super) metadata: Metadata,
-    pub(super) talk: Talk,
+    pub(super) outline: Outline,
     pub(super) lineage: Lineage,
     /// Set if a scan of [`Depth::Whole`] would find more.
     pub(super) is_partial: bool,
     /// Set if something cannot be read: an overlong line, a damaged or a missing file.
     is_damaged: bool,
-    /// Up to where the session was read.
+    /// The position up to which the session was read.
     end: u64,
-    /// What stands before that place.
+    /// The bytes before that position.
     mark: Vec<u8>,
-    /// What was left out in the middle, from where to where.
+    /// The skipped range in the middle.
     gap: Option<(u64, u64)>,
 }
 
@@ -59,7 +59,7 @@ impl Scan {
         self.is_partial || self.is_damaged
     }
 
-    /// Returns whether the file goes on where this has stopped, with no more than is read at once.
+    /// Returns true if the file continues this scan, with at most one read's worth of new bytes.
     pub(super) fn goes_on_in(&self, file: &SessionFile) -> bool {
         let Some(end) = self.end.checked_sub(self.lineage.bytes()) else { return false };
         let same = || mark(file, end).is_ok_and(|mark| mark == self.mark);
@@ -98,7 +98,7 @@ impl Scan {
         } else {
             self.part(file, self.end, u64::MAX)?;
         }
-        if std::mem::take(&mut self.talk.is_rewound) {
+        if std::mem::take(&mut self.outline.is_rewound) {
             self.reread_last(file)?;
         }
         self.mark = mark(file, self.end.saturating_sub(self.lineage.bytes()))?;
@@ -120,10 +120,10 @@ impl Scan {
         let mut is_half = false;
         for piece in self.lineage.pieces(file, from, to) {
             let folder = (piece.file.id != file.id).then(|| self.metadata.folder.clone());
-            let talk = &mut self.talk;
+            let outline = &mut self.outline;
             let walked =
-                walk(file.reader(), piece.open()?, piece.from, &mut self.metadata, |at, said| {
-                    talk.hear(at, said);
+                walk(file.reader(), piece.open()?, piece.from, &mut self.metadata, |at, record| {
+                    outline.hear(at, record);
                     true
                 });
             if let Some(folder) = folder {
@@ -133,7 +133,7 @@ impl Scan {
             (self.end, is_half) = (walked.end, walked.is_half);
             self.is_damaged |= walked.is_cut;
         }
-        self.talk.shorten();
+        self.outline.shorten();
         Ok(is_half)
     }
 
@@ -143,13 +143,13 @@ impl Scan {
         let lengths = END_BYTES.map(|bytes| bytes.min(size));
         for bytes in lengths {
             self.part(file, self.end, bytes)?;
-            if !self.talk.first_user.is_empty() {
+            if !self.outline.first_user.is_empty() {
                 break;
             }
         }
-        let (head, messages) = (self.end, self.talk.messages());
+        let (head, messages) = (self.end, self.outline.messages());
         for bytes in lengths {
-            // The line in which this place is has lost its beginning, unless it begins there.
+            // Skips the rest of the line that contains this position.
             let near = (size - bytes).max(head).saturating_sub(1);
             let skipped = match self.lineage.pieces(file, near, u64::MAX).first() {
                 Some(piece) => piece.open()?.skip_until(b'\n')?,
@@ -157,9 +157,9 @@ impl Scan {
             };
             let tail = near + skipped as u64;
             self.gap = Some((head, tail));
-            self.talk.skip();
+            self.outline.skip();
             self.part(file, tail, u64::MAX)?;
-            if self.talk.messages() != messages || near <= head {
+            if self.outline.messages() != messages || near <= head {
                 break;
             }
         }
@@ -169,10 +169,10 @@ impl Scan {
     /// Replaces the last messages of the summary, which may have been rewound.
     fn reread_last(&mut self, file: &SessionFile) -> io::Result<()> {
         let mut last = Vec::new();
-        for place in self.talk.last_of_each_role() {
+        for place in self.outline.last_of_each_role() {
             self.messages(file, place..place + 1, |_, message| last.push(message))?;
         }
-        self.talk.set_last(last);
+        self.outline.set_last(last);
         Ok(())
     }
 
@@ -185,7 +185,7 @@ impl Scan {
     ) -> io::Result<()> {
         let (head, tail) = self.gap.unwrap_or((self.end, self.end));
         let mut places = places;
-        for span in self.talk.spans(places.clone(), self.end) {
+        for span in self.outline.spans(places.clone(), self.end) {
             let (mut metadata, mut messages) = (self.metadata.for_rereading(), Messages::default());
             let mut emit = |message: Option<SessionMessage>| {
                 if let Some((message, place)) = message.and_then(|it| Some((it, places.next()?))) {
@@ -195,8 +195,8 @@ impl Scan {
             for (from, to) in [(span.start, span.end.min(head)), (span.start.max(tail), span.end)] {
                 messages.skip();
                 for piece in self.lineage.pieces(file, from, to) {
-                    walk(file.reader(), piece.open()?, piece.from, &mut metadata, |_, said| {
-                        emit(messages.hear(said));
+                    walk(file.reader(), piece.open()?, piece.from, &mut metadata, |_, record| {
+                        emit(messages.hear(record));
                         true
                     });
                 }
@@ -207,7 +207,7 @@ impl Scan {
     }
 }
 
-/// Reads what stands before a place in a file.
+/// Reads the bytes before a position in a file.
 pub(super) fn mark(file: &SessionFile, end: u64) -> io::Result<Vec<u8>> {
     let mut mark = Vec::new();
     if !is_compressed(&file.path) {

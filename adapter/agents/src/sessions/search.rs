@@ -19,7 +19,7 @@ use nexus_vendors::sessions::text::one_line;
 use nexus_vendors::sessions::{Metadata, Record};
 
 use super::describe::Describer;
-use super::known::Known;
+use super::known::Scanned;
 use super::lines::walk;
 use super::scan::Depth;
 use super::threads::on_threads;
@@ -29,9 +29,9 @@ use fold::{fold, fold_char};
 
 /// Maximum number of words that get a filter. All words are compared with a message at the end.
 const FILTERS_MAX: usize = 3;
-/// How many characters of a message are shown before the first word that was found.
+/// Number of characters shown before the first match.
 const BEFORE_CHARS: usize = 60;
-/// How many characters are shown of a message.
+/// Number of characters shown of a message.
 const SHOWN_CHARS: usize = 200;
 
 /// The words to search for.
@@ -112,7 +112,7 @@ impl Sessions {
         &self,
         words: &Words,
         file: &SessionFile,
-    ) -> io::Result<Option<(Arc<Known>, u32, SessionMessage)>> {
+    ) -> io::Result<Option<(Arc<Scanned>, u32, SessionMessage)>> {
         let candidates = words.candidates(file, &self.known.index.lineage(file)?)?;
         if !candidates.lines.is_empty() {
             let known = self.known.read(file, Depth::Whole).ok_or(io::ErrorKind::InvalidData)?;
@@ -187,11 +187,11 @@ impl Words {
     /// Returns the last message with all words among those that these lines belong to.
     fn last_match(
         &self,
-        known: &Known,
+        known: &Scanned,
         lines: &[u64],
     ) -> io::Result<Option<(u32, SessionMessage)>> {
         let mut places: Vec<_> =
-            lines.iter().filter_map(|at| known.scan.talk.place_of(*at)).collect();
+            lines.iter().filter_map(|at| known.scan.outline.place_of(*at)).collect();
         places.dedup();
         for place in places.into_iter().rev() {
             let mut found = None;

@@ -1,5 +1,5 @@
-//! What sessions have cost. An answer counts once, for the session that had it first, however many
-//! copies have it, too; and what a session's own agents use counts for it.
+//! Token usage by session. An answer counts once, for the first session that had it, however many
+//! forks repeat it. A subagent's answers count for its parent session.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,19 +13,19 @@ use nexus_vendors::sessions::{Answer, Ledger};
 use super::threads::on_threads;
 use super::{Sessions, segments};
 
-/// Through how many agents that have started each other their session is looked for.
+/// Maximum nesting depth of subagents.
 const STARTERS_MAX: usize = 8;
-/// By how much the time of a file may be behind that of its last line: some disks count seconds.
+/// Tolerance for modification times: some file systems store whole seconds.
 const COARSE_MILLIS: u64 = 2_000;
 
-/// From when to when sessions have worked on other machines, by their ids.
+/// The periods in which sessions ran on other machines, by session id.
 pub type Abroad = BTreeMap<String, Vec<(u64, u64)>>;
 
 /// A file that was read.
 struct Counted {
     file: SessionFile,
     ledger: Arc<Ledger>,
-    /// Whether it is of an agent that a session has started, whose time is within that session's.
+    /// True for a subagent, whose time is part of its parent session's.
     is_part: bool,
 }
 
@@ -109,7 +109,7 @@ impl Sessions {
             Counted { is_part: *is_part || ledger.part_of.is_some(), file: file.clone(), ledger }
         };
         let mut counted = on_threads(&new, count);
-        // What a copy repeats may have the time of copying.
+        // A fork may give the repeated answers the time of forking.
         let parents: BTreeSet<_> =
             counted.iter().filter_map(|it| it.ledger.parent.clone()).collect();
         old.retain(|(file, _)| parents.contains(&file.id));

@@ -1,10 +1,10 @@
-//! The same work on many files, on a few threads at once.
+//! A parallel map over a few threads.
 
 use std::panic::resume_unwind;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-/// How many threads work at once at most: beyond that they wait for the disk.
+/// Maximum number of threads. More would only wait for the disk.
 const THREADS_MAX: usize = 8;
 
 /// Does the work for each item, and returns the results in the order of the items.

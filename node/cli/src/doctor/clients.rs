@@ -41,8 +41,7 @@ fn look_in(client: VendorRef, folder: &Path, setup: &Setup, project: &Path) -> V
         doubled.into_iter().partition(|doubled| doubled.is_of_project);
     let missing = missing(client, folder, setup, of_user);
     found.splice(..0, missing.into_iter().flatten());
-    found
-        .extend(of_project.into_iter().map(|doubled| Finding::warning(doubled.what, doubled.fix)));
+    found.extend(of_project.into_iter().map(|doubled| Finding::warning(doubled.what, doubled.fix)));
     found.extend(install::leftovers(client, folder, project).into_iter().map(|leftover| {
         let fix = if leftover.is_removable {
             command(client, folder, setup)

@@ -48,8 +48,8 @@ fn a_session_has_its_title_its_folder_and_its_last_messages() {
 
     let read = home.read(AgentKind::Claude, ID);
     assert_eq!((read.session, read.first), (session, 0));
-    let said = ["Reading the test.\n[tool: Read]", "It reads the clock twice."];
-    assert_eq!(texts(&read.transcript), [&["why does the kiln test flake"], &said[..]].concat());
+    let record = ["Reading the test.\n[tool: Read]", "It reads the clock twice."];
+    assert_eq!(texts(&read.transcript), [&["why does the kiln test flake"], &record[..]].concat());
 }
 
 #[test]

@@ -145,12 +145,12 @@ fn steps_belong_to_the_agents_message_before_them_or_else_to_its_next() {
         home.write(FILE, lines(&all[..end]), 100 - end as u64);
         assert_eq!(home.list().len(), 1);
     }
-    let said = home.read(AgentKind::Codex, ID).transcript;
-    assert_eq!(texts(&said), ["go", "I look.", "Done.", "more", "on", "Yes."]);
-    let steps = said.iter().map(|message| message.steps.join(", "));
+    let record = home.read(AgentKind::Codex, ID).transcript;
+    assert_eq!(texts(&record), ["go", "I look.", "Done.", "more", "on", "Yes."]);
+    let steps = record.iter().map(|message| message.steps.join(", "));
     let did = ["", "shell: a, shell: b, shell: c, shell: d", "", "", "", "shell: e"];
     assert_eq!(steps.collect::<Vec<_>>(), did);
-    for (place, message) in (1..).zip(&said) {
+    for (place, message) in (1..).zip(&record) {
         let page = Page { before: Some(place), limit: 1 };
         let read = home.sessions.read(AgentKind::Codex, ID, page, now()).unwrap();
         assert_eq!(&read.transcript[0], message);
@@ -162,8 +162,8 @@ fn finished_items_replace_the_items_of_the_model() {
     let home = Home::new();
     let mut own = meta();
     own["payload"]["history_mode"] = json!("paginated");
-    let done = |kind: &str, text: &str, said: &str| {
-        let content = json!([{"type": text, "text": said}]);
+    let done = |kind: &str, text: &str, record: &str| {
+        let content = json!([{"type": text, "text": record}]);
         let item = json!({"type": kind, "content": content});
         codex("event_msg", &json!({"type": "item_completed", "item": item}))
     };
@@ -231,7 +231,7 @@ fn a_file_that_is_packed_between_the_list_and_the_reading_is_read() {
     home.write(&format!("{FILE}.zst"), packed, 10);
     std::fs::remove_file(home.path(FILE)).unwrap();
     let known = home.sessions.known.read(&listed, Depth::Whole).unwrap();
-    assert_eq!(known.scan.talk.messages(), 2);
+    assert_eq!(known.scan.outline.messages(), 2);
     assert_eq!(home.read(AgentKind::Codex, ID).transcript.len(), 2);
 }
 

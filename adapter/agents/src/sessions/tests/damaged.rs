@@ -105,17 +105,17 @@ fn a_packed_file_is_not_unpacked_without_end() {
 #[test]
 fn nul_bytes_and_two_objects_in_a_line_lose_no_message_of_any_program() {
     let home = Home::new();
-    let said = ["a", "b", "c\0"];
+    let record = ["a", "b", "c\0"];
     for (name, [a, b, c]) in [
-        (CLAUDE, said.map(|text| claude("user", text))),
-        (".codex/sessions/rollout-a.jsonl", said.map(|text| item("user", text))),
-        (".cursor/projects/p/agent-transcripts/a.jsonl", said.map(|text| cursor("user", text))),
+        (CLAUDE, record.map(|text| claude("user", text))),
+        (".codex/sessions/rollout-a.jsonl", record.map(|text| item("user", text))),
+        (".cursor/projects/p/agent-transcripts/a.jsonl", record.map(|text| cursor("user", text))),
     ] {
         home.write(name, format!("\0\0\n{a}{b}\n\0\0{c}\n\0"), 0);
     }
     assert_eq!(home.list().len(), 3);
     for session in home.list() {
-        assert_eq!(texts(&home.read(session.agent, &session.id).transcript), said);
+        assert_eq!(texts(&home.read(session.agent, &session.id).transcript), record);
     }
 }
 

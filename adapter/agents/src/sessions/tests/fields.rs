@@ -64,8 +64,8 @@ fn a_transcript_has_the_last_four_hundred_messages_and_says_when_there_are_more(
     for (file, says) in each_program() {
         for (count, first) in [(400, 0), (401, 1)] {
             let home = Home::new();
-            let said = |at: u32| says(["user", "assistant"][at as usize % 2], &at.to_string());
-            home.write(file, lines(&(0..count).map(said).collect::<Vec<_>>()), 0);
+            let record = |at: u32| says(["user", "assistant"][at as usize % 2], &at.to_string());
+            home.write(file, lines(&(0..count).map(record).collect::<Vec<_>>()), 0);
             let session = home.only();
             let read = home.read(session.agent, &session.id);
             assert_eq!((session.messages, read.transcript.len()), (count, 400));

@@ -176,8 +176,8 @@ fn a_list_reads_only_what_it_shows_and_names_no_file() {
 #[test]
 fn pages_go_back_through_a_session_without_gaps() {
     let home = Home::new();
-    let said: Vec<Value> = (0..950).map(|number| claude("user", number.to_string())).collect();
-    home.write(&path("a"), lines(&said), 0);
+    let record: Vec<Value> = (0..950).map(|number| claude("user", number.to_string())).collect();
+    home.write(&path("a"), lines(&record), 0);
     let page = |before, limit| {
         let read =
             home.sessions.read(AgentKind::Claude, "a", Page { before, limit }, now()).unwrap();
@@ -205,19 +205,19 @@ fn pages_go_back_through_a_session_without_gaps() {
 #[test]
 fn only_what_was_added_is_read_and_a_rewritten_file_from_its_beginning() {
     let home = Home::new();
-    let mut said = vec![claude("user", "one"), claude("assistant", "two")];
-    home.write(&path("a"), lines(&said), 9);
+    let mut record = vec![claude("user", "one"), claude("assistant", "two")];
+    home.write(&path("a"), lines(&record), 9);
     assert_eq!(home.only().messages, 2);
     let before = home.sessions.changed(AgentKind::Claude, "a").unwrap();
-    said.push(claude("user", "three"));
-    let text = lines(&said);
+    record.push(claude("user", "three"));
+    let text = lines(&record);
     // The program is in the middle of a line.
     home.write(&path("a"), &text[..text.len() - 9], 8);
     assert_eq!((home.only().messages, home.only().last_user.as_str()), (2, "one"));
     home.write(&path("a"), &text, 7);
     assert_eq!((home.only().messages, home.only().last_user.as_str()), (3, "three"));
     assert_ne!(home.sessions.changed(AgentKind::Claude, "a"), Some(before));
-    home.write(&path("a"), lines(&[&[claude("user", "zero")], &said[..]].concat()), 6);
+    home.write(&path("a"), lines(&[&[claude("user", "zero")], &record[..]].concat()), 6);
     assert_eq!((home.only().messages, home.only().title.as_str()), (4, "zero"));
     touch(&home.path(&path("a")), 5);
     assert_eq!(home.only().messages, 4);
@@ -238,10 +238,10 @@ fn the_same_history_under_two_ids_is_two_sessions_and_under_one_id_one() {
 #[test]
 fn a_search_finds_the_last_message_with_all_words_in_each_session() {
     let home = Home::new();
-    let said = ["Das Käse-Labor", "nothing", "ka\u{308}se im LABOR!", "kase labor"];
-    let said: Vec<Value> = said.into_iter().map(|text| claude("user", text)).collect();
-    home.write(&path("old"), lines(&said), 9);
-    home.write(&path("new"), lines(&said[..2]), 5);
+    let record = ["Das Käse-Labor", "nothing", "ka\u{308}se im LABOR!", "kase labor"];
+    let record: Vec<Value> = record.into_iter().map(|text| claude("user", text)).collect();
+    home.write(&path("old"), lines(&record), 9);
+    home.write(&path("new"), lines(&record[..2]), 5);
     let search = |words: &str, agent, limit| {
         let hits = home.sessions.search(words, agent, limit, now());
         hits.into_iter().map(|hit| (hit.session.id, hit.place, hit.text)).collect::<Vec<_>>()

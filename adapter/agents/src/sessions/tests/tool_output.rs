@@ -56,8 +56,8 @@ proptest! {
         let line: String = chosen.iter().map(|at| records[*at].to_string()).collect();
         for agent in AgentKind::ALL.into_iter().filter(|agent| is_skipped(*agent, &line)) {
             let mut texts = String::new();
-            walk(reader(agent), line.as_bytes(), 0, &mut Metadata::default(), |_, said| {
-                texts.push_str(&said.text);
+            walk(reader(agent), line.as_bytes(), 0, &mut Metadata::default(), |_, record| {
+                texts.push_str(&record.text);
                 true
             });
             prop_assert_eq!(texts, "", "{}", line);

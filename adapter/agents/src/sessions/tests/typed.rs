@@ -79,9 +79,9 @@ fn rewound_turns_are_neither_shown_nor_found() {
         line("assistant", "painted", json!("purple")),
         line("user", "green", json!("done")),
     ];
-    let said =
+    let record =
         [("user", "fence"), ("assistant", "done"), ("user", "purple"), ("assistant", "painted")];
-    let mut of_codex = said.map(|(role, text)| item(role, text)).to_vec();
+    let mut of_codex = record.map(|(role, text)| item(role, text)).to_vec();
     of_codex.push(codex("event_msg", &json!({"type": "thread_rolled_back", "num_turns": 1})));
     of_codex.push(item("user", "green"));
     for (file, all) in [(CLAUDE, of_claude), (CODEX, of_codex)] {

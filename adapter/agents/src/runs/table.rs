@@ -1,4 +1,4 @@
-//! The runs of this machine: who works, who waits behind whom, and who has ended.
+//! The table of this machine's runs: active, queued and ended.
 
 use std::path::PathBuf;
 
@@ -6,29 +6,29 @@ use nexus_contract::agents::{AgentKind, Run, RunStatus};
 use nexus_rt::CancellationToken;
 use tokio::sync::mpsc;
 
-use super::conversation::Word;
+use super::conversation::Input;
 use super::record::{Outcome, Record};
 use super::{Order, Prior, RunError};
 
-/// How many ended runs are kept.
+/// Number of ended runs that are kept.
 const RUNS_MAX: usize = 50;
 const LIVE_MAX: usize = 4;
 const WAITING_MAX: usize = 20;
 
-/// What a run has to do.
+/// The work of a run.
 #[derive(Debug)]
 pub(super) struct Task {
     pub(super) run: String,
     pub(super) order: Order,
     pub(super) folder: PathBuf,
     pub(super) stop: CancellationToken,
-    /// What others say to its program.
-    pub(super) words: (mpsc::Sender<Word>, mpsc::Receiver<Word>),
+    /// The queue of inputs for the agent.
+    pub(super) inputs: (mpsc::Sender<Input>, mpsc::Receiver<Input>),
 }
 
 /// All runs, oldest first.
 #[derive(Debug, Default)]
-pub(super) struct Board {
+pub(super) struct RunTable {
     entries: Vec<Entry>,
     is_closed: bool,
 }
@@ -41,28 +41,28 @@ struct Entry {
 
 #[derive(Debug)]
 enum Place {
-    /// It begins after another run, which works in the same session.
-    Behind(String, Box<Task>),
-    /// Its processes may still write to the session, also if it was stopped.
+    /// Queued behind another run in the same session.
+    Queued(String, Box<Task>),
+    /// Active: its processes may still write to the session, even after a stop.
     Live(Live),
     Over,
 }
 
-/// The way to a run that goes on.
+/// The handles of an active run.
 #[derive(Debug, Clone)]
 struct Live {
     stop: CancellationToken,
-    /// None for what an earlier node has left.
-    words: Option<mpsc::Sender<Word>>,
+    /// `None` for a run that an earlier node process left behind.
+    inputs: Option<mpsc::Sender<Input>>,
 }
 
 impl Live {
     fn of(task: &Task) -> Self {
-        Self { stop: task.stop.clone(), words: Some(task.words.0.clone()) }
+        Self { stop: task.stop.clone(), inputs: Some(task.inputs.0.clone()) }
     }
 }
 
-impl Board {
+impl RunTable {
     /// Adds a run; returns its task if it can begin at once.
     pub(super) fn add(&mut self, mut run: Run, task: Task) -> Result<Option<Task>, RunError> {
         if self.is_closed {
@@ -71,12 +71,12 @@ impl Board {
         let (place, task) = match self.first_in_session(&run) {
             Some(first) => {
                 let waits =
-                    |entry: &&Entry| matches!(&entry.place, Place::Behind(run, _) if *run == first);
+                    |entry: &&Entry| matches!(&entry.place, Place::Queued(run, _) if *run == first);
                 if self.entries.iter().filter(waits).count() >= WAITING_MAX {
                     return Err(RunError::TooManyWaiting);
                 }
                 run.status = RunStatus::Queued;
-                (Place::Behind(first, Box::new(task)), None)
+                (Place::Queued(first, Box::new(task)), None)
             }
             None if self.live().count() >= LIVE_MAX => return Err(RunError::TooManyLive),
             None => (Place::Live(Live::of(&task)), Some(task)),
@@ -86,10 +86,10 @@ impl Board {
         Ok(task)
     }
 
-    /// Adds a run of an earlier process of the node. If something of it may be left, it counts as
-    /// live until it is finished.
+    /// Adds a run of an earlier node process. If its processes may still exist, it counts as active
+    /// until it is finished.
     pub(super) fn add_earlier(&mut self, run: Run, left: Option<CancellationToken>) {
-        let live = |stop| Place::Live(Live { stop, words: None });
+        let live = |stop| Place::Live(Live { stop, inputs: None });
         let place = left.map_or(Place::Over, live);
         self.entries.push(Entry { record: Record::new(run), place });
         self.forget_oldest();
@@ -101,7 +101,7 @@ impl Board {
             return false;
         };
         match &entry.place {
-            Place::Behind(..) => {
+            Place::Queued(..) => {
                 entry.place = Place::Over;
                 entry.record.end(Outcome::Stopped, now);
                 true
@@ -115,22 +115,22 @@ impl Board {
         }
     }
 
-    /// Returns the run that works in a session now, and the way to its program.
-    pub(super) fn at_work(
+    /// Returns the active run of a session, and its input queue.
+    pub(super) fn active_run(
         &self,
         agent: AgentKind,
         session: &str,
-    ) -> Option<(&Run, mpsc::Sender<Word>)> {
+    ) -> Option<(&Run, mpsc::Sender<Input>)> {
         self.entries.iter().find_map(|entry| {
             let run = &entry.record.run;
             let is_there = run.agent == agent && run.session_id == session;
             match &entry.place {
-                Place::Live(Live { words: Some(words), .. })
+                Place::Live(Live { inputs: Some(inputs), .. })
                     if is_there && run.status == RunStatus::Running =>
                 {
-                    Some((run, words.clone()))
+                    Some((run, inputs.clone()))
                 }
-                Place::Behind(..) | Place::Live(_) | Place::Over => None,
+                Place::Queued(..) | Place::Live(_) | Place::Over => None,
             }
         })
     }
@@ -144,14 +144,14 @@ impl Board {
         }
     }
 
-    /// Ends a live run; returns the task of the one that waited for it.
+    /// Ends an active run, and returns the task that was queued behind it.
     ///
-    /// If it went on in another session than the one asked for, those behind it follow it there.
+    /// If the run continued in a new session, the queued runs follow it there.
     pub(super) fn finish(&mut self, run: &str, outcome: Option<Outcome>, now: f64) -> Option<Task> {
         let entry = self.entries.iter_mut().find(|entry| entry.record.run.id == run)?;
         entry.place = Place::Over;
         if let Some(outcome) = outcome {
-            // Whoever has stopped it was told so.
+            // The caller of `stop` was told that the run is stopped.
             let is_stopped = entry.record.run.status == RunStatus::Stopped;
             entry.record.end(if is_stopped { Outcome::Stopped } else { outcome }, now);
             if self.is_closed && entry.record.run.status == RunStatus::Stopped {
@@ -161,7 +161,7 @@ impl Board {
         let ended = entry.record.run.clone();
         let mut next: Option<Task> = None;
         for entry in &mut self.entries {
-            let Place::Behind(first, task) = &mut entry.place else { continue };
+            let Place::Queued(first, task) = &mut entry.place else { continue };
             if first.as_str() != run {
                 continue;
             }
@@ -170,7 +170,7 @@ impl Board {
                 continue;
             }
             let live = Place::Live(Live::of(task));
-            if let Place::Behind(_, task) = std::mem::replace(&mut entry.place, live) {
+            if let Place::Queued(_, task) = std::mem::replace(&mut entry.place, live) {
                 let task = follow(*task, &ended);
                 let run = &mut entry.record.run;
                 run.status = RunStatus::Running;
@@ -214,9 +214,9 @@ impl Board {
             let is_same = run.agent == new.agent
                 && (run.session_id == *session || run.asked_session_id == *session);
             match &entry.place {
-                Place::Behind(first, _) if is_same => Some(first.clone()),
+                Place::Queued(first, _) if is_same => Some(first.clone()),
                 Place::Live(_) if is_same => Some(run.id.clone()),
-                Place::Behind(..) | Place::Live(_) | Place::Over => None,
+                Place::Queued(..) | Place::Live(_) | Place::Over => None,
             }
         })
     }
@@ -232,8 +232,8 @@ impl Board {
     }
 }
 
-/// Lets a task go on where the run before it has ended: in that session, and in its folder, since a
-/// program may not find it from elsewhere.
+/// Moves a task to the session and folder in which the previous run ended. An agent may not find
+/// the session from another folder.
 fn follow(mut task: Task, ended: &Run) -> Task {
     if task.order.session_id.as_ref() != Some(&ended.session_id) {
         task.order.session_id = Some(ended.session_id.clone());

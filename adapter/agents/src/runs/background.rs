@@ -1,5 +1,5 @@
-//! A run in a session that its program keeps in the background: the message is typed there, and the
-//! answer is read from what the program writes down.
+//! A run in a background session: the prompt is typed into a terminal, and the answer is read from
+//! the session's file.
 
 use std::io;
 use std::sync::Arc;
@@ -10,22 +10,22 @@ use nexus_vendors::driver::Event;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::Shared;
-use super::board::Task;
 use super::record::Outcome;
+use super::table::Task;
 use super::terminal::{Background, is_command};
 use crate::sessions::{Page, Sessions};
 
-/// How often to look what the program does.
-const LOOK: Duration = Duration::from_millis(100);
-/// How long it may take to begin with a message, or to end a turn.
+/// Interval for checking the session.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Timeout for the agent to accept a message, or to end a turn.
 const KEY_LIMIT: Duration = Duration::from_secs(20);
-/// How long after the end of a turn it may still write the answer down.
+/// Time after a turn in which the answer may still be written.
 const WRITE_LIMIT: Duration = Duration::from_secs(3);
-/// How many messages are read at a look: more do not come between two.
+/// Number of messages read per poll; more never arrive between two polls.
 const MESSAGES: usize = 20;
 
-/// Such a session.
-pub(super) struct Typed<'a> {
+/// A background session.
+pub(super) struct BackgroundSession<'a> {
     shared: &'a Shared,
     sessions: Arc<Sessions>,
     agent: AgentKind,
@@ -33,15 +33,15 @@ pub(super) struct Typed<'a> {
     background: Background,
 }
 
-/// How much of a session the record of a run has.
-struct Heard {
-    /// The message that was heard last, which may still grow.
+/// The part of a session that the run's record has.
+struct Position {
+    /// The index of the last message, which may still grow.
     place: u32,
     words: String,
     steps: usize,
 }
 
-impl<'a> Typed<'a> {
+impl<'a> BackgroundSession<'a> {
     /// Finds a session, if it is in the background.
     pub(super) fn find(shared: &'a Shared, agent: AgentKind, id: &'a str) -> Option<Self> {
         let ui = shared.programs.homes().vendor(agent).driver().background()?;
@@ -53,7 +53,7 @@ impl<'a> Typed<'a> {
         Some(Self { shared, sessions, agent, id, background })
     }
 
-    /// Gives it a message once it rests, and follows the turn.
+    /// Sends the prompt once the session is idle, and follows the turn.
     pub(super) async fn run(&self, task: &Task, until: Instant) -> Outcome {
         let (agent, ui) = (self.agent, self.background.ui);
         if is_command(ui, &task.order.text) {
@@ -88,7 +88,7 @@ impl<'a> Typed<'a> {
         })
     }
 
-    /// Ends the turn that goes on; returns whether there was one, and it has ended.
+    /// Interrupts the current turn; returns true if there was one and it has ended.
     pub(super) async fn interrupt(&self) -> bool {
         let pressed = async {
             let mut attached = self.background.attach().await?;
@@ -98,15 +98,15 @@ impl<'a> Typed<'a> {
         self.is_busy() && pressed.await.is_ok()
     }
 
-    /// Ends its program; returns whether that could be asked.
+    /// Stops the background job; returns true on success.
     pub(super) async fn close(&self) -> bool {
         self.background.close().await.is_ok()
     }
 
-    /// Types a message; returns the place that it has in the session.
+    /// Types a message, and returns its index in the session.
     async fn say(&self, text: &str) -> io::Result<u32> {
         let mut attached = self.background.attach().await?;
-        // One that `/background` has made gets its file, with all before, only with this message.
+        // A new background session gets its file, with all earlier history, only with this message.
         let before = self.read().await.ok().map(|found| found.session.messages);
         attached.write(text).await?;
         // A turn may open a dialog at any moment, which the next key would answer.
@@ -141,31 +141,31 @@ impl<'a> Typed<'a> {
     }
 
     async fn follow(&self, task: &Task, first: u32) -> io::Result<Outcome> {
-        let mut heard = Heard { place: first, words: String::new(), steps: 0 };
+        let mut position = Position { place: first, words: String::new(), steps: 0 };
         let mut worked = Instant::now();
         loop {
             let is_busy = self.is_busy();
             let found = self.read().await?;
             for (message, place) in found.transcript.iter().zip(found.first..) {
-                heard.add(place, message).into_iter().for_each(|said| self.tell(task, said));
+                position.add(place, message).into_iter().for_each(|event| self.tell(task, event));
             }
-            if heard.place > first && found.last_turn.is_some() {
+            if position.place > first && found.last_turn.is_some() {
                 self.shared.change(&task.run, |record| record.run.usage = found.last_turn);
             }
             if is_busy {
                 worked = Instant::now();
-            } else if heard.place > first && found.session.status != SessionStatus::Running {
+            } else if position.place > first && found.session.status != SessionStatus::Running {
                 return Ok(Outcome::Done);
             } else if worked.elapsed() >= WRITE_LIMIT {
                 return Err(io::Error::other("the turn ended without an answer"));
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     async fn rest(&self) {
         while self.is_busy() {
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -181,12 +181,12 @@ impl<'a> Typed<'a> {
         found.map_err(io::Error::other)?.ok_or_else(|| io::Error::other("its file is gone"))
     }
 
-    fn tell(&self, task: &Task, said: Event) {
-        self.shared.change(&task.run, |record| record.hear(said));
+    fn tell(&self, task: &Task, event: Event) {
+        self.shared.change(&task.run, |record| record.hear(event));
     }
 }
 
-impl Heard {
+impl Position {
     /// Returns what is new in a message.
     fn add(&mut self, place: u32, message: &SessionMessage) -> Vec<Event> {
         if place < self.place || message.role == Role::User {

@@ -1,11 +1,11 @@
-//! What was said in a session: the places of its messages for lists, and then the messages.
+//! The structure of a conversation: an outline for lists, and the assembly of messages.
 //!
-//! A message can be spread over several lines, and Codex writes what its agent does on lines of
-//! their own. Such steps belong to the agent's message before them, which often announces them. If
-//! the user spoke last, they belong to the agent's next one, which then begins with the first step.
+//! A message can span several lines, and some formats put tool calls on lines of their own. Such
+//! steps belong to the preceding assistant message, which often announces them. After a user
+//! message they belong to the next assistant message, which then starts at the first step.
 //!
 //! Messages form a tree, because a rewind continues from an earlier one. The conversation is the
-//! path to the latest message, and a message's place is its number on that path.
+//! path to the latest message, and a message's place is its index on that path.
 
 use std::ops::Range;
 
@@ -13,25 +13,25 @@ use nexus_contract::agents::{Role, SessionMessage};
 use nexus_vendors::sessions::text::{beginning, one_line};
 use nexus_vendors::sessions::{Position, Record};
 
-/// How many characters a title has at most.
+/// Maximum length of a title.
 pub(super) const TITLE_CHARS: usize = 80;
-/// How many characters the beginning of a message has at most.
+/// Maximum length of a message preview.
 const MESSAGE_CHARS: usize = 160;
-/// How long a message of a transcript is at most, in bytes.
+/// Maximum size of a message in a transcript.
 pub(super) const TEXT_BYTES_MAX: usize = 512 * 1024;
-/// How many steps a message has at most: the last ones.
+/// Maximum number of steps per message; the last ones are kept.
 const STEPS_MAX: usize = 100;
 
-/// What a list needs.
+/// The positions of a session's messages, and the previews for a list.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Talk {
+pub(super) struct Outline {
     /// All messages in file order, including rewound ones.
     nodes: Vec<Node>,
     /// The conversation, as ascending indexes into `nodes`.
     path: Vec<usize>,
     /// The id and the first node of each turn, in file order.
     turns: Vec<(u64, usize)>,
-    /// Where the steps begin that belong to the agent's next message.
+    /// The position of the steps that belong to the next assistant message.
     steps: Option<u64>,
     /// The node that `first_user` is from, and whether a later prompt should replace it.
     title: Option<(usize, bool)>,
@@ -50,7 +50,7 @@ struct Node {
     previous: Option<usize>,
 }
 
-impl Talk {
+impl Outline {
     pub(super) fn messages(&self) -> u32 {
         u32::try_from(self.path.len()).unwrap_or(u32::MAX)
     }
@@ -74,29 +74,29 @@ impl Talk {
         spans
     }
 
-    pub(super) fn hear(&mut self, at: u64, said: Record) {
-        self.go_to(said.position);
+    pub(super) fn hear(&mut self, at: u64, record: Record) {
+        self.go_to(record.position);
         let is_answering = self.roles().next_back() == Some(Role::Assistant);
-        if said.text.is_empty() {
-            if !is_answering && !said.steps.is_empty() {
+        if record.text.is_empty() {
+            if !is_answering && !record.steps.is_empty() {
                 self.steps.get_or_insert(at);
             }
             return;
         }
-        let is_better = self.title.is_none_or(|(_, is_aside)| is_aside && !said.is_aside);
-        if is_better && said.role == Role::User {
-            self.title = Some((self.nodes.len(), said.is_aside));
-            self.first_user = one_line(&said.text, TITLE_CHARS);
+        let is_better = self.title.is_none_or(|(_, is_aside)| is_aside && !record.is_aside);
+        if is_better && record.role == Role::User {
+            self.title = Some((self.nodes.len(), record.is_aside));
+            self.first_user = one_line(&record.text, TITLE_CHARS);
         }
-        let last = self.last_of(said.role);
-        if said.is_continuation {
-            *last = one_line(&format!("{last} {}", said.text), MESSAGE_CHARS);
+        let last = self.last_of(record.role);
+        if record.is_continuation {
+            *last = one_line(&format!("{last} {}", record.text), MESSAGE_CHARS);
         } else {
-            *last = said.text;
-            let at = self.steps.take().filter(|_| said.role == Role::Assistant).unwrap_or(at);
+            *last = record.text;
+            let at = self.steps.take().filter(|_| record.role == Role::Assistant).unwrap_or(at);
             let previous = self.path.last().copied();
             self.path.push(self.nodes.len());
-            self.nodes.push(Node { at, role: said.role, previous });
+            self.nodes.push(Node { at, role: record.role, previous });
         }
     }
 
@@ -156,7 +156,7 @@ impl Talk {
         self.shorten();
     }
 
-    /// Keeps only the beginnings of the last messages: to do so for each takes long.
+    /// Shortens the previews. Doing that for every message would be slow.
     pub(super) fn shorten(&mut self) {
         for last in [&mut self.last_user, &mut self.last_assistant] {
             *last = one_line(last, MESSAGE_CHARS);
@@ -172,39 +172,39 @@ impl Talk {
 /// Puts messages together.
 #[derive(Debug, Default)]
 pub(super) struct Messages {
-    /// The one that may go on.
+    /// The latest message, which may continue.
     pub(super) last: Option<SessionMessage>,
-    /// What belongs to the agent's next one.
+    /// The steps for the next assistant message.
     steps: Vec<String>,
 }
 
 impl Messages {
-    /// Returns the message before this, if this begins another one.
-    pub(super) fn hear(&mut self, said: Record) -> Option<SessionMessage> {
-        let is_step = said.text.is_empty();
+    /// Adds a record. Returns the previous message if the record starts a new one.
+    pub(super) fn hear(&mut self, record: Record) -> Option<SessionMessage> {
+        let is_step = record.text.is_empty();
         let is_continuation = |last: &&mut SessionMessage| {
-            said.is_continuation || (is_step && last.role == Role::Assistant)
+            record.is_continuation || (is_step && last.role == Role::Assistant)
         };
         if let Some(last) = self.last.as_mut().filter(is_continuation) {
             if !is_step {
                 let room = TEXT_BYTES_MAX.saturating_sub(last.text.len() + 1);
                 last.text.push('\n');
-                last.text.push_str(beginning(&said.text, room));
+                last.text.push_str(beginning(&record.text, room));
             }
-            add(&mut last.steps, said.steps);
+            add(&mut last.steps, record.steps);
             return None;
         }
         if is_step {
-            add(&mut self.steps, said.steps);
+            add(&mut self.steps, record.steps);
             return None;
         }
         let mut steps = std::mem::take(&mut self.steps);
-        if said.role == Role::User {
+        if record.role == Role::User {
             steps.clear();
         }
-        add(&mut steps, said.steps);
-        let text = beginning(&said.text, TEXT_BYTES_MAX).to_owned();
-        self.last.replace(SessionMessage { role: said.role, text, steps })
+        add(&mut steps, record.steps);
+        let text = beginning(&record.text, TEXT_BYTES_MAX).to_owned();
+        self.last.replace(SessionMessage { role: record.role, text, steps })
     }
 
     /// Forgets steps whose message is not read.

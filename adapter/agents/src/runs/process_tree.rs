@@ -1,8 +1,8 @@
-//! The processes that belong to a run, and their end.
+//! Finds and kills the processes of a run.
 //!
-//! Agents give a tool a group of its own, and tools leave children behind. So there are three
-//! signs, and each is enough: the group of the program, the mark in the environment, and a parent
-//! that belongs to the run.
+//! Agents give each tool its own process group, and tools leave children behind. So a process
+//! belongs to a run if it has the agent's group, the run's environment mark, or a parent that
+//! belongs to the run.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,23 +13,22 @@ use tokio::time::{Instant, sleep};
 
 use super::environment::ENV_RUN;
 
-/// How often it is looked whether they are gone; the system does not tell it.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// How long a process may take to end after it was killed: one that waits for a broken disk cannot.
+/// Interval for checking that the processes are gone.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Time to wait after `SIGKILL`. A process that is blocked on a broken disk never exits.
 const KILLED_LIMIT: Duration = Duration::from_secs(3);
 
 /// The processes of a run.
 #[derive(Debug)]
-pub(super) struct Family<'a> {
+pub(super) struct ProcessTree<'a> {
     /// The run's id, which is the mark.
     pub(super) run: &'a str,
-    /// The group of its program, as long as that one is surely the same.
+    /// The agent's process group, while its id cannot have been reused.
     pub(super) group: Option<Pid>,
 }
 
-impl Family<'_> {
-    /// Asks all of them to end, kills those that are still there after `polite`, and returns when
-    /// none is left.
+impl ProcessTree<'_> {
+    /// Sends `SIGTERM`, then `SIGKILL` after `polite`, and returns when no process is left.
     pub(super) async fn end(&self, polite: Duration) {
         let begun = Instant::now();
         let mut asked = BTreeSet::new();
@@ -53,14 +52,14 @@ impl Family<'_> {
                     kill_process(process, signal).ok();
                 }
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Finds them. Those of the last look still count when their parent has gone.
+    /// Finds the processes. Those found `before` still count after their parent has exited.
     async fn members(&self, before: &BTreeSet<i32>) -> BTreeSet<i32> {
         let mut others = own_processes(Some(format!("{ENV_RUN}={}", self.run))).await;
-        // An agent may have started this very node anew.
+        // An agent may have restarted this node.
         others.retain(|process| u32::try_from(process.id) != Ok(std::process::id()));
         let group = self.group.map(|group| group.as_raw_nonzero().get());
         let mut members = BTreeSet::new();
@@ -90,7 +89,7 @@ mod tests {
     #[tokio::test]
     async fn a_node_does_not_end_itself() {
         let group = Some(rustix::process::getpgrp());
-        let members = Family { run: "run_0", group }.members(&BTreeSet::new()).await;
+        let members = ProcessTree { run: "run_0", group }.members(&BTreeSet::new()).await;
         let own = i32::try_from(std::process::id()).unwrap();
         assert!(!members.contains(&own), "{members:?}");
     }
