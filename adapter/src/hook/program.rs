@@ -83,7 +83,7 @@ fn usage() -> String {
     let agents: Vec<_> = nexus_vendors::all_hooks().map(|hooks| hooks.info().agent.id()).collect();
     format!(
         "usage: nexus-hook {} [--wait | --monitor | --ask] [--data DIR]\n\n\
-         Agents run this at each step of a turn. It does what `nexus hook` does, and starts sooner.",
+         Agents run this at each step of a turn. It is `nexus hook` with a faster start.",
         agents.join("|")
     )
 }

@@ -148,7 +148,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn pasted_text_never_contains_control_keys(text in "(a|ü{390}|\r|\n|\x03|\u{9b}|\x1b\\[201~){0,20}") {
+        fn a_paste_has_no_keys(text in "(a|ü{390}|\r|\n|\x03|\u{9b}|\x1b\\[201~){0,20}") {
             let keys = pasted(&text, 400);
             let mut whole = String::new();
             for paste in keys.split_terminator("\x1b[201~") {

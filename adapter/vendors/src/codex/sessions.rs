@@ -310,7 +310,7 @@ fn list_below(
     }
 }
 
-/// Returns the thread id and the [`SessionFile::segment`] in the name of one of Codex's files. A name
+/// Returns the thread id and the [`SessionFile::segment`] in the name of a rollout. A name
 /// without a UUID is its own id.
 pub(super) fn file_ids(name: &str) -> Option<(&str, &str)> {
     let name = name.strip_suffix(".zst").unwrap_or(name);

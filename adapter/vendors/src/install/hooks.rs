@@ -250,7 +250,7 @@ pub(crate) fn has_n2n_nexus(text: &str) -> bool {
     commands.any(|command| Program::of(command) == Some(Program::N2nNexus))
 }
 
-/// Removes the hooks of nexus and its predecessor for which `should_remove` says so, and what that empties.
+/// Removes the hooks of nexus and n2n-nexus that `should_remove` selects, and empty containers.
 fn remove(root: &CstObject, scope: Scope, should_remove: impl Fn(&str, &Value, Program) -> bool) {
     let Some(hooks) = root.object_value(HOOKS) else { return };
     let is_to_go =

@@ -228,7 +228,7 @@ pub(crate) fn has_any(place: &CstObject) -> bool {
     place.object_value(JSON_SERVERS).is_some_and(|servers| !entries(&servers).is_empty())
 }
 
-/// Removes those servers of nexus and n2n-nexus for which `should_remove` says so; returns whether it did.
+/// Removes the servers of nexus that `should_remove` selects; returns true if there were any.
 pub(crate) fn remove_json(
     place: &CstObject,
     should_remove: impl Fn(&str, &Server) -> bool,

@@ -126,7 +126,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_damaged_compressed_file_does_not_panic(at in 0usize..300, byte: u8, cut in 0usize..300) {
+        fn damaged_zstd_does_not_panic(at in 0usize..300, byte: u8, cut in 0usize..300) {
             let lines = (0..200).map(|number| format!("{{\"line\": {number}}}\n"));
             let text = lines.collect::<String>();
             let mut packed = compress_to_vec(text.as_bytes(), CompressionLevel::Fastest);
