@@ -15,6 +15,8 @@ use nexus_domain::{
 };
 use nexus_node_core::machines::Machines;
 use nexus_node_format::{time, to_u64};
+use nexus_node_tools::content::documents::entry as document_entry;
+use nexus_node_tools::content::projects::{asset_entry, manifest};
 use nexus_node_tools::messaging::conversations::profile;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -265,7 +267,7 @@ fn write_projects(
         own.json(
             "project.json",
             &json!({
-                "manifest": nexus_node_tools::content::projects::manifest::from_command(project.manifest),
+                "manifest": manifest::from_command(project.manifest),
                 "lastUpdated": time::text(project.updated_at), "updatedBy": project.updated_by,
             }),
         )?;
@@ -276,7 +278,7 @@ fn write_projects(
         for asset in projects::assets(state, &id)?.unwrap_or_default() {
             let file = files.body(state, &asset.name, asset.body)?;
             done.files = done.files.saturating_add(1);
-            list.push(json!({"file": file, "asset": nexus_node_tools::content::projects::asset_entry(asset)}));
+            list.push(json!({"file": file, "asset": asset_entry(asset)}));
         }
         own.json("files.json", &list)?;
         done.projects = done.projects.saturating_add(1);
@@ -299,7 +301,7 @@ fn write_documents(
         for document in &page {
             let file = format!("{}.md", folder.free_name(&document.id));
             folder.text(&file, &documents::content(state, document.body)?)?;
-            list.push(json!({"file": file, "document": nexus_node_tools::content::documents::entry(document)}));
+            list.push(json!({"file": file, "document": document_entry(document)}));
         }
     }
     done.documents = count(&list);
