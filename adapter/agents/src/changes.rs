@@ -1,11 +1,13 @@
 //! What has changed in a folder since its last commit, for people who look at it.
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use nexus_contract::agents::{ChangedFile, Changes, FileStatus};
 
-use crate::git::{Checkout, Git, GitError, listed, quoted, scratch_folder, top_folder};
+use crate::git::{Checkout, Git, GitError, listed, quoted, records, scratch_folder, top_folder};
 
 /// How long the differences are together at most: a page shows no more.
 const DIFF_BYTES_MAX: u64 = 512 * 1024;
@@ -74,7 +76,7 @@ pub fn changes_within(
 }
 
 fn compare(git: &Git, root: &Path) -> Result<Changes, GitError> {
-    let mut truncated = add_new(git)?;
+    let (mut truncated, nested) = add_new(git)?;
     let commit = git.line(&["rev-parse", "-q", "--verify", "HEAD"])?;
     let before = match &commit {
         Some(commit) => commit.clone(),
@@ -109,6 +111,14 @@ fn compare(git: &Git, root: &Path) -> Result<Changes, GitError> {
         // Half a line would look like a change that is none.
         diff.truncate(diff.rfind('\n').map_or(0, |end| end + 1));
     }
+    let submodules =
+        git.gitlinks()?.into_iter().filter(|path| root.join(path).join(".git").exists());
+    if let Some(names) = listed(submodules.chain(nested)) {
+        diff.insert_str(
+            0,
+            &format!("Not shown: changes inside submodules and nested repositories: {names}\n"),
+        );
+    }
     let branch = git.line(&["symbolic-ref", "-q", "--short", "HEAD"])?;
     Ok(Changes { folder: root.display().to_string(), branch, commit, files, diff, truncated })
 }
@@ -132,21 +142,23 @@ fn without_blocked<'a>(
     Ok((note.unwrap_or_default(), shown.collect()))
 }
 
-/// Makes git compare new files as well; returns whether there are too many.
-fn add_new(git: &Git) -> Result<bool, GitError> {
+/// Makes git compare new files as well. Returns whether there are too many, and the nested
+/// repositories, which it skips.
+fn add_new(git: &Git) -> Result<(bool, Vec<PathBuf>), GitError> {
     let list = ["ls-files", "-z", "--others", "--exclude-standard"];
     let list = git.ask(&list, &[], LIST_BYTES_MAX)?;
-    // A folder is another repository.
-    let names = list.output.split(|byte| *byte == 0);
-    let names = names.filter(|name| !name.is_empty() && !name.ends_with(b"/"));
-    let names: Vec<_> = names.take(FILES_MAX + 1).collect();
+    // git lists a folder only if it is another repository.
+    let (nested, mut names): (Vec<_>, Vec<_>) =
+        records(&list.output).partition(|name| name.ends_with(b"/"));
+    names.truncate(FILES_MAX + 1);
     if !names.is_empty() {
         let add = ["--literal-pathspecs", "add", "--intent-to-add", "--ignore-errors"];
         let from = ["--pathspec-from-file=-", "--pathspec-file-nul"];
         // It complains of those that it cannot read, and adds the others.
         git.ask(&[&add[..], &from].concat(), &names.join(&0), u64::MAX)?;
     }
-    Ok(names.len() > FILES_MAX)
+    let nested = nested.into_iter().map(|name| OsStr::from_bytes(name).into());
+    Ok((names.len() > FILES_MAX, nested.collect()))
 }
 
 /// Reads what `--raw --numstat -z` prints: first what became of each file, then the lines.

@@ -68,3 +68,17 @@ fn changes_stay_within_the_allowed_folders() {
     assert!(matches!(within(&below, &below), Err(ChangesError::NotAllowed)));
     assert!(within(&open.join("linked"), &open).unwrap().files.is_empty());
 }
+
+#[test]
+fn a_diff_names_the_submodules_and_nested_repositories_that_it_skips() {
+    let machines = Machines::new();
+    let (folder, submodule) = (machines.repository("pot"), machines.repository("pot/sub"));
+    commit(&folder, "submodule");
+    machines.repository("pot/nested");
+    write(&submodule.join("pot.txt"), "edited\n");
+    let diff = changes(&folder).unwrap().diff;
+    assert_eq!(
+        diff,
+        "Not shown: changes inside submodules and nested repositories: sub, nested/\n"
+    );
+}
