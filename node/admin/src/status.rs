@@ -211,7 +211,10 @@ fn older_warning(status: &Status) -> Option<String> {
     let older: Vec<&str> = older.map(|member| member.name.as_str()).collect();
     (!older.is_empty()).then(|| {
         let (who, runs) = (join_names(&older, "and"), if older.len() > 1 { "run" } else { "runs" });
-        format!("{who} {runs} an older nexus than {newest}: type `nexus upgrade` there")
+        format!(
+            "{who} {runs} an older nexus than {newest}: type `nexus upgrade` there, or install \
+             {newest} by hand if its node no longer starts"
+        )
     })
 }
 
