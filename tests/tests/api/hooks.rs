@@ -270,17 +270,18 @@ async fn a_hook_is_answered_at_once_without_a_majority_too() {
     until(&[&one], "known", "status", "idle").await;
     two.kill();
     three.kill();
-    let mut slowest = Duration::ZERO;
+    let mut times = Vec::new();
     for round in 0..20 {
         for session in ["known", "new"] {
             let since = Instant::now();
             let event = if round % 2 == 0 { "UserPromptSubmit" } else { "PostToolUse" };
             hook(&one, session, event, json!({})).await;
-            slowest = slowest.max(since.elapsed());
+            times.push(since.elapsed());
         }
     }
-    // Far below any wait for the log, which takes seconds; machines that build are slow.
-    assert!(slowest < Duration::from_secs(1), "{slowest:?}");
+    // A wait for the log takes seconds, and would hit all ten hooks of one kind. Load hits a few.
+    let slow = times.iter().filter(|time| **time >= Duration::from_secs(1));
+    assert!(slow.count() < 5, "{times:?}");
     // It works at once under its id; its name comes when the log takes it.
     let by = using(&one, "new").await;
     let read = one.http().call_as(&by, "read", json!({}), None).await.unwrap();

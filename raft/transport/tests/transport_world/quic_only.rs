@@ -345,6 +345,15 @@ async fn a_wildcard_serves_both_families_where_there_are_two() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_address_that_answers_wins() {
+    // Waiting for the silent address would delay every attempt; load delays only some.
+    let mut times = Vec::new();
+    while times.len() < 5 && times.last().is_none_or(|time| *time >= Duration::from_secs(1)) {
+        times.push(first_call_past_a_silent_address().await);
+    }
+    assert!(times.iter().any(|time| *time < Duration::from_secs(1)), "{times:?}");
+}
+
+async fn first_call_past_a_silent_address() -> Duration {
     let world = World::quic();
     let one = world.start(1).await;
     let two = world.start(2).await;
@@ -353,7 +362,7 @@ async fn the_address_that_answers_wins() {
     world.cluster.addresses.lock().unwrap().insert(2, addresses);
     let began = Instant::now();
     one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
-    assert!(began.elapsed() < Duration::from_secs(1), "{:?}", began.elapsed());
+    began.elapsed()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

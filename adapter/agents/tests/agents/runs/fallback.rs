@@ -90,13 +90,13 @@ async fn a_program_that_silently_begins_a_new_session_is_found_out() {
 #[tokio::test]
 async fn both_attempts_share_one_limit() {
     let whole = Duration::from_secs(4);
-    let act = UNKNOWN.replace("exit 1", "sleep 2; exit 1").replace("begin new", "sleep 60");
+    // Each attempt alone fits into the limit.
+    let act =
+        UNKNOWN.replace("exit 1", "sleep 2; exit 1").replace("begin new", "sleep 3; begin new");
     let machine = Machine::with_limits(&act, Limits { whole, ..Limits::default() });
     let run = machine.finish(further("x")).await;
     assert_failed(&run, "the agent took too long");
     assert_eq!(starts(&machine).await, 2);
-    let took = Duration::from_secs_f64(run.ended_at.unwrap() - run.started_at);
-    assert!(took < Duration::from_secs(6), "{took:?}");
 }
 
 #[tokio::test]
