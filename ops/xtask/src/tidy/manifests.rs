@@ -63,29 +63,17 @@ const ARROWS: &[(&str, &[&str])] = &[
 /// The one crate with `unsafe` code, which the lints of the house forbid.
 const UNSAFE: &str = "nexus-sleep";
 
-/// Crates that must not come in, not even through others, and why.
-const BANNED: [(&str, &str); 6] = [
-    ("openssl", "TLS is rustls with ring"),
-    ("openssl-sys", "TLS is rustls with ring"),
-    ("native-tls", "TLS is rustls with ring"),
-    ("aws-lc-rs", "cryptography is ring"),
-    ("aws-lc-sys", "cryptography is ring; it needs cmake"),
-    ("cmake", "the build needs clang and nothing more"),
-];
-
 /// Where the root says how our own crates are built.
 const PROFILES: &str = "[profile.dev.package]";
 
 const KINDS: [&str; 3] = ["dependencies", "dev-dependencies", "build-dependencies"];
 
-/// Checks all manifests and the lock file.
+/// Checks all manifests.
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (path, text) in tree.iter() {
         if path.ends_with("/Cargo.toml") {
             manifest(tree, path, text, &mut findings);
-        } else if path == "Cargo.lock" {
-            lock_file(path, text, &mut findings);
         }
     }
     findings
@@ -161,20 +149,6 @@ fn may_depend(name: &str, dependency: &str) -> bool {
     allowed.any(|to| {
         *to == dependency || (to.starts_with("nexus-node-") && may_depend(to, dependency))
     })
-}
-
-fn lock_file(path: &str, text: &str, findings: &mut Vec<Finding>) {
-    for (line, number) in text.lines().zip(1..) {
-        let name = line.strip_prefix("name = \"").and_then(|rest| rest.strip_suffix('"'));
-        if let Some((name, reason)) = BANNED.iter().find(|(banned, _)| name == Some(*banned)) {
-            findings.push(Finding::new(
-                path,
-                number,
-                format!("{name} is banned: {reason}"),
-                format!("see who brings it (`cargo tree -i {name} --target all`), turn that off"),
-            ));
-        }
-    }
 }
 
 type Key<'i> = Spanned<toml::de::DeString<'i>>;

@@ -1,0 +1,62 @@
+# shellcheck shell=bash
+# The linters besides clippy. Sourced by ops/test, which defines `step`, `missing` and `$clients`.
+
+# Counts a linter that is not installed as a skipped test. In CI that ends the run.
+skip_linter() {
+  missing "$1" "not installed; ops/test --clients installs it"
+  printf '%s\t%s\t%s: not installed\n' $$ "$1" "$1" >>"$NEXUS_TEST_SKIPS"
+  passed=$((passed + 1)) # closing_line moves it to the skipped count
+}
+
+# ESLint and TypeScript's checker, for these scripts of the web UI.
+readonly BROWSER_SCRIPTS=(node/page/session.js)
+readonly LINTERS=(node@22.23.3 eslint@10.17.0 @eslint/js@10.0.1 globals@17.15.1 typescript@7.1.2)
+readonly LINTERS_FOLDER="${XDG_CACHE_HOME:-$HOME/.cache}/nexus/linters"
+check_browser_scripts() {
+  local modules="$LINTERS_FOLDER/node_modules"
+  if [[ ! -e "$modules/.bin/tsc" ]]; then
+    if [[ -z "${clients:-}" ]] || ! timeout 600 npm install --prefix "$LINTERS_FOLDER" --no-audit \
+      --no-fund --loglevel=error "${LINTERS[@]}" >&2; then
+      skip_linter "ESLint and TypeScript"
+      return 0
+    fi
+  fi
+  local with_linters=(env PATH="$modules/.bin:$PATH" NODE_PATH="$modules")
+  step eslint "${with_linters[@]}" eslint --config .config/eslint.config.cjs "${BROWSER_SCRIPTS[@]}"
+  step "JavaScript types" "${with_linters[@]}" tsc --noEmit --allowJs --checkJs --strict \
+    --target es2022 "${BROWSER_SCRIPTS[@]}"
+}
+
+readonly SHELL_SCRIPTS=(ops/linters.sh)
+check_shell_scripts() {
+  if ! command -v shellcheck >/dev/null 2>&1; then
+    if [[ -z "${clients:-}" ]] || ! command -v apt-get >/dev/null 2>&1 \
+      || ! (apt_install shellcheck); then
+      skip_linter ShellCheck
+      return 0
+    fi
+  fi
+  step shellcheck shellcheck "${SHELL_SCRIPTS[@]}"
+}
+
+readonly DENY_VERSION=0.19.0 DENY_FOLDER="${XDG_CACHE_HOME:-$HOME/.cache}/nexus/cargo-deny"
+install_cargo_deny() {
+  say "Installing cargo-deny $DENY_VERSION into $DENY_FOLDER"
+  # A prebuilt binary saves minutes of compiling.
+  if command -v micromamba >/dev/null 2>&1 && timeout 300 micromamba create --yes --quiet \
+    --prefix "$DENY_FOLDER" --channel conda-forge "cargo-deny=$DENY_VERSION" >&2; then
+    return 0
+  fi
+  env -u CARGO_TARGET_DIR cargo install --locked --root "$DENY_FOLDER" "cargo-deny@$DENY_VERSION"
+}
+
+# Advisories are left out: they need the network, and change without a commit.
+check_dependencies() {
+  local deny="$DENY_FOLDER/bin/cargo-deny"
+  if [[ ! -x "$deny" ]] && { [[ -z "${clients:-}" ]] || ! install_cargo_deny; }; then
+    skip_linter cargo-deny
+    return 0
+  fi
+  step "licences and bans" "$deny" --locked --log-level error check --config .cargo/deny.toml \
+    licenses bans
+}
