@@ -5,6 +5,7 @@ mod benchmarks;
 mod claims;
 mod closed_output;
 mod exit_codes;
+mod install_script;
 mod kills;
 mod lan;
 mod membership;

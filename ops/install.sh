@@ -1,0 +1,46 @@
+# shellcheck shell=bash
+# Installs built binaries outside the build cache. Sourced by ops/up after ops/needs.sh.
+
+version_of() { "$1" --version 2>/dev/null | awk '{print $2}'; }
+
+# Prints why the nexus in folder $2 must not be replaced by the one in $1, if there is a reason.
+install_conflict() {
+  local built="$1/nexus" installed="$2/nexus" new old
+  [[ -e "$installed" ]] || return 0
+  # Other projects have this name too, and their binary must not be run.
+  if ! grep -qF NEXUS_ROOT "$installed"; then
+    printf '%s is another program' "$installed"
+    return 0
+  fi
+  new=$(version_of "$built")
+  old=$(version_of "$installed")
+  if [[ "$(printf '%s\n' "$old" "$new" | sort -V | tail -n 1)" != "$new" ]]; then
+    printf '%s is version %s, newer than this checkout (%s)' "$installed" "$old" "$new"
+  fi
+}
+
+# Installs stripped copies of both binaries from folder $1 into folder $2, or says why not.
+install_binaries() {
+  local conflict name built installed staged
+  conflict=$(install_conflict "$1" "$2")
+  if [[ -n "$conflict" ]]; then
+    say "Not installing into $2: $conflict."
+    return 1
+  fi
+  mkdir -p "$2" || return 1
+  for name in nexus-hook nexus; do
+    built="$1/$name" installed="$2/$name" staged="$2/.$name.$$"
+    # A copy has the modification time of its build.
+    if [[ -f "$installed" && ! -L "$installed" \
+      && ! "$installed" -nt "$built" && ! "$installed" -ot "$built" ]]; then
+      continue
+    fi
+    # A running binary can be replaced only by a rename.
+    if ! { strip -o "$staged" "$built" && touch -r "$built" "$staged" \
+      && mv -f "$staged" "$installed"; }; then
+      rm -f "$staged"
+      say "Not installing into $2: cannot write $installed."
+      return 1
+    fi
+  done
+}

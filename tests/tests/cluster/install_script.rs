@@ -1,0 +1,45 @@
+//! `ops/install.sh`, with which `ops/up` copies the binaries out of the build cache.
+
+use std::fs;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::path::Path;
+use std::process::Command;
+
+use nexus_tests::command::{Ended, binary, run, scratch};
+
+async fn install(folder: &Path) -> Ended {
+    let mut bash = Command::new("bash");
+    bash.args(["-c", r#". ../ops/needs.sh; . ../ops/install.sh; install_binaries "$@""#, "-"]);
+    bash.arg(binary().parent().unwrap()).arg(folder);
+    run(bash).await
+}
+
+#[tokio::test]
+async fn a_link_into_the_cache_is_replaced_by_a_stripped_copy_once() {
+    let folder = tempfile::tempdir_in(scratch()).unwrap();
+    let nexus = folder.path().join("nexus");
+    std::os::unix::fs::symlink(binary(), &nexus).unwrap();
+    let _ended = install(folder.path()).await.good();
+    let copy = nexus.symlink_metadata().unwrap();
+    assert!(copy.is_file() && copy.len() < binary().metadata().unwrap().len());
+    assert!(folder.path().join("nexus-hook").is_file());
+    assert!(Command::new(&nexus).arg("version").output().unwrap().status.success());
+    let _ended = install(folder.path()).await.good();
+    assert_eq!(nexus.metadata().unwrap().ino(), copy.ino());
+}
+
+#[tokio::test]
+async fn another_program_and_a_newer_version_are_kept() {
+    for (script, reason) in [
+        ("#!/bin/sh\necho nexus 0.0.1", "is another program"),
+        ("#!/bin/sh\necho nexus 99.0.0 # NEXUS_ROOT", "newer than this checkout"),
+    ] {
+        let folder = tempfile::tempdir_in(scratch()).unwrap();
+        let nexus = folder.path().join("nexus");
+        fs::write(&nexus, script).unwrap();
+        fs::set_permissions(&nexus, fs::Permissions::from_mode(0o755)).unwrap();
+        let ended = install(folder.path()).await;
+        assert!(ended.code() == 1 && ended.stderr.contains(reason), "{ended}");
+        assert_eq!(fs::read_to_string(nexus).unwrap(), script);
+    }
+}
