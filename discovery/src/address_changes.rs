@@ -1,11 +1,11 @@
-//! Notices at once when this machine gets or loses an address: a cable, another Wi-Fi, a VPN.
+//! Detects immediately when this machine gains or loses an address: a cable, another Wi-Fi, a VPN.
 
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use if_watch::tokio::IfWatcher;
 
-/// How long to wait for the next change: a new network brings several addresses.
+/// The wait for further changes, since a new network brings several addresses.
 const SETTLE: Duration = Duration::from_millis(50);
 
 /// The changes of this machine's addresses.
@@ -13,7 +13,7 @@ const SETTLE: Duration = Duration::from_millis(50);
 pub struct AddressChanges(Option<IfWatcher>);
 
 impl AddressChanges {
-    /// Begins to watch. Where the system does not tell of changes, none are noticed.
+    /// Starts watching. If the operating system does not report changes, none are detected.
     #[must_use]
     pub fn watch() -> Self {
         Self(IfWatcher::new().inspect_err(unwatched).ok())

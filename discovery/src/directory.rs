@@ -1,8 +1,8 @@
-//! Who announces itself on the LAN, and the user's seeds: pure, bounded, and never proof of
-//! anything.
+//! The directory of LAN announcements and of the user's seeds. It is pure and bounded, and proves
+//! nothing.
 //!
-//! Where members were reached before, and what the cluster's state says, is in the address book of
-//! the log's transport, which prefers that to any announcement. Time comes from outside, in
+//! Previously reached addresses and those in the cluster's state are in the address book of the
+//! log's transport, which prefers them to any announcement. Time comes from outside, in
 //! milliseconds of the clock that goes on during sleep.
 
 use std::cmp::Reverse;
@@ -12,29 +12,30 @@ use std::net::SocketAddr;
 use crate::interfaces::{self, Interface, Reach};
 use crate::record::{ClusterHint, InviteId, Record, Role};
 
-/// How many announcing instances are kept.
+/// The maximum number of announcing instances that are kept.
 pub const INSTANCES_MAX: usize = 64;
-/// How many addresses of one node are kept and returned; each will be dialled.
+/// The maximum number of addresses kept and returned per node; each will be dialled.
 pub const ADDRESSES_MAX: usize = 8;
-/// How many announcements of one node count, newest first: an older one is from an earlier start.
+/// The number of announcements that count per node, newest first. Older ones are from earlier
+/// starts.
 const INSTANCES_PER_NODE_MAX: usize = 2;
-/// How many addresses that the user gave are kept.
+/// The maximum number of seed addresses that are kept.
 const SEEDS_MAX: usize = 64;
-/// How long an announcement lasts without renewal: as long as its DNS records, 75 minutes.
+/// The lifetime of an announcement without renewal: that of its DNS records, 75 minutes.
 const ANNOUNCED_MILLIS: u64 = 4_500_000;
-/// How soon an announcement must be seen again after the network may have changed.
+/// The time within which an announcement must be seen again after a possible network change.
 const DOUBTED_MILLIS: u64 = 30_000;
 
-/// Where an address came from.
+/// The source of an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Provenance {
     /// The user gave the address.
     Seed,
-    /// It is announced on the LAN: fresh, but anybody may have sent it.
+    /// Announced on the LAN: fresh, but unauthenticated.
     Mdns,
 }
 
-/// What to search for.
+/// The target of a search.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Hint {
     /// Any node of a cluster.
@@ -55,7 +56,7 @@ impl Hint {
     }
 }
 
-/// A place to dial that matches a search, with its addresses in the order to try them.
+/// A dial target that matches a search, with its addresses in the order to try them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Found {
     /// Its cluster and node id, as announced; none for a bare seed.
@@ -64,7 +65,7 @@ pub struct Found {
     pub role: Option<Role>,
     /// Its best source.
     pub provenance: Provenance,
-    /// What to dial: several at a time, slightly staggered.
+    /// The addresses to dial: several at a time, slightly staggered.
     pub addresses: Vec<SocketAddr>,
 }
 
@@ -92,8 +93,8 @@ pub struct Directory {
 impl Directory {
     /// Adds an announcement by the named instance, in place of its previous one.
     ///
-    /// If there are too many, the oldest one that nobody searches for is dropped. If somebody
-    /// searches for all of them, a stranger's announcement is not kept.
+    /// If there are too many, the oldest one that no search wants is dropped. If searches want all
+    /// of them, an unrelated announcement is not kept.
     pub fn add_announcement(
         &mut self,
         instance: &str,
@@ -145,7 +146,8 @@ impl Directory {
         before != self.announced.len()
     }
 
-    /// Doubts every announcement: one that is not seen again within half a minute expires.
+    /// Marks every announcement as unconfirmed: it expires unless it is seen again within half a
+    /// minute.
     ///
     /// This is for a machine that slept or changed networks.
     pub fn doubt(&mut self, now: u64) {
@@ -168,7 +170,7 @@ impl Directory {
         changed
     }
 
-    /// Keeps what matches the hint from being dropped for strangers, until [`Directory::unwant`].
+    /// Protects the announcements that match the hint from eviction, until [`Directory::unwant`].
     pub fn want(&mut self, hint: Hint) {
         *self.wanted.entry(hint).or_default() += 1;
     }
@@ -183,7 +185,7 @@ impl Directory {
         }
     }
 
-    /// Sets this machine's interfaces, which decide what is near.
+    /// Sets this machine's interfaces, which determine the proximity of addresses.
     pub fn set_interfaces(&mut self, interfaces: Vec<Interface>) -> bool {
         let changed = interfaces != self.interfaces;
         self.interfaces = interfaces;
@@ -215,10 +217,11 @@ impl Directory {
         of_node
     }
 
-    /// Returns what matches the hint: first the user's seeds, then the nodes that are announced on
-    /// the LAN.
+    /// Returns the targets that match the hint: first the user's seeds, then the nodes that are
+    /// announced on the LAN.
     ///
-    /// A seed matches every hint, since the user said so; only the handshake shows who is there.
+    /// A seed matches every hint, since the user gave it. Only the handshake identifies the node
+    /// there.
     #[must_use]
     pub fn candidates(&self, hint: &Hint, now: u64) -> Vec<Found> {
         let fresh = self.announced.values().filter(|known| known.until > now);
@@ -257,8 +260,7 @@ fn is_usable(address: &SocketAddr) -> bool {
     address.port() != 0 && !ip.is_unspecified() && !ip.is_multicast()
 }
 
-/// Returns an IPv4 address that is mapped to IPv6 in its own form, so that one place has one
-/// address.
+/// Converts an IPv4-mapped IPv6 address to IPv4, so that one target has one address.
 fn canonical(address: &SocketAddr) -> SocketAddr {
     match address.ip().to_canonical() {
         ip @ std::net::IpAddr::V4(_) => SocketAddr::new(ip, address.port()),

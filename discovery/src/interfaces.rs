@@ -1,20 +1,21 @@
 //! This machine's interfaces: which addresses to publish, which addresses of others to dial first,
 //! and where to use mDNS.
 //!
-//! Their names decide what they are, since no portable call tells. Addresses of containers and
-//! virtual machines are the same on many hosts, so they never come first; loopback addresses are
-//! never published at all.
+//! Interfaces are classified by name, since no portable call reports their kind. Addresses of
+//! containers and virtual machines are the same on many hosts, so they never come first; loopback
+//! addresses are never published at all.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// How many addresses of one machine are published: every other node dials each of them.
+/// The maximum number of published addresses per machine. Every other node dials each of them.
 pub const ADVERTISED_MAX: usize = 8;
-/// How many IPv6 addresses of one interface are published: privacy extensions create ever more.
+/// The maximum number of published IPv6 addresses per interface. Privacy extensions keep creating
+/// more.
 const IPV6_PER_INTERFACE_MAX: usize = 2;
 
-/// How the names of interfaces begin that lead to containers and virtual machines.
+/// The name prefixes of interfaces to containers and virtual machines.
 const VIRTUAL: &[&str] = &[
     "docker",
     "br-",
@@ -37,16 +38,16 @@ const VIRTUAL: &[&str] = &[
     "awdl",
     "llw",
 ];
-/// How the names of interfaces begin that lead off the site.
+/// The name prefixes of tunnel interfaces, which lead off the site.
 const TUNNELS: &[&str] =
     &["tun", "tap", "utun", "wg", "tailscale", "zt", "ipsec", "ppp", "gre", "sit", "ip6tnl"];
-/// How the names of wireless interfaces begin.
+/// The name prefixes of wireless interfaces.
 const WIRELESS: &[&str] = &["wl", "wifi", "wi-fi", "ath", "wwan"];
 
-/// What an interface leads to, best first.
+/// The kind of an interface, best first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Medium {
-    /// A cable, or what cannot be told from one.
+    /// A wired interface, or one that cannot be told from it.
     Wired,
     /// A wireless network.
     Wireless,
@@ -63,17 +64,17 @@ pub enum Medium {
 pub struct Interface {
     /// The name that the system gives it.
     pub name: String,
-    /// The number that stands for it in IPv6 link-local addresses.
+    /// The interface's scope id in IPv6 link-local addresses.
     pub index: Option<u32>,
-    /// What it leads to.
+    /// The kind of the interface.
     pub medium: Medium,
     /// The address.
     pub address: IpAddr,
-    /// How many leading bits of the address are those of the network.
+    /// The length of the network prefix, in bits.
     pub prefix: u8,
 }
 
-/// How near an address of another machine is, nearest first.
+/// The proximity of another machine's address, nearest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reach {
     /// In a network of one of this machine's real interfaces.

@@ -1,16 +1,15 @@
-//! Who is out there: hints, never membership.
+//! Discovery of other nodes. It gives hints, and never decides membership.
 //!
 //! Discovery finds addresses to dial: the user's seeds, and what is announced on the LAN by DNS-SD
-//! over multicast DNS. Both are hints, each with its source. Whoever dials must let the handshake
-//! prove the node, limit how often it dials, and decide membership elsewhere; anybody on the LAN
-//! can read and forge announcements.
+//! over multicast DNS. Both are hints, each with its source. The dialling side must let the
+//! handshake prove the node, limit how often it dials, and decide membership elsewhere; anybody on
+//! the LAN can read and forge announcements.
 //!
-//! It promises: no socket is opened and nothing is sent before [`Discovery::announce`] or
+//! It guarantees that no socket is opened and nothing is sent before [`Discovery::announce`] or
 //! [`Discovery::search`]; no secret, host name or user name is announced; every table is bounded;
-//! nothing that fails or panics in here takes the node down. It does not promise to find anybody:
-//! many networks carry no multicast. Then there are seeds, and the addresses at which members
-//! answered before. The log's transport, which dials them, remembers those across restarts, in
-//! `local/peers`.
+//! and no failure or panic in this crate stops the node. It does not guarantee to find any node,
+//! since many networks carry no multicast. The fallbacks are seeds, and the addresses at which
+//! members answered before, which the log's transport keeps across restarts in `local/peers`.
 //!
 //! In reading order: [`directory`], [`record`], [`seeds`], [`interfaces`], then the sources
 //! [`mdns`] and `memory`.
@@ -42,14 +41,15 @@ pub use source::{Activity, Announcement, Status};
 
 use source::{Intent, Sink};
 
-/// How often the names of seeds are resolved again during a search.
+/// The interval at which the names of seeds are resolved again during a search.
 const RESOLVE_EVERY: Duration = Duration::from_secs(15);
-/// How many addresses of one place a search returns; a place with ever new ones is a forgery.
+/// The maximum number of addresses that a search returns per target. A target that keeps announcing
+/// new ones is forged.
 const GIVEN_PER_PLACE_MAX: usize = 32;
-/// How many places a search returns between two rounds.
+/// The maximum number of targets that a search returns between two rounds.
 const GIVEN_MAX: usize = 256;
 
-/// Where announcements are made and seen.
+/// The medium for announcements.
 #[derive(Clone, Debug)]
 pub enum Lan {
     /// Disabled (`--no-mdns`): only seeds and the addresses in the cluster's state are used.
@@ -64,15 +64,15 @@ pub enum Lan {
 /// The settings of discovery.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// What to announce from the start; without it, discovery is silent.
+    /// The initial announcement. Without one, discovery is silent.
     pub announce: Option<Announcement>,
     /// Addresses that the user gave.
     pub seeds: Vec<Seed>,
-    /// Where to announce and search.
+    /// The medium on which to announce and search.
     pub lan: Lan,
     /// The clock.
     pub clock: Arc<dyn Clock>,
-    /// Where the jobs of discovery run; their shutdown says goodbye on the LAN.
+    /// The spawner for discovery's jobs. Their shutdown sends a goodbye on the LAN.
     pub jobs: Jobs,
 }
 
@@ -114,7 +114,7 @@ impl Discovery {
         Self { intent, sink }
     }
 
-    /// Announces this node on the LAN, or changes what is announced.
+    /// Announces this node on the LAN, or updates the announcement.
     pub fn announce(&self, announcement: Announcement) {
         self.intent.send_if_modified(|intent| {
             let changed = intent.announce.as_ref() != Some(&announcement);
@@ -141,7 +141,7 @@ impl Discovery {
         self.intent.send_modify(|intent| intent.rebuilds = intent.rebuilds.wrapping_add(1));
     }
 
-    /// Starts a search, which goes on until it is dropped.
+    /// Starts a search, which runs until it is dropped.
     #[must_use]
     pub fn search(&self, hint: Hint) -> Search {
         self.sink.refresh_interfaces();
@@ -156,7 +156,7 @@ impl Discovery {
 
     /// Searches for at most `limit`, and returns everything that matches as soon as anything does.
     ///
-    /// A seed always matches. So whoever gave one, and wants the LAN's answer too, uses
+    /// A seed always matches. A caller that has seeds and also wants the LAN's answer uses
     /// [`Discovery::search`].
     pub async fn find(&self, hint: Hint, limit: Duration) -> Vec<Found> {
         let mut search = self.search(hint);
@@ -166,13 +166,13 @@ impl Discovery {
         }
     }
 
-    /// Returns what is known now.
+    /// Returns the current directory.
     #[must_use]
     pub fn directory(&self) -> Directory {
         self.sink.directory.borrow().clone()
     }
 
-    /// Returns a channel that holds what is known, and signals each change.
+    /// Returns a channel that holds the directory, and signals each change.
     #[must_use]
     pub fn changes(&self) -> watch::Receiver<Directory> {
         self.sink.directory.subscribe()
@@ -207,13 +207,13 @@ pub struct Search {
     given: BTreeMap<Place, Vec<SocketAddr>>,
 }
 
-/// What identifies a place: the node, or the address of a seed.
+/// The identity of a target: the node, or the address of a seed.
 type Place = (Option<(ClusterHint, u64)>, Option<SocketAddr>);
 
 impl Search {
     /// Waits at most `limit` for a place that has not been returned yet, or that has a new address.
     ///
-    /// Returns `None` when the time is up; the search may go on with another call.
+    /// Returns `None` on timeout. Another call continues the search.
     pub async fn next(&mut self, limit: Duration) -> Option<Found> {
         let deadline = Instant::now() + limit;
         loop {
@@ -223,7 +223,7 @@ impl Search {
             }
             match tokio::time::timeout_at(deadline, self.changes.changed()).await {
                 Ok(Ok(())) => {}
-                // The time is up, or nobody is left who could find anything.
+                // The search timed out, or all sources have stopped.
                 Ok(Err(_)) | Err(_) => return None,
             }
         }
@@ -279,7 +279,7 @@ fn place(found: &Found) -> Place {
     }
 }
 
-/// Resolves the seeds while somebody searches.
+/// Resolves the seeds while a search is running.
 async fn follow_seeds(
     seeds: Vec<Seed>,
     mut intent: watch::Receiver<Intent>,
@@ -303,8 +303,8 @@ async fn follow_seeds(
                 sink.report(|status| status.seed_troubles = troubles);
             }
             sink.change(|directory, _| directory.set_seeds(&addresses));
-            // The pause ends early when nobody searches any more, so that the next search begins
-            // with a fresh lookup.
+            // The pause ends early when the last search ends, so that the next search begins with a
+            // fresh lookup.
             let quiet = intent.wait_for(|intent| intent.searches == 0);
             if let Ok(Err(_closed)) = tokio::time::timeout(RESOLVE_EVERY, quiet).await {
                 return;

@@ -1,10 +1,9 @@
 //! The LAN source: DNS-SD over multicast DNS, by a daemon thread that may fail at any time.
 //!
-//! The driver makes the daemon agree with what is wanted: no daemon while nobody asks for anything,
-//! so that the node is silent; otherwise one that announces, browses or both. A daemon that
-//! refuses, dies or panics is replaced, after growing pauses and with a message in the status; the
-//! node is not affected. What the daemon hears is decoded by [`crate::record`], and is never more
-//! than a hint.
+//! The driver reconciles the daemon with the desired state. While nothing is requested there is no
+//! daemon, so the node is silent; otherwise the daemon announces, browses or both. A daemon that
+//! fails, dies or panics is restarted with backoff and a message in the status, and the node is not
+//! affected. [`crate::record`] decodes the received records, which are only hints.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
@@ -27,18 +26,19 @@ use crate::source::{Activity, Announcement, Intent, Sink};
 
 /// The service type of every nexus node.
 pub const SERVICE: &str = "_nexus._udp.local.";
-/// How long to wait for a goodbye, or for the end of the daemon.
+/// The timeout for sending a goodbye, and for the daemon's shutdown.
 const GOODBYE_LIMIT: Duration = Duration::from_secs(1);
 /// The daemon repeats a goodbye after 120 ms, in case the first one was lost.
 const GOODBYE_REPEAT: Duration = Duration::from_millis(150);
-/// How often the subscription is made again, since a record that is merely renewed is not reported.
+/// The interval at which the subscription is renewed, since a record that is merely refreshed is
+/// not reported.
 const REFRESH: Duration = Duration::from_secs(1800);
 /// A daemon that ran this long was healthy; one that a hostile packet kills at once was not.
 const STEADY: Duration = Duration::from_secs(60);
-/// For how long a list of interfaces is used: the daemon asks about each interface separately.
+/// The cache lifetime of the list of interfaces. The daemon asks about each interface separately.
 const INTERFACES_MILLIS: u64 = 1000;
 
-/// Where multicast is used.
+/// The interfaces on which multicast is used.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Scope {
     /// On the real interfaces; in a container, on the only one.
@@ -51,7 +51,7 @@ pub enum Scope {
 /// Settings of the LAN source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// Where it speaks.
+    /// The interfaces to use.
     pub scope: Scope,
     /// The UDP port: 5353, except in tests.
     pub port: u16,
@@ -63,7 +63,7 @@ impl Default for Options {
     }
 }
 
-/// Why the daemon does not do what is wanted.
+/// A failure of the mDNS daemon.
 #[derive(Debug, thiserror::Error)]
 enum MdnsError {
     #[error("multicast DNS cannot start")]
@@ -94,7 +94,7 @@ pub(crate) async fn run(
     }
 }
 
-/// Why the driver woke up.
+/// The event that woke the driver.
 enum Wake {
     Stop,
     Reconcile,
@@ -162,7 +162,7 @@ impl Driver {
         }
     }
 
-    /// Makes the daemon agree with what is wanted, as far as possible now.
+    /// Brings the daemon to the desired state, as far as possible now.
     async fn reconcile(&mut self) {
         let intent = self.intent.borrow_and_update().clone();
         if intent.rebuilds != self.rebuilds {
@@ -202,7 +202,7 @@ impl Driver {
             None => self.start()?,
         };
         let result = self.adjust(&mut live, wanted).await;
-        // What the daemon already announces must be withdrawn later, even if the rest failed.
+        // An existing announcement must be withdrawn later, even if the rest failed.
         self.live = Some(live);
         result
     }
@@ -324,7 +324,7 @@ impl Driver {
 
     fn on_closed(&mut self) {
         let Some(live) = &mut self.live else { return };
-        // Browsing again tells a slow reader from a dead daemon, which refuses.
+        // Browsing again distinguishes a slow reader from a dead daemon, which returns an error.
         live.browse = None;
         if live.monitor.is_disconnected() {
             self.fail(&MdnsError::Browse(mdns_sd::Error::DaemonShutdown));
@@ -464,8 +464,7 @@ fn service(announcement: &Announcement) -> mdns_sd::Result<ServiceInfo> {
     if addresses.is_empty() {
         service = service.enable_addr_auto();
     }
-    // The name contains the boot nonce, so nobody else has it, and probing would only cost a
-    // second.
+    // The name contains the boot nonce, so it is unique, and probing would only cost a second.
     service.set_requires_probe(false);
     Ok(service)
 }

@@ -18,7 +18,7 @@ pub struct Lan {
 }
 
 impl Lan {
-    /// Creates a LAN with nobody on it.
+    /// Creates an empty LAN.
     #[must_use]
     pub fn new() -> Self {
         Self::default()

@@ -1,9 +1,9 @@
-//! What a node says about itself in its TXT record, in bytes.
+//! The encoding of a node's TXT record.
 //!
 //! The record is a hint that anybody on the LAN can read and forge. So it contains no secret, host
-//! name or user name, and whoever reads it has the node prove its identity afterwards, by its
-//! certificate. Decoding checks all sizes first, and never panics. Addresses and port are not part
-//! of it: they are in the SRV, A and AAAA records.
+//! name or user name, and the reader verifies the node's identity afterwards, by its certificate.
+//! Decoding checks all sizes first, and never panics. Addresses and port are not part of it: they
+//! are in the SRV, A and AAAA records.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,19 +12,19 @@ use sha2::{Digest, Sha256};
 
 /// The version of the record that this code writes and reads.
 const VERSION: &str = "1";
-/// How many properties of a foreign record are read: ours has six, and a later version may have
-/// more.
+/// The maximum number of properties read from a received record. Ours has six, and a later version
+/// may have more.
 const PROPERTIES_MAX: usize = 32;
-/// How many bytes of a foreign record are read; mDNS packets hold little more.
+/// The maximum bytes read from a received record; mDNS packets hold little more.
 const FOREIGN_BYTES_MAX: usize = 1300;
 /// The longest value of `inv`: one TXT property has at most 255 bytes, including its key.
 const INVITES_BYTES_MAX: usize = 200;
-/// How many open invites are announced, or believed.
+/// The maximum number of open invites that are announced or accepted.
 pub const INVITES_MAX: usize = 16;
-/// How many characters the public part of an invite code has.
+/// The length of the public part of an invite code.
 const INVITE_CHARS: std::ops::RangeInclusive<usize> = 4..=16;
 
-/// Why a TXT record is not one of ours.
+/// The reason why a TXT record is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// The record has another version: the node exists, but is not for us.
@@ -38,10 +38,10 @@ pub enum RecordError {
     Malformed {
         /// The property.
         key: &'static str,
-        /// What would be right.
+        /// A description of a valid value.
         expected: &'static str,
     },
-    /// It is larger than any record of ours could be.
+    /// The record is larger than any of ours could be.
     #[error("record has more than {PROPERTIES_MAX} properties or {FOREIGN_BYTES_MAX} bytes")]
     TooLarge,
 }
@@ -105,12 +105,12 @@ impl fmt::Display for InviteId {
     }
 }
 
-/// What a node says about its role in the cluster; a hint, like everything here.
+/// The role that a node announces. Like the whole record, it is only a hint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// It votes.
+    /// A member that votes.
     Voter,
-    /// It has a copy, and no vote.
+    /// A member that only replicates.
     Learner,
     /// A role that this version does not know.
     Other,
@@ -134,7 +134,7 @@ impl Role {
     }
 }
 
-/// What a node says about itself.
+/// The contents of a node's announcement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     /// Its cluster.

@@ -13,20 +13,20 @@ use crate::interfaces;
 pub const DEFAULT_PORT: u16 = 5689;
 /// The longest DNS name.
 const NAME_BYTES_MAX: usize = 253;
-/// A resolver that takes longer is of no use; mDNS and other seeds go on in the meantime.
+/// The timeout for resolving a name. mDNS and other seeds continue meanwhile.
 const RESOLVE_LIMIT: Duration = Duration::from_secs(5);
-/// How many addresses of one name are used.
+/// The maximum number of addresses used per name.
 const ADDRESSES_MAX: usize = 8;
 
-/// Why a seed cannot be used.
+/// An unusable seed.
 #[derive(Debug, thiserror::Error)]
 pub enum SeedError {
     /// The text is not a seed.
     #[error("seed {text:?} {wrong}: it should be HOST, HOST:PORT or [IPV6]:PORT")]
     Malformed {
-        /// What was given.
+        /// The given text.
         text: String,
-        /// What is wrong with it.
+        /// A description of the problem.
         wrong: &'static str,
     },
     /// An IPv6 scope names an interface that this machine does not have.
@@ -44,7 +44,7 @@ pub enum SeedError {
     Unresolved {
         /// The seed.
         seed: Seed,
-        /// What the resolver said.
+        /// The resolver's error.
         source: std::io::Error,
     },
     /// The resolver knows the name, but no address for it.

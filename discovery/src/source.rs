@@ -1,7 +1,7 @@
-//! What a source of hints is asked to do, and where it puts what it finds.
+//! The desired state of a source of hints, and the sink for its results.
 //!
-//! A source follows the latest state that is wanted, not a list of orders: whatever was wanted in
-//! between, it makes the world agree with that.
+//! A source follows the latest desired state, not a list of commands. It skips any intermediate
+//! states.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::directory::Directory;
 use crate::interfaces;
 use crate::record::Record;
 
-/// What a node says about itself, and where it can be dialled.
+/// A node's record, and the addresses at which it can be dialled.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Announcement {
     /// The content of its record.
@@ -32,7 +32,7 @@ impl Announcement {
     }
 }
 
-/// What the source should do.
+/// The desired state of a source.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Intent {
     pub(crate) announce: Option<Announcement>,
@@ -53,15 +53,15 @@ pub enum Activity {
     /// There is no LAN source, only seeds and the addresses in the cluster's state.
     #[default]
     Off,
-    /// Nobody has asked for anything yet: no socket is open.
+    /// Nothing has been requested yet, and no socket is open.
     Silent,
-    /// It sends and listens.
+    /// Discovery is sending and listening.
     Live,
-    /// It could not start, or broke down, and tries again.
+    /// Discovery failed to start or broke down, and is retrying.
     Failing,
 }
 
-/// What `status` and `doctor` can say about discovery.
+/// The state of discovery, as `status` and `doctor` show it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Status {
     /// The state on the LAN.
@@ -72,11 +72,11 @@ pub struct Status {
     pub interfaces: Vec<String>,
     /// The last problem on the LAN, until it is solved.
     pub trouble: Option<String>,
-    /// Why seeds could not be used, one sentence each.
+    /// The errors of unusable seeds, one sentence each.
     pub seed_troubles: Vec<String>,
 }
 
-/// Where sources put what they find; clones share it.
+/// The destination of the sources' results; clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct Sink {
     pub(crate) directory: watch::Sender<Directory>,

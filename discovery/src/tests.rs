@@ -5,7 +5,7 @@ use nexus_rt::ManualClock;
 use super::*;
 
 const LIMIT: Duration = Duration::from_secs(20);
-/// How long a test waits to show that nothing is seen.
+/// The time that a test waits to show that nothing is seen.
 const QUIET: Duration = Duration::from_millis(200);
 
 fn announcement(node: u64, boot: u64, invites: &[&str]) -> Announcement {

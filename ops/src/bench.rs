@@ -1,4 +1,4 @@
-//! Measuring: how many writes a second three nodes do, how fast a node starts, what it takes.
+//! Benchmarks: the write throughput of three nodes, a node's start time, and its resource use.
 //!
 //! Three nodes run on loopback, one process each, with everything flushed to disk as always.
 //! Clients run inside them in closed loops through [`nexus_raft::Cluster::propose`]: each is a
@@ -6,7 +6,7 @@
 //! starts itself again as a node ([`node_main`]) and talks to it by lines of JSON on its standard
 //! input and output.
 //!
-//! Nothing here judges: numbers depend on the machine, and on what else runs on it. The load
+//! The benchmarks only report: the numbers depend on the machine and on its other load, so the load
 //! average is part of the report.
 
 mod file;
@@ -48,37 +48,36 @@ pub use wake::{IdleReport, Spread, WakeOptions, WakeReport, run_wake};
 /// Bytes of one message.
 pub const MESSAGE_BYTES: usize = 256;
 
-/// What is to be measured.
+/// The benchmark's options.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Where data folders are made; it decides whose disk is measured. Folders in it are new and
-    /// removed afterwards.
+    /// The parent of the temporary data folders, which selects the disk that is measured.
     pub folder: PathBuf,
-    /// How a node of the benchmark is started: this program and its hidden verb.
+    /// The command that starts a benchmark node: this binary and its hidden subcommand.
     pub node: Program,
-    /// How a whole node is started, for the time to its ready line: `nexus up`; the rest of its
-    /// arguments is added.
+    /// The command that starts a full node, `nexus up`, to measure the time to its ready line.
+    /// Further arguments are appended.
     pub up: Option<Program>,
-    /// How many clients, one load after the other.
+    /// The client counts, each run as a separate load.
     pub clients: Vec<usize>,
-    /// Where clients are.
+    /// The placements of the clients.
     pub places: Vec<Place>,
-    /// How often each load is repeated.
+    /// The number of repetitions of each load.
     pub rounds: usize,
-    /// For how long nothing is counted.
+    /// The warm-up time, which is not counted.
     pub warm: Duration,
-    /// For how long it is counted.
+    /// The measured time.
     pub run: Duration,
     /// Messages of the node whose start is measured; 0: it is not measured.
     pub messages: u64,
-    /// For how long that node is idle before its memory is read.
+    /// The idle time of that node before its memory is read.
     pub idle: Duration,
     /// A node to send tool calls to.
     pub tools: Option<ToolCalls>,
 }
 
 impl Options {
-    /// Returns what `nexus bench` measures without flags.
+    /// Returns the defaults of `nexus bench`.
     #[must_use]
     pub fn new(folder: PathBuf, node: Program) -> Self {
         Self {
@@ -110,7 +109,7 @@ impl Options {
     }
 }
 
-/// Measures what the options say.
+/// Runs the benchmark.
 ///
 /// # Errors
 /// When a node does not start or fails, or the folder cannot be written.
@@ -136,7 +135,7 @@ async fn writes(options: &Options) -> anyhow::Result<Vec<WriteReport>> {
     std::fs::create_dir_all(&root).with_context(|| root.display().to_string())?;
     let mut trio = Trio::start(&options.node, &root).await?;
     let mut writes: Vec<WriteReport> = options.shapes().map(WriteReport::new).collect();
-    // Round by round, not load by load: what else the machine does then falls on all alike.
+    // Round by round, not load by load, so that background activity affects all loads alike.
     for _ in 0..options.rounds {
         for (write, shape) in writes.iter_mut().zip(options.shapes()) {
             write.rounds.push(trio.load(shape).await?);

@@ -1,7 +1,8 @@
-//! What callers ask of a node: writes and reads, from wherever the leader is.
+//! Writes and reads on behalf of callers, routed to the leader.
 //!
 //! In reading order: `propose` and `request_ids`, `removal` (a write that may have to wait),
-//! `read`, `reach` (finding and asking the leader), `outage` (why nobody answers) and `status`.
+//! `read`, `reach` (finding and calling the leader), `outage` (explaining a lost quorum) and
+//! `status`.
 
 pub(crate) mod outage;
 pub(crate) mod propose;

@@ -1,6 +1,6 @@
 //! The handle that the rest of nexus uses: open, propose, read, watch, status, shut down.
 //!
-//! `readiness` says whether a leader is at work, and `pace` how far the slowest member has come.
+//! `readiness` reports whether a leader has a quorum, and `pace` the slowest member's progress.
 
 pub(crate) mod pace;
 mod readiness;
@@ -37,14 +37,14 @@ use crate::transport::code;
 use crate::transport::quic::QuicTransport;
 use crate::ways_back::backup::{Backup, BackupError};
 
-/// How long a leader that stops waits for another node to take over.
+/// The time that a stopping leader waits for another node to take over.
 const HAND_OVER_LIMIT: Duration = Duration::from_millis(1500);
-/// How long saying goodbye may take.
+/// The timeout for announcing a shutdown to the other members.
 const GOODBYE_LIMIT: Duration = Duration::from_millis(500);
-/// How long a successor may take to know that it leads, and how often it is asked meanwhile.
+/// The timeout for a successor to confirm its leadership, and the poll interval meanwhile.
 const SUCCESSOR_LIMIT: Duration = Duration::from_millis(250);
 const SUCCESSOR_PAUSE: Duration = Duration::from_millis(10);
-/// How long Raft, and after it the log, may take to stop.
+/// The timeout for stopping Raft, and then for closing the log.
 const CLOSE_LIMIT: Duration = Duration::from_secs(3);
 
 /// A running node: the only handle that other crates use. Clones share it.
@@ -54,18 +54,18 @@ pub struct Cluster {
     quic: QuicTransport,
 }
 
-/// A new invite, as its maker sees it once.
+/// A new invite. Its creator sees it only once.
 #[derive(Debug)]
 pub struct Invitation {
     /// The code to enter on the other machine; it is shown once and stored nowhere.
     pub code: InviteCode,
     /// The public part of the code.
     pub id: String,
-    /// When it expires, in milliseconds since 1970.
+    /// The expiry time, in milliseconds since 1970.
     pub expires_at_millis: u64,
 }
 
-/// What a node stores on its disk.
+/// Statistics of a node's log and snapshot on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Storage {
     /// The last log index.
@@ -94,7 +94,7 @@ pub struct DigestReport {
 pub struct DigestAt {
     /// The log index.
     pub index: u64,
-    /// The digest of what people put in.
+    /// The digest of the user content.
     pub content: String,
     /// The digest of clocks, request records and timers.
     pub bookkeeping: String,
@@ -311,16 +311,16 @@ impl Cluster {
         self.core.propose(Request { actor: Actor::Node, id: None, command }).await.map(drop)
     }
 
-    /// Has somebody answer what other members ask with [`Self::ask`]. Called once.
+    /// Sets the handler for other members' [`Self::ask`] calls. Called once.
     pub fn answer_with(&self, answers: Arc<dyn Answers>) {
-        // Whoever answers first goes on.
+        // The first handler that was set stays in place.
         self.core.answers.set(answers).ok();
     }
 
-    /// Asks another member something beside the log.
+    /// Makes an application call to another member, bypassing the log.
     ///
     /// # Errors
-    /// Why there is no answer, in words.
+    /// Returns a description of why there is no answer.
     pub async fn ask(
         &self,
         node: NodeId,
@@ -364,7 +364,7 @@ impl Cluster {
         self.core.wait_applied(index, limit).await
     }
 
-    /// Returns what the node stores on its disk.
+    /// Returns statistics of the log and snapshot on disk.
     #[must_use]
     pub fn storage(&self) -> Storage {
         let folder = self.core.snapshots.newest_folder();
@@ -377,11 +377,11 @@ impl Cluster {
         }
     }
 
-    /// Makes a backup of everything that was answered before this call; without a quorum, of what
-    /// this node has.
+    /// Makes a backup of all writes acknowledged before this call; without a quorum, of the local
+    /// state.
     ///
     /// # Errors
-    /// When the state cannot be read, or the disk makes no snapshot.
+    /// When the state cannot be read, or the snapshot cannot be written.
     pub async fn backup(&self) -> Result<Fresh<Backup>, BackupError> {
         self.core.backup().await
     }
@@ -401,8 +401,8 @@ impl Cluster {
         self.core.hand_over(to, limit).await
     }
 
-    /// Lets the other members go on without this one, which is about to sleep, and brings the log
-    /// to the disk. Nobody's writes are taken until it is awake: their answers might not get out.
+    /// Prepares for a sleep: hands this node's duties to the other members, and flushes the log.
+    /// The node accepts no writes until it wakes, since their answers might not get out.
     pub async fn fall_asleep(&self, limit: Duration) {
         let core = &self.core;
         let begun = tokio::time::Instant::now();
@@ -425,8 +425,8 @@ impl Cluster {
         self.core.end_leaving();
     }
 
-    /// Dials the other members again: after a sleep, the connections to them look alive here, and
-    /// have long ended there.
+    /// Redials the other members. After a sleep, connections look alive here but were closed by the
+    /// peers long ago.
     pub fn reconnect(&self) {
         let core = &self.core;
         core.end_leaving();
@@ -447,8 +447,8 @@ impl Cluster {
         }
     }
 
-    /// Tells the leader that this node goes. One that has just taken over from it may not know yet
-    /// that it leads, so that is tried again for a moment.
+    /// Tells the leader that this node is leaving. A node that has just taken over may not know yet
+    /// that it leads, so the call is retried briefly.
     async fn say_goodbye(&self, call: &Call, limit: Duration) -> Result<(), String> {
         let until = tokio::time::Instant::now() + SUCCESSOR_LIMIT;
         loop {
@@ -566,7 +566,7 @@ async fn watch_raft(core: Arc<Core>) {
         if let Some(leads) = now.filter(|leads| leader != Some(*leads)) {
             core.reach.leader_changed(leads);
             metrics::counter!("nexus_leader_changes_total").increment(1);
-            // The first one that it learns of is no news.
+            // The first leader that this node learns of is not a change.
             if std::mem::replace(&mut knew, true) {
                 tracing::info!(leader = now, "leader changed");
             } else {

@@ -38,7 +38,7 @@ use tokio::time::Instant;
 
 use crate::{Cluster, Config, MemberRole, OpenError, Request, Role, Start, Timing};
 
-/// How long anything here may take.
+/// The timeout of every wait in these tests.
 const LIMIT: Duration = Duration::from_secs(30);
 /// Writes that arrive while the state machine is stalled.
 const WRITES: usize = 4_000;

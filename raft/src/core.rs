@@ -1,4 +1,4 @@
-//! What all parts of a running node share.
+//! The state shared by all parts of a running node.
 
 pub(crate) mod answers;
 pub(crate) mod rounds;
@@ -37,11 +37,12 @@ use crate::store::state::StateStore;
 use crate::timing::{CurrentTiming, Profile, profile};
 use crate::transport::Transport;
 
-/// How many proposals may wait in one node.
+/// The maximum number of pending proposals in one node.
 pub(crate) const WAITING_MAX: u64 = 4096;
-/// How many bytes of proposals may wait in one node.
+/// The maximum total size of pending proposals in one node.
 pub(crate) const WAITING_BYTES_MAX: u32 = 16 << 20;
-/// How long a node that leaves is no heir: a sleep may not come, after all.
+/// The time for which a leaving node cannot become the successor. It expires because an announced
+/// sleep may not happen.
 const LEAVES_FOR: Duration = Duration::from_secs(10);
 
 /// A running node.
@@ -58,18 +59,19 @@ pub(crate) struct Core {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) jobs: Jobs,
     pub(crate) timing: CurrentTiming,
-    /// How steadily the others answer heartbeats.
+    /// Heartbeat statistics of the other members.
     pub(crate) links: Arc<Links>,
-    /// Who is back, and has to be sent the log.
+    /// Members that have reconnected and need the log.
     pub(crate) returns: Arc<Returns>,
-    /// Whether machines that sleep keep their votes rather than leave one to decide alone.
+    /// True if sleeping machines keep their votes instead of leaving a single voter.
     pub(crate) keeps_votes: bool,
     /// The cluster's authority, on a signer only; it may have been replaced since.
     pub(crate) authority: Mutex<Option<Arc<Authority>>>,
-    /// The authority in whose name this node presents itself: what its invite codes name.
+    /// The authority that issued this node's certificate, and that its invite codes name.
     pub(crate) certified_by: Mutex<CertificateDer<'static>>,
     pub(crate) raft: Raft,
-    /// Why and when another member refused this node's connection, if no member has answered since.
+    /// The reason and time of another member's refusal of this node's connection, unless a member
+    /// has answered since.
     pub(crate) refused: Mutex<Option<(String, Instant)>>,
     /// The point from which this leader counts ticks.
     pub(crate) anchor: Mutex<Anchor>,
@@ -82,15 +84,15 @@ pub(crate) struct Core {
     pub(crate) reach: Reachability,
     /// The node's public key (SPKI DER).
     pub(crate) public_key: Vec<u8>,
-    /// Since when each member has been in its present state, as this node saw it as leader.
+    /// Each member's current state and its start time, as observed by this node as leader.
     pub(crate) sightings: Mutex<BTreeMap<NodeId, Sighting>>,
-    /// When members said that they stop, and in which of their boots, as this node heard as leader.
+    /// The time and boot number of each shutdown announcement that this node received as leader.
     pub(crate) goodbyes: Mutex<BTreeMap<NodeId, (Instant, u64)>>,
     /// The members whose state differs, as this node found as leader.
     pub(crate) difference: Mutex<Option<Difference>>,
     /// The state of this node's certificate.
     pub(crate) certificate: Mutex<CertificateLife>,
-    /// Whether this node's disk has held up the log for as long as a failover takes.
+    /// True if this node's disk has blocked the log for as long as a failover takes.
     pub(crate) disk_hangs: watch::Sender<bool>,
     /// Held while a member is removed, or while Raft's membership changes: each must see the result
     /// of the other.
@@ -98,9 +100,9 @@ pub(crate) struct Core {
     /// Wrong secrets per invite, counted by this node as leader.
     pub(crate) wrong_secrets: Mutex<BTreeMap<String, u32>>,
     pub(crate) stopping: watch::Sender<bool>,
-    /// When this node last began to leave the others alone.
+    /// This node's latest shutdown or sleep announcement.
     pub(crate) leaving: Mutex<Option<Leave>>,
-    /// Who answers what other members ask beside the log, once the node has started.
+    /// The handler for application calls from other members, set once the node has started.
     pub(crate) answers: OnceLock<Arc<dyn Answers>>,
 }
 
@@ -138,30 +140,30 @@ pub(crate) struct Anchor {
     pub(crate) boot_millis: u64,
 }
 
-/// That this node leaves the others alone for a while.
+/// An announcement that this node is about to go offline.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Leave {
     pub(crate) since: Instant,
-    /// Whether its machine is about to sleep, and not only the node to stop.
+    /// True if the machine is about to sleep; false if only the node stops.
     pub(crate) sleeps: bool,
 }
 
 /// The state of this node's certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CertificateLife {
-    /// How many whole days it lasts, not counting those in which it is tolerated after its end.
+    /// The whole days until expiry, not counting the grace period.
     pub days_left: u64,
-    /// Why it has not been renewed, although that is due.
+    /// The reason why a due renewal has not succeeded.
     pub trouble: Option<String>,
 }
 
-/// What the leader has seen of a member.
+/// The leader's observations of a member.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sighting {
     pub(crate) up: bool,
-    /// Whether it was up at any time since this node began to lead.
+    /// True if the member has been up at any time since this node became leader.
     pub(crate) heard: bool,
-    /// When it came into this state.
+    /// The time at which the member entered this state.
     pub(crate) since_wall_millis: u64,
     pub(crate) since: Instant,
 }
@@ -177,7 +179,7 @@ impl Core {
         profile(self.timing.get())
     }
 
-    /// Returns who votes, as far as this node knows.
+    /// Returns the voters, as far as this node knows them.
     pub(crate) fn voters(&self) -> Vec<NodeId> {
         let metrics = self.raft().server_metrics();
         metrics.borrow_watched().membership_config.voter_ids().collect()

@@ -1,5 +1,5 @@
-//! What a node does by itself: timers and announcements (`duties`), snapshots and purging
-//! (`upkeep`, by the rules in `retention`), and its next certificate (`renewal`).
+//! A node's background jobs: timers and announcements (`duties`), snapshots and purging (`upkeep`,
+//! by the rules in `retention`), and certificate renewal (`renewal`).
 
 pub(crate) mod duties;
 pub(crate) mod renewal;

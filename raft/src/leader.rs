@@ -1,8 +1,8 @@
-//! What a leader does with what it knows of the others, and when a node leads.
+//! The leader's duties, and the control of elections.
 //!
-//! `leadership` hands over, `compare` finds whose state differs, `timing` fits the cluster's to its
-//! links, and `catch_up` sends the log at once to whoever is back. `campaigns` says when a follower
-//! may try to lead, and `ticks` when its timers run at all.
+//! `leadership` transfers leadership, `compare` detects diverged states, `timing` adapts the timing
+//! profile to the links, and `catch_up` sends the log to reconnected members. `campaigns` decides
+//! when a follower may start an election, and `ticks` when openraft's timers run.
 
 pub(crate) mod campaigns;
 pub(crate) mod catch_up;

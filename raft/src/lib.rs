@@ -4,12 +4,11 @@
 //! use [`Cluster`]: propose a command and get its answer once it is applied, read linearizably on
 //! any node, and watch hints about changes.
 //!
-//! From the ground up: `types` (openraft's configuration), `wire` (our encodings), `store` (the
-//! log, the state, local files), `progress`, `timing`, `snapshot`, `messages`, `peers` (what a node
-//! knows of the others), `network` (Raft's messages), `machine` (applying entries), `core` (what
-//! all parts share), `calls` (writes and reads), `leader`, `membership`, `jobs` (what a node does
-//! by itself), `server` (answers members), `start`, `ways_back` (after a loss) and `cluster` (the
-//! handle).
+//! From the bottom up: `types` (openraft's configuration), `wire` (our encodings), `store` (the
+//! log, the state, local files), `progress`, `timing`, `snapshot`, `messages`, `peers` (knowledge
+//! of other members), `network` (Raft's messages), `machine` (applying entries), `core` (shared
+//! state), `calls` (writes and reads), `leader`, `membership`, `jobs` (background work), `server`
+//! (answers members), `start`, `recovery` (backup, restore and recover) and `cluster` (the handle).
 //!
 //! Floors: `cluster_tests`, `store_tests` → cluster → `ways_back` → start, server → jobs → leader,
 //! membership → calls → core → machine, network → peers → messages → snapshot → store, progress,

@@ -44,7 +44,7 @@ pub(crate) struct Machine {
     membership: StoredMembership,
 }
 
-/// An entry of a batch, and who waits for its result.
+/// An entry of a batch, and the responder for its result.
 type BatchItem = (LogEntry, Option<ApplyResponder<TypeConfig>>);
 
 impl Machine {
@@ -79,7 +79,7 @@ impl Machine {
         Ok(machine)
     }
 
-    /// Publishes how far the state has been applied, and what its clock says.
+    /// Publishes the applied position and the state's clock.
     fn publish_applied(&self, id: Option<LogId>) -> Result<(), nexus_domain::Fault> {
         let clock = nexus_domain::clock::clock(&*self.state.current())?;
         let before = *self.progress.applied.borrow();
@@ -94,7 +94,7 @@ impl Machine {
         fault_error(&self.state.current(), fault)
     }
 
-    /// Applies one batch, and answers whoever waits for it.
+    /// Applies one batch, and answers the clients that wait for it.
     async fn apply_batch(&mut self, batch: Vec<BatchItem>) -> io::Result<()> {
         let Some((first, last)) = batch
             .first()
@@ -171,8 +171,8 @@ pub(crate) fn write_entries<'a>(
     Ok(outcomes)
 }
 
-/// Checks for what the order of writes makes impossible: a state ahead of its log, or entries
-/// missing between the two (decision 15). Returns what was found, if anything.
+/// Checks for states that the order of writes rules out: a state ahead of its log, or entries
+/// missing between the two (decision 15). Returns the problem, if any.
 fn check_log(applied: Option<u64>, log: &LogStore, snapshot: Option<u64>) -> Result<(), String> {
     let purged = log.purged().map(|id| id.index);
     let last = log.last().map(|id| id.index);
@@ -201,7 +201,7 @@ fn undecodable(id: LogId, error: &nexus_domain::codec::DecodeError) -> io::Error
 
 fn fault_error(generation: &Generation, fault: &nexus_domain::Fault) -> io::Error {
     if fault.is_too_old() {
-        // The data is fine: nobody must be told to replace this member.
+        // The data is intact, so the error must not advise replacing this member.
         return io::Error::other(fault.what.clone());
     }
     io::Error::other(format!(

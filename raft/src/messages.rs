@@ -1,6 +1,6 @@
-//! What members say to each other, with numbered fields; unknown fields are ignored.
+//! The messages between members. Fields are numbered, and unknown fields are ignored.
 //!
-//! `network` sends it, and `server` answers.
+//! `network` sends them, and `server` answers them.
 
 pub(crate) mod status;
 
@@ -106,7 +106,7 @@ pub(crate) enum Call {
     /// The sender is about to stop.
     #[n(16)]
     Stop,
-    /// Asks for a sign of life, and who leads.
+    /// Checks liveness, and asks for the leader.
     #[n(20)]
     Ping,
     /// An appointed signer asks for the key of the cluster's authority.
@@ -120,8 +120,8 @@ pub(crate) enum Call {
 /// The answer to a [`Call`].
 #[derive(Debug, Encode, Decode)]
 pub(crate) enum Answer {
-    /// To an append request, with the times on the follower's suspend-aware clock and its wall
-    /// clock, and whether its machine is carried about.
+    /// The answer to an append request, with the follower's suspend-aware and wall clocks, and
+    /// whether its machine is portable.
     #[n(0)]
     Append(
         #[n(0)] WireAppendAnswer,
@@ -129,7 +129,7 @@ pub(crate) enum Answer {
         #[n(2)] Option<u64>,
         #[n(3)] Option<bool>,
     ),
-    /// To a vote or pre-vote.
+    /// The answer to a vote or pre-vote.
     #[n(1)]
     Vote {
         #[n(0)]
@@ -139,10 +139,10 @@ pub(crate) enum Answer {
         #[n(2)]
         last: Option<WireLogId>,
     },
-    /// To a transfer: accepted, or why not.
+    /// The answer to a transfer: `None` if accepted, or the reason for refusing.
     #[n(2)]
     Transfer(#[n(0)] Option<String>),
-    /// To an offer: what is missing.
+    /// The answer to a snapshot offer: the missing parts.
     #[n(3)]
     Want {
         #[n(0)]
@@ -172,7 +172,7 @@ pub(crate) enum Answer {
     NotLeader {
         #[n(0)]
         leader: u64,
-        /// Whether the proposal may have been written before that was known.
+        /// True if the proposal may already have been written.
         #[n(1)]
         maybe_written: bool,
     },
@@ -185,12 +185,12 @@ pub(crate) enum Answer {
     /// The leader's view of the cluster.
     #[n(9)]
     Status(#[n(0)] status::Status),
-    /// It failed; the text says why.
+    /// The call failed, for the given reason.
     #[n(10)]
     Failed {
         #[n(0)]
         text: String,
-        /// Whether the same request may be sent again.
+        /// True if the same request may be retried.
         #[n(1)]
         again: bool,
     },
@@ -209,7 +209,7 @@ pub(crate) enum Answer {
         #[n(0)]
         kept: Option<WireDigests>,
     },
-    /// To a ping.
+    /// The answer to a ping.
     #[n(20)]
     Pong {
         /// The leader that this node knows of (0: none).
@@ -219,7 +219,7 @@ pub(crate) enum Answer {
     /// The key of the cluster's authority, for a signer.
     #[n(21)]
     Key(#[n(0)] AuthorityKey),
-    /// To a question of the node itself.
+    /// The answer to an application call.
     #[n(22)]
     Told(#[cbor(n(0), with = "crate::wire::bytes_codec")] Bytes),
 }
@@ -250,8 +250,8 @@ pub(crate) struct ClockReading {
     pub(crate) millis: u64,
 }
 
-/// When a quorum last acknowledged its leader, expressed so that the receiver can convert it to its
-/// own clock.
+/// The time of a quorum's last acknowledgement of its leader, in a form that the receiver can
+/// convert to its own clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct WireQuorum {
     /// Everything that was answered before that time is at or below this index.
@@ -260,7 +260,7 @@ pub(crate) struct WireQuorum {
     /// A clock reading of the receiver, from an acknowledgement that had arrived before that time.
     #[n(1)]
     pub(crate) echo: ClockReading,
-    /// How much later than the arrival of that reading the quorum's acknowledgement was.
+    /// The time from the arrival of that reading to the quorum's acknowledgement.
     #[n(2)]
     pub(crate) after_millis: u64,
     /// The index up to which every member has the log.
@@ -298,7 +298,7 @@ pub(crate) struct MemberAddresses {
     pub(crate) addresses: Vec<String>,
 }
 
-/// What a machine without a certificate sends in order to join (decision 116).
+/// The join request of a machine that has no certificate yet (decision 116).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct JoinRequest {
     /// The public part of the invite.
@@ -319,7 +319,7 @@ pub(crate) struct JoinRequest {
     /// Identifies its machine.
     #[n(5)]
     pub(crate) host: String,
-    /// Its addresses: nobody else knows them until it has described itself in the log.
+    /// The machine's addresses, which no member knows until it has described itself in the log.
     #[n(6)]
     pub(crate) addresses: Vec<String>,
 }
@@ -327,7 +327,7 @@ pub(crate) struct JoinRequest {
 /// The answer to a machine that wants to join.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum JoinAnswer {
-    /// It is a member now.
+    /// The machine was admitted.
     #[n(0)]
     Welcome {
         #[n(0)]
@@ -345,10 +345,10 @@ pub(crate) enum JoinAnswer {
         #[n(5)]
         members: Vec<KnownMember>,
     },
-    /// It is refused for good; the text says why, and what to do.
+    /// The join is permanently refused; the text gives the reason and the fix.
     #[n(1)]
     Refused(#[n(0)] String),
-    /// It is not possible now, without a leader or a signer: try again.
+    /// There is no leader or signer now; retry later.
     #[n(2)]
     Later(#[n(0)] String),
 }
@@ -404,7 +404,7 @@ pub(crate) struct WireAppend {
     commit: Option<WireLogId>,
     #[n(3)]
     entries: Vec<WireEntry>,
-    /// How fresh the leader's state is; number 4 was never in use.
+    /// The freshness of the leader's state. Field number 4 was never used.
     #[n(5)]
     pub(crate) quorum: Option<WireQuorum>,
 }

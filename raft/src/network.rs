@@ -1,9 +1,9 @@
 //! openraft's network over the transport: one object per target and lane.
 //!
-//! `commit_notice` keeps messages that only tell of a commit few, and `snapshots` sends snapshots.
+//! `commit_notice` coalesces messages that only announce a commit, and `snapshots` sends snapshots.
 //! Every message that claims to come from a leader or candidate is checked where it arrives,
-//! against the certificate of its sender: openraft would let any node claim any vote
-//! (decision 109).
+//! against the certificate of its sender: openraft would let any node claim any vote (decision
+//! 109).
 
 pub(crate) mod commit_notice;
 mod snapshots;
@@ -41,9 +41,9 @@ use crate::transport::{CallError, Duplex, FrameReceiver, FrameSender, Lane, Tran
 use crate::types::{TypeConfig, Vote};
 use crate::wire::{decode, encode};
 
-/// How long opening the append stream may take; a dial on a LAN takes milliseconds.
+/// The timeout for opening the append stream. A dial on a LAN takes milliseconds.
 const OPEN_LIMIT: Duration = Duration::from_secs(2);
-/// How long an append on the stream may stay unanswered: fsyncs of a slow disk take seconds.
+/// The timeout for an answer on the append stream. An fsync on a slow disk takes seconds.
 const STREAM_ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
 /// Creates the network objects.
@@ -226,7 +226,7 @@ impl Network {
     }
 }
 
-/// How many requests have been sent and answered on a stream.
+/// The numbers of requests sent and answered on a stream.
 #[derive(Debug, Default)]
 struct StreamCounts {
     sent: AtomicU64,

@@ -1,10 +1,9 @@
-//! What a node knows of the other members, and of what it shares with them.
+//! A node's knowledge of the other members.
 //!
-//! `directory` is the address book, and says who may connect. `reachability` says who answers and
-//! who leads; `links`, `clocks`, `portables` and `returns` are what the members show: how steadily
-//! they answer, their wall clocks, whether they are carried about, and who is back. `freshness`
-//! says up to when the state here is complete, and `second_copy` waits for another disk.
-//! `raft_view` is what Raft reports.
+//! `directory` is the address book, and decides which peers may connect. `reachability` tracks the
+//! answering members and the leader. `links` tracks heartbeat quality, `clocks` wall clocks,
+//! `portables` laptops, and `returns` reconnected members. `freshness` tracks how current the local
+//! state is, and `second_copy` waits for a second disk. `raft_view` exposes Raft's metrics.
 
 pub(crate) mod clocks;
 pub(crate) mod directory;

@@ -1,5 +1,5 @@
-//! What the state machine reports to the rest of the node: how far it has come, what has changed,
-//! and whether the node must stop.
+//! The state machine's reports to the rest of the node: the applied position, change hints, and
+//! fatal errors.
 
 use std::sync::Arc;
 
@@ -8,10 +8,10 @@ use tokio::sync::{broadcast, watch};
 
 use crate::types::LogId;
 
-/// How many hints a slow listener may lag behind; after that it gets a reset instead.
+/// The maximum number of hints that a listener may lag behind before it gets a reset instead.
 const HINTS_MAX: usize = 1024;
 
-/// What has changed, for listeners: a hint, never the truth (decision 110).
+/// A change notification for listeners. It is only a hint: the state decides (decision 110).
 #[derive(Clone, Debug)]
 pub enum Hint {
     /// Entries were applied.
@@ -27,7 +27,7 @@ pub enum Hint {
     Reset,
 }
 
-/// How far the state has been applied, and when it got there.
+/// The applied position, and the time at which it was reached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Applied {
     pub(crate) id: Option<LogId>,
@@ -50,7 +50,7 @@ impl Applied {
     }
 }
 
-/// What the state machine reports to the rest of the node.
+/// The channels from the state machine to the rest of the node.
 #[derive(Debug)]
 pub(crate) struct Progress {
     pub(crate) applied: watch::Sender<Applied>,
@@ -61,10 +61,10 @@ pub(crate) struct Progress {
     /// Signals that the leader may have something else to do next.
     pub(crate) duties: watch::Sender<()>,
     pub(crate) fatal: watch::Sender<Option<String>>,
-    /// Whether a test holds up the state machine.
+    /// True while a test stalls the state machine.
     #[cfg(test)]
     pub(crate) stalled: watch::Sender<bool>,
-    /// How many snapshots have been postponed.
+    /// The number of postponed snapshots.
     #[cfg(test)]
     pub(crate) postponed: watch::Sender<u64>,
 }
@@ -90,7 +90,7 @@ impl Progress {
         self.hints.subscribe()
     }
 
-    /// Sends a hint to everybody whom it concerns.
+    /// Sends a hint to all listeners that it concerns.
     pub(crate) fn publish(&self, hint: Hint) {
         let (members, duties) = match &hint {
             Hint::Applied { events, .. } => {
@@ -108,7 +108,7 @@ impl Progress {
         if duties {
             self.duties.send_replace(());
         }
-        // It is no error if nobody listens.
+        // Having no listeners is not an error.
         drop(self.hints.send(hint));
     }
 

@@ -24,7 +24,7 @@ use crate::types::{TypeConfig, Vote};
 use crate::wire::{WireVote, decode, encode};
 use openraft::async_runtime::WatchReceiver as _;
 
-/// How long a signer that is asked for a certificate waits until it has applied the admission.
+/// The time that a signer waits to apply an admission before it issues the certificate.
 const ADMITTED_WITHIN: Duration = Duration::from_secs(2);
 
 /// Answers other members.
@@ -234,8 +234,8 @@ impl Core {
         }
     }
 
-    /// Checks for what would make openraft panic: a snapshot from beyond its sender's leadership,
-    /// or one that contradicts what is committed here.
+    /// Rejects snapshots that would make openraft panic: one from beyond its sender's leadership,
+    /// or one that contradicts the entries committed here.
     fn snapshot_fits(&self, manifest: &Manifest, vote: WireVote) -> Result<(), String> {
         let Some(last) = manifest.meta.last else { return Ok(()) };
         if (last.term, last.node) > (vote.term, vote.node) {
@@ -265,7 +265,7 @@ impl Core {
         self.jobs.blocking(name, work).await.map_err(io::Error::other)?
     }
 
-    /// Answers what members ask each other.
+    /// Answers calls between members.
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "each lane has its own calls; any other is a protocol error"

@@ -63,12 +63,12 @@ impl SnapshotFolder {
         Self { inner: Arc::new(Inner { path, manifest, delete_on_drop: AtomicBool::new(false) }) }
     }
 
-    /// Creates one that is deleted with its last holder, unless it is adopted.
+    /// Creates a snapshot that is deleted with its last holder, unless it is adopted.
     fn provisional(path: PathBuf, manifest: Manifest) -> Self {
         Self { inner: Arc::new(Inner { path, manifest, delete_on_drop: AtomicBool::new(true) }) }
     }
 
-    /// Returns what stands for no snapshot: it has no folder, and reaches up to nothing.
+    /// Returns the placeholder for no snapshot, which has no folder and no last log id.
     fn none() -> Self {
         Self::new(PathBuf::new(), Manifest::none())
     }
@@ -94,7 +94,7 @@ impl SnapshotFolder {
 pub(crate) struct Snapshots {
     root: PathBuf,
     newest: Mutex<Option<SnapshotFolder>>,
-    /// Replaced snapshots that somebody may still be reading.
+    /// Replaced snapshots that may still have readers.
     replaced: Mutex<Vec<Weak<Inner>>>,
     jobs: Jobs,
 }
@@ -187,7 +187,7 @@ impl Snapshots {
     /// work.
     ///
     /// # Errors
-    /// When the disk refuses, or the files do not hold what the metadata says.
+    /// When disk I/O fails, or the files do not match the metadata.
     pub(crate) async fn install(
         self: &Arc<Self>,
         state: Arc<StateStore>,
@@ -217,7 +217,7 @@ impl Snapshots {
 }
 
 /// Opens the files of a snapshot before they are used, and compares them with its metadata. Returns
-/// why this program cannot continue with it, if that is so.
+/// the reason if this binary cannot use the snapshot.
 ///
 /// # Errors
 /// When they do not open, or hold another state.

@@ -39,7 +39,7 @@ use crate::transport::Transport;
 use crate::transport::detour::{DetourConfig, Detours};
 use crate::transport::quic::{QuicConfig, QuicTransport};
 
-/// What a node begins with: its folder, and the others as it knows them.
+/// The opened stores and peer directory with which a node starts.
 pub(crate) struct Opened {
     pub(crate) peers: Arc<PeerDirectory>,
     log: LogStore,
@@ -133,7 +133,7 @@ pub(crate) fn build_detours(
     Ok(Detours::new(detours, opened.peers.clone())?)
 }
 
-/// Builds what carries Raft's messages.
+/// Builds the transport for Raft's messages.
 fn build_network(
     config: &Config,
     peers: &PeerDirectory,

@@ -1,4 +1,4 @@
-//! What a node keeps on its disk.
+//! A node's persistent storage.
 //!
 //! ```text
 //! DATA/format     the format version of this folder; an unknown one is refused, nothing is touched
@@ -29,15 +29,15 @@ mod worker;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Why a store cannot be opened.
+/// A failure to open a store.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// A file or folder cannot be read or written.
     #[error("{}: cannot be used", path.display())]
     Io {
-        /// Which one.
+        /// The affected path.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
     /// The folder was made by another version of the format.
@@ -47,25 +47,25 @@ pub enum StoreError {
         path.display()
     )]
     Format {
-        /// The file that says so.
+        /// The format file.
         path: PathBuf,
-        /// What it says.
+        /// The format that was found.
         found: String,
-        /// What this program knows.
+        /// The format that this binary supports.
         known: u32,
     },
     /// This process has the database open already.
     #[error("{}: is open in this process already: stop the node that uses it", path.display())]
     AlreadyOpen {
-        /// Which one.
+        /// The affected path.
         path: PathBuf,
     },
     /// A database cannot be opened.
     #[error("{}: cannot be opened: {text}", path.display())]
     Database {
-        /// Which one.
+        /// The affected path.
         path: PathBuf,
-        /// What RocksDB says.
+        /// RocksDB's error message.
         text: String,
     },
     /// Acknowledged entries are missing or unreadable: this member must be replaced.
@@ -76,17 +76,17 @@ pub enum StoreError {
         path.display()
     )]
     Damaged {
-        /// Which database.
+        /// The path of the database.
         path: PathBuf,
-        /// What was found.
+        /// A description of the damage.
         text: String,
     },
-    /// A newer program has continued it: the data is fine, but this program is too old.
+    /// A newer binary has written to the store. The data is intact, but this binary is too old.
     #[error("{}: {text}", path.display())]
     TooNew {
-        /// Which database.
+        /// The path of the database.
         path: PathBuf,
-        /// Which program can use it.
+        /// A description of the binary that can open it.
         text: String,
     },
 }

@@ -1,4 +1,5 @@
-//! What the stores promise: openraft's suite, models, crashes, damage, equal digests, bounded disk.
+//! Tests of the stores' guarantees: openraft's suite, models, crashes, damage, equal digests and
+//! bounded disk use.
 
 mod crash;
 mod damage;

@@ -1,9 +1,9 @@
-//! Timing profiles, and what follows from them.
+//! Timing profiles, and the timeouts derived from them.
 //!
 //! openraft's own numbers are fixed when its instance is made. `wired` and `wifi` share them: after
 //! the last heartbeat, a follower waits `lease (= election max) + random(election min..max)`, and
 //! in `wifi` until the leader has been silent for longer (`leader/campaigns.rs`). Then come two
-//! rounds of calls with an fsync. `failover` is what all of that takes at worst.
+//! rounds of calls with an fsync. `failover` is the worst-case total.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -17,14 +17,14 @@ pub(crate) struct Profile {
     pub(crate) heartbeat_millis: u64,
     pub(crate) election_min_millis: u64,
     pub(crate) election_max_millis: u64,
-    /// How long a leader must have been silent before a node campaigns; each takes a random time in
-    /// between, so that two rarely do so at once. Empty if openraft's own numbers decide.
+    /// The range of the leader's silence after which a node campaigns. Each node picks a random
+    /// time in it, so that two rarely campaign at once. Empty if openraft's own timeouts apply.
     pub(crate) quiet_millis: Range<u64>,
-    /// How long a leader may give no sign of life before another way to it is searched for.
+    /// The leader's silence after which a node searches for another route to it.
     ///
-    /// That is shorter than a failover by the time that it takes to find a relay.
+    /// It is shorter than a failover by the time needed to find a relay.
     pub(crate) silence_limit: Duration,
-    /// How long a failover takes at worst.
+    /// The worst-case duration of a failover.
     pub(crate) failover: Duration,
 }
 
@@ -94,10 +94,10 @@ impl Profile {
             election_timeout_min: self.election_min_millis,
             election_timeout_max: self.election_max_millis,
             enable_pre_vote: Some(true),
-            // Two election periods. Without it, a partial partition can keep everybody from
-            // electing a leader.
+            // Two election periods. Without it, a partial partition can prevent any leader from
+            // being elected.
             quorum_loss_probe_interval: Some(self.election_max_millis.saturating_mul(2)),
-            // A restarted leader is elected again, instead of going on with an old commit index.
+            // A restarted leader is elected again, instead of continuing with an old commit index.
             enable_leader_restore: Some(false),
             // `upkeep` triggers snapshots and purging.
             snapshot_policy: openraft::SnapshotPolicy::Never,

@@ -1,5 +1,5 @@
-//! Ways back after a loss: a snapshot as one file (`backup`), and a new cluster with it or with
-//! what one machine has (`refound`).
+//! Disaster recovery: a snapshot as one file (`backup`), and a new cluster built from a backup or
+//! from a surviving machine's folder (`rebuild`).
 
 pub(crate) mod backup;
 pub(crate) mod refound;

@@ -242,7 +242,7 @@ pub(crate) fn seal<T: Encode<()>>(value: &T) -> Vec<u8> {
 /// Decodes what [`seal`] made.
 ///
 /// # Errors
-/// What is wrong with the bytes: too short, another version, a wrong checksum, or not such a value.
+/// When the bytes are too short, have another version or a wrong checksum, or do not decode.
 pub(crate) fn unseal<'b, T: Decode<'b, ()>>(bytes: &'b [u8]) -> Result<T, String> {
     let (head, body) = bytes.split_at_checked(SEAL_HEAD).ok_or("too short")?;
     let Some((version, checksum)) = head.split_first() else {
@@ -270,7 +270,7 @@ pub(crate) fn encode<T: Encode<()>>(value: &T) -> Bytes {
 /// Decodes the value of a frame.
 ///
 /// # Errors
-/// What is wrong with the bytes.
+/// When the bytes do not decode.
 pub(crate) fn decode<'b, T: Decode<'b, ()>>(bytes: &'b [u8]) -> Result<T, String> {
     minicbor::decode(bytes).map_err(|error| error.to_string())
 }

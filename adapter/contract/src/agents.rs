@@ -1,9 +1,9 @@
 //! Coding agents: the sessions that Claude Code, Codex and Cursor keep on a machine, and the runs
 //! that a node starts there.
 //!
-//! These records are the same in every face: `/api/coding`, the command line, the pages, the tool,
-//! and between nodes. They have the field names of nanoMuse, so that programs written for it work
-//! here too; that is why they are in `snake_case`, and why times are seconds since 1970.
+//! These records are the same in every interface: `/api/coding`, the command line, the web UI, the
+//! tool, and between nodes. They have the field names of nanoMuse, so that programs written for it
+//! work here too; that is why they are in `snake_case`, and why times are seconds since 1970.
 //! [`crate::coding`] has the paths that return them.
 
 use std::fmt;
@@ -94,79 +94,81 @@ impl FromStr for AgentKind {
     }
 }
 
-/// What a machine has of one coding agent.
+/// The installation of one coding agent on a machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Agent {
-    /// Which one.
+    /// The kind of agent.
     pub id: AgentKind,
-    /// What people call it.
+    /// The display name.
     pub name: String,
-    /// Whether its program or its sessions are there.
+    /// True if the agent's binary or its sessions exist.
     pub installed: bool,
-    /// Where its program is; without one, sessions can only be read.
+    /// The path of the binary. Without one, sessions can only be read.
     pub cli: Option<String>,
-    /// What the program says of its version; empty if it says nothing.
+    /// The version that the binary reports; empty if it reports none.
     pub version: String,
-    /// Where its sessions are; empty if there are none.
+    /// The folder of the agent's sessions; empty if there are none.
     pub sessions_root: String,
-    /// How many of it run now.
+    /// The number of its running processes.
     pub running: u32,
 }
 
-/// A session: what an agent's program has written down of one conversation.
+/// A session: an agent's stored history of one conversation.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Session {
-    /// Whose it is.
+    /// The agent that owns the session.
     pub agent: AgentKind,
     /// The endpoint that is its model, if it is not the program's own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
     /// The id under which the program knows it.
     pub id: String,
-    /// Its title, or the beginning of the first thing that its user said.
+    /// The title, or the beginning of the first user message.
     pub title: String,
     /// The folder that it is about.
     pub workspace: String,
-    /// When it began, in seconds since 1970.
+    /// The start time, in seconds since 1970.
     pub created_at: f64,
-    /// When something was last written, in seconds since 1970.
+    /// The time of the last write, in seconds since 1970.
     pub updated_at: f64,
-    /// How many messages of the user and the agent it has.
+    /// The number of user and agent messages.
     pub messages: u32,
     /// The beginning of the user's last message.
     pub last_user: String,
     /// The beginning of the agent's last message.
     pub last_assistant: String,
-    /// What happens in it.
+    /// The session's activity.
     pub status: SessionStatus,
-    /// From where it was begun, as far as the program says that.
+    /// The frontend that started the session, if the agent records it.
     pub source: String,
-    /// Whether its program can go on with it.
+    /// True if the agent can resume the session.
     pub resumable: bool,
-    /// Whether a program has it open, as in a terminal: it cannot go on elsewhere at the same time.
+    /// True if a process, such as a terminal, has the session open. It cannot be resumed elsewhere
+    /// meanwhile.
     #[serde(default, skip_serializing_if = "is_false")]
     pub open: bool,
     /// The run of a node that works in it now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<String>,
-    /// The session of which it is a copy that goes its own way.
+    /// The session from which this one was forked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent_id: Option<String>,
-    /// Whether not all of it was read, because it is so long.
+    /// True if the session was too long to read completely.
     #[serde(default, skip_serializing_if = "is_false")]
     pub truncated: bool,
     /// The machine on which it is, if that is another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device: Option<String>,
-    /// The machine on which it goes on, if it has moved away from here.
+    /// The machine to which the session has moved, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved_to: Option<String>,
-    /// In a list of all machines: the others that have it too, as when they share a home.
+    /// In a list of all machines: the other machines that have the session too, such as with a
+    /// shared home folder.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub also_on: Vec<String>,
 }
 
-/// What happens in a session.
+/// The activity of a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SessionStatus {
@@ -181,17 +183,17 @@ pub enum SessionStatus {
 /// A message of a session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionMessage {
-    /// Who said it.
+    /// The speaker.
     pub role: Role,
-    /// What; the agent's use of a tool is `[tool: NAME]`.
+    /// The text. A tool use appears as `[tool: NAME]`.
     pub text: String,
-    /// What the agent does with tools in it, such as `Bash: make`.
+    /// The agent's tool uses in this message, such as `Bash: make`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<String>,
 }
 
 impl SessionMessage {
-    /// Returns what was said, without the marks that stand for tools.
+    /// Returns the message's text without the tool markers.
     #[must_use]
     pub fn words(&self) -> String {
         let is_mark = |line: &&str| line.starts_with("[tool: ") && line.ends_with(']');
@@ -200,17 +202,17 @@ impl SessionMessage {
     }
 }
 
-/// Who speaks in a session.
+/// The speaker of a session message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// Who works with the agent.
+    /// The agent's user.
     User,
     /// The agent.
     Assistant,
 }
 
-/// A session with what was said in it.
+/// A session with its messages.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Transcript {
     /// The session.
@@ -218,28 +220,28 @@ pub struct Transcript {
     pub session: Session,
     /// The messages, oldest first; the last ones, if there are many.
     pub transcript: Vec<SessionMessage>,
-    /// Which message the first one is, counted from 0: those before it were left out.
+    /// The index of the first included message, from 0. Earlier messages are omitted.
     #[serde(default)]
     pub first: u32,
-    /// What this machine's node did in it, oldest first.
+    /// This node's runs in the session, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub runs: Vec<Run>,
-    /// What its last turn has cost so far, whoever began it, if its program writes that down.
+    /// The usage of the last turn so far, regardless of who started it, if the agent records it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_turn: Option<Usage>,
 }
 
-/// What a search has found in a session.
+/// A search match in a session.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Hit {
     /// The session.
     #[serde(flatten)]
     pub session: Session,
-    /// Who said it.
+    /// The speaker.
     pub role: Role,
-    /// The words that were looked for, with what stands around them.
+    /// The matched words with their context.
     pub text: String,
-    /// Which message it is, counted from 0, as in [`Transcript::first`].
+    /// The index of the message, from 0, as in [`Transcript::first`].
     pub place: u32,
 }
 
@@ -256,39 +258,39 @@ pub enum Freedom {
     Full,
 }
 
-/// A run: one message that a node gave to an agent, and what came of it.
+/// A run: one prompt that a node gave to an agent, and its result.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Run {
     /// `run_` and eight hexadecimal digits.
     pub id: String,
-    /// Who works.
+    /// The agent.
     pub agent: AgentKind,
     /// The endpoint that is its model, if it is not the program's own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
-    /// The session in which it works, as soon as the program has said which one that is.
+    /// The run's session, as soon as the agent has reported it.
     pub session_id: String,
     /// The session that was asked for; empty for a new one.
     pub asked_session_id: String,
     /// The folder in which it works.
     pub workspace: String,
-    /// What it was told.
+    /// The prompt.
     pub text: String,
-    /// When it began, in seconds since 1970.
+    /// The start time, in seconds since 1970.
     pub started_at: f64,
-    /// When it ended; none while it goes on.
+    /// The end time; none while the run is in progress.
     pub ended_at: Option<f64>,
-    /// How it goes, or how it ended.
+    /// The run's status or outcome.
     pub status: RunStatus,
-    /// What the agent has said, with what it is just saying; the last 200,000 characters.
+    /// The last 200,000 characters of the agent's output, including a partial message.
     pub output: String,
-    /// Whether the program went on with the session that was asked for.
+    /// True if the agent resumed the requested session.
     pub resumed: bool,
-    /// Why it failed.
+    /// The reason for a failure.
     pub error: String,
-    /// How many times it used a tool.
+    /// The number of tool uses.
     pub tools: u32,
-    /// Who gave the message: a person, a conversation or a machine.
+    /// The sender of the prompt: a person, a conversation or a machine.
     #[serde(default)]
     pub by: String,
     /// The id of the member from which they gave it, if that is another one than its own.
@@ -297,26 +299,26 @@ pub struct Run {
     /// The machine on which it runs, if that is another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device: Option<String>,
-    /// What it did last with tools, such as `shell: cargo test`.
+    /// The latest tool uses, such as `shell: cargo test`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<String>,
     /// The number of its last event.
     #[serde(default)]
     pub seq: u64,
-    /// What it may do without asking.
+    /// The permission mode: the actions that need no approval.
     #[serde(default)]
     pub freedom: Freedom,
-    /// What it has cost so far, if its program says.
+    /// The usage so far, if the agent reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usage: Option<Usage>,
 }
 
-/// What a run has cost, as its program counts it: nexus knows no prices.
+/// The usage of a run, as its agent counts it. nexus knows no prices.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 pub struct Usage {
     /// The tokens that the model has read, those from its cache included.
     pub input_tokens: u64,
-    /// Those of them that came from its cache.
+    /// The input tokens that came from the cache.
     pub cached_input_tokens: u64,
     /// The tokens that it has written.
     pub output_tokens: u64,
@@ -344,24 +346,24 @@ impl fmt::Display for Usage {
     }
 }
 
-/// How a run goes.
+/// The status of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RunStatus {
-    /// It waits until the session is free.
+    /// The run waits until the session is free.
     Queued,
-    /// It goes on.
+    /// The run is in progress.
     Running,
     /// The agent has finished.
     Done,
-    /// It ended without a result.
+    /// The run ended without a result.
     Failed,
-    /// Somebody has stopped it.
+    /// The run was stopped on request.
     Stopped,
 }
 
 impl RunStatus {
-    /// Returns its word, as in JSON.
+    /// Returns the name used in JSON.
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
@@ -374,40 +376,40 @@ impl RunStatus {
     }
 }
 
-/// Something that happened in a run.
+/// An event of a run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RunEvent {
-    /// Which run.
+    /// The run's id.
     pub run: String,
-    /// Its place among the events of this run, from 1 on: whoever misses one reads the run again.
+    /// The event's number in its run, from 1. A client that misses one reads the run again.
     pub seq: u64,
-    /// What kind it is.
+    /// The kind of event.
     pub kind: RunEventKind,
-    /// The text: what the agent says, what a tool does, or why it failed.
+    /// The agent's output, a description of a tool use, or an error message.
     #[serde(default)]
     pub text: String,
-    /// Whether the text goes on with the present message; else it is the whole of it.
+    /// True if the text continues the current message; false if it is the whole message.
     #[serde(default, skip_serializing_if = "is_false")]
     pub partial: bool,
-    /// For a tool.
+    /// The phase, for a tool event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<Phase>,
-    /// The session, once its program has said which one it is.
+    /// The session, once the agent has reported it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_id: Option<String>,
     /// The model, if the program names it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model: Option<String>,
-    /// Whether the run ended because somebody stopped it.
+    /// True if the run ended because it was stopped.
     #[serde(default, skip_serializing_if = "is_false")]
     pub stopped: bool,
-    /// Whether it is the last event of its run.
+    /// True for the last event of a run.
     #[serde(rename = "final", default, skip_serializing_if = "is_false")]
     pub is_final: bool,
-    /// In the last event: how long the run took.
+    /// In the last event: the run's duration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duration_ms: Option<u64>,
-    /// In the last event: what the run has cost.
+    /// In the last event: the run's usage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usage: Option<Usage>,
 }
@@ -424,23 +426,23 @@ pub enum RunEventKind {
     Tool,
     /// The turn ended well.
     Done,
-    /// Something failed, or the run was stopped.
+    /// An error occurred, or the run was stopped.
     Error,
 }
 
-/// Where the use of a tool is.
+/// The phase of a tool use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Phase {
-    /// It begins.
+    /// The tool use has started.
     Started,
-    /// It is over.
+    /// The tool use has completed.
     Completed,
     /// A remark of the node.
     Note,
 }
 
-/// What has changed in a folder since its last commit.
+/// The changes in a folder since its last commit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Changes {
     /// The top of the repository: the files are below it.
@@ -453,7 +455,7 @@ pub struct Changes {
     pub files: Vec<ChangedFile>,
     /// The differences, in the form that `git diff` has.
     pub diff: String,
-    /// Whether there is more: of files beyond 500, or of differences beyond 512 KiB.
+    /// True if files beyond 500, or diffs beyond 512 KiB, were omitted.
     #[serde(default, skip_serializing_if = "is_false")]
     pub truncated: bool,
 }
@@ -463,23 +465,23 @@ pub struct Changes {
 pub struct ChangedFile {
     /// Its path below the folder.
     pub path: String,
-    /// What became of it.
+    /// The kind of change.
     pub status: FileStatus,
-    /// How many lines are new; none if it is no text.
+    /// The number of added lines; none for a binary file.
     pub added: Option<u32>,
-    /// How many lines are gone; none if it is no text.
+    /// The number of removed lines; none for a binary file.
     pub removed: Option<u32>,
 }
 
-/// What became of a file.
+/// The kind of change to a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum FileStatus {
-    /// It is new.
+    /// The file is new.
     Added,
-    /// It is another one.
+    /// The file was modified.
     Modified,
-    /// It is gone.
+    /// The file was deleted.
     Deleted,
     /// Two changes of it wait to be brought together.
     Conflict,

@@ -1,5 +1,5 @@
-//! Approvals: an agent asks for permission, or asks its user something, and anybody who may steer
-//! it can answer, on any machine.
+//! Approvals: an agent asks for permission or asks its user a question, and anyone who may control
+//! the agent can answer from any machine.
 
 use std::sync::LazyLock;
 
@@ -61,40 +61,40 @@ impl Body for AskCall {
     }
 }
 
-/// What became of a dialog.
+/// The outcome of a dialog.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct AskAnswer {
-    /// What to print, in the format of the program.
+    /// The output to print, in the client's format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output: Option<Value>,
-    /// Whether there is nothing more to wait for.
+    /// True if there is nothing more to wait for.
     pub ended: bool,
 }
 
-/// Something that an agent waits for.
+/// An agent's pending request for approval.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ApprovalView {
     /// Its id.
     pub id: String,
     /// The machine.
     pub device: String,
-    /// Whose it is.
+    /// The requesting agent.
     pub agent: String,
     /// The session.
     pub session_id: String,
     /// The tool that it wants to use.
     pub tool: String,
-    /// Since when it waits.
+    /// The time of the request.
     pub asked_at: String,
-    /// The folder, if its machine says.
+    /// The folder, if the agent's machine provides it.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub workspace: String,
-    /// With what it wants to use the tool; null if its machine does not say.
+    /// The tool's input; null if the agent's machine does not provide it.
     #[serde(default)]
     pub input: Value,
 }
 
-/// What agents wait for, on all machines whose agents one may steer.
+/// The pending approvals on all machines whose agents the caller may control.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ApprovalList {
     /// The approvals.

@@ -1,32 +1,32 @@
-//! What a machine has noted of who used whose coding agents.
+//! A machine's audit log of the use of coding agents.
 
 use serde::{Deserialize, Serialize};
 
 /// `GET` the [`Audit`] of this machine, with `limit=`.
 pub const PATH_AUDIT: &str = "/api/coding/audit";
 
-/// The last notes, the newest first.
+/// The latest audit entries, newest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Audit {
     /// The notes.
     pub entries: Vec<AuditEntry>,
 }
 
-/// Something that was asked of coding agents. It has nothing of what they said.
+/// One request to coding agents. It contains none of their output.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
 pub struct AuditEntry {
-    /// When.
+    /// The time of the request.
     pub at: String,
-    /// Who asked: a person or a conversation.
+    /// The requester: a person or a conversation.
     pub by: String,
-    /// From which machine.
+    /// The requester's machine.
     pub from: String,
     /// The machine of the agents.
     pub on: String,
-    /// What was asked, such as `sessions`, `send` or `stop`; `end` is the end of a run.
+    /// The action, such as `sessions`, `send` or `stop`; `end` is the end of a run.
     pub action: String,
-    /// Which agent.
+    /// The agent.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub agent: String,
     /// The first 12 characters of the session's id.

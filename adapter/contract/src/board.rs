@@ -1,4 +1,5 @@
-//! The board: tasks with criteria, which are handed out, delivered with evidence and accepted.
+//! The board: tasks with acceptance criteria, which are assigned, submitted with evidence and
+//! approved.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

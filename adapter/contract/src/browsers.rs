@@ -1,4 +1,4 @@
-//! Browsers that are let in to the pages for people, each by a link that works once.
+//! Browser logins to the web UI, each by a single-use link.
 
 use std::sync::LazyLock;
 
@@ -10,11 +10,11 @@ use crate::http::Body;
 use crate::marks::is_false;
 use crate::schema;
 
-/// `GET` lists the browsers, `POST` makes a link, and `DELETE` of `/api/browsers/{id}` shuts one
-/// out.
+/// `GET` lists the browsers, `POST` makes a link, and `DELETE` of `/api/browsers/{id}` revokes a
+/// browser's access.
 pub const PATH_BROWSERS: &str = "/api/browsers";
 
-/// What the id of a person begins with, as `claude:` does that of a conversation in Claude Code.
+/// The prefix of a person's id, as `claude:` is that of a Claude Code conversation.
 pub const PERSON: &str = "person:";
 
 /// Asks for a link.
@@ -38,36 +38,36 @@ impl Body for BrowserRequest {
     }
 }
 
-/// A link that lets in the first browser that opens it.
+/// A link that logs in the first browser that opens it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BrowserLink {
     /// The link.
     pub url: String,
-    /// Until when it works.
+    /// The expiry time.
     pub expires_at: String,
     /// For a phone, the SHA-256 of the certificate that it is shown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
 }
 
-/// A browser that was let in.
+/// A logged-in browser.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BrowserView {
-    /// By which it can be shut out.
+    /// The id by which its access can be revoked.
     pub id: String,
-    /// Who sits there.
+    /// The logged-in person.
     pub person: String,
-    /// What it says of itself, such as `Firefox on Linux`.
+    /// The browser's self-description, such as `Firefox on Linux`.
     pub device: String,
-    /// When it was let in.
+    /// The time of the login.
     pub since: String,
-    /// When it last asked for a page, to the hour.
+    /// The time of its last page request, to the hour.
     pub last_seen_at: String,
 }
 
-/// The browsers that were let in on this machine, the latest first.
+/// The browsers that are logged in on this machine, latest first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BrowserList {

@@ -36,12 +36,12 @@ const FAMILIES: [(Kind, Makers); 16] = [
     (Kind::Talk, principles::TOOLS),
 ];
 
-/// Whether it matters who calls a tool.
+/// The extent to which a tool depends on its caller.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    /// What it does depends on the caller: on a place in the messages, a membership, a name.
+    /// The effect depends on the caller: on a cursor, a membership or a name.
     Talk,
-    /// It does the same whoever calls it, and is only signed by the caller.
+    /// The effect is the same for every caller, who is only recorded as its author.
     Work,
 }
 
@@ -127,7 +127,7 @@ pub fn find(name: &str) -> Option<&'static ToolSpec> {
     ToolSet::All.find(name)
 }
 
-/// Returns whether what a tool does depends on who calls it.
+/// Returns whether a tool's effect depends on its caller.
 pub fn is_talk(tool: &str) -> bool {
     let mut specs = all().iter();
     let family = FAMILIES.iter().find(|(_, tools)| {

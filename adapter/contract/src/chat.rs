@@ -11,8 +11,8 @@ use crate::tool::{Hints, Tool, ToolSpec};
 use crate::validate::Violation;
 use crate::{conversion, limits};
 
-/// What `meetingId` says for the global chat, to those who have joined a meeting. No meeting has
-/// this id.
+/// The `meetingId` that selects the global chat, for callers that have joined a meeting. No meeting
+/// has this id.
 pub const GLOBAL: &str = "global";
 
 /// The tools of this family.

@@ -13,11 +13,10 @@ use crate::marks::is_false;
 use crate::rights::{GrantQuestion, Terms};
 use crate::{ApiError, ErrorCode, limits, schema};
 
-/// `GET` the [`AgentsView`] of a machine; with `elsewhere=true`, its runs include those that
-/// whoever asks has ordered from it on others.
+/// `GET` the [`AgentsView`] of a machine. With `elsewhere=true`, its runs include those that the
+/// caller has started from it on other machines.
 ///
-/// Here and below, `device=NAME` means another machine than this one, and `by=PERSON` says who
-/// asks.
+/// Here and below, `device=NAME` selects another machine, and `by=PERSON` names the caller.
 pub const PATH_CODING: &str = "/api/coding";
 /// `GET` the [`SessionList`], with `agent=`, `workspace=`, `limit=`; the transcript of one is
 /// at `/api/coding/sessions/{agent}/{id}`. `device=all` asks every machine.
@@ -38,12 +37,12 @@ pub const PATH_CODING_EVENTS: &str = "/api/coding/events";
 /// The same over a socket, whose first message is `{"kind": "auth", "token": TOKEN}`.
 pub const PATH_SOCKET: &str = "/ws";
 
-/// How many characters the name of an agent has at most: as many as that of an added model.
+/// The maximum length of an agent's name, the same as that of an added model.
 const AGENT_CHARS_MAX: u32 = 32;
-/// How many the id of a session, or the name of a machine.
+/// The maximum length of a session id or a machine name.
 const NAME_CHARS_MAX: u32 = 120;
 
-/// What a machine has of coding agents.
+/// The coding agents of a machine.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct AgentsView {
     /// The programs.
@@ -53,10 +52,10 @@ pub struct AgentsView {
     pub endpoints: Vec<EndpointView>,
     /// The newest runs, newest first; of a long output only the end.
     pub runs: Vec<Run>,
-    /// What whoever asks may do there.
+    /// The caller's permissions on that machine.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub may: Vec<Terms>,
-    /// Who asks for rights there, if whoever asks may let them in from elsewhere.
+    /// The pending access requests there, if the caller may approve them remotely.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requests: Vec<GrantQuestion>,
     /// The machine, if it is another one.
@@ -69,7 +68,7 @@ pub struct AgentsView {
 pub struct SessionList {
     /// The sessions.
     pub sessions: Vec<Session>,
-    /// What the machines said that were asked; nothing if only one was.
+    /// The status of each queried machine; empty if only one was queried.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub machines: Vec<AgentMachine>,
     /// Set if there are older sessions: a higher `limit` returns them.
@@ -80,12 +79,12 @@ pub struct SessionList {
     pub left_out: Vec<String>,
 }
 
-/// What a search has found, on all machines that let it.
+/// The search results from all machines that permit the search.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct SearchResult {
     /// The messages, of the session that changed last first.
     pub hits: Vec<Hit>,
-    /// What the machines said.
+    /// The status of each queried machine.
     pub machines: Vec<AgentMachine>,
     /// Set if older sessions match, too: a higher `limit` returns them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -100,35 +99,35 @@ pub struct SearchResult {
 pub struct AgentMachine {
     /// Its name.
     pub name: String,
-    /// Whether it is the one that was asked first.
+    /// True for the machine that received the request.
     #[serde(default, skip_serializing_if = "is_false")]
     pub is_this: bool,
-    /// What it has; nothing if it has never said.
+    /// The machine's agents; empty if it has never answered.
     pub agents: Vec<Agent>,
     /// The models that were added to it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub endpoints: Vec<EndpointView>,
     /// The newest runs there.
     pub runs: Vec<Run>,
-    /// What whoever asks may do there.
+    /// The caller's permissions on that machine.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub may: Vec<Terms>,
-    /// Who asks for rights there, if whoever asks may let them in from elsewhere.
+    /// The pending access requests there, if the caller may approve them remotely.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requests: Vec<GrantQuestion>,
-    /// Why it said nothing now.
+    /// The reason why the machine did not answer now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,
-    /// Whether that is because nobody there has allowed it yet.
+    /// True if the reason is a missing permission.
     #[serde(default, skip_serializing_if = "is_false")]
     pub is_refused: bool,
-    /// When it said what is shown, if that was not now.
+    /// The time of the shown data, if it is not current.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_of: Option<String>,
 }
 
 impl AgentMachine {
-    /// Returns a machine with what it has said.
+    /// Creates a machine's entry from its answer.
     #[must_use]
     pub fn of(name: String, view: AgentsView) -> Self {
         let AgentsView { agents, endpoints, runs, may, requests, device: _ } = view;
@@ -250,19 +249,19 @@ impl Body for InterruptRequest {
     }
 }
 
-/// Whether something was stopped.
+/// The result of a stop request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stopped {
-    /// Not if there is no such run, or if nothing goes on there.
+    /// False if there is no such run, or if nothing is running.
     pub stopped: bool,
 }
 
-/// A run, and what happened in it lately.
+/// A run and its recent events.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Followed {
     /// The run as it is now.
     pub run: Run,
-    /// What came after the event that was named, oldest first.
+    /// The events after the requested one, oldest first.
     pub events: Vec<RunEvent>,
 }
 

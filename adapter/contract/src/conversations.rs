@@ -1,4 +1,4 @@
-//! Conversations: who is there, and what each one says about itself.
+//! Conversations: the list of peers, and their profiles.
 //!
 //! All but `peers` need an identified conversation; an instance is refused with `unidentified`.
 

@@ -1,4 +1,4 @@
-//! Takes a value in another form than the schema's where only one thing can be meant.
+//! Converts a value to the schema's type where the intent is unambiguous.
 //!
 //! Models and scripts write `12` for `"12"`, `"5"` for `5`, `"True"` for `true`, `"Running"` for
 //! `"running"`, an object or a list as its JSON text, an id with the line end of the file that it

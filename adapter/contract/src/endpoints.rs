@@ -1,4 +1,4 @@
-//! Endpoints: models that were added to a machine under a name, and work in its Codex.
+//! Endpoints: model APIs that were added to a machine under a name, and run through its Codex.
 
 use std::fmt;
 use std::sync::LazyLock;
@@ -35,7 +35,7 @@ impl Api {
     }
 }
 
-/// The key of an endpoint. It is not printed with what holds it.
+/// The API key of an endpoint. Debug output does not show it.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Key(pub String);
 
@@ -80,16 +80,16 @@ impl Body for EndpointRequest {
     }
 }
 
-/// What is shown of an endpoint.
+/// The public fields of an endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndpointView {
-    /// What the agent is called.
+    /// The name of the agent.
     pub name: String,
-    /// Where the model is.
+    /// The base URL of the API.
     pub url: String,
-    /// What it is called there.
+    /// The model's name in that API.
     pub model: String,
-    /// How it is spoken to.
+    /// The API protocol.
     pub api: Api,
 }
 

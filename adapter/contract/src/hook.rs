@@ -1,4 +1,4 @@
-//! Hooks: what a conversation's program reports to its node at each step of a turn.
+//! Hooks: the reports that a conversation's client sends to its node at each step of a turn.
 //!
 //! The fields of `input` have the names that the program itself gives to its hooks. Unknown fields
 //! and events are ignored, because new versions of the programs add some.
@@ -108,12 +108,12 @@ impl Body for HookCall {
     }
 }
 
-/// What the hook should do.
+/// The node's instructions to a hook.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct HookAnswer {
-    /// What to print, in the format of the program; null for nothing.
+    /// The output to print, in the client's format; null for none.
     pub output: Option<Value>,
-    /// What to wait for afterwards.
+    /// The wait to start afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait: Option<WaitKind>,
 }
@@ -171,7 +171,7 @@ impl Body for WaitCall {
     }
 }
 
-/// What a wait brought. Without news and without an end, the program asks again.
+/// The result of a wait. If it has neither news nor an end, the waiter asks again.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WaitAnswer {
@@ -181,15 +181,15 @@ pub struct WaitAnswer {
     /// The number of the news, to be reported with the next call.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub number: Option<u64>,
-    /// Why there is nothing more to wait for.
+    /// The reason why there is nothing more to wait for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended: Option<String>,
 }
 
-/// What a node knows about the conversations on its machine from their hooks.
+/// A node's knowledge of its machine's conversations, from their hooks.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HookStatus {
-    /// Those from which a hook was heard since the node's start, by id.
+    /// The conversations from which a hook was received since the node's start, by id.
     pub conversations: Vec<HeardConversation>,
 }
 
@@ -203,19 +203,19 @@ pub struct HeardConversation {
     pub client: AgentKind,
     /// Whether a turn is going on.
     pub is_working: bool,
-    /// What waits for its news, if anything does.
+    /// The kind of waiter for its news, if there is one.
     pub waits: Option<WaitKind>,
 }
 
-/// A process of this machine: its number is used again one day, so its start belongs to it, and
-/// containers count for themselves.
+/// A process on this machine. Process ids are reused, and each container has its own, so the
+/// identity includes more than the id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Process {
     /// The namespace in which the number counts.
     pub namespace: String,
     /// The number.
     pub id: u32,
-    /// When it started, in the system's own measure.
+    /// The start time, in the operating system's own unit.
     pub start: u64,
 }
 

@@ -53,7 +53,7 @@ pub const PATH_INVITES: &str = "/api/invites";
 pub const PATH_LAN: &str = "/api/lan";
 /// `GET` the [`QuotaView`]. `PUT` a [`QuotaRequest`]; returns the new [`QuotaView`].
 pub const PATH_QUOTA: &str = "/api/quota";
-/// `GET` a backup: a tar archive of everything that people put in. `nexus restore` reads it.
+/// `GET` a backup: a tar archive of all user content. `nexus restore` reads it.
 pub const PATH_BACKUP: &str = "/api/backup";
 /// `POST` without a body; returns [`Done`], and the node stops.
 pub const PATH_STOP: &str = "/api/node/stop";
@@ -155,11 +155,11 @@ pub trait Body: DeserializeOwned + JsonSchema + 'static {
     const EXAMPLE: &'static str;
     /// The maximum number of bytes.
     const BYTES_MAX: usize = limits::BODY_BYTES_MAX;
-    /// What the error for a larger body adds.
+    /// The hint in the error for an oversized body.
     const TOO_LARGE_HINT: Option<&'static str> = None;
     /// Fields that may be given under another name, which comes first.
     const ALIASES: &'static [(&'static str, &'static str)] = &[];
-    /// Whether unknown fields are refused: a limit that is misspelt must not be dropped.
+    /// True if unknown fields are refused, so that a misspelt limit is not dropped.
     const IS_STRICT: bool = false;
 
     /// Returns the schema, which is generated only once.
@@ -282,7 +282,7 @@ pub struct ReceiptList {
     pub receipts: Vec<ReceiptView>,
 }
 
-/// Whether the node is alive. It answers this without asking other nodes.
+/// The node's liveness, answered without asking other nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Health {
@@ -298,7 +298,7 @@ pub struct Health {
     pub node: String,
     /// The cluster's id.
     pub cluster: String,
-    /// Whether [`PATH_READY`] answers 200.
+    /// True if [`PATH_READY`] answers 200.
     pub ready: bool,
 }
 
@@ -316,13 +316,13 @@ pub enum Role {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MemberState {
-    /// It answers.
+    /// The member answers.
     Up,
-    /// Its machine is asleep, and has said so.
+    /// The member has announced a sleep.
     Asleep,
-    /// It does not answer.
+    /// The member does not answer.
     Down,
-    /// It was admitted, but has not caught up yet.
+    /// The member was admitted, but has not caught up yet.
     Joining,
 }
 
@@ -338,15 +338,15 @@ pub struct MemberView {
     pub role: Role,
     /// Its state, as the leader sees it.
     pub state: MemberState,
-    /// Where it can be reached, `host:port`.
+    /// The member's addresses, as `host:port`.
     pub addresses: Vec<String>,
     /// The version of its program; empty if not known yet.
     pub version: String,
-    /// How many log entries it is behind; null if not known.
+    /// The member's lag in log entries; null if unknown.
     pub lag: Option<u64>,
-    /// Since when it has been in this state; null if not known.
+    /// The time at which the member entered this state; null if unknown.
     pub since: Option<String>,
-    /// By how many milliseconds its machine's clock is ahead of the leader's; null if not known.
+    /// The lead of its machine's clock over the leader's, in milliseconds; null if unknown.
     #[serde(default)]
     pub clock_ahead_millis: Option<i64>,
     /// True if it was invited as a learner, so that it never gets a vote.
@@ -371,7 +371,7 @@ pub struct ClusterView {
     pub applied: u64,
     /// The number of voters that a write needs.
     pub quorum: u32,
-    /// How many more voters can fail before writes stop.
+    /// The number of further voters that can fail before writes stop.
     pub tolerance: u32,
     /// The members, by id.
     pub members: Vec<MemberView>,
@@ -387,20 +387,21 @@ pub struct ClusterView {
     /// True if it is this node's own view.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale: Option<bool>,
-    /// When a stale view was last known to be true, or in words why that is not known.
+    /// The time at which a stale view was last known to be current, or a sentence that says why
+    /// that is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_of: Option<String>,
-    /// By how many milliseconds the times that the cluster shows are ahead of the clock of the
-    /// machine that answers. They never go back, so they stay ahead of a clock that was wrong.
+    /// The lead of the cluster's time over the answering machine's clock, in milliseconds. Cluster
+    /// time never goes back, so it stays ahead after a clock was wrong.
     #[serde(default)]
     pub time_ahead_millis: u64,
     /// The members whose state differs, if any does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub differs: Option<DifferenceView>,
-    /// How many messages wait on the machine that answers for a majority of the voters.
+    /// The number of messages queued on the answering machine until there is a quorum.
     #[serde(default)]
     pub queued: u32,
-    /// What the user should know, one sentence each.
+    /// Warnings for the user, one sentence each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
@@ -411,7 +412,7 @@ pub struct ClusterView {
 pub struct DifferenceView {
     /// The index at which digests were compared.
     pub index: u64,
-    /// Whether most of the compared members have the same state. Then the others stop.
+    /// True if most of the compared members have the same state. The others then stop.
     pub majority: bool,
     /// The members whose state differs from that of most; all compared members if there is no
     /// majority.
@@ -424,7 +425,7 @@ pub struct DifferenceView {
 pub struct DigestPoint {
     /// The applied index.
     pub index: u64,
-    /// The digest of what people put in, in hex.
+    /// The digest of the user content, in hex.
     pub content: String,
     /// The digest of clocks, request records and timers, in hex.
     pub books: String,
@@ -464,7 +465,8 @@ pub struct QuotaView {
     /// True if no majority answered, so that this is what the node last knew.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale: Option<bool>,
-    /// When a stale answer was last known to be true, or in words why that is not known.
+    /// The time at which a stale answer was last known to be current, or a sentence that says why
+    /// that is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_of: Option<String>,
 }
@@ -491,7 +493,7 @@ pub struct NewInvite {
     pub id: String,
     /// The role of the new member; null as in [`InviteRequest`].
     pub role: Option<Role>,
-    /// When the code expires.
+    /// The code's expiry time.
     pub expires_at: String,
     /// The command to run on the other machine.
     pub command: String,
@@ -501,7 +503,7 @@ pub struct NewInvite {
     /// and joins.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub line: Option<String>,
-    /// Where this node can be reached, `host:port`.
+    /// This node's addresses, as `host:port`.
     pub addresses: Vec<String>,
 }
 
@@ -513,11 +515,11 @@ pub enum InviteState {
     Open,
     /// A machine has joined with it.
     Used,
-    /// It has expired.
+    /// The invite has expired.
     Expired,
-    /// It was withdrawn.
+    /// The invite was withdrawn.
     Withdrawn,
-    /// It was closed after too many attempts with a wrong secret.
+    /// The invite was closed after too many attempts with a wrong secret.
     Burned,
 }
 
@@ -531,9 +533,9 @@ pub struct InviteView {
     pub role: Option<Role>,
     /// Its state.
     pub state: InviteState,
-    /// When it was created.
+    /// The creation time.
     pub created_at: String,
-    /// When the code expires.
+    /// The code's expiry time.
     pub expires_at: String,
     /// The name of the machine that has joined with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -562,7 +564,7 @@ pub struct StoredAsset {
     pub size: u64,
     /// The SHA-256 of its content, in hex.
     pub sha256: String,
-    /// Whose file was replaced, if it was somebody else's and the request had no condition.
+    /// The replaced file, if it was another caller's and the request had no precondition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced: Option<Replaced>,
 }
@@ -573,7 +575,7 @@ pub struct StoredAsset {
 pub struct Done {
     /// Always true.
     pub ok: bool,
-    /// What was done.
+    /// A description of the result.
     pub message: String,
 }
 
@@ -592,6 +594,6 @@ pub struct EndpointFile {
     pub address: String,
     /// The process id of the node.
     pub pid: u32,
-    /// When it started, in milliseconds since 1970.
+    /// The start time, in milliseconds since 1970.
     pub started_at: u64,
 }

@@ -7,8 +7,8 @@
 //! values, because three bytes of text can take a hundred bytes of memory. The depth is limited to
 //! 128, as in `serde_json`.
 //!
-//! Editors and programs leave traces in a text that are nobody's intent: a byte order mark, UTF-16,
-//! or half an emoji where a text was cut. Such a text is read as if it had none.
+//! Editors and programs leave unintended artefacts in a text: a byte order mark, UTF-16, or half an
+//! emoji where a text was cut. Such a text is read as if it had none.
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -18,21 +18,21 @@ use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess,
 use serde_json::map::Entry;
 use serde_json::{Map, Number, Value};
 
-/// How many characters of a duplicate key an error repeats.
+/// The number of characters of a duplicate key that an error quotes.
 const SHOWN_CHARS_MAX: usize = 64;
 
 /// The number of values in a text, including nested ones. A manifest with every list at its limit
 /// has less than half of that, and this many take a few MiB of memory.
 pub const VALUES_MAX: usize = 32_768;
 
-/// Why a text is refused. The message begins with a verb, so that callers can put a subject before
-/// it.
+/// The reason why a text is refused. The message begins with a verb, so that callers can put a
+/// subject before it.
 #[derive(Debug, thiserror::Error)]
 pub enum JsonError {
-    /// It is not JSON. The inner error has the position.
+    /// The text is not JSON. The inner error has the position.
     #[error("is not JSON: {0}")]
     Malformed(serde_json::Error),
-    /// It is in another encoding, such as Latin-1.
+    /// The text is in another encoding, such as Latin-1.
     #[error("is not UTF-8 at line {line} column {column}: send it as UTF-8")]
     NotUtf8 {
         /// The line of the first byte that is wrong, from 1.
@@ -43,7 +43,7 @@ pub enum JsonError {
     /// An object has a key twice. The inner error has the key and position.
     #[error("{0}: give each key once")]
     DuplicateKey(serde_json::Error),
-    /// It has more than [`VALUES_MAX`] values. The inner error has the position.
+    /// The text has more than [`VALUES_MAX`] values. The inner error has the position.
     #[error("{0}: give fewer")]
     TooManyValues(serde_json::Error),
 }
@@ -152,7 +152,7 @@ fn parse_exactly(text: &[u8], unique_keys: bool) -> Result<Value, JsonError> {
 struct ValueSeed<'a> {
     /// The number of values so far, in the whole text.
     value_count: &'a Cell<usize>,
-    /// Whether duplicate keys are refused.
+    /// True if duplicate keys are refused.
     unique_keys: bool,
 }
 

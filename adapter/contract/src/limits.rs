@@ -107,7 +107,7 @@ pub const DOCUMENT_BYTES_MAX: u32 = 1024 * 1024;
 /// Characters of a document's title: it fits on one line of a list (`DOCUMENT_TITLE_CHARS_MAX`).
 pub const DOCUMENT_TITLE_CHARS_MAX: u32 = 200;
 
-/// Characters of a message to a coding agent: as many as all systems take as one argument of a
+/// Characters of a prompt for a coding agent: as many as all systems take as one argument of a
 /// program.
 pub const ORDER_CHARS_MAX: u32 = 20_000;
 /// Characters of the path of a folder.
@@ -132,13 +132,13 @@ pub const PROJECT_ID_PATTERN: &str = "^[A-Za-z0-9._-]+$";
 /// Violations that one error names. The rest are only counted.
 pub const VIOLATIONS_SHOWN_MAX: usize = 5;
 
-/// How much somebody says with a move on the board, a reminder or a decision.
+/// Characters of the comment on a board action, a reminder or a decision.
 pub const REMARK_CHARS_MAX: u32 = 2_000;
-/// How long a criterion, a question or an option is.
+/// Characters of a criterion, a question or an option.
 pub const LINE_CHARS_MAX: u32 = 300;
-/// How much output evidence has.
+/// Characters of output in evidence.
 pub const OUTPUT_CHARS_MAX: u32 = 8_000;
-/// How long a diff is that is handed in.
+/// Bytes of a submitted diff.
 pub const DIFF_BYTES_MAX: u32 = 65_536;
 /// Criteria of a task.
 pub const CRITERIA_MAX: u32 = 20;

@@ -8,15 +8,15 @@ use serde_json::{Map, Value};
 
 use crate::error::ApiError;
 
-/// How far a result can be relied on. A field is left out if it has nothing to say.
+/// The freshness markers of a result. A field that does not apply is omitted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReadMarks {
     /// True if no majority answered, so that this is what the node last knew.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale: Option<bool>,
-    /// When a stale result was last known to be true (RFC 3339, UTC), or in words why that is not
-    /// known.
+    /// The time at which a stale result was last known to be current (RFC 3339, UTC), or a sentence
+    /// that says why that is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_of: Option<String>,
     /// False if the messages could not be marked as read, so that they will be returned again.

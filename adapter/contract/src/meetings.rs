@@ -1,4 +1,4 @@
-//! Meetings: who takes part, how they start and end, and what their members think of drafts.
+//! Meetings: their members, their life cycle, and stances on drafts.
 //!
 //! The messages of a meeting are sent and read with the tools of the chat.
 

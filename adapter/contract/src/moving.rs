@@ -15,7 +15,7 @@ use crate::schema;
 pub const PATH_MOVE: &str = "/api/coding/move";
 /// `GET` the [`CopyList`] of a machine (`device=`). `POST` a [`CopyRequest`]; returns the new list.
 pub const PATH_COPIES: &str = "/api/coding/copies";
-/// How long either may take: a repository of gigabytes over a slow link.
+/// The timeout of a move or a copy, sized for a repository of gigabytes on a slow link.
 pub const MOVE_LIMIT: Duration = Duration::from_secs(3_600);
 
 /// Has a session go on on another machine, with its history and the files of its folder.
@@ -48,10 +48,10 @@ impl Body for MoveRequest {
     }
 }
 
-/// Where a session goes on.
+/// The new location of a moved session.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Moved {
-    /// Whose it is.
+    /// The agent that owns the session.
     pub agent: AgentKind,
     /// Its id, which stays the same.
     pub session_id: String,
@@ -59,22 +59,23 @@ pub struct Moved {
     pub device: String,
     /// The folder.
     pub workspace: String,
-    /// What stayed behind, and why.
+    /// The items that were not transferred, with the reasons.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
-    /// When it was copied, if the machine from which it comes was away.
+    /// The time of the copy that was used, if the source machine was offline.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_of: Option<String>,
-    /// Where that machine keeps what it had of the session before, if that had gone another way.
+    /// The location where the target machine keeps its earlier version of the session, if that had
+    /// diverged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub set_aside: Option<String>,
     /// Changes to the target folder, such as its branch, and where replaced content is kept.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
-    /// Why the agent does not go on, though it was at work.
+    /// The reason why an agent that was working has not resumed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,
-    /// The run that goes on with what the agent was doing, if it was at work.
+    /// The run that resumes the agent's work, if it was working.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<Run>,
 }
@@ -106,7 +107,7 @@ impl Body for CopyRequest {
     }
 }
 
-/// The copies that a machine has others keep, and those that it keeps for others.
+/// The copies of a machine's sessions on other machines, and the copies that it keeps for others.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopyList {
     /// The copies.
@@ -116,20 +117,20 @@ pub struct CopyList {
 /// A copy of a session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopyView {
-    /// Whose session it is.
+    /// The agent that owns the session.
     pub agent: AgentKind,
     /// The session.
     pub session_id: String,
     /// Its title.
     pub title: String,
-    /// Where it goes on.
+    /// The machine on which the session runs.
     pub from: String,
-    /// Where the copy is.
+    /// The machine that has the copy.
     pub on: String,
-    /// How it was when; none if there is no copy yet.
+    /// The time of the copied state; none if there is no copy yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_of: Option<String>,
-    /// Why the last attempt to renew it failed.
+    /// The reason why the last refresh failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! Receipts: what has become of the direct messages that a conversation has sent.
+//! Receipts: the delivery state of the direct messages that a conversation has sent.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

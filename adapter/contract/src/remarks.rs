@@ -1,16 +1,16 @@
-//! What a caller is told about arguments of which something was left out.
+//! Notes to the caller about arguments that were partly ignored.
 //!
-//! Such a call is done, since older programs give fields that newer tools do not have. But whoever
-//! gave a task a `title` that tasks do not have must hear that it was not kept.
+//! Such a call still succeeds, since older clients send fields that newer tools do not have. But a
+//! caller that sent an unknown field must be told that it was not stored.
 
 use serde_json::{Map, Value};
 
 use crate::spelling;
 
-/// How many fields a remark names.
+/// The maximum number of fields that a note names.
 const SHOWN_MAX: usize = 5;
 
-/// What was left out of some arguments.
+/// The parts of the arguments that were ignored or cleaned.
 #[derive(Debug, Default)]
 pub(crate) struct Remarks {
     /// Fields that the tool does not have, each with the one that may have been meant.
@@ -52,7 +52,7 @@ impl Remarks {
         (!self.ignored.is_empty()).then(|| format!("{}{more}", self.ignored.join(", ")))
     }
 
-    /// Returns all of this in words, if there is anything to say.
+    /// Returns the note for the caller, if anything was ignored or cleaned.
     pub(crate) fn note(&self, tool: &str, known: &Map<String, Value>) -> Option<String> {
         let ignored = self.unknown_fields().map(|fields| {
             let known = known.keys().map(String::as_str).collect::<Vec<_>>().join(", ");

@@ -1,4 +1,4 @@
-//! Reminders: a text that comes as a direct message when its time has come, once.
+//! Reminders: a text that is delivered once, as a direct message, at a given time.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

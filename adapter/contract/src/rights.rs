@@ -1,4 +1,4 @@
-//! What a machine lets others do with its coding agents.
+//! Permissions for a machine's coding agents.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -18,7 +18,7 @@ use crate::schema;
 /// `GET` the [`GrantList`] of this machine. `POST` a [`GrantRequest`]; returns the new list.
 pub const PATH_GRANTS: &str = "/api/coding/grants";
 /// `POST` a [`RightsRequest`]; returns the new [`GrantList`]. It has a path of its own, since an
-/// older node would pass over its limits, and allow more than was meant.
+/// older node would ignore its limits and grant more than was intended.
 pub const PATH_RIGHTS: &str = "/api/coding/rights";
 
 /// Something that somebody may do with the coding agents of a machine.
@@ -46,7 +46,7 @@ impl Access {
     pub const ALL: [Self; 6] =
         [Self::Read, Self::Send, Self::Stop, Self::Full, Self::Approve, Self::Steer];
 
-    /// Returns its word.
+    /// Returns the permission's name.
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
@@ -59,7 +59,7 @@ impl Access {
         }
     }
 
-    /// Returns whether who has this right has the other one.
+    /// Returns whether this permission implies the other one.
     #[must_use]
     pub fn includes(self, other: Self) -> bool {
         self == other || (self == Self::Steer && other != Self::Approve)
@@ -76,11 +76,11 @@ impl FromStr for Access {
     }
 }
 
-/// Rights, and where they hold.
+/// Permissions and their scope.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Terms {
-    /// The rights.
+    /// The permissions.
     pub rights: BTreeSet<Access>,
     /// The agents; none means all. An added model counts as Codex.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
@@ -97,7 +97,7 @@ impl From<Access> for Terms {
 }
 
 impl Terms {
-    /// Returns whether they have a right, wherever that holds.
+    /// Returns whether the terms include a permission, in any scope.
     #[must_use]
     pub fn has(&self, access: Access) -> bool {
         self.rights.iter().any(|right| right.includes(access))
@@ -115,17 +115,18 @@ impl Terms {
         self.agents.is_empty() || self.agents.contains(&agent)
     }
 
-    /// Returns whether they hold in a folder without links; `None` is one that is not there.
+    /// Returns whether the terms apply in a folder whose links are resolved; `None` is a folder
+    /// that does not exist.
     #[must_use]
     pub fn is_in(&self, folder: Option<&Path>) -> bool {
         let is_below = |root: &String| folder.is_some_and(|folder| folder.starts_with(root));
         self.folders.is_empty() || self.folders.iter().any(is_below)
     }
 
-    /// Checks that they mean something, and promise no limit that would not hold.
+    /// Checks that the terms are meaningful, and contain no limit that cannot be enforced.
     ///
     /// # Errors
-    /// What is wrong, and what would be right.
+    /// Returns the problem and its fix.
     pub fn check(&self) -> Result<(), &'static str> {
         if self.has(Access::Full) && !self.has(Access::Send) {
             Err("full is the freedom of what somebody sends: give send with it")
@@ -230,38 +231,38 @@ impl Body for RightsRequest {
     }
 }
 
-/// Who may do what with the coding agents of a machine.
+/// The grants and access requests for a machine's coding agents.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantList {
-    /// What was allowed.
+    /// The current grants.
     pub grants: Vec<Grant>,
-    /// Who asks now.
+    /// The pending access requests.
     pub requests: Vec<GrantQuestion>,
 }
 
-/// What somebody may do.
+/// The permissions of one grantee.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
     /// A machine, a person as `person:NAME`, or `all`.
     pub who: String,
-    /// The last of their rights.
+    /// The last of the grantee's permissions.
     pub access: Access,
     /// All of them, and where they hold.
     #[serde(flatten)]
     pub terms: Terms,
-    /// Until when, if not for good.
+    /// The expiry time of a temporary grant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
-    /// Whether it stands in the machine's settings, and can be taken back only there.
+    /// True if the grant is in the machine's settings, and can be revoked only there.
     #[serde(default, skip_serializing_if = "is_false")]
     pub in_settings: bool,
-    /// Whether it is for a person on any machine. Every member can claim a person's name.
+    /// True if the grant is for a person on any machine. Every member can claim a person's name.
     #[serde(default, skip_serializing_if = "is_false")]
     pub any_machine: bool,
 }
 
 impl Grant {
-    /// Returns one that holds for good; `None` without any right.
+    /// Returns a permanent grant; `None` if the terms have no permission.
     #[must_use]
     pub fn new(who: String, terms: Terms) -> Option<Self> {
         Some(Self {
@@ -274,7 +275,7 @@ impl Grant {
         })
     }
 
-    /// Returns what they may do, in words. An older node names one right, and no terms.
+    /// Describes the permitted actions. An older node sends one permission and no terms.
     #[must_use]
     pub fn words(&self) -> String {
         if self.terms.rights.is_empty() {
@@ -285,14 +286,14 @@ impl Grant {
     }
 }
 
-/// Somebody who wants to see or steer the coding agents of a machine.
+/// An access request: a machine asks to see or control another machine's coding agents.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantQuestion {
     /// The machine from which they ask.
     pub machine: String,
-    /// Who asks there, as that machine says.
+    /// The requester, as reported by the requesting machine.
     pub by: String,
-    /// What they want: to read or to steer.
+    /// The requested access: read or steer.
     pub access: Access,
 }
 

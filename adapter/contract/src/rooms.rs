@@ -1,4 +1,4 @@
-//! Named rooms, and the gates that keep agents from endless chatter.
+//! Named rooms, and their rate limits for agents.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -128,7 +128,7 @@ impl<const CHARS_MAX: u32> JsonSchema for ShortText<CHARS_MAX> {
     }
 }
 
-/// Whether a schema is for arguments or results, of which different parts are removed.
+/// The side of a schema, arguments or results, which decides the parts that are removed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Side {
     Input,

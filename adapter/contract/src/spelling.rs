@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
-/// How similar a name must be to count as the one that was meant: one wrong letter of four.
+/// The minimum similarity for a name to count as the intended one: one wrong letter in four.
 const NEAR: f64 = 0.75;
 
 /// Returns the known name that was probably meant by another one, if there is one.
@@ -36,7 +36,7 @@ pub(crate) fn unknown<'a>(schema: &Map<String, Value>, body: &'a Value) -> Optio
 }
 
 /// Gives fields the names that they are known by, where only case, `_` and `-` differ. A field that
-/// is given under its own name as well stays what it is.
+/// is given under its own name as well is left unchanged.
 pub(crate) fn correct_keys(known: &Map<String, Value>, fields: &mut Map<String, Value>) {
     let others: Vec<String> =
         fields.keys().filter(|key| !known.contains_key(*key)).cloned().collect();
@@ -55,7 +55,7 @@ pub(crate) fn correct_keys(known: &Map<String, Value>, fields: &mut Map<String, 
     }
 }
 
-/// Returns what two spellings of one name have in common.
+/// Returns the normalised form that two spellings of one name share.
 fn plain(name: &str) -> String {
     let letters = name.chars().filter(|letter| !matches!(letter, '_' | '-' | ' '));
     letters.flat_map(char::to_lowercase).collect()

@@ -191,7 +191,7 @@ pub struct CreateTaskInput {
 }
 
 impl CreateTaskInput {
-    /// Returns whether it gives something that only a task with criteria has.
+    /// Returns whether the input has a field that only a task with criteria has.
     #[must_use]
     pub fn is_for_the_board(&self) -> bool {
         let named = [&self.owner, &self.approver, &self.project, &self.lease];

@@ -19,11 +19,11 @@ pub struct Place {
     steps: Vec<Step>,
     /// The schema of the value.
     pub schema: Value,
-    /// Whether a value must be given.
+    /// The requirement for a value here.
     pub need: Need,
 }
 
-/// Whether a place must have a value.
+/// The requirement for a value at a place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Need {
     /// A required field.
@@ -47,7 +47,7 @@ pub struct InvalidCall {
     pub path: String,
     /// The arguments.
     pub arguments: Value,
-    /// How the error must begin, after the tool's name.
+    /// The expected start of the error, after the tool's name.
     pub error_start: String,
 }
 
@@ -269,7 +269,7 @@ fn wrong_types(place: &Place) -> Vec<BadValue> {
             .filter_map(|choice| choice.get("type").and_then(Value::as_str))
             .any(|one| one == name || (is_number(one) && is_number(name)))
     };
-    // A whole number is taken where a free text stands.
+    // A whole number is accepted in place of free text.
     let is_text = allowed("string") && place.schema.get("enum").is_none();
     let all = [
         ("boolean", json!(true), "is true"),

@@ -8,16 +8,16 @@
 
 use crate::validate::Violation;
 
-/// Why a text is refused.
+/// The reason why a text is refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TextError {
-    /// What is wrong, beginning with a verb.
+    /// The problem, beginning with a verb.
     pub problem: String,
-    /// What would be right, to follow a noun such as "a text".
+    /// A description of valid input, to follow a noun such as "a text".
     pub expected: &'static str,
 }
 
-/// What begins a terminal code.
+/// The character that begins a terminal escape sequence.
 const ESCAPE: char = '\u{1b}';
 /// Switches between the character sets of a terminal; some programs end their colours with one.
 const SHIFTS: [char; 2] = ['\u{e}', '\u{f}'];

@@ -1,4 +1,4 @@
-//! What a tool is: the trait that its type implements, and the plain value made from that.
+//! The `Tool` trait, and the `ToolSpec` value that is derived from it.
 
 use std::fmt;
 
@@ -59,7 +59,7 @@ pub trait Tool {
     const DESCRIPTION: &'static str;
     /// The four hints.
     const HINTS: Hints;
-    /// Whether the result's schema is listed. A mere acknowledgement needs none, to keep lists
+    /// True if the result's schema is listed. A plain acknowledgement needs none, which keeps lists
     /// small.
     const PUBLISHES_OUTPUT: bool;
     /// The arguments.
@@ -103,7 +103,7 @@ pub struct ToolSpec {
     pub input_schema: Map<String, Value>,
     /// The schema against which results are checked. Its root is an object that allows more fields.
     pub output_schema: Map<String, Value>,
-    /// Whether the result's schema is listed.
+    /// True if the result's schema is listed.
     pub publishes_output: bool,
     /// See [`Tool::expand_aliases`].
     pub(crate) expand_aliases: fn(&mut Map<String, Value>) -> Result<(), Violation>,
@@ -147,7 +147,7 @@ impl ToolSpec {
         self.input_schema.get("properties").is_some_and(|fields| fields.get(OFFSET).is_some())
     }
 
-    /// Returns what the tool's `_meta` says to particular clients, if anything.
+    /// Returns the tool's `_meta` for particular clients, if any.
     pub fn listed_meta(&self) -> Option<Map<String, Value>> {
         let is_first = catalog::FIRST.contains(&self.name);
         is_first.then(|| Map::from_iter([(ALWAYS_LOAD.to_owned(), true.into())]))

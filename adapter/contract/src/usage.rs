@@ -1,5 +1,5 @@
-//! What coding agents have used, as their programs write it down. What they do not write down is
-//! unknown, never estimated.
+//! The usage of coding agents, as they record it. Unrecorded usage is reported as unknown, and
+//! never estimated.
 
 use std::str::FromStr;
 
@@ -13,12 +13,12 @@ use crate::marks::is_false;
 pub const PATH_USAGE: &str = "/api/coding/usage";
 /// `GET` what this machine has [`Spent`], and the conversation `id=` from `since=` on.
 pub const PATH_SPENT: &str = "/api/coding/spent";
-/// How many days a report has if nobody says, today included.
+/// The default number of days in a report, including today.
 pub const DAYS: u32 = 7;
-/// How many it has at most.
+/// The maximum number of days in a report.
 pub const DAYS_MAX: u32 = 366;
 
-/// What a row of a report is about.
+/// The grouping of a report's rows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Per {
@@ -37,7 +37,7 @@ impl Per {
     /// All of them.
     pub const ALL: [Self; 4] = [Self::Conversation, Self::Task, Self::Machine, Self::Day];
 
-    /// Returns its word.
+    /// Returns the grouping's name.
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
@@ -66,15 +66,15 @@ pub struct Cost {
     /// Of a task instead: the sum of those in and out, without those from a cache.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sum: Option<u64>,
-    /// How long the turns took, with their tools and questions, if that is written down.
+    /// The duration of the turns, including tools and questions, if it is recorded.
     pub duration_ms: Option<u64>,
-    /// Whether there was work whose tokens are not written down.
+    /// True if some work has no recorded tokens.
     #[serde(default, skip_serializing_if = "is_false")]
     pub incomplete: bool,
 }
 
 impl Cost {
-    /// Returns what [`Self::cells`] are called.
+    /// Returns the column headings for [`Self::cells`].
     #[must_use]
     pub fn headings(per: Per) -> &'static [&'static str] {
         if per == Per::Task { &["Tokens", "Time"] } else { &["In", "Out", "From cache", "Time"] }
@@ -122,7 +122,7 @@ impl Cost {
     }
 }
 
-/// What a conversation, a machine or a day has cost.
+/// The usage of a conversation, a machine or a day.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct UsageRow {
     /// The id of the conversation, the name of the machine, or the date; `others` for all the
@@ -131,19 +131,19 @@ pub struct UsageRow {
     /// The title of a conversation.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub title: String,
-    /// What it has cost.
+    /// The usage.
     #[serde(flatten)]
     pub cost: Cost,
 }
 
-/// What was used on the machines that let somebody see it.
+/// The usage on all machines that permit the caller to see it.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct UsageReport {
-    /// The latest day first; else what has cost most.
+    /// The rows: the latest day first, or else the highest usage first.
     pub rows: Vec<UsageRow>,
     /// Their sum.
     pub total: Cost,
-    /// The machines that were asked. What one with trouble has used is in no row.
+    /// The queried machines. The usage of a machine that failed to answer is in no row.
     pub machines: Vec<AgentMachine>,
 }
 
@@ -152,7 +152,7 @@ pub struct UsageReport {
 pub struct Spent {
     /// On this machine, since its midnight.
     pub today: u64,
-    /// By the conversation that was named, if that is written down.
+    /// The tokens of the requested conversation, if they are recorded.
     pub conversation: Option<u64>,
 }
 

@@ -25,7 +25,7 @@ use crate::{spelling, text};
 pub struct Violation {
     /// The field's path, such as `manifest.relations[2].type`.
     pub field: String,
-    /// What is wrong, and what would be right.
+    /// The problem and its fix.
     pub message: String,
 }
 
@@ -52,7 +52,7 @@ impl fmt::Display for Violation {
 pub struct Checked<T> {
     /// The tool's input.
     pub input: T,
-    /// What the caller should know about the arguments, for example that one was ignored.
+    /// A note for the caller about the arguments, for example that one was ignored.
     pub note: Option<String>,
 }
 
@@ -97,7 +97,7 @@ pub(crate) fn parse<T: Tool>(arguments: Value) -> Result<T::Input, ApiError> {
     Ok(input)
 }
 
-/// Returns the arguments without unknown fields, and what their caller should know.
+/// Returns the arguments without unknown fields, and a note for the caller.
 fn check_schema(
     spec: &ToolSpec,
     mut arguments: Value,
@@ -144,7 +144,7 @@ pub(crate) fn check_and_clean(
     Err(if notes.is_empty() { error } else { error.with_hint(Hint::text(notes.join("; "))) })
 }
 
-/// What kind of value is checked, and so how strictly.
+/// The kind of value that is checked, which decides how strict the check is.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ValueKind {
     /// The arguments of a tool. The check is lenient and cleans them. People and models write their
@@ -227,7 +227,7 @@ impl Checker {
         value: &mut Value,
         path: &str,
     ) {
-        // What fits as it is goes before what could be converted.
+        // A choice that fits as it is takes precedence over one that needs a conversion.
         let mut choices: Vec<&Value> = choices.iter().collect();
         choices.sort_by_key(|choice| {
             !choice.as_object().is_some_and(|choice| conversion::fits(choice, value))

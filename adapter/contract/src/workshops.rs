@@ -1,4 +1,4 @@
-//! What machines do for the board: where they start agents for tasks, and how much a day may cost.
+//! Worker machines: the folders in which they start agents for tasks, and their daily budget.
 
 use std::sync::LazyLock;
 

@@ -1,5 +1,5 @@
-//! A long file sent and fetched beside a chat: how long it takes, what the chat feels of it, and
-//! what memory the node takes meanwhile.
+//! Uploads and downloads a large file during a chat. Measures the transfer time, the effect on chat
+//! latency, and the node's memory.
 
 use std::fmt;
 use std::future::Future;
@@ -23,44 +23,44 @@ use super::scale::RESIDENT_BYTES_MAX;
 use super::usage::{micros, resident_bytes};
 use super::whole::{Caller, Who, body};
 
-/// How many times as long a message may take beside a file.
+/// The maximum factor by which a transfer may slow down a message.
 const STALL_MAX: u64 = 10;
-/// The pause between two messages: somebody who talks, not a load.
+/// The interval between messages, which simulates a chat rather than a load.
 const TALK_EVERY: Duration = Duration::from_millis(20);
-/// How often the node's memory is looked at.
+/// The interval between samples of the node's memory.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// How long one transfer may take.
+/// The timeout for one transfer.
 const TRANSFER_LIMIT: Duration = Duration::from_secs(600);
-/// How often the file is fetched, so that there are messages enough meanwhile.
+/// The number of downloads, chosen so that enough messages are sent meanwhile.
 const FETCHES: usize = 4;
 /// The project that has the file.
 const PROJECT: &str = "web_bench";
 
-/// What is to be measured.
+/// The benchmark's options.
 #[derive(Clone, Debug)]
 pub struct FileOptions {
-    /// Where data folders are made; they are new and removed afterwards.
+    /// The parent of the temporary data folders.
     pub folder: PathBuf,
-    /// How a whole node is started: `nexus up`.
+    /// The command that starts a full node: `nexus up`.
     pub up: Program,
-    /// How many nodes: 1 or 3.
+    /// The number of nodes: 1 or 3.
     pub nodes: usize,
     /// The file's bytes.
     pub bytes: usize,
-    /// For how long the chat is measured without a file.
+    /// The time for which the chat is measured without a transfer.
     pub quiet: Duration,
-    /// Says how far it is.
+    /// Reports progress.
     pub progress: fn(&str),
 }
 
-/// What was measured.
+/// The benchmark's results.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct FileReport {
     /// The load average before.
     pub load_before: Option<f64>,
     /// The load average after.
     pub load_after: Option<f64>,
-    /// How many nodes.
+    /// The number of nodes.
     pub nodes: usize,
     /// The file's bytes.
     pub bytes: usize,
@@ -68,10 +68,10 @@ pub struct FileReport {
     pub stretches: Vec<Stretch>,
 }
 
-/// A chat, and what went on beside it.
+/// The chat latency during one phase of the benchmark.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Stretch {
-    /// What went on.
+    /// The name of the phase.
     pub name: String,
     /// Seconds that it took.
     pub seconds: f64,
@@ -104,7 +104,7 @@ impl FileReport {
     }
 }
 
-/// Measures what the options say.
+/// Runs the benchmark.
 ///
 /// # Errors
 /// When a node does not start, refuses a call, or gives other bytes back.
@@ -190,14 +190,14 @@ async fn get(caller: &Caller, file: &Bytes) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Somebody who talks.
+/// A simulated chat participant.
 struct Chat<'a> {
     caller: &'a Caller,
     members: &'a [Member],
 }
 
 impl Chat<'_> {
-    /// Talks until something else is done.
+    /// Sends messages until another future completes.
     async fn beside(
         &self,
         name: &str,

@@ -1,4 +1,4 @@
-//! How long things took: counts by microseconds, exact to a hundredth.
+//! A latency histogram in microseconds, accurate to one percent.
 
 use hdrhistogram::Histogram;
 
@@ -18,7 +18,7 @@ impl Default for Latency {
 impl Latency {
     /// Makes an empty one.
     pub(crate) fn new() -> Self {
-        // These bounds are within what the histogram takes; without it percentiles are 0.
+        // These bounds are within the histogram's range. Without a histogram, percentiles are 0.
         Self(Histogram::new_with_bounds(1, MICROS_MAX, 2).ok())
     }
 

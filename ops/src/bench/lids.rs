@@ -1,6 +1,6 @@
-//! What it costs when a machine goes: how long nobody is answered after the leader is killed, how
-//! long a call takes while it stops in order, whether one that wakes disturbs the others, and what
-//! an idle cluster uses.
+//! Measures the cost of a machine going offline: the write outage after the leader is killed, call
+//! latency while it shuts down cleanly, elections caused by a waking machine, and the resource use
+//! of an idle cluster.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -20,77 +20,77 @@ use super::usage::{cpu_millis, micros};
 use super::wake::Spread;
 use super::whole::{Caller, Whole};
 
-/// How long writes may stand still after a kill: median and 99th percentile.
+/// The maximum write outage after a kill: median and 99th percentile.
 const KILL_MICROS_MAX: (u64, u64) = (900_000, 1_300_000);
-/// How long a call may take while the leader stops in order.
+/// The maximum call latency while the leader shuts down cleanly.
 const STOP_MICROS_MAX: u64 = 300_000;
-/// What an idle node may use, in thousandths of a core.
+/// The maximum CPU use of an idle node, in thousandths of a core.
 const IDLE_MILLICORES_MAX: u64 = 5;
-/// How long a machine sleeps: long enough for it to think that the leader is gone.
+/// The duration of a simulated sleep: long enough for the node to assume that the leader is gone.
 const SLEEP: Duration = Duration::from_secs(2);
-/// How long a write may be tried again after a kill.
+/// The time for which a write is retried after a kill.
 const WRITE_LIMIT: Duration = Duration::from_secs(30);
-/// How long a node may take to be back among the voters.
+/// The timeout for a node to become a voter again.
 const BACK_LIMIT: Duration = Duration::from_secs(60);
-/// How often to look whether it is.
+/// The interval between checks of the voters.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// A kill comes at any time between two heartbeats: each waits for another part of this span.
 const PHASES: Duration = Duration::from_millis(500);
 const PHASE_STEP: u32 = 37;
-/// How long an idle cluster is left alone before it is measured.
+/// The time that an idle cluster settles before it is measured.
 const SETTLE: Duration = Duration::from_secs(5);
 
-/// What is to be measured.
+/// The benchmark's options.
 #[derive(Clone, Debug)]
 pub struct LidOptions {
-    /// Where data folders are made; they are new and removed afterwards.
+    /// The parent of the temporary data folders.
     pub folder: PathBuf,
-    /// How a whole node is started: `nexus up`.
+    /// The command that starts a full node: `nexus up`.
     pub up: Program,
-    /// How often the leader is killed.
+    /// The number of times that the leader is killed.
     pub kills: usize,
-    /// How often it stops in order.
+    /// The number of clean shutdowns of the leader.
     pub stops: usize,
-    /// How often another one sleeps without a word, and wakes.
+    /// The number of unannounced sleeps of a follower.
     pub sleeps: usize,
-    /// For how long the cluster is idle; zero skips that.
+    /// The idle time of the cluster; zero skips that measurement.
     pub idle: Duration,
-    /// Says how far it is.
+    /// Reports progress.
     pub progress: fn(&str),
 }
 
-/// What was measured.
+/// The benchmark's results.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct LidReport {
     /// The load average before.
     pub load_before: Option<f64>,
-    /// From the leader's death to the next write that is answered.
+    /// From the leader's death to the next acknowledged write.
     pub killed: Spread,
-    /// How often the leader was killed.
+    /// The number of times that the leader was killed.
     pub kills: usize,
-    /// The longest write while the leader stopped in order, each time.
+    /// The longest write during each clean shutdown of the leader.
     pub stopped: Spread,
-    /// How often it stopped in order.
+    /// The number of clean shutdowns of the leader.
     pub stops: usize,
-    /// How many writes failed while it did.
+    /// The number of writes that failed during those shutdowns.
     pub failed: usize,
-    /// From a follower's waking to the next write there that is answered.
+    /// From a follower's waking to its next acknowledged write.
     #[serde(default)]
     pub woken: Spread,
-    /// How often one slept.
+    /// The number of sleeps.
     #[serde(default)]
     pub sleeps: usize,
-    /// How often the term changed when it woke.
+    /// The number of term changes on waking.
     #[serde(default)]
     pub elections: usize,
-    /// What the idle cluster used, if that was measured.
+    /// The idle cluster's resource use, if it was measured.
     pub idle: Option<IdleUse>,
 }
 
-/// What an idle cluster uses.
+/// The resource use of an idle cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IdleUse {
-    /// For how long, in seconds.
+    /// The duration, in seconds.
     pub seconds: u64,
     /// The busiest node, in thousandths of a core.
     pub millicores: u64,
@@ -113,7 +113,7 @@ impl LidReport {
     }
 }
 
-/// Measures what the options say.
+/// Runs the benchmark.
 ///
 /// # Errors
 /// When a node does not start, or nobody answers for long.
@@ -154,7 +154,7 @@ pub async fn run_lids(options: &LidOptions) -> anyhow::Result<LidReport> {
     Ok(report)
 }
 
-/// Three nodes, the leader of which goes.
+/// Three nodes whose leader is taken offline.
 struct Trio<'a> {
     members: Vec<Member>,
     up: &'a Program,
@@ -177,8 +177,8 @@ impl Trio<'_> {
         Ok(took)
     }
 
-    /// Has the leader stop in order, while another node writes; returns the longest write in
-    /// microseconds, and how many failed.
+    /// Shuts the leader down cleanly while another node writes. Returns the longest write in
+    /// microseconds, and the number of failed writes.
     async fn stop(&mut self) -> anyhow::Result<(u64, usize)> {
         let (mut leader, address) = self.take_leader().await?;
         let other = self.members.first().context("two nodes are left")?.caller.clone();
@@ -197,8 +197,8 @@ impl Trio<'_> {
         Ok((longest, failed))
     }
 
-    /// Has a follower sleep and wake; returns after how many microseconds a write there was
-    /// answered, and whether the term has stayed the same.
+    /// Suspends and resumes a follower. Returns the microseconds until a write there was
+    /// acknowledged, and whether the term stayed the same.
     async fn sleep(&mut self, number: usize) -> anyhow::Result<(u64, bool)> {
         let (leader, _address) = self.take_leader().await?;
         let followers = self.members.len().max(1);
@@ -266,7 +266,7 @@ impl Trio<'_> {
     }
 }
 
-/// Writes a message; one that has to wait for a majority is not answered yet.
+/// Writes a message. One that is only queued for a quorum does not count as acknowledged.
 async fn write(caller: &Caller) -> anyhow::Result<()> {
     let answer = caller.tool("bench", "send_message", &json!({"message": "still there"})).await?;
     ensure!(answer.get("messageId").is_some(), "no majority answers: {answer}");

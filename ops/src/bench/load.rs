@@ -14,7 +14,7 @@ use super::latency::Latency;
 use super::order::{Load, Loaded};
 use super::usage::micros;
 
-/// What one client did.
+/// The results of one client.
 #[derive(Debug, Default)]
 struct Done {
     micros: Vec<u64>,
@@ -23,7 +23,7 @@ struct Done {
     failure: Option<String>,
 }
 
-/// Runs the clients and returns what they did together.
+/// Runs the clients and returns their combined results.
 pub(crate) async fn run(cluster: &Cluster, jobs: &Jobs, load: Load) -> Loaded {
     let (results, mut incoming) = mpsc::unbounded_channel();
     let barrier = Arc::new(Barrier::new(load.clients));

@@ -1,4 +1,4 @@
-//! Whole nodes that are one cluster.
+//! A cluster of full nodes.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -11,9 +11,9 @@ use tokio::time::Instant;
 use super::process::Program;
 use super::whole::{Caller, Whole};
 
-/// How long three voters may take to come about.
+/// The timeout for all three nodes to become voters.
 const FORMING_LIMIT: Duration = Duration::from_secs(60);
-/// How often to look whether they have.
+/// The interval between checks of the voters.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// A node of the cluster.

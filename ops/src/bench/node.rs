@@ -14,13 +14,13 @@ use super::load;
 use super::order::{Answer, NodeStart, Order};
 use super::usage::usage;
 
-/// How long a node may take to be ready, and how long its jobs may take to end.
+/// The timeout for a node to become ready, and for its jobs to end.
 const LIMIT: Duration = Duration::from_secs(30);
-/// For how long an invite of the benchmark is good.
+/// The lifetime of the benchmark's invites.
 const INVITE_TTL: Duration = Duration::from_secs(600);
 
-/// Runs a node of the benchmark until its standard input ends; the argument is what
-/// [`super::run`] gave to the process.
+/// Runs a node of the benchmark until its standard input ends; the argument comes from
+/// [`super::run`].
 ///
 /// # Errors
 /// When the node cannot start, or cannot answer.

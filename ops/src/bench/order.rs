@@ -1,17 +1,17 @@
-//! What the measuring process and its nodes say to each other: one JSON value a line.
+//! The protocol between the measuring process and its nodes: one JSON value per line.
 
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// How a node of the benchmark starts; it is the one argument of its process.
+/// The start parameters of a benchmark node, passed as the only argument of its process.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct NodeStart {
     /// Its data folder.
     pub(crate) data: PathBuf,
     /// Its name.
     pub(crate) name: String,
-    /// Invite code and address of a member to join; none founds a cluster or goes on.
+    /// The invite code and address of a member to join; `None` founds or resumes a cluster.
     pub(crate) join: Option<(String, String)>,
 }
 
@@ -20,9 +20,9 @@ pub(crate) struct NodeStart {
 pub(crate) enum Order {
     /// Open an invite for a voter.
     Invite,
-    /// Say how the cluster looks from here.
+    /// Report this node's view of the cluster.
     Look,
-    /// Say what was used since the start.
+    /// Report the resource use since the start.
     Usage,
     /// Run clients.
     Load(Load),
@@ -33,13 +33,13 @@ pub(crate) enum Order {
 /// Clients in a closed loop: each sends its next message when the last one is applied.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Load {
-    /// How many.
+    /// The number of clients.
     pub(crate) clients: usize,
     /// Bytes of a message's text.
     pub(crate) bytes: usize,
-    /// For how long nothing is counted.
+    /// The warm-up time, which is not counted.
     pub(crate) warm_millis: u64,
-    /// For how long it is counted.
+    /// The measured time.
     pub(crate) run_millis: u64,
     /// Ends sooner, after that many messages.
     pub(crate) messages: u64,
@@ -48,23 +48,23 @@ pub(crate) struct Load {
 /// A node's answer; exactly one to each order, and one when it is ready.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Answer {
-    /// It serves; its QUIC address.
+    /// The node is serving, at this QUIC address.
     Ready { address: String },
     /// An invite code.
     Invited { code: String },
     /// The cluster as seen from here.
     Seen { node: u64, leader: Option<u64>, voters: usize, applied: u64 },
-    /// What was used.
+    /// The node's resource use.
     Used(Usage),
-    /// What clients did.
+    /// The clients' results.
     Loaded(Loaded),
-    /// It stopped.
+    /// The node has stopped.
     Stopped,
-    /// It could not do it.
+    /// The order failed.
     Failed { text: String },
 }
 
-/// What a process has used since its start.
+/// The resources that a process has used since its start.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Usage {
     /// Processor time, user and system.
@@ -78,7 +78,7 @@ pub(crate) struct Usage {
 }
 
 impl Usage {
-    /// Returns what was used since `before`.
+    /// Returns the resource use since `before`.
     pub(crate) fn since(self, before: Self) -> Self {
         Self {
             cpu_millis: self.cpu_millis.saturating_sub(before.cpu_millis),
@@ -89,7 +89,7 @@ impl Usage {
     }
 }
 
-/// What clients did.
+/// The results of a load.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Loaded {
     /// Messages applied while it was counted.
@@ -100,7 +100,7 @@ pub(crate) struct Loaded {
     pub(crate) failed: u64,
     /// The last failure.
     pub(crate) failure: Option<String>,
-    /// For how long it was counted.
+    /// The measured time.
     pub(crate) counted_micros: u64,
     /// Microseconds and how many messages took that long.
     pub(crate) latencies: Vec<(u64, u64)>,

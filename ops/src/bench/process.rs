@@ -14,15 +14,15 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
 use super::order::{Answer, NodeStart, Order};
 
-/// How long a node may take to answer, beside what an order itself takes.
+/// The timeout for a node's answer, in addition to the duration of the order itself.
 const ANSWER_LIMIT: Duration = Duration::from_secs(60);
 
-/// How nodes are started.
+/// The command that starts a node.
 #[derive(Clone, Debug)]
 pub struct Program {
     /// The program to run.
     pub path: PathBuf,
-    /// What stands before the node's own argument: the hidden verb.
+    /// The arguments before the node's own: the hidden subcommand.
     pub arguments: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! What was measured, for people and for programs.
+//! The benchmark report, as text and as JSON.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::trio::{Place, Round, Shape};
 
-/// What was measured.
+/// The benchmark's results.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Report {
     /// Processors that this process may use.
@@ -27,9 +27,9 @@ pub struct Report {
 /// One load, repeated.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct WriteReport {
-    /// How many clients.
+    /// The number of clients.
     pub clients: usize,
-    /// Where they are.
+    /// The placement of the clients.
     pub place: Place,
     /// The rounds.
     pub rounds: Vec<Round>,
@@ -38,7 +38,7 @@ pub struct WriteReport {
 /// Tool calls over HTTP.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ToolReport {
-    /// How many clients.
+    /// The number of clients.
     pub clients: usize,
     /// Calls that were done, a second.
     pub per_second: f64,
@@ -63,7 +63,7 @@ pub struct StartReport {
     pub resident_bytes: u64,
     /// Seconds that it was idle.
     pub idle_seconds: u64,
-    /// Whether it was a whole node (`nexus up`), or the replicated log alone.
+    /// True for a full node (`nexus up`); false for the replicated log alone.
     pub whole_node: bool,
 }
 

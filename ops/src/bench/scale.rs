@@ -1,5 +1,5 @@
-//! Reads among much: the same calls at a node that holds a page of everything, and at one that
-//! holds a hundred thousand messages and what belongs to them.
+//! Read latency at scale: the same calls on a node that holds one page of everything, and on one
+//! that holds a hundred thousand messages and related data.
 //!
 //! Both nodes run at the same time and are called in turn, one call here and one there, so that
 //! whatever else the machine does falls on both alike. The near-empty one holds as many rows of
@@ -27,7 +27,7 @@ use fill::Filled;
 /// Resident bytes that a node may have.
 pub const RESIDENT_BYTES_MAX: u64 = 150_000_000;
 
-/// How much a node holds.
+/// The amount of data on a node.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Amounts {
     /// Messages of the global chat.
@@ -58,7 +58,7 @@ impl Amounts {
         instances: 50,
     };
 
-    /// What a team leaves behind in months.
+    /// The data that a team accumulates in months.
     pub const MUCH: Self = Self {
         messages: 100_000,
         meetings: 1_000,
@@ -70,22 +70,22 @@ impl Amounts {
     };
 }
 
-/// What is to be measured.
+/// The benchmark's options.
 #[derive(Clone, Debug)]
 pub struct ScaleOptions {
-    /// Where data folders are made; they are new and removed afterwards.
+    /// The parent of the temporary data folders.
     pub folder: PathBuf,
-    /// How a whole node is started: `nexus up`.
+    /// The command that starts a full node: `nexus up`.
     pub up: Program,
-    /// What the full node holds.
+    /// The amount of data on the full node.
     pub much: Amounts,
-    /// How often all calls are gone through.
+    /// The number of rounds over all calls.
     pub rounds: usize,
-    /// How often each is called at each node in a round.
+    /// The repetitions of each call per node and round.
     pub calls: usize,
-    /// How long both are idle before it is measured.
+    /// The idle time of both nodes before the measurement.
     pub idle: Duration,
-    /// Says how far it is.
+    /// Reports progress.
     pub progress: fn(&str),
 }
 
@@ -93,7 +93,7 @@ pub struct ScaleOptions {
 struct Side {
     node: Whole,
     caller: Caller,
-    /// Lets the caller see the pages.
+    /// Gives the caller access to the web UI.
     session: super::whole::WebSession,
     filled: Filled,
 }
@@ -118,7 +118,7 @@ impl Side {
     }
 }
 
-/// Fills two nodes and measures what calls take at each.
+/// Fills two nodes and measures the latency of calls on each.
 ///
 /// # Errors
 /// When a node does not start, refuses a call, or the folder cannot be written.

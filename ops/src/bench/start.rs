@@ -1,4 +1,4 @@
-//! How long an existing node takes to its ready line, and what memory it has when it is idle.
+//! Measures an existing node's time to its ready line, and its memory when idle.
 #![expect(
     clippy::wildcard_enum_match_arm,
     reason = "an answer that was not asked for fails in one way, whichever it is"
@@ -17,7 +17,7 @@ use super::report::StartReport;
 use super::usage::resident_bytes;
 use super::whole::Whole;
 
-/// How long writing the messages may take.
+/// The timeout for writing the messages.
 const FILL_LIMIT: Duration = Duration::from_secs(900);
 /// Clients that write them.
 const FILL_CLIENTS: usize = 256;
@@ -83,7 +83,7 @@ impl Running {
     }
 
     async fn stop(&mut self) -> anyhow::Result<()> {
-        // A start after a kill is the harder one: nothing was put in order before.
+        // A start after a kill is the harder case, since nothing was cleaned up before.
         match self {
             Self::Whole(node) => node.kill().await?,
             Self::Log(process) => process.kill().await?,

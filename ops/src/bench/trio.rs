@@ -15,12 +15,12 @@ use super::latency::Latency;
 use super::order::{Answer, Load, Loaded, Order, Usage};
 use super::process::{Process, Program};
 
-/// How long three voters may take to come about.
+/// The timeout for all three nodes to become voters.
 const FORMING_LIMIT: Duration = Duration::from_secs(60);
-/// How often that is looked at.
+/// The interval between checks of the voters.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// Where clients are.
+/// The placement of the clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Place {
@@ -30,18 +30,18 @@ pub enum Place {
     Spread,
 }
 
-/// How much load.
+/// The parameters of a load.
 #[derive(Clone, Copy, Debug)]
 pub struct Shape {
-    /// How many clients, in closed loops.
+    /// The number of clients, each in a closed loop.
     pub clients: usize,
-    /// Where they are.
+    /// The placement of the clients.
     pub place: Place,
     /// Bytes of one message.
     pub bytes: usize,
-    /// For how long nothing is counted.
+    /// The warm-up time, which is not counted.
     pub warm: Duration,
-    /// For how long it is counted.
+    /// The measured time.
     pub run: Duration,
 }
 
@@ -175,7 +175,7 @@ impl Trio {
     }
 }
 
-/// Divides clients among nodes, the first ones getting what is left over.
+/// Divides clients among nodes; the first nodes get the remainder.
 fn shares(clients: usize, nodes: usize) -> Vec<usize> {
     (0..nodes).map(|node| (clients + nodes - 1 - node) / nodes.max(1)).collect()
 }

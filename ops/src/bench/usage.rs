@@ -1,4 +1,4 @@
-//! What a process uses: processor time, flushes, memory.
+//! The resource use of a process: CPU time, flushes and memory.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use nexus_rt::process_table;
 
 use super::order::Usage;
 
-/// Returns what this process has used since its start.
+/// Returns this process's resource use since its start.
 ///
 /// # Errors
-/// When the system does not tell.
+/// When the operating system does not report it.
 pub(crate) fn usage(metrics: &PrometheusHandle) -> anyhow::Result<Usage> {
     metrics.run_upkeep();
     let text = metrics.render();
@@ -32,7 +32,7 @@ fn value(text: &str, name: &str) -> f64 {
 /// Returns the processor time of a process.
 ///
 /// # Errors
-/// When the system does not tell.
+/// When the operating system does not report it.
 pub(crate) fn cpu_millis(process: u32) -> anyhow::Result<u64> {
     Ok(process_usage(process)?.cpu_millis)
 }
@@ -40,7 +40,7 @@ pub(crate) fn cpu_millis(process: u32) -> anyhow::Result<u64> {
 /// Returns the resident memory of a process in bytes.
 ///
 /// # Errors
-/// When the system does not tell.
+/// When the operating system does not report it.
 pub(crate) fn resident_bytes(process: u32) -> anyhow::Result<u64> {
     Ok(process_usage(process)?.resident_bytes)
 }

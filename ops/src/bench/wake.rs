@@ -1,5 +1,5 @@
-//! What conversations feel of nexus: how long a hook takes beside an empty program, how soon a
-//! message wakes somebody on another machine, and what fifty idle conversations cost.
+//! Measures the overhead that conversations see: a hook compared with an empty program, the latency
+//! of waking a conversation on another machine, and the cost of fifty idle conversations.
 //!
 //! Hooks and waiting programs are processes of their own, as clients start them.
 
@@ -25,43 +25,43 @@ use super::process::Program;
 use super::usage::micros;
 use super::whole::{Caller, Who, body};
 
-/// How much longer a hook may take than an empty program, in the median.
+/// The maximum median overhead of a hook over an empty program.
 const HOOK_MICROS_MAX: u64 = 2_000;
-/// How long a hook may take beside many writes, in the 99th percentile.
+/// The maximum 99th percentile of a hook's latency under write load.
 const BUSY_MICROS_MAX: u64 = 15_000;
-/// How long a wake may take: median and 99th percentile.
+/// The maximum wake latency: median and 99th percentile.
 const WAKE_MICROS_MAX: (u64, u64) = (9_000, 20_000);
-/// How many writes a second there are beside the hooks: clients, and the pause of each.
+/// The background write load: the number of clients, and each one's pause between writes.
 const WRITERS: (usize, Duration) = (10, Duration::from_millis(20));
-/// How many conversations are idle.
+/// The number of idle conversations.
 const IDLE: usize = 50;
-/// How long after its last event a conversation is left alone before it counts as idle.
+/// The time after a conversation's last event from which it counts as idle.
 const SETTLE: Duration = Duration::from_secs(5);
-/// How often to look whether somebody waits already.
+/// The interval between checks whether the waiter has registered.
 const LOOK_EVERY: Duration = Duration::from_millis(5);
-/// How long that may take.
+/// The timeout for the waiter to register.
 const LOOK_LIMIT: Duration = Duration::from_secs(10);
 /// The session of the conversation that is woken.
 const SESSION: &str = "bench-woken";
 
-/// What is to be measured.
+/// The benchmark's options.
 #[derive(Clone, Debug)]
 pub struct WakeOptions {
-    /// Where data folders are made; they are new and removed afterwards.
+    /// The parent of the temporary data folders.
     pub folder: PathBuf,
-    /// How a whole node is started: `nexus up`.
+    /// The command that starts a full node: `nexus up`.
     pub up: Program,
-    /// How a hook of Claude Code is started.
+    /// The command of a Claude Code hook.
     pub hook: Program,
-    /// How often each thing is measured.
+    /// The number of repetitions of each measurement.
     pub rounds: usize,
-    /// For how long fifty conversations are idle; zero skips that.
+    /// The idle time of the fifty conversations; zero skips that measurement.
     pub idle: Duration,
-    /// Says how far it is.
+    /// Reports progress.
     pub progress: fn(&str),
 }
 
-/// What was measured.
+/// The benchmark's results.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct WakeReport {
     /// The load average before.
@@ -76,15 +76,15 @@ pub struct WakeReport {
     pub empty_busy: Spread,
     /// The hook beside many writes.
     pub hook_busy: Spread,
-    /// How many writes a second there were.
+    /// The background writes per second.
     pub writes: f64,
     /// From `send` on one node to the end of the program that waits beside another one.
     pub wake: Spread,
-    /// What idle conversations cost, if that was measured.
+    /// The cost of idle conversations, if it was measured.
     pub idle: Option<IdleReport>,
 }
 
-/// How long something took, in microseconds.
+/// Latency percentiles, in microseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Spread {
     /// The median.
@@ -100,16 +100,16 @@ impl Spread {
     }
 }
 
-/// What idle conversations cost.
+/// The cost of idle conversations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IdleReport {
-    /// How many there were.
+    /// The number of conversations.
     pub conversations: usize,
-    /// For how long, in seconds.
+    /// The duration, in seconds.
     pub seconds: u64,
-    /// How often one was told something.
+    /// The number of notifications delivered to them.
     pub told: u64,
-    /// How many entries the log got.
+    /// The number of entries appended to the log.
     pub entries: u64,
 }
 
@@ -126,7 +126,7 @@ impl WakeReport {
     }
 }
 
-/// Measures what the options say.
+/// Runs the benchmark.
 ///
 /// # Errors
 /// When a node does not start or refuses a call, or a program does not end as it should.
@@ -158,7 +158,7 @@ pub async fn run_wake(options: &WakeOptions) -> anyhow::Result<WakeReport> {
     Ok(report)
 }
 
-/// Returns what Claude Code tells its hook.
+/// Returns the input that Claude Code gives its hook.
 fn event(session: &str, name: &str) -> Value {
     json!({
         "session_id": session, "hook_event_name": name, "cwd": "/bench", "tool_name": "Bash",
@@ -173,7 +173,7 @@ fn event_file(root: &Path, name: &str) -> anyhow::Result<PathBuf> {
 }
 
 struct Bench<'a> {
-    /// How a hook is started.
+    /// The command of a hook.
     hook: &'a Program,
     /// Calls the node from which messages come.
     sender: &'a Caller,
@@ -182,7 +182,7 @@ struct Bench<'a> {
 }
 
 impl Bench<'_> {
-    /// Tells the node what the conversation does.
+    /// Sends a hook event to the node.
     async fn tell(&self, name: &str) -> anyhow::Result<()> {
         post(
             &self.woken.caller,
@@ -276,7 +276,7 @@ impl Bench<'_> {
         Ok(Spread::of(&latency))
     }
 
-    /// Waits until something waits for news of the conversation.
+    /// Waits until the conversation has a waiter for its news.
     async fn until_waited_for(&self) -> anyhow::Result<()> {
         let deadline = Instant::now() + LOOK_LIMIT;
         loop {
@@ -291,7 +291,7 @@ impl Bench<'_> {
         }
     }
 
-    /// Leaves conversations alone that wait for news, and counts what happens.
+    /// Leaves waiting conversations idle, and counts their activity.
     async fn idle(&self, duration: Duration) -> anyhow::Result<IdleReport> {
         let caller = &self.woken.caller;
         for number in 0..IDLE {
@@ -343,7 +343,7 @@ fn session(number: usize) -> String {
     format!("bench-idle-{number}")
 }
 
-/// Gives a program the event, and nothing else to say or to read.
+/// Gives a program the event as its only input, and discards its output.
 fn plain(command: &mut Command, event: &Path) -> anyhow::Result<()> {
     command.stdin(File::open(event)?).stdout(Stdio::null());
     for other in ["CLAUDE_PID", "CLAUDE_CODE_SESSION_ATTENDED", "NEXUS_ENDPOINT", "NEXUS_TOKEN"] {

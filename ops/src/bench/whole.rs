@@ -1,4 +1,4 @@
-//! A whole node as a process of its own: `nexus up`, asked by HTTP like any other.
+//! A full node in its own process: `nexus up`, called over HTTP.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -13,16 +13,16 @@ use tokio::process::{Child, Command};
 
 use super::process::Program;
 
-/// How long a node may take to its ready line.
+/// The timeout for a node's ready line.
 const READY_LIMIT: Duration = Duration::from_secs(60);
-/// How long one call may take: longer ones are a failure of the node, not a measurement.
+/// The timeout for one call. A slower call is a failure of the node, not a measurement.
 const CALL_LIMIT: Duration = Duration::from_secs(60);
 
 /// A running node.
 #[derive(Debug)]
 pub(crate) struct Whole {
     child: Child,
-    /// Where it serves HTTP, such as `http://127.0.0.1:40123`.
+    /// The node's HTTP address, such as `http://127.0.0.1:40123`.
     url: String,
 }
 
@@ -96,7 +96,7 @@ impl Whole {
         self.signal(Signal::STOP)
     }
 
-    /// Lets it go on.
+    /// Resumes the process.
     ///
     /// # Errors
     /// When it has ended.
@@ -112,7 +112,7 @@ impl Whole {
     /// Returns whether it still runs.
     ///
     /// # Errors
-    /// When the system does not tell.
+    /// When the operating system does not report it.
     pub(crate) fn runs(&mut self) -> anyhow::Result<bool> {
         Ok(self.child.try_wait()?.is_none())
     }
@@ -161,11 +161,11 @@ impl Caller {
         self.http.request(method, format!("{}{path}", self.url)).bearer_auth(&self.token)
     }
 
-    /// Has the node let this caller in to its pages for people, as `nexus open` does for a browser;
-    /// returns the session.
+    /// Logs this caller in to the web UI, as `nexus open` does for a browser, and returns the
+    /// session.
     ///
     /// # Errors
-    /// When it is not let in.
+    /// When the login fails.
     pub(crate) async fn let_in(&self) -> anyhow::Result<WebSession> {
         let asked = self.request(reqwest::Method::POST, "/api/browsers");
         let link = asked.json(&json!({"person": "person:bench"})).send().await?;
@@ -227,7 +227,7 @@ impl Caller {
     }
 }
 
-/// Who calls.
+/// The caller's identity.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Who<'a> {
     /// An instance.

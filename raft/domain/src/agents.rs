@@ -1,9 +1,9 @@
-//! The coding agents of the members' machines: who may see and steer them, what they wait for,
-//! their runs, and where a session goes on that was moved.
+//! The coding agents on the members' machines: permissions, pending approvals, runs, and the owners
+//! of moved sessions.
 //!
-//! Agents and what they say stay on their machine. The log holds only what others need to know, or
-//! have to agree on. It came with state version 4, single rights with 6, temporary grants
-//! with 7.
+//! Agents and their transcripts stay on their machine. The log holds only what other members need
+//! to know or agree on. State version 4 added this family, 6 fine-grained permissions, and 7
+//! temporary grants.
 
 mod approvals;
 mod holders;
@@ -60,7 +60,7 @@ pub(crate) fn run(
     }
 }
 
-/// Forgets a removed member: what it allowed and was allowed, and what its agents wait for.
+/// Deletes a removed member's data: the grants that it gave and received, and its approvals.
 pub(crate) fn forget_member(
     context: &mut Context<'_, impl Store>,
     node: NodeId,
@@ -70,7 +70,7 @@ pub(crate) fn forget_member(
     close_all(context, node)
 }
 
-/// Checks what a machine calls an agent, a session, a tool, a run or an approval.
+/// Validates the name of an agent, a session, a tool, a run or an approval.
 fn check_name(field: &str, name: &str) -> Result<(), Rejection> {
     texts::check_line(field, name, limits::AGENT_NAME_CHARS_MAX)
 }

@@ -1,6 +1,6 @@
-//! What is due at a time of day. Ticks stand still while all machines are off, so a timer alone
-//! would be late by as much: there is one for the first alarm, which is set anew when the clock
-//! steps.
+//! Alarms, which are due at a wall-clock time. Ticks stop while all machines are off, so a plain
+//! timer would be late by that downtime. One timer tracks the earliest alarm, and is reset when the
+//! clock steps.
 
 use crate::clock::Clock;
 use crate::command::DueKind;
@@ -14,7 +14,7 @@ use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{ALARM_TICK, ALARMS};
 use crate::{agents, board, reminders};
 
-/// What an alarm is for.
+/// The kind of an alarm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Alarm {
     /// A reminder, by its number.
@@ -65,7 +65,7 @@ pub(crate) fn set(
     wind(context)
 }
 
-/// Sets the timer for the first alarm, as the clock stands now.
+/// Sets the timer for the first alarm, based on the current clock.
 pub(crate) fn wind(context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
     if let Some(tick) = ALARM_TICK.get(context.state, ())? {
         due::disarm(context.state, &timer(tick))?;

@@ -107,7 +107,7 @@ fn run_new(
     let late = entry.proposal.not_after < now.tick;
     let caller = match authorize(store, entry, floor.as_ref())? {
         Ok(caller) => caller,
-        // What is too late now stays too late, so it needs no record if none may be made.
+        // A late entry stays late, so it needs no record if none can be made.
         Err(_) if late => return Ok(Err(Rejection::TooLate)),
         Err(refusal) => return Ok(Err(refusal.cut())),
     };

@@ -1,17 +1,18 @@
-//! The board: tasks with criteria, which are handed out, delivered with evidence, and accepted by
-//! somebody else.
+//! The board: tasks with acceptance criteria, which are assigned, submitted with evidence, and
+//! approved by someone other than their owner.
 //!
 //! ```text
 //! unconfirmed → waiting → ready → in progress ⇄ review → done
 //!                           ↑──────────┘ └→ escalated: a person assigns or cancels it
 //! ```
 //!
-//! Each assignment has an epoch and a lease, and what comes for an earlier one changes nothing.
-//! Every loop between agents ends with a person: after two leases, three deliveries without
-//! evidence, or three returns.
+//! Each assignment has an epoch and a lease, and commands for an earlier epoch change nothing.
+//! Every loop between agents escalates to a person: after two expired leases, three submissions
+//! without evidence, or three change requests.
 //!
-//! Read `card` first: all changes go through it. Then `plans`, `moves`, `review`, `leases`,
-//! `handing`, `workshops`, `moving` and `promises`; `letters` has what all of them write to whom.
+//! Read `card` first: all changes go through it. Then `plans`, `transitions`, `review`, `leases`,
+//! `scheduler`, `workers`, `migration` and `promises`. `notifications` has the messages that they
+//! send.
 
 mod card;
 mod evidence;
@@ -69,8 +70,7 @@ pub(crate) fn run(
     }
 }
 
-/// Returns the tasks of a stage: in the order in which they are handed out, finished ones newest
-/// first.
+/// Returns the tasks of a stage in scheduling order; finished ones newest first.
 pub fn in_stage(state: &impl Read, stage: Stage) -> impl Iterator<Item = Result<Task, Fault>> {
     let range = tables::STAGES.beginning::<u8>(stage.number());
     let direction =
@@ -78,13 +78,13 @@ pub fn in_stage(state: &impl Read, stage: Stage) -> impl Iterator<Item = Result<
     tables::STAGES.keys(state, range, direction).map(|key| tables::TASKS.must(state, key?.1))
 }
 
-/// Returns what was done with a task, newest first.
+/// Returns a task's history, newest first.
 pub fn steps(state: &impl Read, task: u64) -> impl Iterator<Item = Result<Step, Fault>> {
     let range = tables::STEPS.beginning::<u64>(task);
     tables::STEPS.rows(state, range, Direction::Reverse).map(|row| Ok(row?.1))
 }
 
-/// Returns what was handed in last for a task.
+/// Returns a task's latest submission.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -94,7 +94,7 @@ pub fn delivery(state: &impl Read, task: u64) -> Result<Option<Step>, Fault> {
         .transpose()
 }
 
-/// Returns whether somebody owns a task in progress: then rooms keep their news for later.
+/// Returns whether a conversation owns a task in progress. Rooms then defer its news.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -102,7 +102,7 @@ pub fn is_in_focus(state: &impl Read, conversation: &str) -> Result<bool, Fault>
     Ok(load(state, conversation)? > 0)
 }
 
-/// Returns on how many tasks somebody works.
+/// Returns the number of tasks that a worker has in progress.
 fn load(state: &impl Read, worker: &str) -> Result<usize, Fault> {
     let range = tables::AT_WORK.beginning::<String>(worker);
     tables::AT_WORK.count(state, range, crate::limits::team::AT_WORK_MAX)

@@ -61,16 +61,16 @@ pub(crate) struct Chunk {
     pub(crate) bytes: Vec<u8>,
 }
 
-/// How much storage bodies use.
+/// The storage used by bodies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Storage {
     /// The newest body's number.
     #[n(0)]
     pub last: u64,
-    /// How many bytes all assets together may have, including open uploads.
+    /// The maximum total size of all assets, including open uploads.
     #[n(1)]
     pub quota: u64,
-    /// How many assets there are.
+    /// The number of assets.
     #[n(2)]
     pub assets: u64,
     /// Their bytes.
@@ -174,9 +174,9 @@ pub(crate) fn text(state: &impl Read, body: Body) -> Result<String, Fault> {
 /// A text that was checked but not stored yet.
 #[derive(Debug)]
 pub(crate) enum Text<'a> {
-    /// It came with the command.
+    /// The text is inline in the command.
     Inline(&'a str),
-    /// It was uploaded.
+    /// The text was uploaded.
     Uploaded(Body, Upload),
 }
 

@@ -1,9 +1,9 @@
 //! The bus: agents of 0xAgent are conversations, their channels are named rooms, and their relays
-//! are mail. Here is only what those lack: cards, the envelopes of broadcasts, and
+//! are mail. This module adds only the missing parts: cards, the envelopes of broadcasts, and
 //! acknowledgements.
 //!
-//! The ids of envelopes are not request ids. An agent sends more than a thousand a day, and a
-//! message that was held has to pass later under the same id.
+//! Envelope ids are not request ids. An agent sends more than a thousand a day, and a rate-limited
+//! message must be accepted later under the same id.
 
 #[cfg(test)]
 mod tests;
@@ -32,29 +32,31 @@ use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{self, BROADCAST_ORDER, BROADCASTS, BUS_AGENTS};
 use crate::{chat, conversations, decisions, meetings, names, people, reminders, tally, texts};
 
-/// What the id of an agent's conversation begins with.
+/// The prefix of an agent's conversation id.
 pub const PREFIX: &str = "bus:";
 
-/// How many agents there are, since all are in one room; another one is refused.
+/// The maximum number of agents, since all of them are in one room. Further agents are refused.
 const AGENTS_MAX: usize = limits::MEETING_MEMBERS_MAX;
-/// In how many rooms one is, since it leaves all in one entry; another one is refused.
+/// The maximum number of rooms per agent, since it leaves all of them in one entry. Further joins
+/// are refused.
 const ROOMS_MAX: usize = 64;
-/// How long a card is: all are listed at once.
+/// The maximum length of a card, since all cards are listed at once.
 const CARD_CHARS_MAX: usize = 8_000;
-/// How long a URL or the id of an envelope is.
+/// The maximum length of a URL or an envelope id.
 const LINE_CHARS_MAX: usize = 300;
-/// How many envelopes of an agent are known again; a retry comes long before so many others.
+/// The number of envelope ids remembered per agent for deduplication. A retry arrives long before
+/// this many others.
 const SENT_MAX: usize = 128;
-/// How many broadcasts keep their envelopes; of older ones there is the text.
+/// The number of broadcasts that keep their envelopes. Older ones keep only their text.
 const BROADCASTS_MAX: u64 = 4_096;
 
 /// An agent in the directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Agent {
-    /// Where it says that it listens; no node calls that.
+    /// The address that the agent advertises. No node calls it.
     #[n(0)]
     pub url: String,
-    /// What it says about itself, as JSON.
+    /// The agent's self-description, as JSON.
     #[n(1)]
     pub card: Option<String>,
     /// Its newest envelopes, oldest first: id, hash, answer.
@@ -119,7 +121,7 @@ pub fn envelope(
     BROADCASTS.get(state, (message.at, message.id, rooms::id_of(room)))
 }
 
-/// Returns whether a text mentions a conversation, which then has a letter about it.
+/// Returns whether a text mentions a conversation, which is then notified by mail.
 ///
 /// # Errors
 /// A fault if the state cannot be read.

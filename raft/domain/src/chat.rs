@@ -6,8 +6,8 @@
 //! offered whatever is between the two again. Replies never contain texts: they are loaded from a
 //! view, by range.
 //!
-//! Every meeting is a room of its own. Who may post there, and what else a message changes, is up
-//! to [`crate::meetings`].
+//! Every meeting is a room of its own. [`crate::meetings`] decides who may post there, and what
+//! else a message changes.
 //!
 //! Pruned messages disappear for every reader at once, and their rows in bounded steps. Numbering
 //! continues, so all cursors stay valid.
@@ -44,19 +44,20 @@ pub struct Message {
     /// The conversation's name at that time; `None` for an instance.
     #[n(2)]
     pub sender_name: Option<String>,
-    /// What it says.
+    /// The message's text.
     #[n(3)]
     pub text: String,
     /// Its category.
     #[n(4)]
     pub category: Category,
-    /// When it came, milliseconds since 1970.
+    /// The time of posting, in milliseconds since 1970.
     #[n(5)]
     pub at: u64,
     /// The node through which it came.
     #[n(6)]
     pub node: NodeId,
-    /// For a message of the cluster itself: whose action it reports. To them it is not news.
+    /// For a message of the cluster itself: the caller whose action it reports, and to whom it is
+    /// not news.
     #[n(7)]
     pub about: Option<String>,
 }
@@ -73,21 +74,21 @@ struct Head<'b> {
     /// The text.
     #[b(3)]
     text: &'b str,
-    /// For a message of the cluster itself: whose action it reports.
+    /// For a message of the cluster itself: the caller whose action it reports.
     #[b(7)]
     about: Option<&'b str>,
 }
 
 impl Head<'_> {
-    /// Returns whether this is news to a reader: by somebody else, and not about the reader's own
+    /// Returns whether this is news to a reader: by another sender, and not about the reader's own
     /// action.
     fn is_news_to(&self, reader: &str) -> bool {
         self.from != reader && self.about != Some(reader)
     }
 }
 
-/// How far one call has scanned a room. Skipped messages are read as well, so they count like the
-/// ones that are returned.
+/// The rows and bytes that one call has scanned in a room. Skipped messages are read too, so they
+/// count like returned ones.
 #[derive(Default)]
 struct Scan {
     rows: usize,
@@ -111,10 +112,10 @@ pub(crate) struct RoomState {
     /// The newest message's number.
     #[n(0)]
     pub(crate) last: u64,
-    /// Up to which number messages were pruned; nobody sees those any more.
+    /// The number of the last pruned message. Pruned messages are invisible to all readers.
     #[n(1)]
     pub(crate) pruned: Option<u64>,
-    /// Up to which number the rows of pruned messages are deleted.
+    /// The number of the last pruned message whose row has been deleted.
     #[n(2)]
     pub(crate) swept: Option<u64>,
 }
@@ -122,10 +123,10 @@ pub(crate) struct RoomState {
 /// The last pruning of the global chat, from state version 2 on.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Pruning {
-    /// Who pruned it: the id of a conversation or instance.
+    /// The id of the conversation or instance that pruned the chat.
     #[n(0)]
     pub by: String,
-    /// When, milliseconds since 1970.
+    /// The time of the pruning, in milliseconds since 1970.
     #[n(1)]
     pub at: u64,
 }
@@ -133,16 +134,16 @@ pub struct Pruning {
 /// A reader's position in a room: `seen` <= `taken` <= `offered`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Cursor {
-    /// Up to which message the current process was given them.
+    /// The last message handed to the current process.
     #[n(0)]
     pub taken: u64,
-    /// Up to which message they certainly arrived.
+    /// The last message that certainly arrived.
     #[n(1)]
     pub seen: u64,
     /// The process that was given them.
     #[n(2)]
     pub incarnation: u64,
-    /// Up to which message any process was given them; up to there, everything comes as `again`.
+    /// The last message handed to any process. Messages up to it are marked `again`.
     #[n(3)]
     pub offered: u64,
 }
@@ -181,7 +182,7 @@ pub fn count(state: &impl Read, room: &Room) -> Result<u64, Fault> {
     Ok(room.last.saturating_sub(room.pruned.unwrap_or_default()))
 }
 
-/// Deletes what the global chat knows of a conversation that is removed.
+/// Deletes a removed conversation's cursor in the global chat.
 pub(crate) fn forget_reader(state: &mut impl Store, reader: &str) -> Result<(), Fault> {
     tables::VOICES.discard(state, (room_key(&Room::Global), reader))?;
     tables::CURSORS.delete(state, (room_key(&Room::Global), reader))
@@ -376,8 +377,8 @@ pub(crate) fn has_news(
     Ok(false)
 }
 
-/// Returns up to which message a reader has read. What another process took but perhaps never
-/// showed does not count.
+/// Returns the last message that a reader has read. Messages that another process took but may
+/// never have shown do not count.
 pub(crate) fn read_up_to(state: &impl Read, room: &Room, reader: &str) -> Result<u64, Fault> {
     let Some(cursor) = cursor(state, room, reader)? else { return Ok(0) };
     let reading = conversations::caller_row(state, reader)?;
@@ -387,9 +388,9 @@ pub(crate) fn read_up_to(state: &impl Read, room: &Room, reader: &str) -> Result
 /// A summary of what others said in a room after a number.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Gist {
-    /// How many messages of others were found.
+    /// The number of messages by others that were found.
     pub count: u64,
-    /// Whether there are messages that were not scanned.
+    /// True if some messages were not scanned.
     pub more: bool,
     /// The number of the first one; 0 if there is none.
     pub first: u64,
@@ -397,7 +398,7 @@ pub struct Gist {
     pub last: u64,
     /// The first few senders: their ids, and the names of those that are conversations.
     pub senders: Vec<(String, Option<String>)>,
-    /// Up to which message this summary reaches.
+    /// The last message that this summary covers.
     pub upto: u64,
 }
 

@@ -11,8 +11,8 @@ use crate::entry::Stamp;
 use crate::store::{Fault, Read, Store};
 use crate::tables;
 
-/// How far the wall clock must be ahead before a step is needed, in milliseconds: as far as it gets
-/// when all nodes stand still for a moment. Only the leader uses this, so it may change.
+/// The minimum lead of the wall clock, in milliseconds, that calls for a clock step. A brief stall
+/// of all nodes causes about this much. Only the leader uses the value, so it may change.
 const STEP_MILLIS_MIN: u64 = 2_000;
 
 /// The cluster's clocks.
@@ -63,7 +63,7 @@ pub fn needs_step(last: Clock, wall_millis: u64) -> Option<u64> {
     (last != Clock::default() && ahead > STEP_MILLIS_MIN).then_some(wall_millis)
 }
 
-/// Moves the clocks to an entry's stamp, but never back. Returns what they show then.
+/// Moves the clocks to an entry's stamp, but never back. Returns their new values.
 pub(crate) fn advance(state: &mut impl Store, stamp: &Stamp) -> Result<Clock, Fault> {
     let last = clock(state)?;
     let now = Clock { tick: last.tick.max(stamp.tick), at: last.at.max(stamp.at) };

@@ -1,4 +1,4 @@
-//! Nodes and invites: who belongs to the cluster, and how to join it (decision 116).
+//! Nodes and invites: cluster membership and admission (decision 116).
 //!
 //! A node's id is the index of the entry that admitted it, so it is never reused; only the first
 //! node has the fixed id 1. The log never contains an invite's secret, only its hash: the leader
@@ -39,7 +39,7 @@ use crate::{events, limits, names, requests, system, tables};
 /// The node that founds the cluster. Every other id is the index of a later entry.
 pub const FIRST_NODE: NodeId = 1;
 
-/// What is stored about the cluster.
+/// The stored record of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ClusterRow {
     /// The cluster's id.
@@ -51,12 +51,12 @@ pub(crate) struct ClusterRow {
     /// The timing profile.
     #[n(2)]
     pub(crate) timing: Timing,
-    /// When it was founded.
+    /// The founding time.
     #[n(3)]
     pub(crate) founded_at: u64,
 }
 
-/// What is known about the cluster as a whole.
+/// Information about the cluster as a whole.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterInfo {
     /// The cluster's id.
@@ -67,7 +67,7 @@ pub struct ClusterInfo {
     pub timing: Timing,
     /// The state version.
     pub state_version: u32,
-    /// When it was made, milliseconds since 1970.
+    /// The founding time, in milliseconds since 1970.
     pub founded_at: u64,
 }
 
@@ -86,16 +86,16 @@ pub struct Member {
     /// Identifies its machine.
     #[n(3)]
     pub host: String,
-    /// Where it can be reached, best first.
+    /// The member's addresses, best first.
     #[n(4)]
     pub addresses: Vec<String>,
     /// The role that it was invited to.
     #[n(5)]
     pub role: Role,
-    /// The newest state version that its program supports; 0 until its first start.
+    /// The newest state version that its binary supports; 0 until its first start.
     #[n(6)]
     pub supports: u32,
-    /// Its program's version, for people.
+    /// The version of its binary, for display.
     #[n(7)]
     pub software: String,
     /// Its latest boot; 0 until its first start.
@@ -104,7 +104,7 @@ pub struct Member {
     /// The random number of that boot.
     #[n(9)]
     pub nonce: u64,
-    /// When it was admitted, milliseconds since 1970.
+    /// The time of admission, in milliseconds since 1970.
     #[n(10)]
     pub joined_at: u64,
     /// The tick at which it was admitted.
@@ -115,7 +115,7 @@ pub struct Member {
     pub invited_by: Option<NodeId>,
 }
 
-/// Returns what is known about the cluster as a whole; `None` before it is founded.
+/// Returns information about the cluster as a whole; `None` before it is founded.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -201,7 +201,7 @@ pub(crate) fn run(
     }
 }
 
-/// What a machine says about itself when it joins.
+/// A joining machine's self-description.
 struct Machine<'a> {
     public_key: &'a [u8],
     name: &'a str,

@@ -26,17 +26,17 @@ const LOG_FORMAT: u8 = 1;
 /// The version byte of stored values.
 const VALUE_FORMAT: u8 = 1;
 
-/// Why bytes are not a proposal or entry.
+/// A failure to decode a proposal or entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// A newer program wrote it. Applying it here could give a different state than on the other
-    /// nodes.
+    /// A newer binary wrote the entry. Applying it here could give a different state than on the
+    /// other nodes.
     #[error("entry: needs a newer program, this node is too old for the cluster: upgrade")]
     TooNew,
-    /// It is not an entry, or not in canonical form.
+    /// The bytes are not an entry, or not in canonical form.
     #[error("entry: is damaged or not in canonical form")]
     Malformed,
-    /// It is longer than an entry may be.
+    /// The bytes exceed the maximum size of an entry.
     #[error("entry: is longer than {ENTRY_BYTES_MAX} bytes, send less at once")]
     TooLarge,
 }
@@ -100,7 +100,8 @@ fn proposal(decoder: &mut Decoder<'_>) -> Result<Proposal, DecodeError> {
         return Err(DecodeError::TooNew);
     }
     let proposal: Proposal = strict(decoder)?;
-    // A command must state what it needs; otherwise an older program could not tell it from damage.
+    // A command must state its version; otherwise an older binary could not tell it from
+    // corruption.
     let says = proposal.version >= proposal.command.needs();
     if says && decoder.position() == decoder.input().len() {
         Ok(proposal)
@@ -148,7 +149,7 @@ pub fn encode_value<T: Encode<()>>(value: &T) -> Vec<u8> {
     out
 }
 
-/// Decodes a stored value; fields that this program does not know are ignored.
+/// Decodes a stored value; fields that this binary does not know are ignored.
 ///
 /// # Errors
 /// A fault that names the key, if the value does not decode.
@@ -161,8 +162,8 @@ pub fn decode_value<'b, T: Decode<'b, ()>>(key: &[u8], bytes: &'b [u8]) -> Resul
     }
 }
 
-/// Returns what distinguishes calls with the same request id: half a SHA-256 of the actor and of
-/// the command as it was given.
+/// Returns the hash that distinguishes calls with the same request id: half a SHA-256 of the actor
+/// and of the command as given.
 pub(crate) fn call_hash(actor: &Actor, command: &Command) -> [u8; 16] {
     let mut hash = Hashing(Sha256::new());
     let mut encoder = Encoder::new(&mut hash);

@@ -1,4 +1,4 @@
-//! Every command: exactly what can be in the log.
+//! All commands that can appear in the log.
 //!
 //! Commands decode strictly, and their bytes never change: a new field or variant needs a new state
 //! version (decision 14). There is no `Option` of an enum here, because minicbor reads an unknown
@@ -75,7 +75,7 @@ pub enum Command {
     /// Direct messages.
     #[n(8)]
     Mail(#[n(0)] MailCommand),
-    /// A change of a text or file, if it still is what its caller has read.
+    /// A change of a text or file, conditional on the revision that its caller has read.
     #[n(9)]
     Revise(#[n(0)] Revise),
     /// Coding agents.
@@ -84,7 +84,7 @@ pub enum Command {
     /// Named rooms, and gates.
     #[n(11)]
     Room(#[n(0)] RoomCommand),
-    /// Tasks that are handed out and accepted.
+    /// Board tasks, which are assigned and reviewed.
     #[n(12)]
     Board(#[n(0)] BoardCommand),
     /// Decisions.
@@ -101,7 +101,7 @@ pub enum Command {
     Bus(#[n(0)] BusCommand),
 }
 
-/// Who may propose a command to the leader.
+/// The kind of sender that may propose a command to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
     /// Only the leader itself; it refuses one that is forwarded.
@@ -113,7 +113,7 @@ pub enum Origin {
 }
 
 impl Command {
-    /// Returns who may propose this command to the leader.
+    /// Returns the kind of sender that may propose this command to the leader.
     #[must_use]
     pub fn origin(&self) -> Origin {
         match self {

@@ -1,4 +1,4 @@
-//! What a command works with, and how it can end early.
+//! The context in which a command runs, and its early exits.
 
 use alloc::vec::Vec;
 
@@ -10,7 +10,8 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::store::{Fault, Store};
 
-/// What a command works with. If it is refused, its writes and events are discarded.
+/// The context in which a command runs. If the command is refused, its writes and events are
+/// discarded.
 #[derive(Debug)]
 pub(crate) struct Context<'a, S> {
     /// The state, with the command's own writes on top.
@@ -25,7 +26,7 @@ pub(crate) struct Context<'a, S> {
     pub(crate) version: u32,
     /// The node that proposed the entry.
     pub(crate) node: NodeId,
-    /// Who the command is from.
+    /// The command's actor.
     pub(crate) actor: &'a Actor,
     /// The actor's row; `None` for a node, and for a caller that registers for the first time.
     pub(crate) caller: Option<&'a CallerRow>,
@@ -43,10 +44,10 @@ impl<'a, S: Store> Context<'a, S> {
     }
 }
 
-/// Why a command ends early; `?` converts either into it.
+/// An early exit from a command: a refusal or a fault. `?` converts both.
 #[derive(Debug)]
 pub(crate) enum Stop {
-    /// The command is refused; what it wrote is discarded.
+    /// The command is refused, and its writes are discarded.
     Refused(Rejection),
     /// The store cannot be used; the node stops.
     Fault(Fault),

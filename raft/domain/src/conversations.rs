@@ -1,4 +1,4 @@
-//! Conversations and instances: who they are, where they are at home, and what they are doing.
+//! Conversations and instances: their identity, home node and status.
 //!
 //! A conversation is at home on the node through which it last registered; only entries of that
 //! node may speak for it (decision 115). Its id comes from its client and never changes. Its name
@@ -30,13 +30,13 @@ use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read};
 use crate::tables;
 
-/// What is stored about a caller: a conversation or an instance.
+/// The stored record of a caller: a conversation or an instance.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CallerRow {
     /// Its id, from its client.
     #[n(0)]
     pub id: String,
-    /// The program that it runs in.
+    /// The client that the conversation runs in.
     #[n(1)]
     pub client: Client,
     /// Its name; empty for an instance. While it is offline, others may take the name.
@@ -54,25 +54,25 @@ pub struct CallerRow {
     /// Its working directory; empty if unknown.
     #[n(6)]
     pub cwd: String,
-    /// What it does.
+    /// The current status.
     #[n(7)]
     pub status: Status,
     /// Its home node.
     #[n(8)]
     pub home: NodeId,
-    /// A number that identifies the process that speaks for it.
+    /// A number that identifies the caller's current process.
     #[n(9)]
     pub incarnation: u64,
-    /// When it first registered, milliseconds since 1970.
+    /// The time of the first registration, in milliseconds since 1970.
     #[n(10)]
     pub registered_at: u64,
-    /// When it was last active, to the minute, milliseconds since 1970.
+    /// The time of the last activity, to the minute, in milliseconds since 1970.
     #[n(11)]
     pub last_active_at: u64,
     /// The tick of that.
     #[n(12)]
     pub last_active_tick: u64,
-    /// Whether the end of its turns waits for messages; `None` means no.
+    /// True if the conversation waits for messages at the end of its turns; `None` means false.
     #[n(13)]
     pub listens: Option<bool>,
 }
@@ -91,7 +91,7 @@ impl CallerRow {
     }
 }
 
-/// How many conversations and instances there are.
+/// The number of conversations and instances.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Totals {
     /// All of them, including offline ones.
@@ -225,8 +225,7 @@ fn lately(
     let mut oldest = 0;
     for key in keys.take(limits::PEERS_SCAN_MAX) {
         let (tick, id) = key?;
-        // Both clocks only rise, so whoever was active earlier by tick was also active earlier by
-        // time.
+        // Both clocks only rise, so the order by tick is also the order by time.
         if tick < oldest || found.len() >= limit {
             break;
         }

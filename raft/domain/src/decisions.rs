@@ -1,8 +1,8 @@
 //! Decisions: a question with options, which is settled by votes, by a person, or in the end by its
 //! default.
 //!
-//! Who votes is fixed when a round begins. When its time is up, people are asked and have the same
-//! time again; votes still count then. A decision leaves the drafts of its meeting alone.
+//! The voters are fixed when a round begins. When its time is up, people are asked and get the same
+//! time again; votes still count meanwhile. A decision does not affect the drafts of its meeting.
 
 mod rounds;
 
@@ -31,36 +31,36 @@ pub struct Decision {
     /// Its number.
     #[n(0)]
     pub id: u64,
-    /// What is to be decided, and how.
+    /// The question and its voting rules.
     #[n(1)]
     pub motion: Motion,
-    /// Who has begun its latest round.
+    /// The caller that began the latest round.
     #[n(2)]
     pub by: String,
-    /// That round, from 1.
+    /// The number of the latest round, from 1.
     #[n(3)]
     pub round: u32,
-    /// Who was present then.
+    /// The voters: those present when the round began.
     #[n(4)]
     pub voters: Vec<String>,
-    /// What they have said.
+    /// The votes cast.
     #[n(5)]
     pub votes: Vec<Vote>,
-    /// How far it is.
+    /// The current phase.
     #[n(6)]
     pub phase: Phase,
-    /// When that ends; a decided one is deleted then.
+    /// The end of the phase. A decided decision is deleted then.
     #[n(7)]
     pub until_tick: u64,
-    /// When that began, milliseconds since 1970.
+    /// The start of the phase, in milliseconds since 1970.
     #[n(8)]
     pub at: u64,
-    /// Why there were more rounds.
+    /// The reasons for the additional rounds.
     #[n(9)]
     pub reopenings: Vec<Reopening>,
 }
 
-/// How far a decision is.
+/// The phase of a decision.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Phase {
     /// The members vote.
@@ -69,10 +69,10 @@ pub enum Phase {
     /// Their time is up, and people are asked.
     #[n(1)]
     Escalated,
-    /// It is made.
+    /// The decision is made.
     #[n(2)]
     Decided {
-        /// What holds.
+        /// The chosen option.
         #[n(0)]
         option: String,
         /// `quorum`, `default`, or the id of a person.
@@ -84,10 +84,10 @@ pub enum Phase {
 /// A vote.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Vote {
-    /// Whose.
+    /// The voter.
     #[n(0)]
     pub by: String,
-    /// For what.
+    /// The option voted for.
     #[n(1)]
     pub option: String,
     /// The reason; may be empty.
@@ -95,16 +95,16 @@ pub struct Vote {
     pub why: String,
 }
 
-/// Why a decision was reopened.
+/// A reopening of a decision.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Reopening {
-    /// By whom.
+    /// The caller that reopened it.
     #[n(0)]
     pub by: String,
-    /// What was new.
+    /// The new information.
     #[n(1)]
     pub evidence: String,
-    /// What had been decided.
+    /// The previous result.
     #[n(2)]
     pub was: String,
 }
@@ -147,7 +147,7 @@ pub fn newest(state: &impl Read) -> impl Iterator<Item = Result<Decision, Fault>
     DECISIONS.rows(state, DECISIONS.all(), Direction::Reverse).map(|row| Ok(row?.1))
 }
 
-/// Returns those that are not decided, newest first.
+/// Returns the undecided decisions, newest first.
 pub fn open(state: &impl Read) -> impl Iterator<Item = Result<Decision, Fault>> {
     let ids = OPEN_DECISIONS.keys(state, OPEN_DECISIONS.all(), Direction::Reverse);
     ids.map(|id| DECISIONS.must(state, id?))
@@ -269,7 +269,7 @@ fn checked(given: &Motion) -> Result<Motion, Rejection> {
     Ok(Motion { question, options, default, ..given.clone() })
 }
 
-/// Returns the option that somebody means, by its words or else by its number.
+/// Resolves an option by its text, or else by its number.
 fn chosen(options: &[String], field: &str, given: &str) -> Result<String, Rejection> {
     let given = given.trim();
     // Among options that are numbers themselves, a number that is none of them is a slip.

@@ -22,9 +22,9 @@ const FORMAT: u8 = 1;
 /// Both digests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Digests {
-    /// Of the families' rows; a refusal or a repeated request does not change it.
+    /// The digest of the families' rows. A refusal or a repeated request does not change it.
     pub content: [u8; 32],
-    /// Of clock, versions, request records and timers.
+    /// The digest of the clock, versions, request records and timers.
     pub bookkeeping: [u8; 32],
 }
 

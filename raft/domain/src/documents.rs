@@ -1,4 +1,4 @@
-//! Documents of the whole cluster, and the strategy, which everybody shares (n2n-nexus §8.2).
+//! Cluster-wide documents, and the shared strategy.
 //!
 //! Their texts are bodies, and the row of a document refers to its body. Lists use an index by the
 //! log position of the last write, so a list reads only the rows that it returns.
@@ -32,16 +32,16 @@ pub struct Document {
     /// Its text; [`content`] gives it.
     #[n(2)]
     pub body: Body,
-    /// When it was last written, milliseconds since 1970.
+    /// The time of the last write, in milliseconds since 1970.
     #[n(3)]
     pub updated_at: u64,
-    /// Who last wrote it.
+    /// The last writer.
     #[n(4)]
     pub updated_by: String,
     /// The index of the entry that last wrote it, for paging through lists.
     #[n(5)]
     pub order: u64,
-    /// When it was made.
+    /// The creation time.
     #[n(6)]
     pub created_at: u64,
 }
@@ -52,10 +52,10 @@ pub struct Strategy {
     /// Its text; [`content`] gives it.
     #[n(0)]
     pub body: Body,
-    /// When it was last written, milliseconds since 1970.
+    /// The time of the last write, in milliseconds since 1970.
     #[n(1)]
     pub updated_at: u64,
-    /// Who last wrote it.
+    /// The last writer.
     #[n(2)]
     pub updated_by: String,
 }
@@ -80,7 +80,7 @@ pub fn document(state: &impl Read, id: &str) -> Result<Option<Document>, Fault> 
     tables::DOCUMENTS.get(state, id)
 }
 
-/// Returns the strategy without its text; `None` if nobody has written one.
+/// Returns the strategy without its text; `None` if none was written.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -134,7 +134,7 @@ pub(crate) fn run(
     }
 }
 
-/// Returns who wrote what a command would replace or delete, if there is anything.
+/// Returns the last write of the content that a command would replace or delete, if any.
 pub(crate) fn written(
     state: &impl Read,
     command: &DocumentCommand,

@@ -21,7 +21,7 @@ pub struct Due {
     pub due: u64,
     /// Its kind.
     pub kind: DueKind,
-    /// Which one.
+    /// The timer's id.
     pub id: String,
     /// The generation that the timer was set for.
     pub generation: u64,
@@ -62,7 +62,7 @@ pub(crate) fn arm(
     tables::DUE.put(state, (due.due, number(due.kind), &due.id, due.generation), &())
 }
 
-/// Sets a timer that is far off, without waking the leader, which looks now and then anyway.
+/// Sets a distant timer without waking the leader, which polls periodically anyway.
 pub(crate) fn arm_quietly(state: &mut impl Store, due: &Due) -> Result<(), Fault> {
     tables::DUE.put(state, (due.due, number(due.kind), &due.id, due.generation), &())
 }

@@ -1,8 +1,8 @@
-//! What is in the log: a proposal, and the stamp that the leader adds.
+//! Log entries: a proposal, and the stamp that the leader adds.
 //!
 //! A member makes the [`Proposal`], the leader adds the [`Stamp`] (the time, and the node whose
-//! certificate brought it), and the position in the log gives the index. The encoding of what is
-//! here must never change: entries stay readable forever.
+//! certificate brought it), and the position in the log gives the index. The encoding of these
+//! types must never change: entries stay readable forever.
 
 use alloc::string::String;
 
@@ -13,7 +13,7 @@ use crate::command::Command;
 /// A node's number: the index of the log entry that admitted it; the first node is 1.
 pub type NodeId = u64;
 
-/// Who a command is from.
+/// The sender of a command.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum Actor {
     /// The node that proposed the entry, for itself.
@@ -46,7 +46,8 @@ pub enum RequestId {
     Client(#[n(0)] String),
 }
 
-/// Up to where a node's requests of a boot were all answered, so that their records can be deleted.
+/// The point below which all requests of a node's boot are answered, so that their records can be
+/// deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Answered {
     /// The boot that the counter belongs to.
@@ -57,7 +58,7 @@ pub struct Answered {
     pub below: u64,
 }
 
-/// What a member asks the leader to write into the log.
+/// A member's request to the leader to append a command to the log.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Proposal {
     /// The state version that the command needs (decision 103).
@@ -66,10 +67,10 @@ pub struct Proposal {
     /// The request id, the same for every retry.
     #[n(1)]
     pub request: RequestId,
-    /// Who the command is from.
+    /// The command's sender.
     #[n(2)]
     pub actor: Actor,
-    /// Which of the proposing node's requests were answered.
+    /// The proposing node's answered requests.
     #[n(3)]
     pub answered: Answered,
     /// The tick after which it must no longer run (`u64::MAX`: no limit).
@@ -80,7 +81,7 @@ pub struct Proposal {
     pub command: Command,
 }
 
-/// What the leader adds.
+/// The time and origin that the leader adds to a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Stamp {
     /// Milliseconds of the cluster's life (decision 104); never faster than real time.
@@ -99,8 +100,8 @@ pub struct Stamp {
 pub struct Entry {
     /// Its position in the log.
     pub index: u64,
-    /// What the leader added.
+    /// The leader's stamp.
     pub stamp: Stamp,
-    /// What was proposed.
+    /// The proposal.
     pub proposal: Proposal,
 }

@@ -11,7 +11,7 @@ use crate::entry::NodeId;
 pub enum Event {
     /// A conversation registered, moved, was renamed or changed its status.
     Conversation {
-        /// Which one.
+        /// The conversation's id.
         id: String,
     },
     /// A message was posted.
@@ -39,14 +39,14 @@ pub enum Event {
     },
     /// A document was written or deleted.
     Document {
-        /// Which one.
+        /// The document's id.
         id: String,
     },
     /// The strategy was written.
     Strategy,
     /// A meeting, its members, its draft or the stances on it changed.
     Meeting {
-        /// Which one.
+        /// The meeting's id.
         id: String,
     },
     /// A message or a notice arrived for a conversation.
@@ -56,14 +56,14 @@ pub enum Event {
     },
     /// A task was created, changed or removed.
     Task {
-        /// Which one.
+        /// The task's number.
         id: u64,
     },
-    /// Who may see and steer the agents of a machine changed, or what they wait for or work on.
+    /// The permissions, approvals or runs of a machine's agents changed.
     Agents {
         /// The machine.
         node: NodeId,
     },
-    /// Gates, decisions, reminders, principles, or what machines do for the board changed.
+    /// Gates, decisions, reminders, principles, or the configuration of worker machines changed.
     Team,
 }

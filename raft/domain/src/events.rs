@@ -1,4 +1,4 @@
-//! The list of events for people: who did what to what (n2n-nexus `list_events`).
+//! The audit log for people, as `list_events` shows it: actor, action and target.
 //!
 //! Not to be confused with [`crate::event`], which only wakes waiters. Events here are part of the
 //! state: the newest 10,000 of the last 90 days. New events push out the oldest, and one timer
@@ -20,19 +20,19 @@ use crate::{cluster, limits, tables};
 /// One event.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EventRow {
-    /// When, milliseconds since 1970.
+    /// The time of the event, in milliseconds since 1970.
     #[n(0)]
     pub at: u64,
     /// The tick of that.
     #[n(1)]
     pub tick: u64,
-    /// Who did it: the id of a conversation or instance, or a node's name.
+    /// The id of the acting conversation or instance, or a node's name.
     #[n(2)]
     pub actor: String,
-    /// What was done, such as `node.join`.
+    /// The action, such as `node.join`.
     #[n(3)]
     pub action: String,
-    /// What it was done to.
+    /// The target of the action.
     #[n(4)]
     pub target: Option<String>,
     /// Details for people.
@@ -43,7 +43,7 @@ pub struct EventRow {
     pub node: NodeId,
 }
 
-/// Which event numbers are kept: after `before`, up to and including `last`.
+/// The range of kept event numbers: after `before`, up to and including `last`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Window {
     /// The newest number that was deleted.

@@ -1,8 +1,8 @@
-//! What must hold between the rows of all families after every entry.
+//! The invariants that hold between the rows of all families after every entry.
 //!
-//! Tests check it after each entry. On a running node it is a tool for looking into a damaged
-//! state. It scans everything, so it is never part of `apply`; differences between nodes are found
-//! by the digests.
+//! Tests check them after each entry. On a running node the check helps to diagnose a damaged
+//! state. It scans everything, so it is never part of `apply`; the digests detect differences
+//! between nodes.
 
 mod agents;
 mod board;
@@ -27,7 +27,7 @@ use crate::events;
 use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::tables::{self, Table};
 
-/// Returns what is violated, one sentence each; nothing if all is well.
+/// Returns the violated invariants, one sentence each.
 ///
 /// # Errors
 /// A fault if the state cannot be read, or a row does not decode.
@@ -158,7 +158,7 @@ fn chat(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
         if !ordered {
             found.push(format!("cursor of {reader}: {cursor:?} with {last} messages"));
         }
-        // What a conversation leaves in a meeting belongs to the meeting, and is deleted with it.
+        // A conversation's rows in a meeting belong to the meeting, and are deleted with it.
         let global = room == (0, String::new());
         if global && !tables::CALLERS.has(state, &reader)? {
             found.push(format!("cursor of {reader}: there is no such conversation"));
@@ -231,7 +231,7 @@ fn timers(state: &impl Read, kind: DueKind) -> Result<Vec<Due>, Fault> {
     Ok(found)
 }
 
-/// Returns whether there is a timer for something, with any tick and generation.
+/// Returns whether a timer with this kind and id exists, with any tick and generation.
 fn is_due(state: &impl Read, kind: DueKind, id: &str) -> Result<bool, Fault> {
     Ok(timers(state, kind)?.iter().any(|timer| timer.id == id))
 }

@@ -11,7 +11,7 @@ const ESCAPE: u8 = 0x00;
 const END: u8 = 0x01;
 const ZERO: u8 = 0xff;
 
-/// How many bytes end a text.
+/// The length of the terminator of a text.
 pub(crate) const TEXT_END_BYTES: usize = 2;
 
 /// A part of a key, or all of it after the table byte.

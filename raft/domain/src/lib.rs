@@ -14,14 +14,14 @@
 //!
 //! # Reading order
 //!
-//! 1. [`entry`], [`command`], [`reply`], [`rejection`], [`event`]: what goes in and comes out.
-//! 2. [`store`]: the ordered key-value space and its overlays; `keys` and `tables`: what it holds.
+//! 1. [`entry`], [`command`], [`reply`], [`rejection`], [`event`]: the inputs and outputs.
+//! 2. [`store`]: the ordered key-value space and its overlays; `keys` and `tables`: its layout.
 //! 3. [`apply`](mod@apply): the fixed order of checks; [`requests`]: one effect for each request
-//!    id; `context`: what a command works with.
+//!    id; `context`: the environment of a command.
 //! 4. [`clock`], [`due`], [`system`]: ticks, timers, state versions.
 //! 5. The families: [`cluster`], [`conversations`], [`chat`], [`events`], [`projects`],
 //!    [`documents`], [`meetings`], [`tasks`], [`mail`], [`notices`] and [`agents`]; and [`bodies`],
-//!    which holds long texts and files. What a conversation has to be told is in one of three
+//!    which holds long texts and files. Pending information for a conversation is in one of three
 //!    places: messages are in its inbox, facts about messages and turns in its notices, and news of
 //!    meetings is derived from their rows by [`meetings::news`]. On these stand [`rooms`],
 //!    [`board`], [`decisions`], [`reminders`] and [`principles`], which tell whom it concerns by
@@ -132,33 +132,34 @@ pub use store::{Direction, Fault, KeyRange, Overlay, Read, Store};
 /// The state version of a cluster that was never upgraded.
 pub const FIRST_VERSION: u32 = 1;
 
-/// The state version that notices what is lost: a change can say what it expects to replace, and is
-/// told whose text it replaced; a file is not replaced by one of another name; readers are told of
-/// pruned messages; who names no meeting speaks in one that it has joined; a task has a title and a
-/// text; a conversation can run in a program without hooks, and a new run of one is noted before
-/// its first call.
+/// The state version that guards against lost updates. A change can name the content that it
+/// expects to replace, and is told whose text it replaced; a file is not replaced by one of another
+/// name; readers are told of pruned messages; a message without a meeting goes to one that its
+/// sender has joined; a task has a title and a text; a conversation can run in a client without
+/// hooks, and a new run of one is recorded before its first call.
 pub const SECOND_VERSION: u32 = 2;
 
-/// The state version that knows who holds the authority's key, and can replace the authority.
+/// The state version that records the signers, and can replace the authority.
 pub const THIRD_VERSION: u32 = 3;
 
-/// The state version that knows who may see and steer the coding agents of a machine, and what they
-/// wait for.
+/// The state version that adds access levels and approvals for a machine's coding agents.
 pub const FOURTH_VERSION: u32 = 4;
 
-/// The state version of teams: named rooms, mentions and gates, the board, decisions, reminders and
-/// principles.
+/// The state version of teams: named rooms, mentions and rate limits, the board, decisions,
+/// reminders and principles.
 pub const FIFTH_VERSION: u32 = 5;
 
-/// The state version that knows single rights to the coding agents of a machine, and their limits.
+/// The state version that adds fine-grained permissions for a machine's coding agents, and their
+/// scopes.
 pub const SIXTH_VERSION: u32 = 6;
 
-/// The state version that adds temporary grants, and grants to a person on one machine.
+/// The state version that adds temporary grants, and grants to a person on one machine. It also
+/// rejects Chinese acknowledgements as evidence.
 pub const SEVENTH_VERSION: u32 = 7;
 
 /// The state version in which a project file is replaced only under its original name, unless the
 /// upload has a precondition.
 pub const EIGHTH_VERSION: u32 = 8;
 
-/// The newest state version that this program supports.
+/// The newest state version that this binary supports.
 pub const SUPPORTED: u32 = EIGHTH_VERSION;

@@ -25,7 +25,7 @@ pub const OUTCOME_BYTES_MAX: usize = 256;
 /// an old id would let its request run twice (decision 107).
 pub const CLIENT_IDS_MAX: u32 = 1_000;
 
-/// How long a client id is kept at least, in ticks: 24 hours are promised.
+/// The minimum retention of a client id, in ticks: 24 hours are guaranteed.
 pub const CLIENT_ID_TICKS: u64 = DAY_TICKS;
 
 /// Client ids expire in groups of one hour, so that one timer serves many.
@@ -59,7 +59,8 @@ pub const ACTOR_ID_BYTES_MAX: usize = 200;
 /// Members of one cluster; each gets every entry, and lists of them are scanned.
 pub const MEMBERS_MAX: usize = 128;
 
-/// After how many ticks away the others no longer wait for a member (decision 103): 30 days.
+/// The downtime, in ticks, after which the others no longer wait for a member (decision 103): 30
+/// days.
 pub const GONE_TICKS: u64 = 30 * DAY_TICKS;
 
 /// Voters in one note: at most five are planned, and a joint change names both sets.
@@ -97,7 +98,7 @@ pub const SOFTWARE_BYTES_MAX: usize = 100;
 /// Expired ones make room first.
 pub const INVITES_MAX: usize = 64;
 
-/// How long an invite is kept after it expires, in ticks, for people to see what became of it.
+/// The retention of an invite after its expiry, in ticks, so that people can see its outcome.
 pub const INVITE_KEPT_TICKS: u64 = DAY_TICKS;
 
 /// Bytes of the public part of an invite code.
@@ -132,11 +133,12 @@ pub const TRANSITION_CHANGES_MAX: usize = 240;
 /// Conversations in one `Report`; each changes up to eight rows.
 pub const REPORTS_MAX: usize = 120;
 
-/// How often the time of an active conversation is written, in ticks: each time changes three rows.
+/// The interval, in ticks, at which an active conversation's activity time is written. Each write
+/// changes three rows.
 pub const TOUCH_TICKS: u64 = 60 * 1000;
 
-/// How old that time must be for a move to be recorded as an event, in ticks. While a conversation
-/// calls every minute it never gets that old, so a minute without calls must come before the move.
+/// The minimum age of that time, in ticks, for a move to be recorded as an event. A conversation
+/// that calls every minute never reaches it, so the move must follow a minute without calls.
 pub const MOVE_TOLD_TICKS: u64 = 2 * TOUCH_TICKS;
 
 /// Conversations that one listing returns.
@@ -145,7 +147,7 @@ pub const CONVERSATIONS_LIST_MAX: usize = 1_000;
 /// Rows that one list of peers reads, including the offline conversations and instances in between.
 pub const PEERS_SCAN_MAX: usize = 4_096;
 
-/// How long a conversation is kept after its last activity, in ticks.
+/// The retention of a conversation after its last activity, in ticks.
 pub const CLOSED_TICKS: u64 = 30 * DAY_TICKS;
 
 /// Inactive conversations that one step looks at.
@@ -160,13 +162,14 @@ pub const NOTICES_MAX: usize = 100;
 /// Old notices that a new one deletes: twice the inflow, so that those that were shown go, too.
 pub const NOTICES_SWEPT_MAX: usize = 2;
 
-/// Who may wait for the end of one conversation's turn.
+/// Callers that may wait for the end of one conversation's turn.
 pub const WATCHES_MAX: usize = 64;
 
-/// How long they wait at most, in ticks (n2n-nexus: 24 hours).
+/// The maximum duration of such a wait, in ticks: 24 hours, as in n2n-nexus.
 pub const WATCH_TICKS: u64 = DAY_TICKS;
 
-/// Who is notified of ends of turns by one `Fire`; each takes a notice and the two rows of a watch.
+/// Callers that one `Fire` notifies of ended turns; each takes a notice and the two rows of a
+/// watch.
 pub const TURNS_TOLD_MAX: usize = 40;
 
 /// Conversations that one step looks at when a node is down, among those that somebody waits for.
@@ -201,7 +204,7 @@ pub const SWEPT_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// Events that are kept; beyond that the oldest are deleted.
 pub const EVENTS_MAX: u64 = 10_000;
 
-/// How long an event is kept at least, in ticks. Those of one day are deleted together, so that an
+/// The minimum retention of an event, in ticks. Those of one day are deleted together, so that an
 /// idle cluster writes one entry a day for them rather than one for each.
 pub const EVENT_TICKS: u64 = 90 * DAY_TICKS;
 
@@ -253,10 +256,10 @@ pub const UPLOADS_MAX: usize = 16;
 /// Asset uploads that may be moving at once (decision 41), so that they leave room in the log.
 pub const UPLOADS_MOVING_MAX: usize = 2;
 
-/// How long an upload counts as moving after its last chunk, in ticks.
+/// The time for which an upload counts as active after its last chunk, in ticks.
 pub const UPLOAD_SILENT_TICKS: u64 = 60 * 1000;
 
-/// How long an upload may last, in ticks (decision 41).
+/// The maximum duration of an upload, in ticks (decision 41).
 pub const UPLOAD_TICKS: u64 = HOUR;
 
 /// Chunks that a command deletes itself; those of a longer body are swept by timers.
@@ -281,7 +284,7 @@ pub const ASSET_NAME_BYTES_MAX: usize = 200;
 /// Projects of the cluster: the topology without a project lists all of them, at up to 20 us each.
 pub const PROJECTS_MAX: u64 = 5_000;
 
-/// Bytes of a project's or document's id (n2n-nexus, open question 46).
+/// Bytes of a project's or document's id.
 pub const PROJECT_ID_BYTES_MAX: usize = 128;
 
 /// Characters of a project's name.
@@ -350,8 +353,8 @@ pub const MEETINGS_MAX: u64 = 10_000;
 /// never open in practice, and a message must not cost a look at all of them.
 pub const OWN_MEETING_ROWS_MAX: usize = 1_024;
 
-/// How long an archived meeting is kept, in ticks: a year, during which anybody can copy what
-/// matters.
+/// The retention of an archived meeting, in ticks: a year, which leaves time to copy anything
+/// important.
 pub const MEETING_KEPT_TICKS: u64 = 365 * DAY_TICKS;
 
 /// Messages of one meeting, not counting the cluster's own; after that it is time for another
@@ -427,7 +430,7 @@ pub const TASK_ERROR_BYTES_MAX: usize = 8 * 1024;
 /// The longest time to live of a task, in ticks.
 pub const TASK_TTL_TICKS_MAX: u64 = 366 * DAY_TICKS;
 
-/// How long a finished task is kept, in ticks (n2n-nexus: 7 days).
+/// The retention of a finished task, in ticks: 7 days, as in n2n-nexus.
 pub const TASK_KEPT_TICKS: u64 = 7 * DAY_TICKS;
 
 /// The progress of a task that is done, in millionths.
@@ -471,14 +474,14 @@ pub const RECEIPTS_MAX: u64 = 1_000;
 /// Receipts in one list.
 pub const RECEIPTS_LIST_MAX: usize = 200;
 
-/// How long a text is kept at least after it was read, in ticks: as long as a repeated call may ask
+/// The minimum retention of a text after it was read, in ticks: as long as a retried call may ask
 /// for it.
 pub const READ_TEXT_TICKS: u64 = CLIENT_ID_TICKS;
 
-/// After how long a message counts as unread, in ticks during which its reader's node was up.
+/// The time after which a message counts as unread, in ticks during which its reader's node was up.
 pub const UNREAD_TICKS: u64 = DAY_TICKS;
 
-/// How long a message is kept, read or not, in ticks.
+/// The retention of a message, read or not, in ticks.
 pub const MAIL_KEPT_TICKS: u64 = 30 * DAY_TICKS;
 
 /// Messages whose texts one step deletes, with as many envelopes: four rows each.
@@ -490,17 +493,18 @@ pub const MAIL_EXPIRED_MAX: usize = 24;
 /// Unread messages whose senders one `Fire` notifies: at most one notice each.
 pub const UNREAD_TOLD_MAX: usize = 48;
 
-/// Others to whom one machine allows something with its agents: each member of the largest cluster,
-/// and as many people. Every look at the agents goes through them.
+/// Grantees of access levels on one machine: each member of the largest cluster, and as many
+/// people. Every permission check scans them.
 pub const PERMISSIONS_MAX: usize = 2 * MEMBERS_MAX;
 
-/// Others to whom one machine gives single rights: they have folders, and every look reads all.
+/// Grantees of fine-grained permissions on one machine. They have folders, and every check reads
+/// all of them.
 pub const PERMITS_MAX: usize = 64;
 
-/// Rights, agents and folders of one of them, each: a folder includes those below it.
+/// Permissions, agents and folders of one such grant, each. A folder includes its subfolders.
 pub const PERMIT_ITEMS_MAX: usize = 8;
 
-/// Characters of such a folder: as many as an order can name.
+/// Characters of such a folder: as many as a run request can name.
 pub const PERMIT_FOLDER_CHARS_MAX: usize = 1_000;
 
 /// Temporary grants of one machine: as many as it can have permanent ones. One more is refused.
@@ -516,19 +520,19 @@ pub const APPROVALS_MAX: usize = 64;
 /// Approvals in the list of all machines; others move up once some are answered.
 pub const APPROVALS_LIST_MAX: usize = 500;
 
-/// How long an approval is kept at most, in ticks: its machine would have closed it.
+/// The maximum lifetime of an approval, in ticks. Its machine normally closes it earlier.
 pub const APPROVAL_TICKS: u64 = DAY_TICKS;
 
-/// Sessions that were moved to another machine, of which it is known where they go on: one that was
-/// moved so long ago is over.
+/// Moved sessions whose owner is recorded. A session that was moved before this many others is
+/// assumed to be finished.
 pub const HOLDERS_MAX: usize = 10_000;
 
 /// Characters of what a machine calls an agent, a session, a tool, a run or an approval: as long as
 /// a conversation's id.
 pub const AGENT_NAME_CHARS_MAX: usize = ACTOR_ID_BYTES_MAX;
 
-/// Every how many entries the digests are kept, so that nodes can compare them at a common index.
+/// The number of entries between kept digests, at which nodes compare them.
 pub const DIGEST_STRIDE: u64 = 64;
 
-/// How many of those digests are kept (decision 122).
+/// The number of kept digests (decision 122).
 pub const DIGEST_MARKS_MAX: u64 = 1_024;

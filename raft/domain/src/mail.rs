@@ -52,19 +52,19 @@ pub struct Envelope {
     /// The id of the message that it answers.
     #[n(3)]
     pub reply_to: Option<u64>,
-    /// When it came, milliseconds since 1970.
+    /// The time of arrival, in milliseconds since 1970.
     #[n(4)]
     pub at: u64,
     /// The tick of that.
     #[n(5)]
     pub tick: u64,
-    /// For how many ticks the reader's nodes had been away by then.
+    /// The total downtime of the reader's nodes at that time, in ticks.
     #[n(6)]
     pub away: u64,
-    /// Whether the sender wants an answer.
+    /// True if the sender wants an answer.
     #[n(7)]
     pub expects_reply: bool,
-    /// Whether it may wake the reader or hold its turn.
+    /// True if the message may wake the reader or hold its turn.
     #[n(8)]
     pub wake: bool,
     /// The length of its text in bytes.
@@ -79,12 +79,12 @@ pub struct Envelope {
     /// The id of the first reply to it.
     #[n(12)]
     pub answered_by: Option<u64>,
-    /// What it is about, if it is from the cluster itself.
+    /// The subject, if the message is from the cluster itself.
     #[n(13)]
     pub subject: Option<Subject>,
 }
 
-/// What a letter of the cluster is about, for those who do not read its words.
+/// The machine-readable subject of a message from the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Subject {
     /// A message names the reader: room, number.
@@ -96,7 +96,7 @@ pub enum Subject {
     /// A task waits for the reader to accept or settle it.
     #[n(2)]
     Review(#[n(0)] u64),
-    /// Something else has become of a task.
+    /// Any other change of a task.
     #[n(3)]
     Task(#[n(0)] u64),
     /// The reader is asked to promise a date for a task.
@@ -132,10 +132,10 @@ struct Line<'b> {
     text: &'b str,
 }
 
-/// Where a message is.
+/// The location of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Place {
-    /// Whose inbox.
+    /// The owner of the inbox.
     #[n(0)]
     pub(crate) owner: String,
     /// Its number there.
@@ -149,10 +149,10 @@ pub(crate) struct MailTotals {
     /// The newest message's id.
     #[n(0)]
     pub(crate) last: u64,
-    /// How many envelopes are kept.
+    /// The number of stored envelopes.
     #[n(1)]
     pub(crate) kept: u64,
-    /// How many bytes of text are kept.
+    /// The bytes of stored text.
     #[n(2)]
     pub(crate) bytes: u64,
 }
@@ -168,7 +168,7 @@ pub struct Message {
     pub text: String,
 }
 
-/// A message with only its first line, which is all that a hook may show (n2n-nexus §5.3).
+/// A message with only its first line, which is all that a hook may show.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Heading {
     /// Its number in the reader's inbox.
@@ -179,29 +179,29 @@ pub struct Heading {
     pub first_line: String,
 }
 
-/// What waits in an inbox for the current process.
+/// The messages that wait in an inbox for the current process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Waiting {
     /// Messages that were not announced yet, oldest first.
     pub headings: Vec<Heading>,
-    /// How many of those there are.
+    /// The number of those messages.
     pub fresh: u64,
-    /// How many were announced but not taken.
+    /// The number of messages that were announced but not taken.
     pub announced: u64,
-    /// Whether one of the fresh ones may wake the reader.
+    /// True if one of the fresh messages may wake the reader.
     pub wake: bool,
     /// The newest number; to be reported once all were shown.
     pub last: u64,
-    /// Up to which number messages were taken; to be reported at a later hook event.
+    /// The last message taken, to be reported at a later hook event.
     pub taken: u64,
 }
 
-/// What a reader is given next, as numbers of its inbox.
+/// The messages that a reader gets next, as ranges of inbox numbers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Offer {
-    /// What an earlier process was given, and may never have received.
+    /// Messages that were handed to an earlier process, which may never have received them.
     pub again: IdRange,
-    /// What nobody was given yet; it begins where the other range ends.
+    /// Messages that have not been handed out yet. This range begins where `again` ends.
     pub fresh: IdRange,
 }
 
@@ -214,14 +214,14 @@ pub struct Handed {
     pub incarnation: u64,
 }
 
-/// How far a message has come.
+/// The delivery state of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ReceiptState {
-    /// It is in the inbox.
+    /// The message is in the inbox.
     Accepted,
     /// Its first line was shown to the reader.
     Announced,
-    /// It was given to a process of the reader.
+    /// The message was handed to a process of the reader.
     Taken,
     /// The reader was active again afterwards.
     Seen,
@@ -229,18 +229,18 @@ pub enum ReceiptState {
     Answered,
 }
 
-/// What a sender may know about its message.
+/// The delivery information that a sender may see about its message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Receipt {
     /// The message's id.
     pub id: u64,
     /// The conversation that it is for.
     pub to: String,
-    /// When it was sent, milliseconds since 1970.
+    /// The time of sending, in milliseconds since 1970.
     pub at: u64,
-    /// How far it has come.
+    /// The delivery state.
     pub state: ReceiptState,
-    /// Whether it lay unread for a day in which the reader's node was up.
+    /// True if the message stayed unread for a day in which the reader's node was up.
     pub unread: bool,
     /// The id of the message that it answers.
     pub reply_to: Option<u64>,
@@ -276,8 +276,8 @@ pub fn handed(state: &impl Read, reader: &str) -> Result<Option<Handed>, Fault> 
     Ok((seen < taken).then_some(Handed { upto: taken, incarnation }))
 }
 
-/// Returns what a `Take` with this limit would give the reader's current process, for a node that
-/// cannot move the cursor.
+/// Returns the messages that a `Take` with this limit would give the reader's current process, for
+/// a node that cannot move the cursor.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -325,8 +325,8 @@ pub fn message(state: &impl Read, reader: &str, id: u64) -> Result<Option<Messag
     Ok(load(state, reader, range, 1)?.pop())
 }
 
-/// Returns all messages that are kept, inbox by inbox: for whom, the envelope, and the text unless
-/// that is deleted.
+/// Returns all kept messages, inbox by inbox: the recipient, the envelope, and the text unless it
+/// is deleted.
 pub fn all(
     state: &impl Read,
 ) -> impl Iterator<Item = Result<(String, Envelope, Option<String>), Fault>> {
@@ -338,8 +338,8 @@ pub fn all(
     })
 }
 
-/// Returns what waits for a conversation, with at most `limit` and 50 headings. Its home node may
-/// know that messages up to the number `shown` were announced before the log does.
+/// Returns the messages that wait for a conversation, with at most `limit` and 50 headings. Its
+/// home node may know that messages up to the number `shown` were announced before the log does.
 ///
 /// It looks through at most 4,096 messages for one that may wake the reader. If there are more, it
 /// assumes that there is one.

@@ -7,10 +7,10 @@
 //! published. So the list only changes when a member leaves or changes how it takes part, and then
 //! its new version is posted.
 //!
-//! What a conversation still has to be told (messages, ends, stances on its draft, reminders)
-//! follows from marks in its member row and in the draft ([`news()`]). Nothing is queued, so
-//! nothing is lost if a node misses a hint (decision 110). With `Told`, a node reports what it told
-//! whom, and whom it woke.
+//! A conversation's pending news (messages, ends, stances on its draft, reminders) follows from
+//! marks in its member row and in the draft ([`news()`]). Nothing is queued, so nothing is lost if
+//! a node misses a hint (decision 110). With `Told`, a node reports the news that it delivered, and
+//! the conversations that it woke.
 
 mod approvals;
 mod drafts;
@@ -48,13 +48,13 @@ use crate::{SECOND_VERSION, limits, rooms, tables};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Phase {
-    /// It is under way.
+    /// The meeting is in progress.
     #[n(0)]
     Active,
-    /// It ended.
+    /// The meeting has ended.
     #[n(1)]
     Closed,
-    /// It ended, and was archived.
+    /// The meeting has ended and was archived.
     #[n(2)]
     Archived,
 }
@@ -70,13 +70,13 @@ impl Phase {
     }
 }
 
-/// How a meeting ended.
+/// The way in which a meeting ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Ending {
-    /// It has not ended.
+    /// The meeting has not ended.
     #[n(0)]
     Open,
-    /// Somebody ended it.
+    /// A caller ended it.
     #[n(1)]
     Manual,
     /// All required approvers endorsed its draft.
@@ -94,43 +94,43 @@ pub struct Meeting {
     /// Its id: when it started, part of its topic, and the entry that started it.
     #[n(0)]
     pub id: String,
-    /// What it is about.
+    /// The topic.
     #[n(1)]
     pub topic: String,
     /// Its phase.
     #[n(2)]
     pub phase: Phase,
-    /// Who started it.
+    /// The caller that started the meeting.
     #[n(3)]
     pub initiator: String,
-    /// When it was started, as a position in the order of all starts and reopenings.
+    /// The position of the meeting's start in the order of all starts and reopenings.
     #[n(4)]
     pub started: u64,
-    /// When it was started, milliseconds since 1970.
+    /// The start time, in milliseconds since 1970.
     #[n(5)]
     pub started_at: u64,
-    /// When it was last started or reopened, as a position in that order.
+    /// The position of its latest start or reopening in that order.
     #[n(6)]
     pub activated: u64,
     /// The entry that ended it; 0 while it is active.
     #[n(7)]
     pub ended: u64,
-    /// When it ended, milliseconds since 1970.
+    /// The end time, in milliseconds since 1970.
     #[n(8)]
     pub ended_at: Option<u64>,
-    /// Who ended it, or whose stance did.
+    /// The caller that ended the meeting, directly or by a stance.
     #[n(9)]
     pub ended_by: Option<String>,
-    /// How it ended.
+    /// The way in which it ended.
     #[n(10)]
     pub ending: Ending,
-    /// The outcome, as stated by whoever ended it last.
+    /// The outcome, as stated by the caller that last ended the meeting.
     #[n(11)]
     pub summary: Option<String>,
-    /// How many decisions were posted.
+    /// The number of posted decisions.
     #[n(12)]
     pub decisions: u64,
-    /// How many times it woke somebody or held a turn.
+    /// The number of times that the meeting woke a conversation or held its turn.
     #[n(13)]
     pub wakes: u64,
     /// Its current draft.
@@ -148,7 +148,7 @@ impl Meeting {
         Room::Meeting(self.id.clone())
     }
 
-    /// Returns whether those speak here who name no meeting.
+    /// Returns whether this meeting can receive messages that name no meeting.
     pub(crate) fn may_be_default(&self) -> bool {
         self.phase == Phase::Active && !rooms::is_named(&self.id)
     }
@@ -166,28 +166,29 @@ pub struct Draft {
     /// Its message's number.
     #[n(0)]
     pub number: u64,
-    /// Who published it.
+    /// The draft's author.
     #[n(1)]
     pub author: String,
-    /// The entry that published it; whoever joined later is not asked.
+    /// The entry that published the draft. Members that joined later are not asked.
     #[n(2)]
     pub published: u64,
     /// The version of the list of required approvers, from 1.
     #[n(3)]
     pub approvers_version: u64,
-    /// For how many ticks the meeting must be quiet before approvers are reminded; 0 for never.
+    /// The ticks of inactivity after which approvers are reminded; 0 for never.
     #[n(4)]
     pub quiet_ticks: u64,
     /// The tick of the timer that checks whether it is quiet; 0 if there is none.
     #[n(5)]
     pub timer: u64,
-    /// When approvers were reminded, milliseconds since 1970; only once for each draft.
+    /// The time at which approvers were reminded, in milliseconds since 1970. This happens once per
+    /// draft.
     #[n(6)]
     pub reminded_at: Option<u64>,
-    /// Up to which stance its author was told (see `taken`).
+    /// The last stance that the author was told about (see `taken`).
     #[n(7)]
     pub told_stances: u64,
-    /// Whether its author was told whose stances are missing.
+    /// True if the author was told whose stances are missing.
     #[n(8)]
     pub told_missing: bool,
 }
@@ -198,45 +199,45 @@ pub struct Member {
     /// The conversation or instance.
     #[n(0)]
     pub id: String,
-    /// Whether it is an instance, which can be told nothing and never approves.
+    /// True for an instance, which receives no news and never approves.
     #[n(1)]
     pub instance: bool,
-    /// How it takes part.
+    /// The mode of participation.
     #[n(2)]
     pub mode: Mode,
-    /// Whether drafts need its endorsement.
+    /// The member's role in approving drafts.
     #[n(3)]
     pub approver: Approver,
     /// The entry with which it joined.
     #[n(4)]
     pub joined: u64,
-    /// When it joined, milliseconds since 1970.
+    /// The time of joining, in milliseconds since 1970.
     #[n(5)]
     pub joined_at: u64,
-    /// How often the meeting woke it or held its turn.
+    /// The number of times that the meeting woke the member or held its turn.
     #[n(6)]
     pub wakes: u64,
     /// The last time, milliseconds since 1970.
     #[n(7)]
     pub last_woken_at: Option<u64>,
-    /// Up to which message it was told that there are new ones.
+    /// The last message that the member was notified of.
     #[n(8)]
     pub told_messages: u64,
-    /// Which end of the meeting it was told about (see `ended`).
+    /// The last end of the meeting that the member was notified of (see `ended`).
     #[n(9)]
     pub told_end: u64,
     /// The last draft on which its stance was missing when the meeting had been quiet.
     #[n(10)]
     pub reminded: u64,
-    /// The last draft about which it was told that its stance is missing.
+    /// The last draft for which the member was reminded of its missing stance.
     #[n(11)]
     pub told_reminder: u64,
 }
 
-/// Somebody's opinion of a proposal. A withdrawn one is kept, so that the author can be told.
+/// A caller's opinion on a proposal. A withdrawn one is kept, so that the author can be told.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Stance {
-    /// Whose it is.
+    /// The caller's id.
     #[n(0)]
     pub id: String,
     /// The opinion.
@@ -245,13 +246,13 @@ pub struct Stance {
     /// The reason, or the reservation.
     #[n(2)]
     pub note: Option<String>,
-    /// Whether it is an instance's: its objection blocks, but its endorsement does not count.
+    /// True for an instance, whose objection blocks but whose endorsement does not count.
     #[n(3)]
     pub instance: bool,
     /// The entry with which it was taken.
     #[n(4)]
     pub taken: u64,
-    /// When, milliseconds since 1970.
+    /// The time of the stance, in milliseconds since 1970.
     #[n(5)]
     pub at: u64,
 }
@@ -259,10 +260,10 @@ pub struct Stance {
 /// Counters of meetings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Totals {
-    /// How many are kept.
+    /// The number of kept meetings.
     #[n(0)]
     pub(crate) kept: u64,
-    /// How many starts and reopenings there have been.
+    /// The number of starts and reopenings so far.
     #[n(1)]
     pub(crate) turns: u64,
 }
@@ -320,9 +321,9 @@ pub fn default_meeting(state: &impl Read) -> Result<Option<String>, Fault> {
     newest.transpose().map(|row| row.map(|(_, id)| id))
 }
 
-/// Returns the meeting in which somebody speaks who names none: of those that it has joined, the
-/// active one that was last started or reopened. Whoever is in none of the newest 1,024 speaks in
-/// the global chat.
+/// Returns the meeting for a message that names none: the most recently started or reopened active
+/// meeting that the caller has joined. A caller that is in none of the newest 1,024 posts to the
+/// global chat.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -375,9 +376,8 @@ pub(crate) fn active_with_room(state: &impl Read, id: &str) -> Result<Meeting, S
     Ok(meeting)
 }
 
-/// Checks that a meeting has room for a reader, if it is a new one: everybody may read, but a
-/// cursor is kept as long as the meeting, so that whoever comes back after a long time continues
-/// where it was.
+/// Checks that a meeting has room for a new reader. Everybody may read, but a cursor is kept as
+/// long as the meeting, so that a reader can resume after a long absence.
 pub(crate) fn check_reader(state: &impl Read, meeting: &Meeting, reader: &str) -> Result<(), Stop> {
     if chat::cursor(state, &meeting.room(), reader)?.is_some()
         || readers(state, &meeting.id)? < limits::MEETING_READERS_MAX
@@ -419,7 +419,7 @@ fn given_or_default(context: &Context<'_, impl Store>, given: &str) -> Result<St
     Ok(default_meeting(state)?.ok_or_else(|| Rejection::conflict(what))?)
 }
 
-/// Notes what a message changes in the meeting besides its room.
+/// Applies a message's effects on the meeting, other than on its room.
 pub(crate) fn after_message(
     context: &mut Context<'_, impl Store>,
     mut meeting: Meeting,
@@ -438,7 +438,8 @@ pub(crate) fn after_message(
     Ok(())
 }
 
-/// Posts a message of the cluster itself to a meeting; `about` is whose action it reports.
+/// Posts a message of the cluster itself to a meeting; `about` is the caller whose action it
+/// reports.
 fn announce(
     context: &mut Context<'_, impl Store>,
     meeting: &Meeting,

@@ -1,4 +1,4 @@
-//! Names that people type: their format, and the number after a taken one.
+//! Human-readable names: their format, and the numeric suffix for a taken name.
 
 use alloc::string::String;
 

@@ -1,4 +1,4 @@
-//! Notices: facts that the cluster tells a conversation, through hooks (n2n-nexus §5.6).
+//! Notices: facts that the cluster tells a conversation through hooks.
 //!
 //! They are not messages: nobody sends them, and no tool reads them. Each conversation has a
 //! numbered list and a mark. A hook shows the notices after the mark, and then has the mark raised.
@@ -22,18 +22,18 @@ pub struct Notice {
     /// Its number in the conversation's list, from 1.
     #[n(0)]
     pub number: u64,
-    /// When it was told, milliseconds since 1970.
+    /// The creation time, in milliseconds since 1970.
     #[n(1)]
     pub at: u64,
-    /// What it says.
+    /// The content.
     #[n(2)]
     pub fact: Fact,
-    /// Whether it may wake the conversation or hold its turn.
+    /// True if the notice may wake the conversation or hold its turn.
     #[n(3)]
     pub wake: bool,
 }
 
-/// What a notice says. The numbers never change.
+/// The content of a notice. The variant numbers never change.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Fact {
     /// Messages have been unread for a day in which their reader's node was up; they are still
@@ -46,7 +46,7 @@ pub enum Fact {
         /// The first one's id.
         #[n(1)]
         first: u64,
-        /// How many.
+        /// The number of messages.
         #[n(2)]
         count: u64,
     },
@@ -59,23 +59,23 @@ pub enum Fact {
         /// The first one's id.
         #[n(1)]
         first: u64,
-        /// How many.
+        /// The number of messages.
         #[n(2)]
         count: u64,
     },
     /// Another conversation's turn ended; the reader asked to be notified.
     #[n(2)]
     Turn {
-        /// Which one.
+        /// The conversation's id.
         #[n(0)]
         conversation: String,
-        /// What it does now.
+        /// Its current status.
         #[n(1)]
         status: Status,
     },
 }
 
-/// Which notices of a conversation are kept, and which of those were shown.
+/// The range of a conversation's kept notices, and the last one shown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct NoticeWindow {
     /// The newest number.
@@ -94,7 +94,7 @@ pub(crate) struct NoticeWindow {
 pub struct Pending {
     /// The notices, oldest first.
     pub notices: Vec<Notice>,
-    /// How many older ones were dropped because there were too many.
+    /// The number of older notices that were dropped because there were too many.
     pub omitted: u64,
     /// The newest number; to be reported once all were shown.
     pub last: u64,
@@ -131,11 +131,11 @@ pub fn pending(
 
 /// A notice to be added.
 pub(crate) struct NewNotice {
-    /// When it was told, milliseconds since 1970.
+    /// The creation time, in milliseconds since 1970.
     pub(crate) at: u64,
-    /// What it says.
+    /// The content.
     pub(crate) fact: Fact,
-    /// Whether it may wake the conversation or hold its turn.
+    /// True if the notice may wake the conversation or hold its turn.
     pub(crate) wake: bool,
 }
 

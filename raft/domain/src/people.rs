@@ -1,5 +1,5 @@
-//! Who is a person, and whom a name means. A node says who is one, by the id under which it acts
-//! for somebody who has logged in; no field of a command does.
+//! Identification of people, and resolution of names. A node marks a caller as a person by the id
+//! under which it acts for a logged-in user; no field of a command can do that.
 
 use alloc::format;
 use alloc::string::String;
@@ -10,7 +10,7 @@ use crate::entry::Actor;
 use crate::rejection::{Rejection, Thing};
 use crate::store::{Fault, Read, Store};
 
-/// What the id of a person begins with.
+/// The prefix of a person's id.
 pub(crate) const PERSON: &str = "person:";
 
 /// Returns whether an id is that of a person's conversation.
@@ -19,7 +19,7 @@ pub fn is_person(id: &str) -> bool {
     id.strip_prefix(PERSON).is_some_and(|name| !name.is_empty())
 }
 
-/// Returns the id of the person from whom a command is, or the refusal of anybody else.
+/// Returns the id of the person who sent a command, or a refusal if the sender is not a person.
 pub(crate) fn check_person<'a>(context: &Context<'a, impl Store>) -> Result<&'a str, Rejection> {
     match context.actor {
         Actor::Caller(id) if is_person(id) => Ok(id),
@@ -43,13 +43,13 @@ pub(crate) fn called(state: &impl Read, name: &str) -> Result<Option<CallerRow>,
     by_name(state, name)?.map_or_else(|| by_name(state, &small), |found| Ok(Some(found)))
 }
 
-/// Returns the id of who is named for a part, or the refusal if there is nobody.
+/// Resolves the name given for a role to an id, or returns a refusal if it is unknown.
 pub(crate) fn named_as(state: &impl Read, part: Thing, name: &str) -> Result<String, Stop> {
     let name = name.trim().trim_start_matches('@');
     Ok(called(state, name)?.ok_or_else(|| Rejection::not_found(part, name))?.id)
 }
 
-/// Returns somebody's name, or else the id.
+/// Returns a caller's name, or else the id.
 ///
 /// # Errors
 /// A fault if the state cannot be read.

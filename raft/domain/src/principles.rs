@@ -1,5 +1,5 @@
-//! Lessons and principles: what two finished tasks of a project have taught is shown to its new
-//! conversations, until a person takes it back.
+//! Lessons and principles. A lesson from two finished tasks of a project becomes a principle, which
+//! is shown to the project's new conversations until a person withdraws it.
 
 use alloc::format;
 use alloc::string::String;
@@ -18,7 +18,7 @@ use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::LESSONS;
 use crate::{board, conversations, events, people, tally, tasks, texts};
 
-/// What tasks have taught.
+/// A lesson learned from tasks.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Lesson {
     /// Its number.
@@ -27,22 +27,22 @@ pub struct Lesson {
     /// The project of those tasks; empty for all.
     #[n(1)]
     pub project: String,
-    /// What it says.
+    /// The lesson's text.
     #[n(2)]
     pub text: String,
     /// The first tasks in which it was seen.
     #[n(3)]
     pub tasks: Vec<u64>,
-    /// How much it counts.
+    /// The lesson's rank.
     #[n(4)]
     pub rank: Rank,
 }
 
-/// How much a lesson counts.
+/// The rank of a lesson.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Rank {
-    /// It was seen once, or the project has no room for another principle.
+    /// The lesson was seen once, or the project has no room for another principle.
     #[n(0)]
     Lesson,
     /// New conversations are shown it.
@@ -61,7 +61,7 @@ pub fn list(state: &impl Read) -> Result<Vec<Lesson>, Fault> {
     LESSONS.rows(state, LESSONS.all(), Direction::Reverse).map(|row| Ok(row?.1)).collect()
 }
 
-/// Returns the principles for whoever works in a folder: the newest 20.
+/// Returns the newest 20 principles that apply to work in a folder.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -106,7 +106,8 @@ fn learn(
     let text = texts::said("text", text, team::LESSON_CHARS_MAX)?;
     let found = tasks::task(context.state, task)?;
     let found = found.ok_or_else(|| Rejection::not_found(Thing::Task, task))?;
-    // Anybody can complete a task without criteria, and so could write to all who come later.
+    // Any caller can complete a task without criteria, and could thereby write to all later
+    // conversations.
     let Some(work) = found.work.filter(|_| found.status == TaskStatus::Completed) else {
         let what = format!("task {task}: was not accepted on the board; name one that was");
         return Err(Rejection::conflict(what).into());
@@ -120,7 +121,8 @@ fn learn(
     let known = all.iter().find(|it| it.project == work.project && words(&it.text).eq(words(text)));
     let Some(mut lesson) = known.cloned() else {
         if all.len() >= team::LESSONS_MAX {
-            // What a person has taken back goes last, since it can be learnt again then.
+            // Lessons that a person has withdrawn are evicted last, since they could then be
+            // learned again.
             let oldest_of = |rank| all.iter().rfind(|lesson| lesson.rank == rank);
             let oldest = oldest_of(Rank::Lesson).or_else(|| oldest_of(Rank::Retired));
             let full = || Rejection::full("principles: there are 1,000; have some retired");
@@ -165,7 +167,7 @@ fn has_room(all: &[Lesson], new: &Lesson) -> bool {
     all.iter().filter(is_other).count() < team::PRINCIPLES_MAX
 }
 
-/// Returns the words by which two lessons are the same. Beyond ASCII, letter case differs between
+/// Returns the words by which two lessons are compared. Beyond ASCII, letter case differs between
 /// versions of Unicode.
 fn words(text: &str) -> impl Iterator<Item = String> {
     text.trim_end_matches(['.', '!']).split_whitespace().map(str::to_ascii_lowercase)

@@ -1,4 +1,4 @@
-//! Projects: manifests, notes, relations and assets (n2n-nexus §7).
+//! Projects: manifests, notes, relations and assets.
 //!
 //! People give a project its id and may change it. It also has a number that never changes, and its
 //! manifest, notes and assets belong to that number. Relations refer to the label of an id (see
@@ -55,19 +55,19 @@ pub(crate) struct Head {
     /// Its name.
     #[n(2)]
     pub(crate) name: String,
-    /// What it is.
+    /// The description.
     #[n(3)]
     pub(crate) description: String,
-    /// How many assets it has.
+    /// The number of assets.
     #[n(4)]
     pub(crate) assets: u64,
     /// Their bytes.
     #[n(5)]
     pub(crate) asset_bytes: u64,
-    /// When it or its assets last changed, milliseconds since 1970.
+    /// The time of the last change to the project or its assets, in milliseconds since 1970.
     #[n(6)]
     pub(crate) updated_at: u64,
-    /// Who last changed it.
+    /// The author of that change.
     #[n(7)]
     pub(crate) updated_by: String,
 }
@@ -109,18 +109,19 @@ pub(crate) struct Details {
     /// Its internal notes.
     #[n(10)]
     pub(crate) docs: Body,
-    /// When it was made, milliseconds since 1970.
+    /// The creation time, in milliseconds since 1970.
     #[n(11)]
     pub(crate) created_at: u64,
-    /// When manifest or notes were last written; `None` if that was before state version 2.
+    /// The time of the last write to the manifest or notes; `None` if that was before state
+    /// version 2.
     #[n(12)]
     pub(crate) written_at: Option<u64>,
-    /// By whom.
+    /// The author of that write.
     #[n(13)]
     pub(crate) written_by: Option<String>,
 }
 
-/// How many projects and relations there are.
+/// The counters of projects and relations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ProjectTotals {
     /// The newest project's number.
@@ -129,13 +130,13 @@ pub(crate) struct ProjectTotals {
     /// The newest label.
     #[n(1)]
     pub(crate) last_label: u64,
-    /// How many projects there are.
+    /// The number of projects.
     #[n(2)]
     pub(crate) projects: u64,
-    /// How many relations they have.
+    /// The number of relations.
     #[n(3)]
     pub(crate) relations: u64,
-    /// How many of these point to an id without a project.
+    /// The number of relations that point to an id without a project.
     #[n(4)]
     pub(crate) dangling: u64,
 }

@@ -9,7 +9,7 @@ use crate::calendar;
 use crate::command::tasks::TaskStatus;
 use crate::entry::NodeId;
 
-/// Why a command was refused. The numbers never change.
+/// The reason why a command was refused. The variant numbers never change.
 ///
 /// The texts may improve: digests cover the code of a recorded refusal, and not its text, so that
 /// nodes with different versions of the program still agree.
@@ -22,10 +22,10 @@ pub enum Rejection {
          machine first, `nexus status` shows which are older"
     )]
     VersionTooNew {
-        /// What it needs.
+        /// The required state version.
         #[n(0)]
         needs: u32,
-        /// What the cluster has.
+        /// The cluster's state version.
         #[n(1)]
         has: u32,
     },
@@ -70,11 +70,11 @@ pub enum Rejection {
         /// The field.
         #[n(0)]
         field: String,
-        /// The rule, which says what would be right.
+        /// The rule, which describes a valid value.
         #[n(1)]
         rule: String,
     },
-    /// Something that the command refers to does not exist.
+    /// An item that the command refers to does not exist.
     #[n(7)]
     #[error("{}{id} does not exist", kind(*thing))]
     NotFound {
@@ -85,11 +85,11 @@ pub enum Rejection {
         #[n(1)]
         thing: Option<Thing>,
     },
-    /// Something already exists, or is in the wrong state.
+    /// An item already exists, or is in the wrong state.
     #[n(8)]
     #[error("{what}")]
     Conflict {
-        /// What the conflict is, and what would be right.
+        /// The conflict and its fix.
         #[n(0)]
         what: String,
     },
@@ -97,27 +97,27 @@ pub enum Rejection {
     #[n(9)]
     #[error("{what}")]
     Forbidden {
-        /// What is forbidden, and who may do it.
+        /// The forbidden action, and who may perform it.
         #[n(0)]
         what: String,
     },
-    /// Something impossible happened; nothing was changed.
+    /// An invariant was violated; nothing was changed.
     #[n(10)]
     #[error("internal: {what}; nothing was changed, please report this")]
     Impossible {
-        /// What was found.
+        /// The violation that was found.
         #[n(0)]
         what: String,
     },
-    /// Something is in use for a short while; the same call will work a little later.
+    /// A resource is briefly in use; a retry of the same call will succeed.
     #[n(11)]
     #[error("{what}")]
     Busy {
-        /// What is in use, and until when.
+        /// The resource in use, and when it becomes free.
         #[n(0)]
         what: String,
     },
-    /// A task is not what the caller expected: somebody else was first.
+    /// A task does not have the expected state: another caller changed it first.
     #[n(15)]
     #[error(
         "task {task}: is {}, set by {}, updated_at {}; look at it again before you go on",
@@ -132,35 +132,36 @@ pub enum Rejection {
         /// Its status.
         #[n(1)]
         status: TaskStatus,
-        /// When it was changed last, milliseconds since 1970.
+        /// The time of the last change, in milliseconds since 1970.
         #[n(2)]
         updated_at: u64,
-        /// By whom: the id of a conversation or instance.
+        /// The id of the conversation or instance that made the change.
         #[n(3)]
         by: String,
         /// Its name at that time (empty for an instance).
         #[n(4)]
         by_name: String,
     },
-    /// A text or file is not what the caller expected: somebody wrote it since.
+    /// A text or file does not have the expected revision: it was written since.
     #[n(17)]
     #[error("{}", newer(*updated_at, by))]
     TextChanged {
-        /// When it was last written, milliseconds since 1970; `None` if there is none.
+        /// The time of the last write, in milliseconds since 1970; `None` if the content does not
+        /// exist.
         #[n(0)]
         updated_at: Option<u64>,
-        /// By whom: the id of a conversation or instance.
+        /// The id of the conversation or instance that wrote it.
         #[n(1)]
         by: String,
     },
-    /// A limit on what is kept has been reached, whichever the family.
+    /// A storage limit of any family has been reached.
     ///
     /// If room is made within a minute, it is [`Rejection::Busy`] instead; if one command is too
     /// long or has too many items, it is [`Rejection::Invalid`].
     #[n(16)]
     #[error("{what}")]
     Full {
-        /// What is full, and how to make room.
+        /// The limit that was reached, and how to make room.
         #[n(0)]
         what: String,
     },
@@ -169,8 +170,8 @@ pub enum Rejection {
 /// The kinds of things that a command can refer to and that may not exist. The numbers never
 /// change.
 ///
-/// A program that does not know a number cannot read an answer that contains it. So a new kind
-/// needs a new state version, like a new [`Rejection`].
+/// A binary that does not know a number cannot read an answer that contains it. So a new kind needs
+/// a new state version, like a new [`Rejection`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Thing {
@@ -220,10 +221,10 @@ pub enum Thing {
     /// A lesson or principle, by its number.
     #[n(14)]
     Lesson,
-    /// Who is to own a task, by the name that was looked for.
+    /// A task's designated owner, looked up by name.
     #[n(15)]
     Owner,
-    /// Who is to approve it, likewise.
+    /// A task's designated approver, looked up by name.
     #[n(16)]
     Approver,
     /// A task of the board on which another is to depend, by its number.
@@ -262,7 +263,7 @@ impl Rejection {
         Self::Invalid { field: field.into(), rule: rule.into() }
     }
 
-    /// Returns the refusal for something that does not exist.
+    /// Returns the refusal for an item that does not exist.
     pub(crate) fn not_found(thing: Thing, id: impl ToString) -> Self {
         Self::NotFound { id: id.to_string(), thing: Some(thing) }
     }
@@ -277,7 +278,7 @@ impl Rejection {
         Self::Forbidden { what: what.into() }
     }
 
-    /// Returns the refusal for something that is in use for a short while.
+    /// Returns the refusal for a resource that is briefly in use.
     pub(crate) fn busy(what: impl Into<String>) -> Self {
         Self::Busy { what: what.into() }
     }
@@ -360,7 +361,7 @@ fn place(home: NodeId) -> String {
     }
 }
 
-/// Says what is there instead of what a caller has read.
+/// Describes the current revision, which differs from the one that the caller has read.
 fn newer(updated_at: Option<u64>, by: &str) -> String {
     match updated_at {
         Some(at) => {
@@ -373,7 +374,7 @@ fn newer(updated_at: Option<u64>, by: &str) -> String {
     }
 }
 
-/// Describes who did something, by name and id.
+/// Describes an actor by name and id.
 fn who(id: &str, name: &str) -> String {
     if name.is_empty() { id.into() } else { alloc::format!("{name} ({id})") }
 }

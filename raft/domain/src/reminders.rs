@@ -1,5 +1,5 @@
-//! Reminders. The entry that deletes one puts its letter into the inbox, so it comes once, whoever
-//! leads and whoever sleeps.
+//! Reminders. The entry that deletes a reminder also delivers it to the inbox, so it arrives
+//! exactly once, regardless of leader changes and sleeping machines.
 
 use alloc::format;
 use alloc::string::String;
@@ -20,22 +20,22 @@ use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::REMINDERS;
 use crate::{conversations, people, tally, texts};
 
-/// A reminder that is still to come.
+/// A pending reminder.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Reminder {
     /// Its number.
     #[n(0)]
     pub id: u64,
-    /// Who has set it.
+    /// The caller that set the reminder.
     #[n(1)]
     pub by: String,
-    /// Whom it reminds.
+    /// The recipient.
     #[n(2)]
     pub to: String,
-    /// Of what.
+    /// The reminder's text.
     #[n(3)]
     pub text: String,
-    /// When, milliseconds since 1970.
+    /// The due time, in milliseconds since 1970.
     #[n(4)]
     pub at: u64,
 }
@@ -104,12 +104,12 @@ fn cancel(context: &mut Context<'_, impl Store>, id: u64) -> Result<u64, Stop> {
     Ok(id)
 }
 
-/// Returns whether somebody is still to be reminded, and so has to be kept.
+/// Returns whether a conversation has pending reminders, and so has to be kept.
 pub(crate) fn are_for(all: &[Reminder], id: &str) -> bool {
     all.iter().any(|reminder| reminder.to == id)
 }
 
-/// Sends a reminder whose time has come.
+/// Delivers a reminder that is due.
 pub(crate) fn ring(context: &mut Context<'_, impl Store>, id: u64) -> Result<(), Fault> {
     let Reminder { by, to, text, .. } = REMINDERS.must(context.state, id)?;
     REMINDERS.delete(context.state, id)?;

@@ -55,14 +55,14 @@ pub enum Reply {
         /// Taken for the first time.
         #[n(1)]
         fresh: IdRange,
-        /// Whether this reader had never read here before; it starts after the newest message.
+        /// True if this reader had never read the room before. It starts after the newest message.
         #[n(2)]
         first: bool,
     },
     /// A timer fired, or found nothing to do.
     #[n(5)]
     Fired {
-        /// How many rows it changed.
+        /// The number of changed rows.
         #[n(0)]
         changed: u32,
     },
@@ -86,7 +86,7 @@ pub enum Reply {
     /// A meeting was started, ended, archived, reopened or left.
     #[n(12)]
     Meeting {
-        /// Which one.
+        /// The meeting's id.
         #[n(0)]
         id: String,
     },
@@ -103,13 +103,13 @@ pub enum Reply {
     /// A meeting was joined, or a member changed how it takes part.
     #[n(14)]
     Joined {
-        /// How it takes part.
+        /// The mode of participation.
         #[n(0)]
         mode: Mode,
-        /// Whether drafts need its endorsement.
+        /// The member's role in approving drafts.
         #[n(1)]
         approver: Approver,
-        /// Whether it already was a member.
+        /// True if the caller already was a member.
         #[n(2)]
         again: bool,
         /// The number of the resulting decision, if no other endorsement was missing; 0 if the
@@ -123,7 +123,7 @@ pub enum Reply {
         /// The number of the meeting's current draft; 0 if it has none.
         #[n(0)]
         draft: u64,
-        /// Whether it can count: an instance's never does.
+        /// True if the stance can count. An instance's stance never does.
         #[n(1)]
         counted: bool,
         /// The number of the resulting decision; 0 if the meeting continues.
@@ -149,7 +149,7 @@ pub enum Reply {
         /// Its status.
         #[n(1)]
         status: TaskStatus,
-        /// When it was last changed, for the `expected` of the next change.
+        /// The time of the last change, for the `expected` of the next change.
         #[n(2)]
         updated_at: u64,
         /// An unfinished task with the same target, if there is another one.
@@ -159,20 +159,20 @@ pub enum Reply {
     /// Chat messages were removed.
     #[n(19)]
     Pruned {
-        /// How many.
+        /// The number of removed messages.
         #[n(0)]
         removed: u64,
-        /// How many are left.
+        /// The number of remaining messages.
         #[n(1)]
         remaining: u64,
     },
-    /// A text or file was replaced that somebody else had written.
+    /// A text or file that another caller had written was replaced.
     #[n(20)]
     Replaced {
-        /// When that was written, milliseconds since 1970.
+        /// The time at which the replaced content was written, in milliseconds since 1970.
         #[n(0)]
         at: u64,
-        /// By whom: the id of a conversation or instance.
+        /// The id of the conversation or instance that wrote it.
         #[n(1)]
         by: String,
     },
@@ -185,20 +185,20 @@ pub enum Reply {
         /// See [`Reply::Taken`].
         #[n(1)]
         fresh: IdRange,
-        /// How many messages were pruned since the reader last read.
+        /// The number of messages pruned since the reader last read.
         #[n(2)]
         pruned: u64,
     },
     /// A message was not posted. That is no refusal, since gates remember it.
     #[n(22)]
     Held {
-        /// By which gate.
+        /// The gate that held the message.
         #[n(0)]
         gate: Gate,
-        /// Where.
+        /// The room.
         #[n(1)]
         room: Room,
-        /// What its sender has not read, if that is why.
+        /// The messages that the sender has not read, if that is the reason.
         #[n(2)]
         unread: IdRange,
     },
@@ -209,10 +209,10 @@ pub enum Reply {
         #[n(0)]
         id: u64,
     },
-    /// Something was done with a task of the board.
+    /// An action on a board task was applied.
     #[n(24)]
     Moved {
-        /// Where it is now.
+        /// The task's new stage.
         #[n(0)]
         stage: Stage,
         /// Its latest assignment.

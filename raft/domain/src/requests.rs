@@ -6,10 +6,10 @@
 //!
 //! # In detail
 //!
-//! Whatever a client, a node or a person sends twice is done once. These are the rules, where each
-//! one lives, and the tests that show it:
+//! A request that a client, a node or a person sends twice takes effect once. These are the rules,
+//! with their locations and tests:
 //!
-//! - **An id belongs to whoever gave it:** the same id from two actors is two ids.
+//! - **An id is scoped to its actor:** the same id from two actors is two ids.
 //!   `raft/domain/src/requests.rs`; `requests/scope_is_the_actor`
 //! - **The same id with the same call gets the first answer,** even if that was a refusal; with
 //!   another call it is a `conflict`. `requests.rs` `look_up`, by a hash of the command;
@@ -79,15 +79,15 @@ pub(crate) struct Record {
 /// A recorded answer.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Outcome {
-    /// It was done.
+    /// The command was applied.
     #[n(0)]
     Done(#[n(0)] Reply),
-    /// It was refused.
+    /// The command was refused.
     #[n(1)]
     Refused(#[n(0)] Rejection),
 }
 
-/// Returns what the digests cover of a request record if it is a refusal: all but the text. `None`
+/// Returns the part of a refusal's request record that the digests cover: all but the text. `None`
 /// for any other row.
 pub(crate) fn refused_code(key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
     let is_record = tables::NODE_RECORDS.has_key(key) || tables::CLIENT_RECORDS.has_key(key);
@@ -96,38 +96,38 @@ pub(crate) fn refused_code(key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
     Some([record.hash.as_slice(), rejection.code().as_bytes()].concat())
 }
 
-/// Which of a node's requests were answered. There is one floor for each member, and for a removed
-/// one until its records are deleted.
+/// The floor (low watermark) of a node's answered requests. Each member has one, and a removed
+/// member keeps it until its records are deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Floor {
     /// The node's current boot.
     #[n(0)]
     pub(crate) boot: u64,
-    /// Up to which counter of that boot everything is answered.
+    /// The counter below which all requests of that boot are answered.
     #[n(1)]
     pub(crate) below: u64,
-    /// Up to which boot and counter the records are deleted, so that nothing is swept twice.
+    /// The boot and counter up to which the records are deleted, so that nothing is swept twice.
     #[n(2)]
     pub(crate) swept_boot: u64,
     /// See `swept_boot`.
     #[n(3)]
     pub(crate) swept_counter: u64,
-    /// How many records it has.
+    /// The number of the node's records.
     #[n(4)]
     pub(crate) kept: u32,
-    /// Whether the node was removed.
+    /// True if the node was removed.
     #[n(5)]
     pub(crate) retired: bool,
 }
 
-/// What the tables say about a request.
+/// The result of looking up a request id.
 #[derive(Debug)]
 pub(crate) enum Known {
-    /// It never ran.
+    /// The request has never run.
     New,
-    /// It ran, with this answer.
+    /// The request has run, with this answer.
     Answered(Result<Reply, Rejection>),
-    /// It must not run.
+    /// The request must not run.
     Refused(Rejection),
 }
 
@@ -146,8 +146,8 @@ pub(crate) fn floor(state: &impl Read, node: NodeId) -> Result<Option<Floor>, Fa
     tables::FLOORS.get(state, node)
 }
 
-/// Returns whether the answer to an actor's request is recorded; `node` is the one through which it
-/// speaks.
+/// Returns whether the answer to an actor's request is recorded; `node` is the node through which
+/// it calls.
 ///
 /// A read that changes nothing is not written to the log, unless it repeats a request that was
 /// answered: then only the log knows the first answer.
@@ -216,8 +216,8 @@ pub(crate) fn look_up(
     })
 }
 
-/// Returns whether an id without a record was answered: its node has said so of everything below
-/// its floor.
+/// Returns whether an id without a record was answered, which its node has reported for all ids
+/// below its floor.
 fn is_forgotten(request: &RequestId, floor: Option<&Floor>) -> bool {
     match (request, floor) {
         (RequestId::Node { boot, counter, .. }, Some(floor)) => {

@@ -1,4 +1,4 @@
-//! Which revision of a text or file a change replaces: who wrote it, and when.
+//! Revisions of texts and files: the writer and the time of the content that a change replaces.
 //!
 //! Two callers that read the same text and both write it back must not lose the first one's work
 //! unnoticed. So a change can state what it expects to replace, and is refused if that is not what
@@ -14,12 +14,13 @@ use crate::reply::Reply;
 use crate::store::Store;
 use crate::{SECOND_VERSION, documents, projects};
 
-/// Who last wrote a text or file, and when.
+/// The last write to a text or file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Written {
-    /// When, milliseconds since 1970. It rises with every change, so it tells revisions apart.
+    /// The time of the write, in milliseconds since 1970. It rises with every change, so it
+    /// identifies the revision.
     pub(crate) at: u64,
-    /// By whom.
+    /// The writer.
     pub(crate) by: String,
     /// The SHA-256 of a file.
     pub(crate) sha256: Option<[u8; 32]>,
@@ -48,7 +49,7 @@ pub(crate) fn run(context: &mut Context<'_, impl Store>, command: &Revise) -> Re
     }
 }
 
-/// Returns the refusal that says what is there instead of what was expected.
+/// Returns the refusal that describes the current revision.
 fn changed(there: Option<Written>) -> Rejection {
     let at = there.as_ref().map(|there| there.at);
     Rejection::TextChanged { updated_at: at, by: there.map_or_else(String::new, |there| there.by) }
@@ -63,7 +64,8 @@ pub(crate) fn time(context: &Context<'_, impl Store>, replaced: Option<u64>) -> 
     }
 }
 
-/// Returns the answer to a change by `by`: who wrote what it replaced, if that was somebody else.
+/// Returns the answer to a change by `by`, which names the previous writer if that was another
+/// caller.
 pub(crate) fn answer(
     context: &Context<'_, impl Store>,
     replaced: Option<Written>,

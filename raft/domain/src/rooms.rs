@@ -2,8 +2,8 @@
 //! and gates.
 //!
 //! A named room is a meeting whose id is its name. It has no drafts, since those end a meeting, and
-//! it is nobody's default: whoever speaks there says so. Names begin with a letter, and the ids of
-//! other meetings with a digit.
+//! it is never a default: a message must name it. Names begin with a letter, and the ids of other
+//! meetings with a digit.
 
 pub mod gates;
 pub mod mentions;
@@ -22,7 +22,7 @@ use crate::reply::Reply;
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::{people, tables};
 
-/// What the global chat is called.
+/// The name of the global chat.
 const GLOBAL: &str = "global";
 
 /// Returns whether the id of a meeting is the name of a room.
@@ -31,7 +31,7 @@ pub fn is_named(id: &str) -> bool {
     id.starts_with(|first: char| first.is_ascii_lowercase())
 }
 
-/// Returns what tools call a room.
+/// Returns a room's id, as tools use it.
 #[must_use]
 pub fn id_of(room: &Room) -> &str {
     match room {
@@ -52,7 +52,7 @@ pub fn list(state: &impl Read) -> Result<Vec<Meeting>, Fault> {
     Ok(open)
 }
 
-/// Returns the ids of those who have joined a room or meeting.
+/// Returns the ids of the members of a room or meeting.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -106,7 +106,8 @@ pub(crate) fn open(
     }
 }
 
-/// Checks that whoever ends or archives a named room is a person. Anybody may end another meeting.
+/// Checks that a caller that ends or archives a named room is a person. Any caller may end another
+/// meeting.
 pub(crate) fn check_closer(context: &Context<'_, impl Store>, id: &str) -> Result<(), Stop> {
     if is_named(id) && meetings::meeting(context.state, id)?.is_some() {
         people::check_person(context)?;

@@ -15,7 +15,7 @@ use core::ops::Bound;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("state cannot be used: {what} (key {key})")]
 pub struct Fault {
-    /// What went wrong.
+    /// A description of the fault.
     pub what: String,
     /// The key concerned, in hexadecimal, or a name.
     pub key: String,
@@ -25,14 +25,14 @@ pub struct Fault {
 const VERSION_KEY: &str = "state version";
 
 impl Fault {
-    /// Returns the fault of a program that is too old for the state: the disk is fine, and a newer
-    /// program can continue.
+    /// Returns the fault of a binary that is too old for the state. The data is intact, and a newer
+    /// binary can continue.
     #[must_use]
     pub(crate) fn too_old(what: impl Into<String>) -> Self {
         Self { what: what.into(), key: VERSION_KEY.to_owned() }
     }
 
-    /// Returns whether the program is at fault, not the disk.
+    /// Returns whether the binary is too old, as opposed to the data being damaged.
     #[must_use]
     pub fn is_too_old(&self) -> bool {
         self.key == VERSION_KEY

@@ -41,7 +41,7 @@ pub fn supported_by_all(state: &impl Read, now_tick: u64) -> Result<u32, Fault> 
     Ok(counted.map(|member| member.supports).min().unwrap_or_default())
 }
 
-/// Returns the state version, if this program supports it.
+/// Returns the state version, if this binary supports it.
 ///
 /// # Errors
 /// A fault that says which program does ([`Fault::is_too_old`]), or that the state cannot be read.
@@ -50,7 +50,7 @@ pub fn known_version(state: &impl Read) -> Result<u32, Fault> {
     if version > SUPPORTED { Err(too_old(state, version)?) } else { Ok(version) }
 }
 
-/// Returns the fault for a state version that needs a newer program.
+/// Returns the fault for a state version that needs a newer binary.
 fn too_old(state: &impl Read, version: u32) -> Result<Fault, Fault> {
     let members = cluster::members(state)?;
     let newest = members.iter().filter(|member| member.supports >= version);
@@ -94,7 +94,7 @@ pub(crate) fn run(
     }
 }
 
-/// What a node says about its start.
+/// A node's report of its start.
 struct Start<'a> {
     boot: u64,
     nonce: u64,
@@ -143,7 +143,7 @@ fn started(context: &mut Context<'_, impl Store>, start: &Start<'_>) -> Result<R
         context.events.push(Event::Members { node: context.node });
     }
     if start.boot > before.boot {
-        // What they waited for has ended with the program.
+        // The agents that waited for these approvals ended with the previous boot.
         agents::close_all(context, context.node)?;
     }
     conversations::nodes::mark_up(context, context.node)?;
@@ -183,7 +183,7 @@ fn upgrade(context: &mut Context<'_, impl Store>, to: u32) -> Result<Reply, Stop
         }
     }
     if to > SUPPORTED {
-        // That member was away for too long, or had said otherwise with a newer program.
+        // That member was away for too long, or had announced a higher version with a newer binary.
         return Err(too_old(context.state, to)?.into());
     }
     tables::VERSION.put(context.state, (), &to)?;

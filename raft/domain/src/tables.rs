@@ -46,11 +46,11 @@ pub(crate) const CLOCK: Table<(), Clock> = Table::new(0x01);
 pub(crate) const VERSION: Table<(), u32> = Table::new(0x02);
 /// Records of node ids: node, boot, counter.
 pub(crate) const NODE_RECORDS: Table<(u64, u64, u64), Record> = Table::new(0x03);
-/// Which requests of each node were answered.
+/// The floor of each node's answered requests.
 pub(crate) const FLOORS: Table<u64, Floor> = Table::new(0x04);
 /// Records of client ids: actor, id.
 pub(crate) const CLIENT_RECORDS: Table<(String, String), Record> = Table::new(0x05);
-/// How many client ids each actor has.
+/// The number of client ids of each actor.
 pub(crate) const CLIENT_COUNTS: Table<String, u32> = Table::new(0x06);
 /// Client ids by the hour in which they arrived: hour, actor, id.
 pub(crate) const CLIENT_HOURS: Table<(u64, String, String), ()> = Table::new(0x07);
@@ -69,24 +69,24 @@ pub(crate) const CLUSTER: Table<(), ClusterRow> = Table::new(0x10);
 pub(crate) const MEMBERS: Table<u64, Member> = Table::new(0x11);
 /// Invites by the public part of their code.
 pub(crate) const INVITES: Table<String, Invite> = Table::new(0x12);
-/// Who votes, as last noted, one row.
+/// The last recorded voters, one row.
 pub(crate) const VOTERS: Table<(), Voters> = Table::new(0x13);
-/// Who holds the authority's key, one row; missing before state version 3.
+/// The signers, one row; missing before state version 3.
 pub(crate) const SIGNERS: Table<(), Signers> = Table::new(0x14);
 
 /// Conversations and instances, by id.
 pub(crate) const CALLERS: Table<String, CallerRow> = Table::new(0x18);
-/// Who holds a name; offline conversations hold none.
+/// The holder of each name; offline conversations hold none.
 pub(crate) const NAMES: Table<String, String> = Table::new(0x19);
 /// Conversations and instances by the tick of their last activity.
 pub(crate) const ACTIVITY: Table<(u64, String), ()> = Table::new(0x1a);
-/// How many conversations and instances there are, one row.
+/// The number of conversations and instances, one row.
 pub(crate) const TOTALS: Table<(), Totals> = Table::new(0x1b);
 /// Notices: conversation, number.
 pub(crate) const NOTICES: Table<(String, u64), Notice> = Table::new(0x1c);
-/// Which notices of a conversation are kept and were shown.
+/// The range of each conversation's kept and shown notices.
 pub(crate) const NOTICE_WINDOWS: Table<String, NoticeWindow> = Table::new(0x1d);
-/// Who wants to be notified at the end of a turn: whose turn, subscriber.
+/// Subscriptions to the end of a turn: watched conversation, subscriber.
 pub(crate) const WATCHES: Table<(String, String), Watch> = Table::new(0x1e);
 /// Turns that an entry ended, until everybody was notified: its index.
 pub(crate) const TURNS: Table<u64, Ended> = Table::new(0x1f);
@@ -104,7 +104,7 @@ pub(crate) const PRUNING: Table<(), Pruning> = Table::new(0x24);
 
 /// Events by number.
 pub(crate) const EVENTS: Table<u64, EventRow> = Table::new(0x28);
-/// Which event numbers are kept, one row.
+/// The range of kept event numbers, one row.
 pub(crate) const EVENT_WINDOW: Table<(), Window> = Table::new(0x29);
 /// Events by action: the action, number.
 pub(crate) const EVENT_ACTIONS: Table<(String, u64), ()> = Table::new(0x2a);
@@ -115,15 +115,15 @@ pub(crate) const PROJECTS: Table<String, Head> = Table::new(0x30);
 pub(crate) const PROJECT_NUMBERS: Table<u64, String> = Table::new(0x31);
 /// The rest of the manifests, by the project's number.
 pub(crate) const MANIFESTS: Table<u64, Details> = Table::new(0x32);
-/// What a project refers to, by its label.
+/// A project's outgoing references, by its label.
 pub(crate) const REFERENCES: Table<u64, References> = Table::new(0x33);
-/// Who refers to what: label of the target, label of the source.
+/// Incoming references: label of the target, label of the source.
 pub(crate) const REFERRERS: Table<(u64, u64), ()> = Table::new(0x34);
 /// Ids that belong to projects or are referred to, by label.
 pub(crate) const LABELS: Table<u64, Label> = Table::new(0x35);
 /// The label of each id.
 pub(crate) const LABEL_NUMBERS: Table<String, u64> = Table::new(0x36);
-/// How many projects and relations there are, one row.
+/// The counters of projects and relations, one row.
 pub(crate) const PROJECT_TOTALS: Table<(), ProjectTotals> = Table::new(0x37);
 /// Assets: project's number, name.
 pub(crate) const ASSETS: Table<(u64, String), Asset> = Table::new(0x38);
@@ -131,13 +131,13 @@ pub(crate) const ASSETS: Table<(u64, String), Asset> = Table::new(0x38);
 pub(crate) const CHUNKS: Table<(u64, u64), Chunk> = Table::new(0x39);
 /// Open uploads, by the number of their body.
 pub(crate) const UPLOADS: Table<u64, Upload> = Table::new(0x3a);
-/// How much storage bodies use, one row.
+/// The storage used by bodies, one row.
 pub(crate) const STORAGE: Table<(), Storage> = Table::new(0x3b);
 /// Documents by id.
 pub(crate) const DOCUMENTS: Table<String, Document> = Table::new(0x3c);
 /// Documents by the index of the entry that last wrote them.
 pub(crate) const DOCUMENT_ORDER: Table<(u64, String), ()> = Table::new(0x3d);
-/// How many documents there are, one row.
+/// The number of documents, one row.
 pub(crate) const DOCUMENT_TOTALS: Table<(), u64> = Table::new(0x3e);
 /// The strategy, one row.
 pub(crate) const STRATEGY: Table<(), Strategy> = Table::new(0x3f);
@@ -154,15 +154,15 @@ pub(crate) const MEETINGS_ACTIVE: Table<u64, String> = Table::new(0x43);
 pub(crate) const MEETING_TOTALS: Table<(), MeetingTotals> = Table::new(0x44);
 /// Members: meeting, conversation or instance.
 pub(crate) const MEETING_MEMBERS: Table<(String, String), MeetingMember> = Table::new(0x45);
-/// Who spoke: meeting, conversation or instance.
+/// Speakers: meeting, conversation or instance.
 pub(crate) const MEETING_SPEAKERS: Table<(String, String), ()> = Table::new(0x46);
 /// Stances: meeting, number of the proposal, conversation or instance.
 pub(crate) const STANCES: Table<(String, u64, String), Stance> = Table::new(0x47);
-/// Which meetings may have news for a conversation: conversation, meeting.
+/// The meetings that may have news for a conversation: conversation, meeting.
 pub(crate) const INVOLVED: Table<(String, String), ()> = Table::new(0x48);
 /// The tick of the last message of a meeting that waits for stances.
 pub(crate) const MEETING_PULSES: Table<String, u64> = Table::new(0x49);
-/// How many readers a meeting has had.
+/// The number of readers that each meeting has had.
 pub(crate) const MEETING_READERS: Table<String, u64> = Table::new(0x4a);
 
 /// Tasks by number.
@@ -182,7 +182,7 @@ pub(crate) const INBOXES: Table<String, Inbox> = Table::new(0x56);
 pub(crate) const ENVELOPES: Table<(String, u64), Envelope> = Table::new(0x57);
 /// Texts of messages: whose inbox, number.
 pub(crate) const TEXTS: Table<(String, u64), Text> = Table::new(0x58);
-/// Where a message is, by its id.
+/// The location of each message, by its id.
 pub(crate) const MAIL_IDS: Table<u64, Place> = Table::new(0x59);
 /// Messages by sender: sender, id.
 pub(crate) const SENT: Table<(String, u64), ()> = Table::new(0x5a);
@@ -192,47 +192,47 @@ pub(crate) const MAIL_TOTALS: Table<(), MailTotals> = Table::new(0x5b);
 /// for a day, whose inbox.
 pub(crate) const UNREAD: Table<(u64, u64, String), ()> = Table::new(0x5c);
 
-/// Who may see and steer the agents of a machine, by its node; a machine that allows it to nobody
-/// else has no row.
+/// The access levels granted for a machine's agents, by its node. A machine without such grants has
+/// no row.
 pub(crate) const PERMISSIONS: Table<u64, BTreeMap<Who, Level>> = Table::new(0x60);
-/// What agents wait for: the node of their machine, the approval's id.
+/// Approvals: the node of the agent's machine, the approval's id.
 pub(crate) const APPROVALS: Table<(u64, String), Approval> = Table::new(0x61);
-/// Where sessions go on that were moved: the agent, the session.
+/// The owners of moved sessions: the agent, the session.
 pub(crate) const HOLDERS: Table<(String, String), Holder> = Table::new(0x62);
-/// The same as [`PERMISSIONS`] for those who have single rights; nobody is in both.
+/// The same as [`PERMISSIONS`] for fine-grained permissions. No grantee is in both.
 pub(crate) const PERMITS: Table<u64, BTreeMap<Who, Terms>> = Table::new(0x63);
 /// Temporary grants by the granting machine; each hides the permanent grant of its grantee.
 pub(crate) const TEMPORARY_GRANTS: Table<u64, BTreeMap<Who, TemporaryGrant>> = Table::new(0x64);
 
 /// Counters by name.
 pub(crate) const TALLY: Table<String, u64> = Table::new(0x68);
-/// What agents have said in a room since a person spoke.
+/// The agents' activity in each room since a person last posted.
 pub(crate) const ROUNDS: Table<RoomKey, Round> = Table::new(0x69);
-/// What gates know of a speaker: room, speaker.
+/// The rate-limit state of each speaker: room, speaker.
 pub(crate) const VOICES: Table<(RoomKey, String), Voice> = Table::new(0x6a);
 /// Decisions by number.
 pub(crate) const DECISIONS: Table<u64, Decision> = Table::new(0x6b);
-/// Who has opened those that are not decided.
+/// The opener of each undecided decision.
 pub(crate) const OPEN_DECISIONS: Table<u64, String> = Table::new(0x6c);
 /// Reminders that are still to come, by number.
 pub(crate) const REMINDERS: Table<u64, Reminder> = Table::new(0x6d);
 /// Lessons and principles by number.
 pub(crate) const LESSONS: Table<u64, Lesson> = Table::new(0x6e);
 
-/// Tasks of the board by stage: the stage's number, the task's. Ready ones that need no free hand
-/// are also under 255.
+/// Tasks of the board by stage: the stage's number, the task's. Ready ones that need no idle
+/// candidate are also under 255.
 pub(crate) const STAGES: Table<(u8, u64), ()> = Table::new(0x70);
 /// Tasks in progress: who works on it, the task.
 pub(crate) const AT_WORK: Table<(String, u64), ()> = Table::new(0x71);
-/// What depends on a task: that task, the other one.
+/// Dependents: the task, the task that depends on it.
 pub(crate) const DEPENDENTS: Table<(u64, u64), ()> = Table::new(0x72);
-/// What was done with a task: the task, a number from 1.
+/// The history of each task: the task, a number from 1.
 pub(crate) const STEPS: Table<(u64, u64), Step> = Table::new(0x73);
-/// How the tasks of a conversation have ended.
+/// The outcomes of each conversation's past tasks.
 pub(crate) const HISTORIES: Table<String, History> = Table::new(0x74);
-/// What machines do for the board.
+/// The configuration of worker machines, by node.
 pub(crate) const WORKSHOPS: Table<u64, Workshop> = Table::new(0x75);
-/// What is due at a time of day: that time, kind, number.
+/// Alarms: wall-clock time, kind, number.
 pub(crate) const ALARMS: Table<(u64, u8, u64), ()> = Table::new(0x76);
 /// The tick of the timer for the first of those, one row.
 pub(crate) const ALARM_TICK: Table<(), u64> = Table::new(0x77);

@@ -1,4 +1,4 @@
-//! Counters of what a team does, by name: the same on every node, and never reset.
+//! Named counters of team activity. They are the same on every node, and are never reset.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;

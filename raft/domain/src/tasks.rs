@@ -1,10 +1,10 @@
 //! Tasks: work that people and conversations give each other. One with criteria is on the
 //! [`crate::board`], which has more rules.
 //!
-//! A task has the next number of a counter. Whoever changes it may state what they expect it to be.
-//! If somebody else was first, they are told what it is and who changed it: of all who claim a
-//! task, exactly one succeeds. A task fails when its time to live is over, and a finished one is
-//! deleted after a week.
+//! A task's id is the next number of a counter. A change may state the task's expected state. If
+//! another caller was first, the refusal gives the actual state and its author, so exactly one of
+//! several concurrent claims succeeds. A task fails when its time to live is over, and a finished
+//! task is deleted after a week.
 
 mod commands;
 mod ends;
@@ -45,29 +45,29 @@ pub struct Task {
     /// The part of its metadata that is compared with other tasks; empty if there is none.
     #[n(5)]
     pub target: String,
-    /// Where its result is.
+    /// The location of the result.
     #[n(6)]
     pub result_uri: Option<String>,
-    /// What went wrong.
+    /// The error message.
     #[n(7)]
     pub error_message: Option<String>,
-    /// When it was made, milliseconds since 1970.
+    /// The creation time, in milliseconds since 1970.
     #[n(8)]
     pub created_at: u64,
-    /// By whom: the id of a conversation or instance.
+    /// The id of the conversation or instance that created the task.
     #[n(9)]
     pub created_by: String,
-    /// When it was last changed, milliseconds since 1970. It rises with every change, so it tells
-    /// one state of a task from the next.
+    /// The time of the last change, in milliseconds since 1970. It rises with every change, so it
+    /// identifies the task's revision.
     #[n(10)]
     pub updated_at: u64,
-    /// By whom.
+    /// The author of the last change.
     #[n(11)]
     pub updated_by: String,
     /// Their name at that time; empty for an instance.
     #[n(12)]
     pub updated_by_name: String,
-    /// After how many ticks (milliseconds) it fails if it is not finished.
+    /// The ticks (milliseconds) after which an unfinished task fails.
     #[n(13)]
     pub ttl: Option<u64>,
     /// The tick at which it was created, or reopened after it was finished; its time to live begins
@@ -77,10 +77,10 @@ pub struct Task {
     /// The tick at which it was finished.
     #[n(15)]
     pub finished_tick: Option<u64>,
-    /// What it is called.
+    /// The title.
     #[n(16)]
     pub title: Option<String>,
-    /// What the board knows of it, if it has criteria.
+    /// The board's state of the task, if it has criteria.
     #[n(17)]
     pub work: Option<Work>,
 }
@@ -106,7 +106,7 @@ pub(crate) struct TaskTotals {
     /// The newest task's number.
     #[n(0)]
     pub(crate) last: u64,
-    /// How many are kept.
+    /// The number of kept tasks.
     #[n(1)]
     pub(crate) count: u64,
 }
@@ -116,7 +116,7 @@ pub(crate) struct TaskTotals {
 pub struct Page {
     /// The tasks, newest first.
     pub tasks: Vec<Task>,
-    /// Whether there are older ones; pass the last task's number as `before` for the next page.
+    /// True if there are older tasks. Pass the last task's number as `before` for the next page.
     pub more: bool,
 }
 
@@ -128,7 +128,7 @@ pub fn task(state: &impl Read, id: u64) -> Result<Option<Task>, Fault> {
     tables::TASKS.get(state, id)
 }
 
-/// Returns a task's text, which says what is to be done. It may be long, so lists do not have it.
+/// Returns a task's description. It may be long, so lists omit it.
 ///
 /// # Errors
 /// A fault if the state cannot be read.

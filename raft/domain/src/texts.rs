@@ -34,7 +34,7 @@ pub(crate) fn is_plain(text: &str) -> bool {
     !text.chars().any(char::is_control)
 }
 
-/// Checks a line that has to say something, and returns it without the blanks around it.
+/// Checks that a line is not blank, and returns it trimmed.
 pub(crate) fn said<'a>(field: &str, text: &'a str, chars_max: usize) -> Result<&'a str, Rejection> {
     let text = text.trim_matches(is_blank);
     if text.is_empty() {

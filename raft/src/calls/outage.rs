@@ -1,4 +1,4 @@
-//! Why nobody answers, and what to do about it.
+//! Explanations of a lost quorum, with instructions for restoring it.
 
 use nexus_domain::cluster;
 

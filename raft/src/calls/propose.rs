@@ -1,9 +1,9 @@
 //! Proposing: from any node to the leader and back, with one request id for all retries.
 //!
-//! A write ends in one of three ways (promise 2): done, refused or unknown. What was certainly not
-//! proposed waits for a leader, and in the end reports that there is none. What may have been
-//! proposed is asked for again with the same id, when an error ends the attempt or the leader
-//! changes, never on a timer (decision 107). After the write timeout it is *unknown*.
+//! A write is applied, rejected, or has an unknown outcome. A write that was certainly not proposed
+//! waits for a leader, and finally reports that there is none. A write that may have been proposed
+//! is retried with the same id when an error ends the attempt or the leader changes, never on a
+//! timer (decision 107). After the write timeout its outcome is *unknown*.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -32,28 +32,28 @@ use crate::types::{LogData, Outcome, TypeConfig};
 
 /// After this long without an answer, the outcome of a write is unknown.
 pub(crate) const WRITE_LIMIT: Duration = Duration::from_secs(10);
-/// How long a command waits for the state version that it needs, if that is on its way.
+/// The maximum wait for a pending upgrade to the state version that a command needs.
 const VERSION_WAIT: Duration = Duration::from_secs(5);
-/// For how long an unknown outcome can be asked for again.
+/// The time during which a write with an unknown outcome can be retried.
 const PARKED_MAX: Duration = Duration::from_secs(3600);
-/// How many newer requests may follow before an unknown outcome is given up: the state keeps 10,000
-/// ids of a node, and all those above the oldest open one.
+/// The number of newer requests after which an unknown outcome is abandoned. The state keeps 10,000
+/// ids per node, including all above the oldest open one.
 const PARKED_DISTANCE_MAX: u64 = 5_000;
-/// When a busy node may be asked again.
+/// The retry delay that a busy node suggests.
 const BUSY_RETRY: Duration = Duration::from_millis(200);
 /// The index that stands for none: the leader declined a proposal before it was in the log.
 const DECLINED: u64 = 0;
-/// When to try again after there was no quorum.
+/// The retry delay suggested when there is no quorum.
 const NO_QUORUM_RETRY: Duration = Duration::from_secs(2);
 
-/// Something to propose.
+/// A request to propose a command.
 #[derive(Clone, Debug)]
 pub struct Request {
-    /// Who asks.
+    /// The caller.
     pub actor: Actor,
     /// The caller's own request id; without one, this node makes it.
     pub id: Option<String>,
-    /// What to do.
+    /// The command to apply.
     pub command: Command,
 }
 
@@ -64,27 +64,27 @@ pub struct Committed {
     pub reply: Reply,
     /// Its place in the log: a read at or after it sees the effect.
     pub index: u64,
-    /// Whether this node has applied it.
+    /// True if this node has applied the entry.
     pub applied_here: bool,
     /// The request id that it had.
     pub request: RequestId,
 }
 
-/// Why a proposal was not done, or is not known to be.
+/// A proposal that failed, or whose outcome is unknown.
 #[derive(Debug, thiserror::Error)]
 pub enum ProposeError {
     /// The state machine refused it, and would do so on every node.
     #[error(transparent)]
     Rejected(Rejection),
-    /// It was certainly not proposed: no leader was found in time.
+    /// The write was certainly not proposed: no leader was found in time.
     #[error("no quorum: {missing}; nothing was written, try again in {} s", retry_after.as_secs())]
     NoQuorum {
-        /// Who is missing, and what to do.
+        /// The missing members, and how to restore the quorum.
         missing: String,
-        /// When to try again.
+        /// The suggested retry delay.
         retry_after: Duration,
     },
-    /// It may or may not have been done.
+    /// The write may or may not have been applied.
     #[error(
         "outcome unknown: no answer came; it may have been done: repeat the call with request id \
          {request} to learn it, nothing is done twice{}",
@@ -93,8 +93,8 @@ pub enum ProposeError {
     Unknown {
         /// The id to ask again with.
         request: String,
-        /// Who is missing or refuses this node, and what to do, if no leader with a quorum is
-        /// known: until that is solved, asking again is of no use.
+        /// If no leader with a quorum is known: the members that are missing or reject this node,
+        /// and the fix. Retrying is pointless until then.
         missing: Option<String>,
     },
     /// Too much is waiting already.
@@ -103,13 +103,13 @@ pub enum ProposeError {
         retry_after.as_millis()
     )]
     Busy {
-        /// When to try again.
+        /// The suggested retry delay.
         retry_after: Duration,
     },
-    /// It does not fit into a log entry.
+    /// The command does not fit into a log entry.
     #[error("request: {text}")]
     TooLarge {
-        /// What is too large and what would be right.
+        /// The oversized value and its limit.
         text: String,
     },
     /// The node is stopping, or its machine is about to sleep.
@@ -125,7 +125,7 @@ pub enum ProposeError {
         /// The id of the request.
         request: String,
     },
-    /// The node cannot go on.
+    /// The node has failed and is stopping.
     #[error("node: has stopped working: {0}")]
     Fatal(String),
 }
@@ -134,8 +134,8 @@ fn missing_text(missing: &str) -> String {
     format!("; but now {missing}")
 }
 
-/// Returns what to do with a call whose node has stopped, once it runs again. Ids that a node made
-/// end with its boot, so only one that the caller gave can be repeated then.
+/// Returns advice on retrying a call after its node has restarted. Node-generated ids expire with
+/// the boot, so only a caller-supplied id can be retried then.
 fn after_restart(request: &str) -> String {
     if parse_request_id(request).is_some() {
         format!("look whether the call (request id {request}) was done before you repeat it")
@@ -144,11 +144,11 @@ fn after_restart(request: &str) -> String {
     }
 }
 
-/// What Raft returns for a write.
+/// The result of a Raft write.
 type Written =
     Result<ClientWriteResponse<TypeConfig>, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>;
 
-/// How one attempt with one leader ended.
+/// The result of one attempt with one leader.
 enum Attempt {
     Applied {
         index: u64,
@@ -156,7 +156,7 @@ enum Attempt {
     },
     /// Certainly not written; this node may lead instead.
     NotLeader(Option<NodeId>),
-    /// Perhaps written; ask again when something has changed.
+    /// Possibly written; retry when something has changed.
     MaybeWritten,
     /// Not written, because the leader does not allow it into the log now.
     Declined(Rejection),
@@ -169,7 +169,7 @@ enum Attempt {
 struct OpenRequest<'a> {
     core: &'a Core,
     counter: u64,
-    /// Whether it stays open, because its outcome is unknown and may be asked for again.
+    /// True if the id stays open because the outcome is unknown and the write may be retried.
     parked: bool,
 }
 
@@ -260,7 +260,7 @@ impl Core {
         metrics::counter!("nexus_proposals_total").increment(1);
         let result = self.drive(&bytes, &proposal, begun).await;
         metrics::histogram!("nexus_commit_seconds").record(begun.elapsed());
-        // It stays open for a while even if it is repeated: that answer may be lost, too.
+        // The id stays open for a while even after a retry, since that answer may be lost too.
         open.parked = matches!(result, Err(ProposeError::Unknown { .. }));
         let (index, outcome) = result?;
         // A commit proves a quorum: reads need no longer assume that there is none.
@@ -268,14 +268,14 @@ impl Core {
         let reply = outcome.map_err(ProposeError::Rejected)?;
         let hangs = *self.disk_hangs.borrow();
         let left = WRITE_LIMIT.saturating_sub(begun.elapsed());
-        // What is not on this disk is not applied here.
+        // An entry that is not on this disk is not applied here.
         let applied_here = !hangs && self.wait_applied(index, left).await;
         Ok(Committed { reply, index, applied_here, request: id })
     }
 
-    /// Waits until the cluster has the state version that a command needs, if that is on its way:
-    /// the leader raises it a moment after a start or an upgrade. Refuses the command otherwise. In
-    /// the log before its version, it would stop the members that do not know it (decision 103).
+    /// Waits for a pending upgrade to the state version that a command needs: the leader raises the
+    /// version shortly after a start or an upgrade. Otherwise refuses the command, because an entry
+    /// ahead of its version would stop the members that do not support it (decision 103).
     async fn wait_for_version(&self, needs: u32) -> Result<(), ProposeError> {
         if needs <= FIRST_VERSION {
             return Ok(());
@@ -438,7 +438,7 @@ impl Core {
         }
     }
 
-    /// Writes the removal of a member, if the others can go on without it.
+    /// Writes the removal of a member, if the others keep a quorum without it.
     async fn write_removal(&self, node: NodeId, data: LogData) -> Attempt {
         let alone = match self.permit_removal(node).await {
             Ok(alone) => alone,

@@ -1,5 +1,4 @@
-//! Finding the leader and asking it: who leads, as far as this node or another member knows, and
-//! whether that node answers.
+//! Finding and calling the leader, using what this node and other members know.
 //!
 //! Which links a call takes is decided in `transport/detour.rs`. A call is never sent again because
 //! time has passed (decision 107): a ping tells silence from a slow answer.
@@ -21,32 +20,31 @@ use crate::peers::reachability::{Leader, Search};
 use crate::transport::{CallError, Lane, code};
 use crate::wire::{decode, encode};
 
-/// How many members are asked at once who leads: all voters, and some others in turn.
+/// The number of members asked for the leader at once: all voters, and some others in turn.
 const ASKED_MAX: usize = 8;
-/// How often a call to the leader is tried: with the one known here, the one that it names, and
-/// again.
+/// The maximum attempts of a call to the leader, including those that follow a redirect.
 const ATTEMPTS_MAX: usize = 4;
 
-/// How long a member may take to say that it stays.
+/// The timeout for a member to confirm that it is not about to leave.
 const STAYS_LIMIT: Duration = Duration::from_millis(300);
-/// Why a call to a leader is given up that has lost its place.
+/// The reason given when a call is abandoned because the leader changed.
 const REPLACED: &str = "another member leads now";
 
-/// How long a refusal counts after it was last received: some rounds of `seek`, and the longest
-/// wait of a write, so that the write's error can still give the reason.
+/// The lifetime of a received refusal. It covers several rounds of `seek` and the longest wait of a
+/// write, so that the write's error can still give the reason.
 pub(crate) const REFUSAL_LASTS: Duration = Duration::from_secs(12);
 
 /// A call without an answer.
 #[derive(Debug)]
 pub(crate) struct NoAnswer {
-    /// Whether it may have been handled nevertheless.
+    /// True if the call may have been handled anyway.
     pub(crate) sent: bool,
-    /// Why.
+    /// The reason.
     pub(crate) text: String,
 }
 
 impl Core {
-    /// Calls a member on the rpc lane, and records what the result says about it.
+    /// Calls a member on the rpc lane, and records its reachability.
     ///
     /// # Errors
     /// Those of the transport; an answer that cannot be read is an `Answer::Failed`.
@@ -88,7 +86,7 @@ impl Core {
     /// Asks the leader, whichever node that is.
     ///
     /// # Errors
-    /// Why no leader answered; also when this node leads itself.
+    /// Returns the reason if no leader answered, or if this node is the leader.
     pub(crate) async fn ask_leader(&self, call: &Call, limit: Duration) -> Result<Answer, String> {
         let mut suggested = None;
         let mut last = "no leader is known".to_owned();
@@ -122,7 +120,7 @@ impl Core {
     /// Asks a node as the leader, and gives up when it falls silent or another one leads.
     ///
     /// # Errors
-    /// Why there is no answer, and whether the call may have been handled.
+    /// Returns the reason for the missing answer, and whether the call may have been handled.
     pub(crate) async fn ask_leader_at(
         &self,
         leader: NodeId,
@@ -233,7 +231,8 @@ impl Core {
 
     /// Waits until this node learns that a node other than `leader` leads.
     ///
-    /// What it believes now does not count: the caller may have better information.
+    /// The leader that this node currently knows is ignored: the caller may have better
+    /// information.
     async fn leader_replaced(&self, leader: NodeId) {
         let mut metrics = self.raft().server_metrics();
         let before = metrics.borrow_and_update().current_leader;
@@ -266,7 +265,7 @@ impl Core {
             found = self.shared_search() => found,
             () = self.leader_change(self.leader(), self.profile().silence_limit) => None,
         };
-        // If nobody knows better, the lost leader is asked again; and this node may lead by now.
+        // Without better information, try the lost leader again. This node may also lead by now.
         let leader =
             found.or_else(|| suggested.or_else(|| self.leader()).map(|it| self.leader_at(it)));
         leader.filter(|leader| serves || *leader != Leader::ThisNode)
@@ -287,7 +286,8 @@ impl Core {
                     return found;
                 }
                 Search::Join(mut found) => {
-                    // Whoever searched may have given up: then the search begins again.
+                    // The caller that was searching may have given up. In that case the search
+                    // restarts.
                     if let Ok(found) = found.wait_for(Option::is_some).await {
                         return found.flatten();
                     }
@@ -315,7 +315,7 @@ impl Core {
         None
     }
 
-    /// Returns whom to ask who leads: the voters, and others in turn.
+    /// Returns the members to ask for the leader: the voters, and others in turn.
     fn members_to_ask(&self) -> Vec<NodeId> {
         let voters = self.voters();
         let (mut chosen, mut others): (Vec<NodeId>, Vec<NodeId>) =

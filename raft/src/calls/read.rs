@@ -22,7 +22,7 @@
 //!    heartbeat that a quorum acknowledged). A node that has known for that long that nobody
 //!    answers does so at once.
 //!
-//! Reading what is *unread* moves the reader's place, so it is a write: `read_unread` looks first,
+//! Reading what is *unread* moves the reader's cursor, so it is a write: `read_unread` looks first,
 //! as above, and proposes `ChatCommand::Take` only if there is something. The log answers with
 //! numbers; `load_taken` loads the texts.
 
@@ -42,7 +42,7 @@ use crate::store::state::View;
 /// The shortest and the longest pause after a round that failed, unless the leader changes.
 const ROUND_PAUSES: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(50));
 
-/// Why a read failed.
+/// A failed read.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// The local state cannot be read.
@@ -53,7 +53,7 @@ pub enum ReadError {
 /// A value, and how fresh it is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fresh<T> {
-    /// What the query returned.
+    /// The query's result.
     pub value: T,
     /// The index of the last entry that it saw.
     pub applied: u64,
@@ -61,10 +61,10 @@ pub struct Fresh<T> {
     pub stale: Option<Stale>,
 }
 
-/// What is known about a stale answer's age.
+/// The known age of a stale answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stale {
-    /// Up to when the answer is known to be complete, in milliseconds since 1970.
+    /// The time up to which the answer is known to be complete, in milliseconds since 1970.
     pub as_of: Option<u64>,
     /// The same in words.
     pub note: String,
@@ -92,7 +92,7 @@ impl Core {
         let patience = self.profile().patience();
         let begun = Instant::now();
         if self.quorum_lost() {
-            // That has been known for longer than the bound: answer at once, and check in the
+            // The quorum has been lost for longer than the bound: answer now, and probe in the
             // background.
             self.probe_leader();
             return false;
@@ -162,7 +162,7 @@ impl Core {
         async move { wait.await.map_err(|_gone| ()).and_then(|index| index) }
     }
 
-    /// Runs rounds while somebody waits for one.
+    /// Runs rounds while any read waits for one.
     async fn run_rounds(&self) {
         while let Some(waiting) = self.rounds.begin() {
             let began = self.clock.boot_millis();

@@ -1,4 +1,4 @@
-//! When a member may be removed: as soon as the others can go on without it.
+//! The safety check for removing a member: the remaining members must keep a quorum.
 //!
 //! A removed member is cut off at once, but its vote counts until the planner has taken it out of
 //! Raft's membership. A second removal before that, or one while another voter is down, can leave
@@ -17,13 +17,13 @@ use tokio::time::Instant;
 
 use crate::core::Core;
 
-/// How long a removal waits for obstacles to go away: the planner needs milliseconds for an earlier
-/// removal, and a new leader a few heartbeats to hear the voters.
+/// The maximum wait for a removal to become safe. The planner needs milliseconds for an earlier
+/// removal, and a new leader needs a few heartbeats to hear from the voters.
 const WAIT: Duration = Duration::from_secs(2);
-/// How often to check whether they have.
+/// The interval between safety checks while a removal waits.
 const CHECK_EVERY: Duration = Duration::from_millis(20);
 
-/// What a removal depends on.
+/// The inputs of the safety check.
 #[derive(Debug, Default)]
 struct Situation {
     /// Raft's voters; two sets while a change is under way.
@@ -32,11 +32,11 @@ struct Situation {
     recorded: Vec<NodeId>,
     /// The members that the state records.
     members: BTreeSet<NodeId>,
-    /// Who has answered the leader since the removal was requested.
+    /// The members that have answered the leader since the removal was requested.
     answering: BTreeSet<NodeId>,
 }
 
-/// What stands in the way of a removal.
+/// A condition that blocks a removal.
 #[derive(Debug, PartialEq, Eq)]
 enum Obstacle {
     /// The set of voters is about to change.
@@ -77,7 +77,8 @@ impl Core {
     /// change. It has to be held until the removal is applied.
     ///
     /// # Errors
-    /// A rejection that says what stands in the way; at once if this node does not lead.
+    /// Returns a rejection that names the obstacle. Fails immediately if this node is not the
+    /// leader.
     pub(crate) async fn permit_removal(
         &self,
         node: NodeId,
@@ -138,7 +139,7 @@ impl Core {
         })
     }
 
-    /// Returns this node, and who has acknowledged a heartbeat that it sent as leader after
+    /// Returns this node and the members that acknowledged a heartbeat that it sent as leader after
     /// `begun`.
     fn answering_since(&self, begun: TokioInstant) -> BTreeSet<NodeId> {
         let metrics = self.raft().metrics();

@@ -23,7 +23,7 @@ pub(crate) fn parse_request_id(text: &str) -> Option<RequestId> {
     Some(RequestId::Node { node, boot, counter })
 }
 
-/// Says why an id that a node made cannot be used here, and what to do. `own` is this node.
+/// Explains why a node-generated id cannot be used here, and gives the fix. `own` is this node.
 pub(crate) fn no_longer_known(text: &str, node: NodeId, own: NodeId) -> String {
     if node == own {
         return format!(

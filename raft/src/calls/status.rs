@@ -1,4 +1,4 @@
-//! The cluster's status: the leader's view, or what this node alone can say.
+//! The cluster's status: the leader's view, or this node's local view.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,8 +12,8 @@ use crate::core::Core;
 use crate::messages::status::{MemberRole, MemberState, MemberStatus, Status};
 use crate::messages::{Answer, Call};
 
-/// How long a member counts as up after its last sign of life, while no leader is heard: some
-/// rounds of `seek`, which asks everybody each second, including slow answers and lost packets.
+/// Without a leader, a member counts as up for this long after its last contact. It covers slow
+/// answers and lost packets over several rounds of `seek`, which polls all members each second.
 const SIGN_LASTS: Duration = Duration::from_secs(10);
 
 impl Core {
@@ -23,7 +23,7 @@ impl Core {
         if let Some(status) = self.leader_status() {
             return status;
         }
-        // That has been known for longer than the bound: answer at once, and check in the
+        // The quorum has been lost for longer than the bound: answer now, and probe in the
         // background.
         if self.quorum_lost() {
             self.probe_leader();
@@ -39,8 +39,8 @@ impl Core {
         Status { stale: true, as_of, refused: self.refused(), ..self.local_status() }
     }
 
-    /// Corrects what the leader says of this node: one that has just started may not have been
-    /// heard there yet.
+    /// Marks this node as up in the leader's status, since the leader may not have heard a node
+    /// that has just started.
     fn up_itself(&self, mut status: Status) -> Status {
         for member in &mut status.members {
             if member.id == self.node && member.state == MemberState::Down {
@@ -128,8 +128,8 @@ impl Core {
         }
     }
 
-    /// Returns by how many milliseconds a member's wall clock is ahead of ours. Only a leader hears
-    /// all the time what the others' show.
+    /// Returns by how many milliseconds a member's wall clock is ahead of ours. Only a leader
+    /// receives the other clocks continuously.
     fn clock_ahead(&self, node: NodeId) -> Option<i64> {
         if node == self.node { Some(0) } else { self.peers.clocks().ahead(node) }
     }

@@ -1,10 +1,11 @@
-//! How far the slowest member that is up has come, for whoever writes a lot (decision 121). The log
-//! is one queue: filling it faster than a member takes it keeps everything else from that member.
+//! The replication progress of the slowest live member, used to throttle bulk writes (decision
+//! 121). The log is a single queue: filling it faster than a member receives it delays all other
+//! writes to that member.
 
 use crate::cluster::Cluster;
 use crate::messages::status::{MemberState, MemberStatus, Status};
 
-/// The member that lacks the most of the log, of those that are up.
+/// The live member that is furthest behind in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Slowest {
     /// Its name.

@@ -1,11 +1,11 @@
-//! Whether a leader with a quorum is at work, for callers that want to know before they send
-//! anything.
+//! A check for a leader with a quorum, for callers that want to know before they send anything.
 
 use crate::cluster::Cluster;
 
 impl Cluster {
     /// Returns why writes and fresh reads fail at present, and what to do about it; `None` if a
-    /// leader with a quorum was active a moment ago. It says what this node knows, and asks nobody.
+    /// leader with a quorum was active a moment ago. It uses only local knowledge, and makes no
+    /// calls.
     #[must_use]
     pub fn unavailable_reason(&self) -> Option<String> {
         let core = &self.core;
@@ -17,7 +17,7 @@ impl Cluster {
     }
 
     /// Checks in the background whether a leader answers again. Otherwise,
-    /// [`Self::unavailable_reason`] would report the old state until somebody reads or writes.
+    /// [`Self::unavailable_reason`] would report the old state until the next read or write.
     pub fn look_for_leader(&self) {
         self.core.probe_leader();
     }

@@ -6,9 +6,9 @@ use nexus_rt::{Clock as _, SystemClock};
 use super::wait_for;
 use super::world::{Node, World};
 
-/// How long before a cut a node may last have known of the leader's quorum, in heartbeats: the
-/// acknowledged one, the one that reports it, and the clock's tick between the two; doubled,
-/// because the machine may be busy.
+/// The maximum age, in heartbeats, of a node's knowledge of the leader's quorum when its link is
+/// cut: the acknowledged heartbeat, the one that reports it, and a clock tick between them. Doubled
+/// for busy machines.
 const HEARTBEATS_MAX: u64 = 6;
 
 #[tokio::test(flavor = "multi_thread")]

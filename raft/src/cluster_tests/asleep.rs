@@ -1,4 +1,4 @@
-//! The last second before a sleep.
+//! Behaviour just before a machine sleeps.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Whose clock sets the cluster's time (decision 104).
+//! The choice of the clock that sets the cluster's time (decision 104).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A state that was changed behind the node's back, and who notices (decision 26).
+//! Detection of a state that was modified outside the log (decision 26).
 
 use nexus_domain::{Direction, KeyRange, Read as _};
 

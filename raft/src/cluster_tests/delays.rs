@@ -7,7 +7,7 @@ use super::world::World;
 use crate::Timing;
 use crate::transport::memory::LinkRule;
 
-/// How long the cluster is idle: several times as long as a follower waits for a heartbeat.
+/// The idle time: several times a follower's heartbeat timeout.
 const IDLE: Duration = Duration::from_secs(8);
 
 #[tokio::test(flavor = "multi_thread")]

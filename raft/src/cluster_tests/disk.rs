@@ -1,4 +1,4 @@
-//! What happens to calls when the leader's disk hangs or fails.
+//! Calls while the leader's disk hangs or fails.
 
 use futures::future::join;
 

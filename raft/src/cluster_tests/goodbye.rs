@@ -1,4 +1,4 @@
-//! A member that stops in order is away at once.
+//! A member that shuts down cleanly is marked as down immediately.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What a node says about the others when there is no leader.
+//! A node's report on the other members when there is no leader.
 
 use nexus_domain::NodeId;
 use nexus_rt::lock;

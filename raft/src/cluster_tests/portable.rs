@@ -1,4 +1,4 @@
-//! A machine that stays where it is decides rather than a laptop.
+//! Stationary machines are preferred over laptops as voters.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The ways back after a loss: a backup elsewhere, and the machine that is left.
+//! Disaster recovery: restoring a backup, and recovering from a surviving machine.
 
 use std::fs;
 use std::path::Path;

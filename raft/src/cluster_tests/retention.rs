@@ -3,7 +3,7 @@
 use super::*;
 use crate::jobs::retention::{KEEP_TICKS, SNAPSHOT_LOG_BYTES};
 
-/// How many messages of 8 KiB make a snapshot due.
+/// Returns the number of 8 KiB messages that triggers a snapshot.
 fn enough() -> usize {
     usize::try_from(SNAPSHOT_LOG_BYTES).unwrap() / (8 << 10) + 1
 }
@@ -111,7 +111,7 @@ async fn the_log_for_a_sleeper_outlives_leaders_and_restarts() {
         assert_eq!(two.cluster.storage().purged, 0, "round {round}");
     }
     assert_eq!(one.cluster.storage().purged, 0);
-    // Once the sleeper has it, it may go everywhere.
+    // Once the sleeping member has caught up, every node can purge its log.
     let three = Node::start(asleep).await.unwrap();
     let applied = one.cluster.local_status().applied;
     assert!(three.cluster.wait_applied(applied, LIMIT).await);

@@ -1,4 +1,4 @@
-//! What is answered is on two machines, as long as two keep up; and either of them may go.
+//! Acknowledged writes are on two machines while two keep up, and either can go offline.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -78,7 +78,7 @@ async fn of_two_machines_the_one_that_stays_has_the_vote() {
     here.register("mcp-a").await;
     let mut there = Node::join(&folders[1], "two", &here, Role::Voter).await;
     for round in 0..4 {
-        // Whoever is about to stay gets the vote, also if it has just come back.
+        // The member that stays online gets the vote, even if it has just come back.
         let applied = here.cluster.local_status().applied;
         assert!(there.cluster.wait_applied(applied, LIMIT).await, "round {round}");
         // Here it comes back at another port, which its counterpart may still have to learn.

@@ -1,5 +1,5 @@
-//! A program that is too old for its cluster stops, and says what to upgrade to (decision 103); and
-//! members that are away are recorded.
+//! A binary that is too old for its cluster stops and names the required version (decision 103).
+//! Offline members are recorded.
 
 use nexus_domain::command::presence::{NodeChange, NodeState};
 use nexus_domain::command::{ConversationCommand, SystemCommand};

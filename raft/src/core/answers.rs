@@ -1,4 +1,4 @@
-//! Who answers what members ask each other beside the log.
+//! The handler for application calls between members, which bypass the log.
 
 use std::fmt::Debug;
 
@@ -8,6 +8,6 @@ use nexus_domain::NodeId;
 
 /// Answers the questions of other members.
 pub trait Answers: Debug + Send + Sync {
-    /// Answers one of a member, or says why not.
+    /// Answers a member's call, or returns an error message.
     fn answer(&self, from: NodeId, question: Bytes) -> BoxFuture<'static, Result<Bytes, String>>;
 }

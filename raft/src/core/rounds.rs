@@ -1,5 +1,5 @@
-//! Who waits for a round: one question to the leader, which all reads share that arrived before it
-//! (decision 3). `calls/read.rs` runs them.
+//! The queue of reads that wait for a round: one read index request to the leader, shared by all
+//! reads that arrived before it (decision 3). `calls/read.rs` runs the rounds.
 
 use std::sync::Mutex;
 
@@ -13,7 +13,7 @@ pub(crate) struct Round {
     pub(crate) index: u64,
 }
 
-/// What somebody gets who waits for a round.
+/// The result of a round, as its waiters receive it.
 pub(crate) type Outcome = Result<Round, ()>;
 
 /// The rounds of this node.
@@ -36,7 +36,7 @@ impl Rounds {
         (wait, !was_running)
     }
 
-    /// Returns who waits for the round that begins now; `None` if nobody does, which ends the
+    /// Returns the waiters of the round that begins now; `None` if there are none, which ends the
     /// rounds.
     pub(crate) fn begin(&self) -> Option<Vec<oneshot::Sender<Outcome>>> {
         let mut queue = lock(&self.0);

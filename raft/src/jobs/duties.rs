@@ -14,29 +14,29 @@ use crate::calls::propose::Request;
 use crate::core::{Core, Sighting};
 use crate::messages::{Answer, Call};
 
-/// How long the leader sleeps at most before it checks again what is due.
+/// The leader's longest sleep between checks for due timers.
 const CHECK_AT_LEAST_EVERY: Duration = Duration::from_secs(30);
-/// How often a node without a leader asks the others for addresses.
+/// The interval at which a node without a leader asks other members for addresses.
 const SEEK_EVERY: Duration = Duration::from_secs(1);
-/// In how many of these rounds a leader asks members that are silent.
+/// A leader polls silent members once in this many rounds.
 const ASK_SILENT_EVERY: u64 = 5;
-/// How long one of those may take: a dial goes on until all addresses have been tried.
+/// The timeout for polling a silent member: a dial continues until all addresses have been tried.
 const SILENT_LIMIT: Duration = Duration::from_secs(3);
-/// How many members are asked at once: all of a small cluster. In a large one, dead members, which
-/// use up their whole time limit, delay only a few others.
+/// The number of members polled at once, which covers a small cluster. In a large one, dead members
+/// use up their whole timeout but delay only a few others.
 const SEEK_AT_ONCE: usize = 8;
-/// How long a member may take to answer.
+/// The timeout for a member's answer.
 const SEEK_LIMIT: Duration = Duration::from_secs(1);
 /// The pause after a proposal failed.
 const FAILED_PAUSE: Duration = Duration::from_secs(2);
 /// Two members' clocks that differ by more than this do not agree.
 const CLOCKS_AGREE_MILLIS: u64 = 60_000;
-/// How soon the leader checks again whether it may set the cluster's time forward.
+/// The interval at which the leader rechecks whether it may step the cluster's time forward.
 const CHECK_CLOCKS_EVERY: Duration = Duration::from_secs(1);
-/// How long a new leader waits for a member to show its clock before it counts that member as away.
+/// The time that a new leader waits for a member's clock before it counts the member as offline.
 const CLOCK_SHOWN_WITHIN: Duration = Duration::from_secs(3);
 
-/// What the leader has to do next.
+/// The leader's next action.
 #[derive(Debug)]
 pub(crate) enum Duty {
     /// Propose a command that is due now.
@@ -45,7 +45,7 @@ pub(crate) enum Duty {
     Wait(Duration),
 }
 
-/// Refreshes what is kept in memory about the members and the timing whenever they change.
+/// Refreshes the cached members and timing whenever they change.
 pub(crate) async fn follow_state(core: Arc<Core>) {
     let mut members = core.progress.members.subscribe();
     loop {
@@ -80,7 +80,7 @@ pub(crate) async fn seek(core: Arc<Core>) {
     for round in 1_u64.. {
         tokio::time::sleep_until(next_beat(SEEK_EVERY)).await;
         if core.leads() && round.is_multiple_of(ASK_SILENT_EVERY) {
-            // One that has founded another cluster says so.
+            // A member that has founded another cluster reports that in its answer.
             core.ask_all(core.silent_members(), SILENT_LIMIT).await;
         }
         let leader = core.leader();
@@ -205,7 +205,7 @@ impl Core {
         }
     }
 
-    /// Returns what the leader has to do next.
+    /// Returns the leader's next action.
     pub(crate) fn next_duty(&self) -> Result<Duty, nexus_domain::Fault> {
         let wall = self.clock.wall_millis();
         let (tick, at) = self.stamp();
@@ -224,7 +224,7 @@ impl Core {
             return Ok(Duty::Propose(SystemCommand::ClockStep { at }));
         }
         let idle = if step.is_some() { CHECK_CLOCKS_EVERY } else { CHECK_AT_LEAST_EVERY };
-        // Never beyond what this program supports, whatever an earlier start of it announced.
+        // Never beyond this binary's version, whatever an earlier boot announced.
         if supported.min(SUPPORTED) > version {
             let to = version.saturating_add(1);
             return Ok(Duty::Propose(SystemCommand::Upgrade { to }));

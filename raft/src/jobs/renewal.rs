@@ -1,13 +1,13 @@
-//! Renewing this node's certificate, long before its end.
+//! Renewal of this node's certificate, long before it expires.
 //!
-//! A certificate lasts a year, and opens connections for 90 days more. From half of its life on,
-//! the node asks a signer for the next one, every hour until it has it, and presents that from its
-//! next connection on. The key stays the same. So the signers may be off for half a year, and a
-//! machine may sleep for three quarters of one, before anything fails. Failures are logged once a
-//! day, and `status` shows them when the end is near: nobody is cut off without a warning.
+//! A certificate is valid for a year, and is accepted for a grace period of 90 more days. From half
+//! of its lifetime on, the node asks a signer for a new one every hour until it succeeds, and
+//! presents it on new connections. The key stays the same. So the signers can be offline for six
+//! months, and a machine can sleep for nine, before anything fails. Failures are logged once a day,
+//! and `status` shows them when expiry is near, so no node is cut off without a warning.
 //!
-//! When the cluster's authority has been replaced, a node gets a certificate of the new one at
-//! once: machines that join know no other.
+//! When the cluster's authority has been replaced, a node requests a certificate from the new one
+//! immediately, because newly joined machines trust only that authority.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,11 +20,11 @@ use crate::core::{CertificateLife, Core};
 use crate::identity::NodeIdentity;
 use crate::transport::quic::QuicTransport;
 
-/// How often a node checks whether its certificate is due for renewal.
+/// The interval between checks whether the certificate is due for renewal.
 const CHECK_EVERY: Duration =
     if cfg!(test) { Duration::from_millis(100) } else { Duration::from_secs(60 * 60) };
-/// How often to look whether the authority was replaced, and to ask for a certificate of the new
-/// one.
+/// The interval between checks for a replaced authority, and between requests for a certificate
+/// from the new one.
 const ASK_AGAIN: Duration =
     if cfg!(test) { Duration::from_millis(100) } else { Duration::from_secs(5) };
 /// The length of a day; failures are logged once in each.

@@ -1,33 +1,33 @@
-//! Which part of the log may go, and when a snapshot is due (decision 24). Pure.
+//! Pure rules for purging the log and for scheduling snapshots (decision 24).
 //!
 //! The log is kept for the slowest known member, up to [`KEEP_BYTES_MAX`] and up to [`KEEP_TICKS`],
 //! and is purged at most as far as a snapshot on this disk reaches. So a member that was away for
-//! longer gets a snapshot instead. What no snapshot covers stays, however old it is: that is less
-//! than [`SNAPSHOT_LOG_BYTES`], and saves a transfer.
+//! longer gets a snapshot instead. Entries that no snapshot covers are kept regardless of age: they
+//! are less than [`SNAPSHOT_LOG_BYTES`], and keeping them saves a transfer.
 
 use std::time::Duration;
 
-/// How many bytes of log after the newest snapshot make another one due.
+/// The log growth since the newest snapshot that triggers another one.
 pub(crate) const SNAPSHOT_LOG_BYTES: u64 = if cfg!(test) { 1 << 20 } else { 64 << 20 };
 /// The least time between two snapshots, and between two attempts to make one.
 pub(crate) const SNAPSHOT_PAUSE: Duration =
     if cfg!(test) { Duration::from_millis(300) } else { Duration::from_secs(60) };
-/// How many bytes of log are kept for members at most.
+/// The maximum size of the log that is kept for lagging members.
 pub(crate) const KEEP_BYTES_MAX: u64 = 512 << 20;
-/// For how long the log is kept for members: seven days of the cluster's clock.
+/// The maximum age of the log that is kept for lagging members: seven days of cluster time.
 pub(crate) const KEEP_TICKS: u64 = 7 * 24 * 60 * 60 * 1000;
 /// The least number of entries that are purged at once: each purge is a range tombstone.
 const PURGE_ENTRIES_MIN: u64 = 1000;
 
-/// What is known when deciding which part of the log may go.
+/// The inputs of the decision how far to purge the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PurgeInput {
     /// The index up to which entries are gone.
     pub(crate) purged: u64,
     /// The index of the newest snapshot on this disk; 0 if there is none.
     pub(crate) newest_snapshot: u64,
-    /// Up to where the slowest member has the log; `None` if no leader has said so since the start.
-    /// Followers keep the log for it, too, since they may have to lead it.
+    /// The last index that the slowest member has; `None` if no leader has reported it since the
+    /// start. Followers also keep the log for that member, since they may become leader.
     pub(crate) slowest_member: Option<u64>,
     /// The last entry after which the log is as long as it may be.
     pub(crate) over_size: u64,

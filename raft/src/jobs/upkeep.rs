@@ -1,4 +1,4 @@
-//! Snapshots and purging by our own rules (decision 4), and saving what peers have shown.
+//! The job that takes snapshots, purges the log (decision 4) and saves the peer records.
 
 use std::io;
 use std::sync::Arc;
@@ -15,22 +15,22 @@ use crate::machine::gauge;
 use crate::peers::freshness::has_everywhere;
 use crate::store::log::LogStore;
 
-/// How often upkeep looks.
+/// The interval between upkeep runs.
 const CHECK_EVERY: Duration =
     if cfg!(test) { Duration::from_millis(100) } else { Duration::from_secs(2) };
-/// How often it checks how old the log is, which takes some twenty reads of single entries.
+/// The interval between checks of the log's age, each of which reads about twenty entries.
 const CHECK_AGE_EVERY: Duration = Duration::from_secs(if cfg!(test) { 0 } else { 60 });
-/// How many entries without a time may follow one another: one for each election.
+/// The maximum number of consecutive entries without a timestamp; each election adds one.
 const UNTIMED_ENTRIES_MAX: u64 = 64;
 
-/// What upkeep remembers between two checks.
+/// The state that upkeep keeps between runs.
 #[derive(Debug)]
 struct UpkeepState {
     /// The index of the newest snapshot.
     newest: u64,
-    /// When the newest one was made, or another one last attempted; `None`: not since the start.
+    /// The time of the last snapshot or snapshot attempt; `None` if there was none since the start.
     quiet_since: Option<Instant>,
-    /// The last entry that is too old to be kept for anybody, and when that was checked.
+    /// The last entry that is too old to be kept for any member, and the time of that check.
     aged: u64,
     aged_at: Option<Instant>,
 }
@@ -55,7 +55,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         }
         let quiet = state.quiet_since.map(|since| since.elapsed());
         if retention::snapshot_due(core.log.bytes_after(state.newest), quiet) {
-            // Only the newest snapshot will tell what comes of it: openraft may postpone it.
+            // openraft may postpone the snapshot, so only the newest snapshot shows the result.
             state.quiet_since = Some(Instant::now());
             core.snapshot().await;
         }
@@ -72,7 +72,7 @@ impl Core {
     /// Requests a snapshot, after a flush in the background, so that the checkpoint's own flush is
     /// small.
     ///
-    /// It may be postponed, or fail; only the newest snapshot tells.
+    /// The snapshot may be postponed or fail; only the newest snapshot shows the result.
     pub(crate) async fn snapshot(&self) {
         let generation = self.state.current();
         let flushed = self.jobs.blocking("state flush", move || generation.flush()).await;
@@ -82,7 +82,7 @@ impl Core {
             Err(error) => Some(error.to_string()),
         };
         if let Some(text) = failed {
-            // The checkpoint would flush in the worker, with everybody waiting, and fail there.
+            // The checkpoint would flush in the worker, block all writes, and fail there.
             tracing::warn!("state: flush failed: {text}; the snapshot is postponed");
             return;
         }
@@ -119,7 +119,7 @@ impl Core {
 
     /// Returns the last entry of `(after, upto]` that is too old to be kept.
     ///
-    /// The cluster's clock goes on when nothing is written, so the log of an idle cluster ages,
+    /// The cluster's clock runs even when nothing is written, so the log of an idle cluster ages
     /// too.
     pub(crate) async fn aged_log(&self, after: u64, upto: u64) -> io::Result<u64> {
         let now = self.progress.applied.borrow().tick_now(self.clock.boot_millis());
@@ -129,8 +129,8 @@ impl Core {
         self.jobs.blocking("log age", look).await.map_err(io::Error::other)?
     }
 
-    /// Returns up to where the slowest member has the log, as this leader sees it, or as the last
-    /// one said.
+    /// Returns the last index that the slowest member has, as seen by this leader or reported by
+    /// the last one.
     fn slowest_matched(&self) -> Option<u64> {
         has_everywhere(&self.raft().metrics().borrow_watched())
             .or_else(|| self.freshness.everywhere())

@@ -1,4 +1,4 @@
-//! When this node may campaign for leadership.
+//! The rules for when this node may campaign for leadership.
 //!
 //! openraft campaigns by the times of the shortest profile, which cannot change while it runs. A
 //! longer one is kept by forbidding that until the leader has been silent for long enough. A node
@@ -13,13 +13,13 @@ use openraft::async_runtime::WatchReceiver as _;
 
 use crate::core::Core;
 
-/// How soon to look again whether the leader is back, once this node may campaign.
+/// The interval between checks whether the leader is back, once this node may campaign.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
-/// Whether a node may campaign.
+/// A node's permission to campaign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Campaigns {
-    /// Whenever openraft wants to.
+    /// openraft decides when to campaign.
     Always,
     /// Now, because no leader is heard.
     Now,
@@ -39,7 +39,7 @@ pub(crate) async fn run(core: Arc<Core>) {
     loop {
         timing.mark_unchanged();
         refusals.mark_unchanged();
-        // Who votes is part of it.
+        // The set of voters is part of the metrics.
         drop(raft.borrow_and_update());
         let campaigns = core.campaigns(&core.profile().quiet_millis, chance);
         if campaigns == Campaigns::Now {

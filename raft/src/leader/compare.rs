@@ -1,5 +1,4 @@
-//! Whether all members have the same state: the leader compares the digests that each member keeps
-//! (decision 26).
+//! Divergence detection: the leader compares the state digests of all members (decision 26).
 //!
 //! Every minute, it picks an index that all reachable members have applied, at a multiple of 64,
 //! and asks each for its digests there. An index that has been compared is not asked for again, so
@@ -23,26 +22,26 @@ use crate::messages::{Answer, Call, WireDigests};
 use crate::transport::Lane;
 use crate::wire::{decode, encode};
 
-/// How often the leader compares.
+/// The interval between comparisons.
 const COMPARE_EVERY: Duration =
     if cfg!(test) { Duration::from_millis(200) } else { Duration::from_secs(60) };
-/// How long a member may take to answer, including its own wait.
+/// The timeout for a member's answer, including the member's own wait.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
-/// How long a member waits until it has applied the index: it has the entries, and learns with the
-/// next heartbeat that they are committed.
+/// The time that a member waits to apply the index. It has the entries, and learns from the next
+/// heartbeat that they are committed.
 const APPLY_LIMIT: Duration = Duration::from_secs(3);
 /// A member that lags further behind is left for the next time. It would lower the common index to
 /// one for which the others no longer keep digests.
 const BEHIND_ENTRIES_MAX: u64 = 4_096;
 
-/// What the digests at one index show.
+/// The result of comparing the digests at one index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Verdict {
     /// All are equal.
     Same,
     /// Most members have these digests, and some have others.
     Outliers { majority: Digests, outliers: BTreeSet<NodeId> },
-    /// They differ, and none has a majority.
+    /// The digests differ, and no value has a majority.
     Split,
 }
 
@@ -74,7 +73,7 @@ fn common_index(own: u64, others: impl Iterator<Item = u64>) -> u64 {
     least.saturating_sub(least.checked_rem(DIGEST_STRIDE).unwrap_or(0))
 }
 
-/// What the leader remembers between two comparisons.
+/// The state that the leader keeps between comparisons.
 #[derive(Debug, Default)]
 struct Compared {
     /// The index at which digests are compared.
@@ -103,7 +102,7 @@ pub(crate) async fn run(core: Arc<Core>) {
 }
 
 impl Core {
-    /// Compares what is new, and publishes the result.
+    /// Compares the digests at a new index, and publishes the result.
     async fn compare(self: &Arc<Self>, compared: &mut Compared) -> Result<(), Fault> {
         let (own, rows) =
             self.state.view(|view| Ok((view.applied()?, nexus_domain::cluster::members(view)?)))?;
@@ -178,7 +177,7 @@ impl Core {
         }
     }
 
-    /// Records who differs, and tells them; returns the difference if there is no majority.
+    /// Records and notifies the outliers. Returns the difference if there is no majority.
     async fn take_verdict(
         &self,
         compared: &mut Compared,
@@ -201,7 +200,7 @@ impl Core {
         compared.note(outliers);
         tracing::error!(members = ?outliers, index, "states differ from that of most members");
         for node in outliers.iter().filter(|node| reach.contains_key(node)) {
-            // It stops, and may not have the time to answer.
+            // The outlier stops, and may not have time to answer.
             let _shown = self.ask_digest(*node, index, Some(majority)).await;
         }
         if outliers.contains(&self.node) {
@@ -270,13 +269,13 @@ impl Compared {
         has_it.map(|(node, _)| *node).filter(|node| !self.shown.contains_key(node)).collect()
     }
 
-    /// Records who differs from the majority, and forgets those that were compared as equal.
+    /// Records the outliers, and clears the members that were found equal.
     fn note(&mut self, outliers: &BTreeSet<NodeId>) {
         self.outliers.retain(|node, _| !self.shown.contains_key(node));
         self.outliers.extend(outliers.iter().map(|node| (*node, self.index)));
     }
 
-    /// Returns the difference of those whose state is not that of the majority.
+    /// Returns the members whose state differs from the majority's.
     fn difference(&self) -> Option<Difference> {
         let index = self.outliers.values().copied().max()?;
         Some(Difference { index, majority: true, members: self.outliers.keys().copied().collect() })

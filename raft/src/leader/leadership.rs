@@ -12,9 +12,9 @@ use tokio::time::Instant;
 
 use crate::core::Core;
 
-/// How often to look whether one has caught up.
+/// The interval between checks whether a successor has caught up.
 const HEIR_PAUSE: Duration = Duration::from_millis(20);
-/// How often to check whether the disk answers.
+/// The interval between checks whether the disk responds.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
 /// Notices when the log's disk hangs, and then hands leadership over.
@@ -44,7 +44,7 @@ pub(crate) async fn watch_disk(core: Arc<Core>) {
 }
 
 impl Core {
-    /// Returns the voter that has the most of the log, among those that acknowledged recently.
+    /// Returns the most up-to-date voter among those that acknowledged recently.
     pub(crate) fn successor(&self) -> Option<NodeId> {
         let heard = self.heard_within(self.profile().silence_limit);
         let voters = self.voters();
@@ -53,17 +53,17 @@ impl Core {
         up.min_by_key(|id| self.lag(*id).unwrap_or(u64::MAX))
     }
 
-    /// Gives the only vote, if this node has it, to a member that keeps up: so the one that stays
-    /// can go on alone. Does nothing if there is none, or if it takes longer than the limit.
+    /// Gives the only vote, if this node has it, to a member that keeps up, so that the remaining
+    /// machine can continue alone. Does nothing if there is no such member, or on timeout.
     pub(crate) async fn pass_on_vote(&self, limit: Duration) {
         let passing = async {
-            // Nobody else changes the membership meanwhile.
+            // The lock excludes other membership changes.
             let _alone = self.membership.lock().await;
             let Some(to) = self.heir(limit / 2).await else {
                 tracing::info!("membership: no other machine could take the vote");
                 return;
             };
-            // One change, in which both have a say, and never a pair of which one sleeps.
+            // A single joint change: never a pair of voters of which one sleeps.
             let change = ChangeMembers::ReplaceAllVoters([to].into());
             match self.raft().change_membership(change, true).await {
                 Ok(_) => tracing::info!(to, "membership: the vote was passed on"),
@@ -77,9 +77,9 @@ impl Core {
 
     /// Returns the member that should have the only vote after this node.
     ///
-    /// One that has just come back gets a moment to catch up. It is asked first whether it stays: a
-    /// change that it does not store would leave the cluster with two votes, and neither machine
-    /// could go on alone.
+    /// A member that has just reconnected gets a moment to catch up. It must first confirm that it
+    /// stays online: a membership change that it does not store would leave two voters, and neither
+    /// machine could continue alone.
     async fn heir(&self, limit: Duration) -> Option<NodeId> {
         let members = self.state.view(|view| nexus_domain::cluster::members(view)).ok()?;
         let may_vote = members.iter().filter(|member| member.role != Role::Learner);
@@ -103,7 +103,7 @@ impl Core {
         None
     }
 
-    /// Asks all of them at once who stays.
+    /// Asks the nodes concurrently, and returns those that stay online.
     async fn who_stays(&self, nodes: &[NodeId]) -> Vec<NodeId> {
         let asking = nodes.iter().map(async |node| self.stays(*node).await.then_some(*node));
         futures::future::join_all(asking).await.into_iter().flatten().collect()

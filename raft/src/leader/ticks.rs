@@ -1,10 +1,10 @@
-//! When openraft's timers run.
+//! Pauses openraft's timers while they are not needed.
 //!
-//! Twenty times a second, openraft looks whether an election or a heartbeat is due, which costs an
-//! idle laptop most of its wake-ups. A follower that hears its leader has neither: no election
-//! begins before the leader has been silent for the longest election time. A leader needs no more
-//! than to be told when to send heartbeats. So the timers stand still for both, and run for
-//! everybody else. A leader that has given its vote away is succeeded at once.
+//! openraft checks twenty times a second whether an election or a heartbeat is due, which causes
+//! most of an idle laptop's wake-ups. A follower that hears its leader needs neither: no election
+//! begins before the leader has been silent for the longest election timeout. A leader only needs a
+//! trigger for its heartbeats. So the timers are paused for both, and run on all other nodes. A
+//! leader that has given up its vote is succeeded immediately.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::core::Core;
 
-/// How often to look whether the leader is heard again.
+/// The interval between checks whether the leader is heard again.
 const LOOK_AGAIN: Duration = Duration::from_millis(250);
 
 /// Runs until the node stops.

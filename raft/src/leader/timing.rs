@@ -1,7 +1,8 @@
-//! Which timing fits the links between the voters.
+//! Selects the timing profile that fits the links between the voters.
 //!
-//! The leader judges once a minute. One restless minute is enough for `wifi`; back to `wired` takes
-//! ten steady ones. What counts is the best majority: a single laptop on Wi-Fi slows nobody down.
+//! The leader evaluates the links once a minute. One unstable minute switches to `wifi`; ten stable
+//! minutes switch back to `wired`. Only the best majority counts, so a single laptop on Wi-Fi does
+//! not slow the cluster down.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,14 +13,14 @@ use nexus_domain::{Actor, Command};
 use crate::calls::propose::Request;
 use crate::core::Core;
 
-/// How often the leader judges.
+/// The interval between evaluations.
 const JUDGE_EVERY: Duration =
     if cfg!(test) { Duration::from_secs(1) } else { Duration::from_secs(60) };
-/// From how many late ones of a hundred a link is restless.
+/// The percentage of late heartbeats from which a link is unstable.
 const RESTLESS_PERCENT: u32 = 5;
-/// Up to how many late ones of a hundred a link is steady.
+/// The percentage of late heartbeats up to which a link is stable.
 const STEADY_PERCENT: u32 = 1;
-/// How many steady judgements in a row it takes to go back to `wired`.
+/// The number of consecutive stable evaluations needed to return to `wired`.
 const STEADY_MIN: u32 = if cfg!(test) { 2 } else { 10 };
 
 /// Returns the timing that fits, given how many judgements in a row were steady.

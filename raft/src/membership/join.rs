@@ -1,4 +1,4 @@
-//! How a machine without an id gets an id and a certificate (decision 116).
+//! The join protocol, which gives a new machine its id and certificate (decision 116).
 //!
 //! Any member answers a joining machine, and passes its request on to the leader, which checks the
 //! secret and proposes `Admit`. A signer then issues a certificate for exactly the (id, key) in the
@@ -26,7 +26,7 @@
 //!    `raft/domain/src/cluster.rs` `admit` uses up the invite, and makes the node id from the
 //!    entry's index. The same key gets the same id if it asks again.
 //! 6. `welcome` has a signer make the certificate (`certify`), for exactly the id and key in the
-//!    state. Who signs: `membership/signers.rs`.
+//!    state. `membership/signers.rs` chooses the signers.
 //! 7. Newcomer: saves its identity and, last of all, the file `member`; opens its stores; announces
 //!    itself (`duties.rs` `announce`: `Started`, `Describe`). Leader: `membership/runner.rs` `run`
 //!    asks `plan.rs` `plan` twice a second. The newcomer becomes a learner first and later, in odd
@@ -47,9 +47,9 @@ use crate::messages::{Answer, Call, JoinAnswer, JoinRequest, KnownMember};
 use crate::transport::Lane;
 use crate::wire::{decode, encode};
 
-/// How many wrong secrets burn an invite.
+/// The number of wrong secrets that invalidates an invite.
 const WRONG_SECRETS_MAX: u32 = 5;
-/// How long a member may take to pass a join on to the leader and get its answer.
+/// The timeout for forwarding a join to the leader and receiving its answer.
 pub(crate) const PASS_LIMIT: Duration = Duration::from_secs(12);
 
 impl Core {
@@ -199,7 +199,7 @@ impl Core {
     /// The signer's part: issues a certificate for exactly the (id, key) in the state.
     ///
     /// # Errors
-    /// Why there is no certificate now; a later try may succeed.
+    /// Returns the reason why no certificate can be issued now. A retry may succeed.
     pub(crate) fn certify(&self, node: NodeId) -> Result<Vec<u8>, String> {
         let authority = self.signing_authority()?;
         let row = self.state.view(|view| nexus_domain::cluster::member(view, node));

@@ -1,6 +1,7 @@
-//! Which members are up, recorded in the state by the leader (decision 53). So every node shows the
-//! same; mail counts only the hours in which its reader's machine was awake; and whatever waits for
-//! all members stops waiting for one that has been gone for 30 days, whoever led in the meantime.
+//! Member liveness, recorded in the state by the leader (decision 53). Every node therefore shows
+//! the same liveness, mail expiry counts only the hours in which the recipient's machine was awake,
+//! and a wait for all members skips one that has been offline for 30 days, across changes of
+//! leader.
 //!
 //! A member is recorded as up at once. It is recorded as down after ten seconds without an
 //! acknowledgement, but not within ten seconds of having been recorded as up: an unstable link
@@ -23,22 +24,23 @@ use crate::calls::propose::Request;
 use crate::core::{Core, Sighting};
 use crate::messages::Answer;
 
-/// How long a member must be silent, and recorded as up, before it is recorded as down.
+/// The time that a member must be silent, and recorded as up, before it is recorded as down.
 const DOWN_AFTER: Duration = UP_WITHIN;
 
-/// How long a member may still be heard after it has said that it goes to sleep, or stops.
+/// The time for which a member may still be heard after it has announced a sleep or shutdown.
 const ASLEEP_WITHIN: Duration = Duration::from_secs(3);
 
-/// What the leader has seen of a member.
+/// The leader's observations of a member.
 #[derive(Clone, Copy, Debug)]
 struct Seen {
-    /// Whether it acknowledged within [`UP_WITHIN`].
+    /// True if the member acknowledged within [`UP_WITHIN`].
     up: bool,
-    /// Whether this leader has ever heard it; if so, it has been silent for [`UP_WITHIN`] already.
+    /// True if this leader has ever heard the member. If such a member is not up, it has already
+    /// been silent for [`UP_WITHIN`].
     heard: bool,
-    /// For how long `up` has been as it is.
+    /// The time since `up` last changed.
     since: Duration,
-    /// How long ago it acknowledged something.
+    /// The time since the member's last acknowledgement.
     silence: Duration,
 }
 
@@ -64,8 +66,9 @@ fn state_to_record(seen: Seen, noted: Option<NodeRecord>, tick: u64) -> Option<N
     }
 }
 
-/// Returns whether a member that said goodbye that long ago counts as away, given its silence. Its
-/// last words must not pass for a sign of life, and so it does until they are too old for one.
+/// Returns whether a member that said goodbye `said` ago counts as offline, given its silence. Its
+/// last messages must not count as a sign of life, so it stays offline until they are too old to
+/// count.
 pub(super) fn is_gone(said: Duration, silence: Option<Duration>) -> bool {
     let last_words = said.saturating_sub(ASLEEP_WITHIN);
     last_words < UP_WITHIN && silence.is_none_or(|silence| silence >= last_words)

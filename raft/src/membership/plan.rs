@@ -1,21 +1,21 @@
-//! The membership planner: takes what is known, and returns at most one step. Pure.
+//! The membership planner: a pure function from the cluster's view to at most one step.
 //!
 //! Its rules: A joint configuration is finished first. Admitted machines become learners, and
 //! removed ones leave. There is one voter for one or two machines, and three, in one change, when
 //! two more are ready; never an even number for longer than a change takes. Machines on hosts of
-//! their own are preferred. Whoever has said that it sleeps does not vote until it is back: so the
-//! next lid may close, too, unless the settings want no machine to decide alone then. And whoever
-//! stays where it is votes before a laptop does.
+//! their own are preferred. A member that has announced a sleep loses its vote until it is back, so
+//! that another machine can sleep too, unless the settings forbid leaving a single voter.
+//! Stationary machines are preferred over laptops.
 
 use std::collections::BTreeSet;
 
 use nexus_domain::NodeId;
 use nexus_domain::command::Role;
 
-/// How many voters a cluster has by default.
+/// The default number of voters.
 pub const VOTERS: usize = 3;
 
-/// What is known of the cluster.
+/// The planner's view of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct View {
     /// The leader: the node that plans.
@@ -26,7 +26,7 @@ pub struct View {
     pub learners: BTreeSet<NodeId>,
     /// The members that the state records.
     pub members: Vec<Member>,
-    /// Whether machines that sleep keep their votes rather than leave one to decide alone.
+    /// True if sleeping machines keep their votes instead of leaving a single voter.
     pub keeps_votes: bool,
 }
 
@@ -39,24 +39,24 @@ pub struct Member {
     pub role: Role,
     /// Identifies its machine.
     pub host: String,
-    /// Whether it acknowledges now and is at most a few entries behind.
+    /// True if the member is acknowledging and is at most a few entries behind.
     pub caught_up: bool,
-    /// Whether it has been caught up for ten minutes.
+    /// True if the member has been caught up for ten minutes.
     pub steady: bool,
-    /// Whether it has said that it goes to sleep, and was not heard since.
+    /// True if the member has announced a sleep and has not been heard since.
     pub asleep: bool,
-    /// Whether its machine is carried about, and so sleeps at any time.
+    /// True if the machine is portable, and so may sleep at any time.
     pub portable: bool,
 }
 
 /// One step: one membership change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Finish a change that was interrupted, by going on to this set of voters.
+    /// Finish an interrupted change by moving to this set of voters.
     Finish(BTreeSet<NodeId>),
     /// Replicate to a member that was admitted.
     AddLearner(NodeId),
-    /// Let exactly these nodes vote; whoever loses the vote stays as a learner.
+    /// Make exactly these nodes the voters. Demoted voters stay as learners.
     SetVoters(BTreeSet<NodeId>),
     /// Stop replicating to a member that was removed.
     RemoveLearner(NodeId),
@@ -101,8 +101,7 @@ pub fn plan(view: &View) -> Option<Step> {
     replace_portable(view, voters)
 }
 
-/// Lets a machine that stays where it is vote instead of one that is carried about, if both are
-/// there.
+/// Replaces a portable voter with a stationary machine, if both are available.
 fn replace_portable(view: &View, voters: &BTreeSet<NodeId>) -> Option<Step> {
     let is_portable = |id: &NodeId| find(view, *id).is_some_and(|member| member.portable);
     // The leader last: it has to hand over first.
@@ -139,8 +138,7 @@ fn make_odd(view: &View, mut voters: BTreeSet<NodeId>) -> BTreeSet<NodeId> {
         return filled;
     }
     if voters.len().is_multiple_of(2) {
-        // First whoever is not ready, then what is carried about, then the highest id; never the
-        // leader.
+        // Demote unready members first, then portable ones, then the highest id; never the leader.
         let spare = voters.iter().rev().copied().filter(|id| *id != view.leader).min_by_key(|id| {
             let is_portable = find(view, *id).is_some_and(|member| member.portable);
             (ready(view, *id), !is_portable)
@@ -152,8 +150,8 @@ fn make_odd(view: &View, mut voters: BTreeSet<NodeId>) -> BTreeSet<NodeId> {
     voters
 }
 
-/// Returns who may become a voter, best first: machines on hosts of their own, then those that are
-/// not carried about, then by id.
+/// Returns the candidates for voter, best first: machines on their own hosts, then stationary ones,
+/// then by id.
 fn candidates(view: &View, voters: &BTreeSet<NodeId>) -> Vec<NodeId> {
     let mut hosts: BTreeSet<&str> = view
         .members

@@ -1,4 +1,4 @@
-//! Carries out what the planner decides, on the leader, one change at a time.
+//! Executes the planner's steps on the leader, one change at a time.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,13 +18,13 @@ use super::plan::{Member, Step, View, plan};
 use crate::calls::propose::Request;
 use crate::core::{Core, Sighting};
 
-/// How often the planner runs when no member changes.
+/// The interval between planner runs while no member changes.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
-/// How long one change may take before the runner looks again.
+/// The timeout of one change, after which the runner plans again.
 const CHANGE_LIMIT: Duration = Duration::from_secs(10);
 /// A member that lags by at most this many entries is caught up.
 const CAUGHT_UP_ENTRIES: u64 = 64;
-/// How long a machine that was invited without a role must be steady before it votes.
+/// The time that a machine invited without a role must be steady before it becomes a voter.
 const STEADY: Duration = Duration::from_secs(600);
 /// A member that acknowledged within this time is up.
 pub(super) const UP_WITHIN: Duration = Duration::from_secs(10);
@@ -90,7 +90,7 @@ impl Core {
     /// Records which members acknowledge, as this leader sees it.
     pub(super) fn record_sightings(&self) {
         let mut heard = self.heard_within(UP_WITHIN);
-        // Who has said goodbye is away at once, until it is started again.
+        // A member that has said goodbye is offline immediately, until it restarts.
         lock(&self.goodbyes).retain(|node, (said, boot)| {
             let is_same = self.boot_of(*node) == *boot;
             let is_gone = is_same && is_gone(said.elapsed(), self.silence_of(*node));
@@ -111,8 +111,8 @@ impl Core {
         }
     }
 
-    /// Records in the state who votes, when Raft's settled membership says otherwise. That makes
-    /// promotions events, which people see.
+    /// Records the voters in the state when Raft's settled membership differs. This turns
+    /// promotions into events that people can see.
     async fn note_voters(&self) {
         let voters: Vec<NodeId> = {
             let metrics = self.raft().metrics();
@@ -185,7 +185,7 @@ impl Core {
         })
     }
 
-    /// Makes sure that one of those is there who are about to go on without this node.
+    /// Checks that at least one of the new voters stays online to continue without this node.
     async fn ask_whether_one_stays(&self, voters: &BTreeSet<NodeId>) -> Result<(), String> {
         for voter in voters {
             if self.stays(*voter).await {

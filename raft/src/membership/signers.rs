@@ -1,10 +1,10 @@
-//! Who holds the key of the cluster's authority: the members that let machines join and renew
-//! certificates (decision 7).
+//! Signers: the members that hold the key of the cluster's authority, and so can admit machines and
+//! renew certificates (decision 7).
 //!
-//! The leader appoints them: three machines that stay where they are, or two if there are not that
-//! many. Each asks one that has the key for it, over the encrypted connection of members, and notes
-//! in the log that it has it. Once a signer is removed, another one replaces the authority; then
-//! the key that the removed machine knows opens nothing any more.
+//! The leader appoints three stationary machines, or two machines if there are not enough. Each
+//! fetches the key from a signer over the encrypted member connection, and records in the log that
+//! it has the key. When a signer is removed, another one replaces the authority, which invalidates
+//! the key that the removed machine knows.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -23,17 +23,17 @@ use crate::core::Core;
 use crate::identity::{Authority, AuthorityError};
 use crate::messages::{Answer, AuthorityKey, Call};
 
-/// How many machines that stay where they are hold the key.
+/// The number of stationary machines that hold the key.
 const SIGNERS: usize = 3;
-/// How many hold it if machines that are carried about are among them.
+/// The number of signers if portable machines are among them.
 const SIGNERS_AT_LEAST: usize = 2;
-/// How often to look whether something is to be done, if no member changes.
+/// The interval between checks for work while no member changes.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// How soon to try again what has failed.
+/// The delay before a failed step is retried.
 const AGAIN: Duration = Duration::from_secs(1);
-/// How long a signer may take to hand the key over.
+/// The timeout for fetching the key from a signer.
 const KEY_LIMIT: Duration = Duration::from_secs(3);
-/// The folder for a key that does not count yet: a crash leaves either the old one or the new one.
+/// The staging folder for a new key, so that a crash leaves either the old key or the new one.
 const NEXT: &str = "authority.next";
 
 /// Returns the authority whose key is in a folder, if any.
@@ -73,7 +73,7 @@ pub(crate) async fn run(core: Arc<Core>, data: PathBuf) {
     }
 }
 
-/// Returns who should get the key next.
+/// Returns the member that should get the key next.
 fn next_signer(view: &View, signers: &Signers) -> Option<NodeId> {
     let count = signers.appointed.len();
     let may_sign = |role, steady| match role {
@@ -220,7 +220,7 @@ impl Core {
         let present = self.signing_authority()?;
         let now = self.clock.wall_millis();
         let text = |error: AuthorityError| error_chain(&error);
-        // It must be on the disk before anybody hears of it.
+        // The key must be on disk before any other node learns of it.
         let next = match self.next_authority(data).await? {
             Some(next) => next,
             None => {

@@ -1,4 +1,4 @@
-//! The cluster's status, as members tell it each other.
+//! The cluster's status, as exchanged between members.
 
 use minicbor::{Decode, Encode};
 use nexus_domain::NodeId;
@@ -21,31 +21,32 @@ pub struct Status {
     /// The last applied index of the node that computed this.
     #[n(4)]
     pub applied: u64,
-    /// How many voters make a quorum.
+    /// The number of voters that form a quorum.
     #[n(5)]
     pub quorum: u64,
-    /// How many of the voters that are up may still fail.
+    /// The number of live voters that can still fail without losing the quorum.
     #[n(6)]
     pub tolerance: u64,
-    /// Whether this is a local view that no leader has confirmed.
+    /// True if this is a local view that no leader has confirmed.
     #[n(7)]
     pub stale: bool,
-    /// Up to when a stale view is known to be complete, in milliseconds since 1970.
+    /// The time up to which a stale view is known to be complete, in milliseconds since 1970.
     #[n(8)]
     pub as_of: Option<u64>,
     /// The members, by id.
     #[n(9)]
     pub members: Vec<MemberStatus>,
-    /// Whose state differs, as the leader found it.
+    /// The members whose state differs, as found by the leader.
     #[n(10)]
     pub differs: Option<Difference>,
-    /// Whether what is written now is on the leader's disk alone, although there are other members.
+    /// True if new writes are only on the leader's disk although there are other members.
     #[n(11)]
     pub single_copy: Option<bool>,
     /// The members that have founded another cluster since, as the node that answered was told.
     #[cbor(n(12), default)]
     pub moved_on: Vec<NodeId>,
-    /// Why another member refuses the node that answered, and what to do; never sent by the leader.
+    /// The reason why another member rejects the answering node, and the fix. Never sent by the
+    /// leader.
     #[cbor(skip)]
     pub refused: Option<String>,
 }
@@ -62,22 +63,22 @@ pub struct MemberStatus {
     /// Its role in Raft.
     #[n(2)]
     pub role: MemberRole,
-    /// Whether it is up.
+    /// The member's liveness.
     #[n(3)]
     pub state: MemberState,
     /// The addresses at which it can be reached.
     #[n(4)]
     pub addresses: Vec<String>,
-    /// Its program's version.
+    /// The version of its binary.
     #[n(5)]
     pub version: String,
-    /// By how many entries it lags.
+    /// Its lag, in entries.
     #[n(6)]
     pub lag: u64,
-    /// Since when it has been in this state, in milliseconds since 1970; 0 if that is not known.
+    /// The time at which the member entered this state, in milliseconds since 1970; 0 if unknown.
     #[n(7)]
     pub since: u64,
-    /// By how many milliseconds its wall clock is ahead of the leader's, if a leader knows it.
+    /// The lead of its wall clock over the leader's, in milliseconds, if a leader knows it.
     #[n(8)]
     pub clock_ahead_millis: Option<i64>,
 }
@@ -86,28 +87,28 @@ pub struct MemberStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum MemberRole {
-    /// It votes.
+    /// A member that votes.
     #[n(0)]
     Voter,
-    /// It only has a copy.
+    /// A member that only replicates.
     #[n(1)]
     Learner,
 }
 
-/// Whether a member is up.
+/// The liveness of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum MemberState {
-    /// It acknowledges.
+    /// The member is acknowledging.
     #[n(0)]
     Up,
-    /// It has announced that it goes to sleep.
+    /// The member has announced a sleep.
     #[n(1)]
     Asleep,
-    /// It does not acknowledge.
+    /// The member is not acknowledging.
     #[n(2)]
     Down,
-    /// It was admitted and has not caught up yet.
+    /// The member was admitted and has not caught up yet.
     #[n(3)]
     Joining,
 }
@@ -118,7 +119,7 @@ pub struct Difference {
     /// The index at which digests were compared.
     #[n(0)]
     pub index: u64,
-    /// Whether most of the compared members have the same state.
+    /// True if most of the compared members have the same state.
     #[n(1)]
     pub majority: bool,
     /// The members whose state differs from that of the majority; without a majority, all that were

@@ -17,26 +17,25 @@ use tokio::time::Instant;
 
 use crate::types::TypeConfig;
 
-/// How long a notice waits: longer than a write takes where messages cost as much as the disk, and
-/// far shorter than anybody notices.
+/// The delay of a notice: longer than a write takes when messages cost as much as the disk, and too
+/// short for users to notice.
 const NOTICE_WAIT: Duration = Duration::from_millis(2);
 
 type Request = AppendEntriesRequest<TypeConfig>;
 
-/// Which nodes need their commit notices at once.
+/// The nodes that need their commit notices immediately.
 #[derive(Debug, Default)]
 pub(crate) struct Notices {
     urgent: Mutex<BTreeMap<NodeId, Arc<Notify>>>,
 }
 
 impl Notices {
-    /// Signals that somebody on `node` waits for what is committed by now: its notice is sent at
-    /// once.
+    /// Sends `node` its commit notice immediately, because a caller there is waiting for it.
     pub(crate) fn send_now(&self, node: NodeId) {
         self.signal_for(node).notify_one();
     }
 
-    /// Returns what signals that a node needs its notice at once.
+    /// Returns the signal that a node needs its notice immediately.
     pub(crate) fn signal_for(&self, node: NodeId) -> Arc<Notify> {
         lock(&self.urgent).entry(node).or_default().clone()
     }

@@ -17,9 +17,9 @@ use crate::wire::{decode, encode};
 
 /// The size of a chunk: even a slow link shows progress within a second.
 const CHUNK_BYTES: u64 = 512 << 10;
-/// How long one chunk may take: 512 KiB on a link of half a megabit per second.
+/// The timeout for one chunk: 512 KiB on a link of half a megabit per second.
 pub(crate) const CHUNK_LIMIT: Duration = Duration::from_secs(10);
-/// How long the receiver may take to check, open and install the snapshot.
+/// The timeout for the receiver to check, open and install the snapshot.
 const INSTALL_LIMIT: Duration = Duration::from_secs(120);
 /// The rate at which a snapshot is sent: it leaves room for entries and heartbeats on the same
 /// link.
@@ -27,7 +27,7 @@ const BYTES_PER_SECOND: u64 = 64 << 20;
 /// Progress is logged at most this often.
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
-/// Why a snapshot was not sent.
+/// A failure to send a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SendError {
     #[error(transparent)]
@@ -41,8 +41,8 @@ pub(crate) enum SendError {
 /// Sends a snapshot and has it installed; returns the receiver's vote.
 ///
 /// # Errors
-/// When the link breaks, the receiver refuses, or a file cannot be read. What was received stays
-/// there for a day, and the next attempt continues from it.
+/// When the link breaks, the receiver refuses, or a file cannot be read. The receiver keeps a
+/// partial transfer for a day, and the next attempt resumes it.
 #[expect(
     clippy::wildcard_enum_match_arm,
     reason = "each call expects one kind of answer; any other is a protocol error"

@@ -1,4 +1,4 @@
-//! The transport's directory of members: who may connect, and at which addresses each one is.
+//! The transport's directory of members: their permission to connect, and their addresses.
 //!
 //! It is kept in memory and refreshed when members change, because the transport asks on every
 //! call. A connection is accepted (decision 109) if the membership records its key for that node
@@ -46,7 +46,7 @@ pub(crate) struct ThisNode {
     pub(crate) authority: CertificateDer<'static>,
 }
 
-/// What this node knows of the other members.
+/// This node's directory of the other members.
 #[derive(Debug)]
 pub(crate) struct PeerDirectory {
     this_node: ThisNode,
@@ -67,11 +67,11 @@ struct Tables {
     /// Addresses at which some member may be. Every node may be tried there, and they are never
     /// passed on to other members.
     seeds: Vec<SocketAddr>,
-    /// The present authority, and what is needed to accept it after an earlier one; nothing before
-    /// the state has a cluster.
+    /// The current authority, and the chain that leads to it from earlier ones; `None` before the
+    /// state has a cluster.
     authorities: Option<Authorities>,
     records: PeerRecords,
-    /// Whether `records` has changes that are not on disk.
+    /// True if `records` has changes that are not on disk.
     dirty: bool,
 }
 
@@ -79,7 +79,7 @@ struct Tables {
 #[derive(Clone, Debug)]
 struct Authorities {
     present: CertificateDer<'static>,
-    /// Those before, and what each certified of its successor.
+    /// The former authorities, and their cross-signatures of their successors.
     former: Vec<CertificateDer<'static>>,
 }
 
@@ -92,7 +92,7 @@ struct Entry {
 }
 
 impl PeerDirectory {
-    /// Creates the directory from what is on disk, and from the members that a join reported.
+    /// Creates the directory from the stored records and the members that a join reported.
     pub(crate) fn new(
         this_node: ThisNode,
         log: LogStore,
@@ -229,7 +229,7 @@ impl PeerDirectory {
         }
     }
 
-    /// Saves what peers have shown, if it changed. Blocks on the disk.
+    /// Saves the peer records if they changed. Blocks on the disk.
     pub(crate) fn save(&self) {
         let peers = {
             let mut tables = lock(&self.tables);
@@ -243,12 +243,12 @@ impl PeerDirectory {
         }
     }
 
-    /// Returns the folder for what belongs to this machine alone.
+    /// Returns the folder for node-local files.
     pub(crate) fn local(&self) -> &Local {
         &self.local
     }
 
-    /// Returns what is known about the members' clocks.
+    /// Returns the members' clocks.
     pub(crate) fn clocks(&self) -> &Arc<Clocks> {
         &self.clocks
     }

@@ -1,4 +1,4 @@
-//! Up to when the local state is known to be complete (decision 29).
+//! The time up to which the local state is known to be complete (decision 29).
 //!
 //! Two things show that: a read index that was requested at a known time, and a quorum's
 //! acknowledgement of the leader, which the leader reports with its heartbeats. Both name an index,
@@ -10,7 +10,7 @@
 //! long after one of these (that had already reached it) the quorum's acknowledgement came. Delays
 //! on the way, and a leader that slept, only make the result earlier.
 //!
-//! What a node knew when it was stopped cleanly still holds after its next start.
+//! The freshness known at a clean shutdown still holds after the next start.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -42,7 +42,7 @@ const SLEEP_MIN: Duration = Duration::from_millis(500);
 /// The file that records what was known at the last clean stop.
 const KNOWN: &str = "known";
 
-/// How fresh the local state is known to be, and what this node as leader reports about that.
+/// The known freshness of the local state, and this node's freshness reports as leader.
 pub(crate) struct Freshness {
     node: NodeId,
     boot: u64,
@@ -53,10 +53,10 @@ pub(crate) struct Freshness {
     /// Clock readings of members and when they arrived, oldest first.
     echoes: Mutex<BTreeMap<NodeId, VecDeque<(ClockReading, TokioInstant)>>>,
     failures: Mutex<Option<Failures>>,
-    /// Up to where every member has the log, as the leader last said.
+    /// The last index that every member has, as last reported by the leader.
     everywhere: Mutex<Option<u64>>,
     sleeps: Mutex<Sleeps>,
-    /// What was known when the node was last stopped.
+    /// The freshness saved at the last shutdown.
     saved: OnceLock<SavedFact>,
 }
 
@@ -65,16 +65,16 @@ pub(crate) struct Freshness {
 struct Failures {
     first: Instant,
     last: Instant,
-    /// When the last one failed, on the suspend-aware clock.
+    /// The time of the last failure, on the suspend-aware clock.
     last_millis: u64,
 }
 
-/// How long this machine has slept while the node ran. The runtime's clock stops during sleep.
+/// The time that this machine has slept while the node ran. The runtime's clock stops during sleep.
 #[derive(Debug, Default)]
 struct Sleeps {
-    /// What both clocks showed when they were last compared.
+    /// The readings of both clocks at the last comparison.
     compared: Option<(TokioInstant, u64)>,
-    /// When a sleep was last noticed, and the total duration of all.
+    /// The time at which a sleep was last detected, and the total duration of all sleeps.
     noticed: Option<(TokioInstant, Duration)>,
 }
 
@@ -93,10 +93,10 @@ impl std::fmt::Debug for Freshness {
     }
 }
 
-/// What this node knows as leader.
+/// The leader's knowledge of its quorum.
 #[derive(Clone, Copy, Debug)]
 struct Quorum {
-    /// When a quorum last acknowledged it.
+    /// The time of the quorum's last acknowledgement.
     acknowledged: TokioInstant,
     commit: u64,
     everywhere: Option<u64>,
@@ -109,7 +109,7 @@ pub(crate) fn has_everywhere(metrics: &RaftMetrics<TypeConfig>) -> Option<u64> {
     members.map(|matched| matched.map_or(0, |id| id.index)).min()
 }
 
-/// Everything that was answered before a time is in the log up to an index.
+/// Every write acknowledged before a given time is in the log up to a given index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Fact {
     index: u64,
@@ -191,8 +191,8 @@ impl Freshness {
         }
     }
 
-    /// Restores what was known when the node was last stopped. After a crash that is nothing, since
-    /// the file is used only once.
+    /// Restores the freshness saved at the last shutdown. After a crash there is none, since the
+    /// file is used only once.
     pub(crate) fn restore(&self, local: &Local) {
         let saved: SavedFact = local.take(KNOWN);
         if saved != SavedFact::default() {
@@ -200,7 +200,7 @@ impl Freshness {
         }
     }
 
-    /// Saves what is known, for the next start.
+    /// Saves the known freshness for the next start.
     pub(crate) fn save(&self, local: &Local) {
         let Some(wall_millis) = self.as_of() else { return };
         // Read last: whatever is applied in the meantime only makes the fact count later.
@@ -251,8 +251,8 @@ impl Freshness {
 
     /// Returns for how long rounds have been failing without a success.
     ///
-    /// Nobody may have tried since the last failure. So all failures are forgotten if the last one
-    /// is older than `lasting` and a quorum is known to have acknowledged a leader since.
+    /// There may have been no attempt since the last failure. So all failures are forgotten if the
+    /// last one is older than `lasting` and a quorum is known to have acknowledged a leader since.
     pub(crate) fn failing_for(&self, lasting: Duration) -> Option<Duration> {
         let known = lock(&self.facts).known(self.progress.applied.borrow().index());
         let mut failures = lock(&self.failures);
@@ -270,8 +270,7 @@ impl Freshness {
         ClockReading { boot: self.boot, millis }
     }
 
-    /// Returns how long ago something was, including the time for which this machine has slept
-    /// since.
+    /// Returns the time since `at`, including the time for which this machine has slept.
     pub(crate) fn age(&self, at: TokioInstant) -> Duration {
         let mut sleeps = lock(&self.sleeps);
         sleeps.compare(TokioInstant::now(), self.clock.boot_millis());
@@ -339,7 +338,7 @@ impl Freshness {
         Some(WireQuorum { commit, echo, after_millis, everywhere })
     }
 
-    /// Returns what a quorum last acknowledged to this node as leader.
+    /// Returns the quorum's last acknowledgement of this node as leader.
     ///
     /// All of it is from one report of the metrics, so the index covers at least what was committed
     /// at that time. It covers the answers of earlier leaders only once an entry of this leadership

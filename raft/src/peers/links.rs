@@ -1,4 +1,4 @@
-//! How steadily the others answer heartbeats. `leader/timing.rs` judges by it.
+//! Heartbeat statistics of the other members, which `leader/timing.rs` evaluates.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -7,15 +7,15 @@ use std::time::Duration;
 use nexus_domain::NodeId;
 use nexus_rt::lock;
 
-/// A heartbeat that takes longer than this does not travel on a quiet wire.
+/// A heartbeat that takes longer than this is late: a quiet wired link is faster.
 const LATE: Duration = Duration::from_millis(100);
 /// Heartbeats that stay unanswered one after the other and still count as late; after more of them,
 /// the machine was away.
 const UNANSWERED_MAX: u32 = 6;
-/// How many heartbeats a judgement needs.
+/// The minimum number of heartbeats for an evaluation.
 const HEARTBEATS_MIN: u32 = if cfg!(test) { 3 } else { 60 };
 
-/// How each member has answered heartbeats since the last judgement.
+/// Each member's heartbeat statistics since the last evaluation.
 #[derive(Debug, Default)]
 pub(crate) struct Links(Mutex<BTreeMap<NodeId, Link>>);
 
@@ -23,7 +23,7 @@ pub(crate) struct Links(Mutex<BTreeMap<NodeId, Link>>);
 struct Link {
     answered: u32,
     late: u32,
-    /// How many have stayed unanswered since the last answer.
+    /// The number of unanswered heartbeats since the last answer.
     unanswered: u32,
 }
 
@@ -49,8 +49,8 @@ impl Links {
         link.late = link.late.saturating_add(late);
     }
 
-    /// Returns how many of a hundred heartbeats are late on the worst link of the best majority,
-    /// and begins anew; `None` if too few were sent, or if this node needs nobody else.
+    /// Returns the percentage of late heartbeats on the worst link of the best majority, and resets
+    /// the counts. `None` if too few were sent, or if this node is a majority by itself.
     pub(crate) fn take(&self, followers: &[NodeId]) -> Option<u32> {
         let links = std::mem::take(&mut *lock(&self.0));
         let known = followers.iter().filter_map(|node| links.get(node));

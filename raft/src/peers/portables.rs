@@ -1,5 +1,5 @@
-//! Which members run on machines that are carried about: they sleep at any time, so others vote
-//! before them.
+//! The members that run on portable machines. They may sleep at any time, so other members are
+//! preferred as voters.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -7,12 +7,12 @@ use std::sync::Mutex;
 use nexus_domain::NodeId;
 use nexus_rt::lock;
 
-/// What the members say about their machines. A program that does not say it stays where it is.
+/// The members that report a portable machine. A node that reports nothing counts as stationary.
 #[derive(Debug, Default)]
 pub(crate) struct Portables(Mutex<BTreeSet<NodeId>>);
 
 impl Portables {
-    /// Notes what a member says.
+    /// Records whether a member reports a portable machine.
     pub(crate) fn note(&self, node: NodeId, is_portable: bool) {
         let mut portables = lock(&self.0);
         if is_portable {

@@ -1,5 +1,5 @@
-//! What Raft reports, for parts that Raft needs before it exists: openraft takes its network and
-//! its state machine when it is built, and both act by what it knows.
+//! Late-bound access to Raft's metrics. openraft takes its network and state machine when it is
+//! built, and both need the metrics later.
 
 use std::sync::{Arc, OnceLock};
 
@@ -25,12 +25,12 @@ impl RaftView {
         drop(self.0.set(metrics));
     }
 
-    /// Returns what signals each change; `None` before Raft has been built.
+    /// Returns a receiver of metric changes; `None` before Raft has been built.
     pub(crate) fn changes(&self) -> Option<WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>> {
         self.0.get().cloned()
     }
 
-    /// Looks at the latest metrics; `None` before Raft has been built.
+    /// Reads the latest metrics; `None` before Raft has been built.
     pub(crate) fn look<T>(&self, look: impl FnOnce(&RaftMetrics<TypeConfig>) -> T) -> Option<T> {
         self.0.get().map(|metrics| look(&metrics.borrow_watched()))
     }

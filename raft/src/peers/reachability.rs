@@ -1,4 +1,5 @@
-//! Who of the others answers, who leads, and who refuses this node. `calls/reach.rs` finds it out.
+//! Tracks which members answer, which one leads, and which ones reject this node. `calls/reach.rs`
+//! collects the data.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -10,11 +11,11 @@ use nexus_rt::lock;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// What this node knows about reaching the others.
+/// This node's knowledge of the other members' reachability.
 #[derive(Debug)]
 pub(crate) struct Reachability {
     contacts: Mutex<Contacts>,
-    /// Where the next round of asking who leads begins.
+    /// The starting position of the next search for the leader.
     pub(crate) next_asked: AtomicUsize,
     /// Signals when a member begins or ceases to refuse this node's folder.
     refusals: watch::Sender<()>,
@@ -23,9 +24,9 @@ pub(crate) struct Reachability {
 
 #[derive(Debug, Default)]
 struct Contacts {
-    /// When each member last answered a call.
+    /// The time at which each member last answered a call.
     answered: BTreeMap<NodeId, Instant>,
-    /// When each member last sent an append.
+    /// The time at which each member last sent an append.
     heard: BTreeMap<NodeId, Instant>,
     /// The leader that did not answer.
     lost_leader: Option<NodeId>,

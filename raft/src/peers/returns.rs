@@ -7,7 +7,7 @@ use nexus_domain::NodeId;
 use nexus_rt::lock;
 use tokio::sync::Notify;
 
-/// Who did not take the log, and who of them was heard since.
+/// The members that replication failed to reach, and those of them that have been heard since.
 #[derive(Debug, Default)]
 pub(crate) struct Returns {
     away: Mutex<BTreeSet<NodeId>>,

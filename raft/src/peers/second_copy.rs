@@ -1,9 +1,9 @@
 //! The second copy (decision 105): where one disk alone makes the majority of the voters, a leader
 //! applies an entry only once another machine has it on its disk, too.
 //!
-//! Answers, repeated ids, reads and whatever wakes somebody all follow from what is applied, so one
-//! rule covers them. Only who keeps up is waited for: a member that falls silent is left out after
-//! a moment, and comes back once it has answered steadily for a while.
+//! Replies, repeated ids, reads and wake-ups all follow from the applied state, so one rule covers
+//! them. The leader waits only for members that keep up: a silent member is excluded after a
+//! moment, and is included again once it has answered steadily for a while.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -19,41 +19,41 @@ use tokio::time::{Instant, timeout};
 use crate::peers::raft_view::RaftView;
 use crate::types::TypeConfig;
 
-/// For how long an entry is held at most. Who has not stored it by then is left out: its disk
-/// hangs, or it needs a snapshot, which waits for the same worker.
+/// The maximum time that an entry is held. A member that has not stored it by then is excluded: its
+/// disk hangs, or it needs a snapshot, which waits for the same worker.
 const HOLD_MAX: Duration = Duration::from_secs(1);
-/// For how long a member may be silent: two heartbeats, and at least this.
+/// A member may be silent for two heartbeats, and at least for this long.
 const SILENCE_MIN: Duration = Duration::from_millis(500);
-/// How often to look whether somebody has fallen silent while an entry is held.
+/// The interval between checks for silent members while an entry is held.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// How many entries a member may lack to be waited for from now on.
+/// The maximum lag, in entries, at which the leader starts to wait for a member.
 const BEHIND_MAX: u64 = 1_024;
-/// For how long one that was left out has to answer steadily.
+/// The time that an excluded member must answer steadily before it is included again.
 const STEADY: Duration = Duration::from_millis(if cfg!(test) { 300 } else { 10_000 });
 
-/// What a leader knows of another member.
+/// A member's status as a holder of the second copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Standing {
-    /// It has never kept up under this leader.
+    /// The member has never kept up under this leader.
     New,
-    /// It is waited for.
+    /// The leader waits for the member.
     Counts,
-    /// It was left out when the log ended there, and has answered steadily since then.
+    /// The member was excluded at this log index, and has answered steadily since this time.
     LeftOut(u64, Instant),
 }
 
-/// What a member shows.
+/// A member's observed replication progress.
 #[derive(Clone, Copy, Debug)]
 struct Sign {
-    /// Up to where it has the log on its disk.
+    /// The last index on the member's disk.
     stored: u64,
-    /// Where the log ends.
+    /// The last index of the log.
     last: u64,
-    /// Whether it has answered within the last moment.
+    /// True if the member has answered recently.
     answers: bool,
-    /// Whether it can go on from the log, and lacks little of it.
+    /// True if the member can catch up from the log, and is only slightly behind.
     is_near: bool,
-    /// Whether the log that it lacks is gone.
+    /// True if the entries that the member lacks have been purged.
     needs_snapshot: bool,
 }
 
@@ -65,7 +65,7 @@ impl Standing {
             Self::Counts if sign.answers && !sign.needs_snapshot => Self::Counts,
             Self::Counts => Self::LeftOut(sign.last, now),
             Self::LeftOut(end, _) if !sign.answers => Self::LeftOut(end, now),
-            // What it has stored since shows that its disk is at work.
+            // The entries that it has stored since then show that its disk works.
             Self::LeftOut(end, since)
                 if sign.is_near && sign.stored >= end && now - since >= STEADY =>
             {
@@ -79,7 +79,7 @@ impl Standing {
 /// Holds entries until a second machine has them.
 pub(crate) struct SecondCopy {
     node: NodeId,
-    /// For how long a member may be silent.
+    /// The maximum silence of a member.
     silence: Duration,
     raft: RaftView,
     members: Mutex<BTreeMap<NodeId, Standing>>,
@@ -110,15 +110,15 @@ impl SecondCopy {
             if begun.elapsed() >= HOLD_MAX {
                 return self.leave_out(&counting, index);
             }
-            // The sender goes only with Raft itself.
+            // The sender is dropped only when Raft stops.
             if let Ok(Err(_)) = timeout(LOOK_EVERY, metrics.changed()).await {
                 return;
             }
         }
     }
 
-    /// Returns whether what is written now is on this machine's disk alone, although there are
-    /// others: this node is the only voter, leads, and nobody keeps up.
+    /// Returns whether new writes are only on this machine's disk although there are other members:
+    /// this node leads as the only voter, and no member keeps up.
     pub(crate) fn is_missing(&self) -> bool {
         let is_missing = self.raft.look(|metrics| {
             let others = metrics.replication.as_ref().is_some_and(|all| all.len() > 1);
@@ -127,7 +127,7 @@ impl SecondCopy {
         is_missing.unwrap_or(false)
     }
 
-    /// Returns who keeps up with this node, the only voter, whoever has the most first.
+    /// Returns the members that keep up with this node, the only voter, most advanced first.
     #[cfg(test)]
     pub(crate) fn keeping_up(&self) -> Vec<NodeId> {
         let mut counting = self.raft.look(|metrics| self.counting(metrics)).unwrap_or_default();
@@ -141,7 +141,7 @@ impl SecondCopy {
             && metrics.membership_config.voter_ids().eq([self.node])
     }
 
-    /// Returns who is waited for, and up to where each has the log on its disk.
+    /// Returns the members that are waited for, each with the last index on its disk.
     fn counting(&self, metrics: &RaftMetrics<TypeConfig>) -> Vec<(NodeId, u64)> {
         let mut members = lock(&self.members);
         let replication = metrics.replication.as_ref().filter(|_| self.decides_alone(metrics));

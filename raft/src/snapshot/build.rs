@@ -1,7 +1,7 @@
 //! Building a snapshot: the worker takes the checkpoint, and a job does everything slow.
 //!
-//! openraft ends the node when a snapshot fails. But one is only wanted, never needed, so whatever
-//! goes wrong puts it off.
+//! openraft stops the node when a snapshot fails. A snapshot is never urgent, so any failure only
+//! postpones it.
 
 use std::fs;
 use std::io;
@@ -30,7 +30,7 @@ pub(crate) struct Builder {
     checkpoint: io::Result<Taken>,
 }
 
-/// What the worker took.
+/// The source of a snapshot, as captured by the worker.
 #[derive(Debug)]
 enum Taken {
     /// A checkpoint that is still to be finished.
@@ -120,7 +120,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
 /// Copies a state into a new folder: by hard links, where the file system has them.
 ///
 /// # Errors
-/// When the disk refuses.
+/// When disk I/O fails.
 pub(crate) fn copy_state(generation: &Generation, path: &Path) -> io::Result<()> {
     fs::create_dir_all(path.parent().unwrap_or_else(|| Path::new(".")))?;
     let linked = Checkpoint::new(&**generation)
@@ -132,7 +132,7 @@ pub(crate) fn copy_state(generation: &Generation, path: &Path) -> io::Result<()>
     }
 }
 
-/// Writes all rows of a state into a database in a new folder, and returns what that reaches up to.
+/// Writes all rows of a state into a database in a new folder, and returns its snapshot metadata.
 fn copy_rows(generation: &Generation, path: &Path) -> io::Result<SnapshotMeta> {
     let mut options = state_options(&rocks::cache());
     options.create_if_missing(true);

@@ -1,4 +1,4 @@
-//! What a snapshot consists of: its place in the log, and its files with sizes and checksums.
+//! The snapshot manifest: the log position, and the files with their sizes and checksums.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -42,12 +42,12 @@ pub(crate) struct FileEntry {
     pub(crate) sha256: Vec<u8>,
 }
 
-/// What is wrong with a manifest.
+/// An unusable manifest.
 #[derive(Debug)]
 pub(crate) enum Wrong {
-    /// A newer program wrote it.
+    /// A newer binary wrote the manifest.
     TooNew(String),
-    /// It is not what was written.
+    /// The manifest is corrupt.
     Damaged(String),
 }
 
@@ -79,7 +79,7 @@ impl Manifest {
     /// Decodes a manifest that was kept outside the node.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// When the manifest is damaged, or has a newer format.
     pub(crate) fn from_bytes(bytes: &[u8]) -> Result<Self, Wrong> {
         let manifest: Self = unseal(bytes).map_err(Wrong::Damaged)?;
         let checked = manifest.check();
@@ -108,7 +108,7 @@ impl Manifest {
     /// sizes.
     ///
     /// # Errors
-    /// What is wrong.
+    /// Returns a description of the first problem.
     pub(crate) fn check(&self) -> Result<(), String> {
         if self.format != FORMAT {
             return Err(format!("snapshot format {}: this program reads {FORMAT}", self.format));

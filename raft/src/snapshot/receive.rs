@@ -17,7 +17,7 @@ use super::{Inner, MANIFEST, SnapshotFolder, remove_folder};
 use crate::store::failpoint::failpoint;
 use crate::store::folder::{sync_files, sync_folder, write_file};
 
-/// How long a half-received snapshot is kept.
+/// The retention time of a partially received snapshot.
 const PARTIAL_KEPT: Duration = Duration::from_secs(24 * 3600);
 /// Bytes that must stay free on the disk next to a snapshot that is received.
 const DISK_RESERVE_BYTES: u64 = 64 << 20;
@@ -38,7 +38,7 @@ pub(crate) struct Missing {
 pub(crate) struct Receiver {
     root: PathBuf,
     partial: Mutex<Option<Partial>>,
-    /// The last one that was received completely, while somebody holds it.
+    /// The last completely received snapshot, while it has a holder.
     finished: Mutex<Weak<Inner>>,
     /// Checksums of files that were found damaged: they are not taken from this disk again.
     distrusted: Mutex<BTreeSet<Vec<u8>>>,
@@ -65,13 +65,13 @@ impl Receiver {
         }
     }
 
-    /// Begins or resumes, and returns what is missing.
+    /// Begins or resumes a transfer, and returns the missing parts.
     ///
     /// Files that this disk already has are taken from there. Only one half-received snapshot is
     /// kept; the complete files of others are taken over.
     ///
     /// # Errors
-    /// When the manifest is not acceptable, or the disk refuses.
+    /// When the manifest is not acceptable, or disk I/O fails.
     pub(crate) fn begin(
         &self,
         manifest: Manifest,
@@ -136,8 +136,8 @@ impl Receiver {
     /// Writes the next chunk of a file.
     ///
     /// # Errors
-    /// When no such snapshot is being received, the chunk is not the next one of its file, or the
-    /// disk refuses.
+    /// When no such snapshot is being received, the chunk is not the next one of its file, or disk
+    /// I/O fails.
     pub(crate) fn chunk(&self, id: &str, file: u32, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let partial = lock(&self.partial);
         let partial = expect_id(partial.as_ref(), id)?;
@@ -244,7 +244,7 @@ fn expect_id<'a>(partial: Option<&'a Partial>, id: &str) -> io::Result<&'a Parti
         .ok_or_else(|| io::Error::other("snapshot: is not being received; offer it again"))
 }
 
-/// Returns what is missing: a file's length tells how far it was received.
+/// Returns the missing parts. A file's length shows how much of it was received.
 fn missing(manifest: &Manifest, path: &Path) -> io::Result<Vec<Missing>> {
     let mut missing = Vec::new();
     for (number, file) in (0_u32..).zip(&manifest.files) {

@@ -1,5 +1,5 @@
-//! Who this machine was in the cluster from which its own goes on: the members of that one still
-//! know its key, and so can be told.
+//! This machine's identity in the cluster from which its current cluster was recovered. The old
+//! members still know that key, so they can be notified.
 
 use std::path::Path;
 
@@ -9,11 +9,11 @@ use crate::identity::{IdentityError, NodeIdentity};
 
 /// The folder with the key and certificate that a member had in the cluster before.
 pub(crate) const FORMER: &str = "former";
-/// What is lost without them.
+/// The consequence of losing that key and certificate.
 pub(crate) const UNTOLD: &str = "members of the old cluster cannot be told of the new one";
 
-/// Returns who a folder's member was in the cluster that its own goes on from, if it was in one.
-/// Without a usable key, only the others are not told.
+/// Returns the folder's identity in the cluster that it was recovered from, if any. Without a
+/// usable key, the only consequence is that the old members are not notified.
 pub(crate) fn former_identity(data: &Path) -> Option<NodeIdentity> {
     let former = data.join(FORMER);
     if !former.exists() {

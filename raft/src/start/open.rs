@@ -1,6 +1,6 @@
 //! Starting: founding a cluster, joining one, or resuming from the disk.
 //!
-//! `inspect` says what a folder is, without touching it. Files are written in this order: keys and
+//! `inspect` classifies a folder without changing it. Files are written in this order: keys and
 //! certificates, the databases, and last of all `member`, which makes the folder a member's.
 
 use std::net::SocketAddr;
@@ -23,10 +23,10 @@ use crate::store::folder::{check_format, write_file, write_format};
 use crate::transport::quic::{self, JoinError, StartError};
 use crate::wire::{decode, encode, seal, unseal};
 
-/// How long one round of dialling for a join may take.
+/// The timeout of one round of dialling for a join.
 const JOIN_LIMIT: Duration = Duration::from_secs(15);
 
-/// What a node needs to start.
+/// The configuration with which a node starts.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// The data folder.
@@ -39,18 +39,19 @@ pub struct Config {
     pub bind: SocketAddr,
     /// The addresses at which other nodes can reach it; if empty, only the bound one.
     pub advertise: Vec<SocketAddr>,
-    /// Whether this machine is carried about, and so sleeps at any time: others vote before it.
+    /// True if this machine is portable, and so may sleep at any time. Others are preferred as
+    /// voters.
     pub portable: bool,
-    /// Whether, while this node leads, machines that sleep keep their votes rather than leave one
-    /// to decide alone.
+    /// True if, while this node leads, sleeping machines keep their votes instead of leaving a
+    /// single voter.
     pub keeps_votes: bool,
     /// The timing profile; `None` for the cluster's own.
     pub timing: Option<Timing>,
-    /// The program's version.
+    /// The version of this binary.
     pub software: String,
     /// The clock.
     pub clock: Arc<dyn Clock>,
-    /// Where jobs run.
+    /// The spawner for background jobs.
     pub jobs: Jobs,
 }
 
@@ -64,7 +65,7 @@ impl Config {
     }
 }
 
-/// How a node starts.
+/// The start mode of a node.
 #[derive(Clone, Debug)]
 pub enum Start {
     /// Founds a cluster with this node as its only member.
@@ -80,7 +81,7 @@ pub enum Start {
     },
 }
 
-/// What a data folder holds.
+/// The contents of a data folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Folder {
     /// Nothing.
@@ -101,7 +102,7 @@ pub enum Folder {
     },
 }
 
-/// Why a node does not start.
+/// A failure to start a node.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// A database or file cannot be used.
@@ -133,7 +134,7 @@ pub enum OpenError {
     Folder {
         /// The folder.
         path: PathBuf,
-        /// What is wrong and what would be right.
+        /// The problem and its fix.
         text: String,
     },
     /// Raft cannot start.
@@ -155,7 +156,7 @@ pub(crate) struct MemberFile {
     /// The members that a join reported; the state is better informed once it has members.
     #[n(4)]
     pub(crate) known: Vec<KnownMember>,
-    /// Whether this node founded the cluster, and has to write its first entries.
+    /// True if this node founded the cluster, and has to write its first entries.
     #[n(5)]
     pub(crate) founder: bool,
     #[n(6)]
@@ -171,8 +172,8 @@ struct JoiningFile {
     /// is open.
     #[n(1)]
     before: Option<String>,
-    /// Whether no member has been told of this join yet. The file is rewritten right before one is;
-    /// until then, nothing stays open if the join is given up.
+    /// True if no member has been told of this join yet. The file is rewritten just before that
+    /// happens; until then, abandoning the join leaves nothing behind.
     #[n(2)]
     #[cbor(default)]
     unsent: bool,
@@ -184,7 +185,7 @@ const JOINING: &str = "joining";
 /// The file to which [`NodeKey::save`] writes the key.
 const KEY_FILE: &str = "node.key";
 
-/// Returns what a folder holds, and creates nothing.
+/// Classifies a folder, and creates nothing.
 ///
 /// # Errors
 /// When it cannot be read, or is of a format that this program does not know.
@@ -306,7 +307,7 @@ fn found(config: &Config) -> Result<(MemberFile, NodeIdentity), OpenError> {
     Ok((member, identity))
 }
 
-/// Returns whose folder it is; `None` if it is no member's.
+/// Returns the folder's member file; `None` if it is not a member's folder.
 pub(crate) fn member_of(data: &Path) -> Result<Option<MemberFile>, OpenError> {
     check_format(data)?;
     read_file(&data.join(MEMBER))

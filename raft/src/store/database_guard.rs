@@ -15,7 +15,7 @@ use super::StoreError;
 
 static OPEN: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
-/// How often to check whether a database is closed.
+/// The interval between checks whether a database is closed.
 const CHECK_EVERY: Duration = Duration::from_millis(10);
 
 /// Waits until this process has no database of a data folder open, and returns whether that was in
@@ -37,7 +37,7 @@ pub async fn wait_until_closed(data: &Path, limit: Duration) -> bool {
 pub(super) struct DatabaseGuard(PathBuf);
 
 impl DatabaseGuard {
-    /// Takes the right to open a database.
+    /// Acquires the exclusive right to open a database.
     ///
     /// # Errors
     /// [`StoreError::AlreadyOpen`] when this process has it open already.

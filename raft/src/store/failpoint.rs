@@ -1,5 +1,5 @@
-//! Where tests interfere: named points between two steps, at which the process can be killed, and
-//! disks that hang or fail. Nothing of this is in the product.
+//! Fault injection for tests: named points at which the process can be killed, and disks that hang
+//! or fail. None of this is in the product.
 
 /// Marks a point between two steps.
 #[cfg(not(test))]
@@ -52,15 +52,15 @@ mod disk {
 
     use nexus_rt::lock;
 
-    /// What a disk does instead of syncing the log.
+    /// A simulated fault of the log's sync.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
     pub(crate) enum DiskFault {
         /// Nothing else: it works.
         #[default]
         None,
-        /// It does not answer.
+        /// The sync hangs.
         Hangs,
-        /// It reports an error.
+        /// The sync returns an error.
         Fails,
     }
 

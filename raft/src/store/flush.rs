@@ -1,8 +1,9 @@
-//! The flush thread of `log/`: gathers writes, syncs once, and releases everybody who waits.
+//! The flush thread of `log/`: gathers writes, syncs once, and releases all waiters.
 //!
 //! Each append or truncation gets a number when it is written; `flushed` is the newest number that
-//! is on disk. Whoever must not get ahead of the disk waits for the number of the append that wrote
-//! its entry (decision 15), not for the newest number: that would be a second flush in series.
+//! is on disk. A caller that must not get ahead of the disk waits for the number of the append that
+//! wrote its entry (decision 15), not for the newest number: that would be a second flush in
+//! series.
 
 use std::collections::VecDeque;
 use std::io;
@@ -24,15 +25,15 @@ use super::mark::{MarkFile, MarkUpdate, MarkWaker};
 use super::worker::Worker;
 use crate::types::{LogId, TypeConfig};
 
-/// How long closing the store waits for a thread that the disk holds up. After that, the thread
-/// keeps the database, and nobody can open it before the process ends.
+/// The time that closing the store waits for a thread that is blocked on the disk. After that, the
+/// thread keeps the database, which cannot be reopened until the process ends.
 const END_LIMIT: Duration = Duration::from_millis(if cfg!(test) { 300 } else { 5_000 });
 
-/// Who waits for a flush.
+/// A waiter for a flush.
 enum Waiter {
     /// openraft's callback for an append, and the last entry of that append.
     Append(LogId, IOFlushed<TypeConfig>),
-    /// One of our own functions.
+    /// A waiter inside this crate.
     Own(oneshot::Sender<io::Result<()>>),
 }
 
@@ -53,14 +54,14 @@ pub(crate) struct Flusher {
     threads: Vec<Worker>,
 }
 
-/// What the flush thread reports about the disk.
+/// The disk's status, as reported by the flush thread.
 #[derive(Debug, Default)]
 struct Disk {
-    /// When the flush that is running now began.
+    /// The start time of the running flush.
     busy_since: Mutex<Option<Instant>>,
     /// The highest log id that was ever on the disk.
     highest: Mutex<Option<LogId>>,
-    /// What a test makes the disk do.
+    /// The fault injected by a test.
     #[cfg(test)]
     fault: super::failpoint::DiskFaults,
 }
@@ -89,7 +90,7 @@ struct Order {
     unflushed: VecDeque<(u64, u64)>,
 }
 
-/// How far the log is on disk.
+/// The durable position of the log.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Flushed {
     number: u64,
@@ -171,7 +172,7 @@ impl Flusher {
         Ok(())
     }
 
-    /// Writes something else, and returns what waits until that is on disk.
+    /// Makes another kind of write, and returns a handle that waits until it is on disk.
     ///
     /// # Errors
     /// Those of `write`, or that the flush thread has ended.
@@ -187,7 +188,7 @@ impl Flusher {
         Ok(wait)
     }
 
-    /// Writes a truncation that keeps the entries up to `keep`; nobody waits until it is on disk.
+    /// Writes a truncation that keeps the entries up to `keep`, without waiting for the flush.
     ///
     /// The append that follows waits for the same flush, or a later one.
     ///
@@ -319,7 +320,7 @@ fn run(
     }
 }
 
-/// Syncs everything that was written, and returns what went wrong, if anything.
+/// Syncs all writes, and returns the error, if any.
 fn flush(db: &DB, group: usize, disk: &Disk) -> Option<String> {
     failpoint("flush.before");
     let begun = Instant::now();

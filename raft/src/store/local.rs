@@ -1,4 +1,4 @@
-//! Files that belong to this machine alone: what peers have shown, and where they were reached.
+//! Node-local files: the peer records and the peers' last known addresses.
 //!
 //! They are small, and each is written atomically. Losing one costs a check or a dial, never data.
 
@@ -15,7 +15,7 @@ use super::StoreError;
 use super::folder::write_file;
 use crate::wire::{seal, unseal};
 
-/// What this node has seen of a peer (decision 60).
+/// This node's record of a peer (decision 60).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct PeerRecord {
     /// Its highest boot number.
@@ -32,7 +32,7 @@ pub(crate) struct PeerRecord {
     pub(crate) address: Option<String>,
 }
 
-/// What is kept about all peers.
+/// The records of all peers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct PeerRecords {
     #[n(0)]
@@ -76,7 +76,7 @@ impl Local {
     /// Writes a value atomically.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// When disk I/O fails.
     pub(crate) fn write<T: Encode<()>>(&self, name: &str, value: &T) -> io::Result<()> {
         write_file(&self.root.join(name), &seal(value))
     }

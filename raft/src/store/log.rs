@@ -34,9 +34,9 @@ const CACHE_BYTES_MAX: usize = 4 << 20;
 /// returned.
 pub(crate) const READ_BYTES_MAX: usize = 1 << 20;
 
-/// How many starts of the folder are remembered. A copy of the folder can pass for the original
-/// only if it is started more often than this, after all others have seen the original
-/// (decision 60).
+/// The number of remembered starts of the folder. A copy of the folder can pass for the original
+/// only if it is started more often than this, after all others have seen the original (decision
+/// 60).
 const STARTS_MAX: usize = 64;
 
 /// The log store; clones share one log.
@@ -54,7 +54,7 @@ struct Inner {
     _guard: Arc<DatabaseGuard>,
 }
 
-/// What is known without reading from the disk.
+/// The part of the log's state that is kept in memory.
 #[derive(Debug, Default)]
 struct Memory {
     last: Option<LogId>,
@@ -122,7 +122,7 @@ impl LogStore {
     /// Returns an entry, if it is there.
     ///
     /// # Errors
-    /// When the disk refuses, or the entry is damaged.
+    /// When disk I/O fails, or the entry is damaged.
     pub(crate) fn entry(&self, index: u64) -> io::Result<Option<LogEntry>> {
         Ok(self.read(index, index.saturating_add(1), READ_BYTES_MAX)?.pop())
     }
@@ -132,7 +132,7 @@ impl LogStore {
     /// Returns boot numbers and nonces of the folder's latest starts, this one last.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// When disk I/O fails.
     pub(crate) async fn begin_start(&self, nonce: u64) -> io::Result<Vec<(u64, u64)>> {
         let boot = self.marker::<u64>("boot")?.unwrap_or(0).saturating_add(1);
         let mut starts: Vec<(u64, u64)> = self.marker("starts")?.unwrap_or_default();
@@ -408,7 +408,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// Writes the marker without a flush, and nobody waits for it: openraft copes with its loss.
+    /// Writes the marker without a flush and without waiting, since openraft tolerates its loss.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         let value = seal(&committed.map(WireLogId::from));
         self.inner.db.put_opt(meta_key("committed"), value, &no_sync()).map_err(io_error)?;

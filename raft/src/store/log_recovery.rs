@@ -99,7 +99,7 @@ fn database(path: &Path, error: rocksdb::Error) -> StoreError {
     StoreError::Database { path: path.to_owned(), text: error.into_string() }
 }
 
-/// Returns a path next to the log, with a word after its name.
+/// Returns a sibling path of the log, with a suffix after its name.
 fn beside(path: &Path, word: &str) -> PathBuf {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".");

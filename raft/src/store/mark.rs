@@ -3,8 +3,8 @@
 //!
 //! It is written next to later groups, does not delay any answer, and trails the log by
 //! [`MARK_EVERY`] at most. When a damaged log has been opened as far as it can be read, the mark
-//! tells whether something acknowledged is missing. It may say less than the disk holds, never
-//! more: whoever removes entries lowers it first.
+//! tells whether something acknowledged is missing. The mark may be behind the disk but never ahead
+//! of it: it is lowered before entries are removed.
 
 use std::convert::Infallible;
 use std::fs::File;
@@ -24,13 +24,13 @@ use super::worker::Worker;
 /// The least time between two marks: each is an fsync that delays those of the log. A mark for
 /// every group would cost a quarter of the throughput and more.
 ///
-/// So what was acknowledged within this time before a crash can be missing unnoticed, if the disk
-/// also damages what it had synced. Tests write marks often, so that a kill finds it at work.
+/// Entries acknowledged within this time before a crash can be lost unnoticed if the disk also
+/// damages synced data. Tests write marks often, so that a kill interrupts a write.
 const MARK_EVERY: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 50 });
 /// The size of the file: three numbers, within one sector.
 const MARK_BYTES: usize = 24;
 
-/// What was on disk.
+/// A durable position of the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Mark {
     /// The log's last index.
@@ -39,7 +39,7 @@ pub(crate) struct Mark {
     pub(crate) vote: (u64, u64),
 }
 
-/// How a write changes the mark once it is on disk.
+/// The change that a write makes to the mark once the write is on disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct MarkUpdate {
     /// The log's last index.
@@ -65,7 +65,7 @@ impl Mark {
         Some(Self { index: u64::from_be_bytes(*index), vote })
     }
 
-    /// Reads the mark of a log; without a file, it says nothing.
+    /// Reads the mark of a log. A missing file gives the empty mark.
     ///
     /// # Errors
     /// When the file exists and cannot be read, or is not a mark.
@@ -93,7 +93,7 @@ pub(super) struct MarkFile {
     path: PathBuf,
     file: File,
     newest: Mutex<Newest>,
-    /// What the file contains; locked while it is written.
+    /// The file's contents; locked during a write.
     written: Mutex<Mark>,
 }
 
@@ -163,7 +163,7 @@ impl MarkFile {
         self.file.sync_data()
     }
 
-    /// Takes in what the write of this number has brought to the disk.
+    /// Records that the write with this number is on disk.
     pub(super) fn record(&self, number: u64, update: MarkUpdate) {
         let mut newest = lock(&self.newest);
         if let Some(last) = update.last
@@ -182,7 +182,7 @@ impl MarkFile {
     /// looks like damage.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// When disk I/O fails.
     pub(super) fn lower(&self, keep: u64, number: u64) -> io::Result<()> {
         {
             let mut newest = lock(&self.newest);

@@ -30,7 +30,7 @@ pub(super) struct Milestones {
     total: u64,
 }
 
-/// What an append adds.
+/// The milestones that an append adds.
 #[derive(Debug)]
 pub(super) struct Added {
     rows: Vec<(u64, u64)>,
@@ -38,7 +38,7 @@ pub(super) struct Added {
 }
 
 impl Milestones {
-    /// Reads the rows, and counts what follows the last one; a log without rows is counted
+    /// Reads the rows, and counts the entries after the last one. A log without rows is counted
     /// completely.
     ///
     /// # Errors
@@ -56,7 +56,7 @@ impl Milestones {
         Ok(found)
     }
 
-    /// Counts what follows the last row.
+    /// Counts the entries after the last row.
     fn recount(&mut self, db: &DB) -> Result<(), String> {
         let last = self.rows.last_key_value().map(|(index, bytes)| (*index, *bytes));
         let (after, total) = last.map_or((0, 0), |(index, bytes)| (index.saturating_add(1), bytes));
@@ -83,7 +83,7 @@ impl Milestones {
         added
     }
 
-    /// Takes in what an append has written.
+    /// Records the milestones that an append has written.
     pub(super) fn add(&mut self, added: Added) {
         self.total = added.total;
         self.rows.extend(added.rows);

@@ -46,8 +46,7 @@ fn common(cache: &Cache) -> Options {
     options
 }
 
-/// Write buffers of the log, if its disk is so slow that they fill: more than may wait to be agreed
-/// on.
+/// Write buffers of the log, used when its disk is slow. They hold more than all pending proposals.
 const LOG_BUFFERS: i32 = 16;
 /// More files than the log's first level ever has.
 const NEVER: i32 = 1 << 20;
@@ -99,7 +98,7 @@ pub(crate) fn mode(direction: Direction) -> IteratorMode<'static> {
     }
 }
 
-/// What RocksDB's iterators yield.
+/// An item of a RocksDB iterator.
 type Item = Result<(Box<[u8]>, Box<[u8]>), rocksdb::Error>;
 
 /// Turns an iterator's item into a row of the domain.

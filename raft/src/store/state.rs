@@ -37,12 +37,12 @@ use crate::wire::{WireLogId, WireStoredMembership, seal, unseal};
 const POSITION_KEY: &[u8] = &[0x00, b'p'];
 /// The file that names the generation in use.
 const CURRENT: &str = "CURRENT";
-/// How long a query may read one view of the state.
+/// The maximum time that a query may read one view of the state.
 const QUERY_LIMIT: Duration = Duration::from_secs(5);
 /// The number of the first generation in a new folder.
 const FIRST: u64 = 1;
 
-/// How far the log has been applied to the state.
+/// The position up to which the log has been applied to the state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 struct Position {
     #[n(0)]
@@ -71,7 +71,7 @@ pub(crate) struct Generation {
     path: PathBuf,
     /// `None` only while it is being dropped.
     db: Option<DB>,
-    /// Whether the folder is deleted with the last reader.
+    /// True if the folder is deleted when the last reader is gone.
     delete_on_drop: AtomicBool,
     /// Released after the database and the folder.
     _guard: DatabaseGuard,
@@ -137,7 +137,7 @@ impl Generation {
     /// Writes one batch: the changes, and the position after them.
     ///
     /// # Errors
-    /// When the database refuses; then nothing was written.
+    /// When the database rejects the write. Nothing is written then.
     pub(crate) fn write(
         &self,
         changes: &BTreeMap<Vec<u8>, Option<Vec<u8>>>,
@@ -202,7 +202,7 @@ impl StateStore {
             write_file(&file, name(number).as_bytes()).map_err(StoreError::io(&file))?;
         }
         sweep(&root, number).map_err(StoreError::io(&root))?;
-        // What cannot say where it ends is not used.
+        // A state whose position cannot be read is not used.
         generation.position().map_err(|error| StoreError::Damaged {
             path: generation.path.clone(),
             text: error.to_string(),
@@ -254,7 +254,7 @@ impl StateStore {
             let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
             std::mem::replace(&mut *current, Arc::new(generation))
         };
-        // Its folder is deleted with its last reader, and nobody waits for that.
+        // The folder is deleted after its last reader, in the background.
         old.delete_on_drop.store(true, Ordering::Relaxed);
         failpoint("install.swapped");
         Ok(())
@@ -263,7 +263,7 @@ impl StateStore {
     /// Runs a query on one view of the state.
     ///
     /// # Errors
-    /// What the query says, or that the state's position cannot be read.
+    /// Returns the query's error, or a fault if the state's position cannot be read.
     pub(crate) fn view<T>(
         &self,
         query: impl FnOnce(&View<'_>) -> Result<T, Fault>,
@@ -297,8 +297,8 @@ impl StateStore {
 
 /// Returns the generation that `CURRENT` names; `None` in a folder that was never used.
 ///
-/// Where there was a state before, no new one is made: an empty state on a purged log would be
-/// another state.
+/// A folder that already had a state never gets a new one: an empty state on a purged log would
+/// diverge.
 fn named_generation(root: &Path, file: &Path) -> Result<Option<u64>, StoreError> {
     let damaged = |text: &str| {
         let (path, text) = (file.to_owned(), text.to_owned());
@@ -339,8 +339,8 @@ fn sweep(root: &Path, keep: u64) -> io::Result<()> {
 /// One unchanging view of the state: a query on it never sees parts of two batches.
 pub struct View<'a> {
     snapshot: &'a rocksdb::Snapshot<'a>,
-    /// When it expires. As long as a view exists, the disk keeps everything that was deleted or
-    /// replaced since.
+    /// The expiry time. While a view exists, the disk keeps everything that was deleted or replaced
+    /// since it was opened.
     until: Option<Instant>,
 }
 

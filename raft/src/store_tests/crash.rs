@@ -26,7 +26,7 @@ const TASK: &str = "NEXUS_CRASH_TASK";
 const SEED: u64 = 20_261_201;
 /// Entries of the whole log.
 const COUNT: usize = 420;
-/// Where the donor's snapshot ends.
+/// The last index of the donor's snapshot.
 const DONOR: u64 = 300;
 /// The term of the donor's entries, above all earlier ones.
 const DONOR_TERM: u64 = 100;
@@ -69,7 +69,7 @@ const POINTS: &[(&str, &[u32])] = &[
     ("file.renamed", &[1, 2, 3, 4]),
 ];
 
-/// What a child process does.
+/// The work of a child process.
 #[derive(Clone, Debug)]
 struct Task {
     data: PathBuf,
@@ -77,9 +77,9 @@ struct Task {
     acks: PathBuf,
     point: String,
     count: u32,
-    /// Whether there is a snapshot of its own before the donor's arrives.
+    /// True if the node has its own snapshot before the donor's arrives.
     older: bool,
-    /// Whether entries of another leader are truncated right before that, unflushed.
+    /// True if another leader's entries are truncated just before that, without a flush.
     truncation: bool,
 }
 
@@ -276,7 +276,7 @@ fn dies(task: &Task) -> bool {
     true
 }
 
-/// What the folder must contain, according to the acknowledgements.
+/// The contents that the folder must have, according to the acknowledgements.
 #[derive(Debug, Default)]
 struct Demands {
     /// Entries that must exist: index, term, and whether the script wrote them.

@@ -1,4 +1,4 @@
-//! Damaged files: nothing acknowledged is dropped silently, and what only the kernel lost is no
+//! Damaged files: no acknowledged entry is dropped silently, and losing unsynced data is not
 //! damage.
 
 use std::fs;
@@ -81,7 +81,7 @@ async fn reopen(data: &Path) -> Result<u64, StoreError> {
 /// A kind of damage: its name, and what it does to the bytes.
 type Damage = (&'static str, fn(&mut Vec<u8>));
 
-/// What a power failure may leave of pages that were never synced.
+/// The ways in which a power failure can damage pages that were never synced.
 const TORN: &[Damage] = &[
     ("the last record is cut", |bytes| {
         let end = place(bytes, ENTRIES - 1) + 500;

@@ -17,7 +17,7 @@ use crate::wire::{WireEntry, seal};
 /// By how much the log's own count of its bytes may be too high.
 const COUNT_STEP: u64 = 256 << 10;
 
-/// What the log must hold.
+/// The expected contents of the log.
 #[derive(Debug, Default)]
 struct Model {
     entries: BTreeMap<u64, LogEntry>,

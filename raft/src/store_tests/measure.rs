@@ -1,4 +1,5 @@
-//! What the disk and the durable mark cost. Run by hand; it prints, and checks nothing.
+//! Measures the cost of the disk and the durable mark. Run by hand: it prints results and checks
+//! nothing.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! A snapshot as one file, to be kept elsewhere: a tar archive that begins with the manifest.
 //!
-//! It holds everything that people put in, and no key: whoever restores it founds a new cluster
-//! ([`crate::ways_back::refound`]).
+//! A backup holds all user content and no keys. Restoring it creates a new cluster
+//! ([`crate::recovery::rebuild`]).
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read, Write};
@@ -21,25 +21,25 @@ use crate::snapshot::{MANIFEST, SnapshotFolder, verify};
 use crate::store::folder::sync_files;
 use crate::store::rocks::{Direct, io_error, scan};
 
-/// What a tar archive consists of: headers and contents fill whole blocks.
+/// The block size of a tar archive. Headers and contents fill whole blocks.
 const BLOCK: u64 = 512;
-/// How long a snapshot may take, one of an earlier backup that is still being read included.
+/// The timeout for a snapshot, including the wait for an earlier backup that is still being read.
 const SNAPSHOT_LIMIT: Duration = Duration::from_secs(120);
-/// How often a snapshot is asked for, and how often the newest one is looked at.
+/// The interval between snapshot requests, and between checks of the newest snapshot.
 const ASK_EVERY: Duration = Duration::from_secs(2);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// Bytes that are read at a time.
 const READ_BYTES: usize = 1 << 20;
 
-/// Why there is no backup, or why one cannot be used.
+/// A failure to create or read a backup.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// A file or folder cannot be read or written.
     #[error("{}: cannot be used", path.display())]
     Io {
-        /// Which one.
+        /// The affected path.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
     /// The state cannot be read.
@@ -52,31 +52,31 @@ pub enum BackupError {
         SNAPSHOT_LIMIT.as_secs()
     )]
     NoSnapshot,
-    /// The file is something else.
+    /// The file is not a backup.
     #[error("{}: is not a backup of nexus", .0.display())]
     NotOne(PathBuf),
-    /// A newer program made it.
+    /// A newer binary made the backup.
     #[error("{}: was made by a newer nexus ({text}): restore it with that version", path.display())]
     TooNew {
-        /// Which file.
+        /// The backup file.
         path: PathBuf,
-        /// What is newer.
+        /// The part that has a newer format.
         text: String,
     },
     /// The end is missing.
     #[error("{}: is cut short in {name}: copy it again, or take another one", path.display())]
     CutShort {
-        /// Which file.
+        /// The backup file.
         path: PathBuf,
-        /// What is incomplete.
+        /// The name of the incomplete part.
         name: String,
     },
-    /// It does not hold what was written.
+    /// The backup is corrupt.
     #[error("{}: is damaged in {name}: copy it again, or take another one", path.display())]
     Damaged {
-        /// Which file.
+        /// The backup file.
         path: PathBuf,
-        /// What is damaged.
+        /// The name of the damaged part.
         name: String,
     },
 }
@@ -126,11 +126,11 @@ fn header(bytes: u64) -> Header {
 }
 
 impl Core {
-    /// Makes a backup of everything that was answered before this call; without a quorum, of what
-    /// this node has.
+    /// Makes a backup of all writes acknowledged before this call; without a quorum, of the local
+    /// state.
     ///
     /// # Errors
-    /// When the state cannot be read, or the disk makes no snapshot.
+    /// When the state cannot be read, or the snapshot cannot be written.
     pub(crate) async fn backup(self: &Arc<Self>) -> Result<Fresh<Backup>, BackupError> {
         let Fresh { applied, stale, .. } = self.read(|_view| Ok(())).await?;
         let snapshot = self.snapshot_from(applied).await.ok_or(BackupError::NoSnapshot)?;
@@ -178,7 +178,7 @@ impl nexus_domain::Read for OpenBackup {
     }
 }
 
-/// Unpacks a backup into a new folder, and opens what it holds. `progress` is as for
+/// Unpacks a backup into a new folder, and opens its state. `progress` is as for
 /// [`crate::restore`].
 ///
 /// # Errors
@@ -194,8 +194,8 @@ pub fn open_backup(
     opened.map(OpenBackup).map_err(unusable)
 }
 
-/// Unpacks a backup into a new folder, checks all of it, and makes it durable. `progress` is told
-/// how many bytes were read, and of how many.
+/// Unpacks a backup into a new folder, checks all of it, and makes it durable. `progress` receives
+/// the bytes read and the total.
 ///
 /// # Errors
 /// See [`BackupError`]; the folder then holds whatever was unpacked.
@@ -238,7 +238,7 @@ struct Unpacking<'a, R: Read> {
 impl<R: Read> Unpacking<'_, R> {
     fn manifest(&mut self) -> Result<Manifest, BackupError> {
         let other = || BackupError::NotOne(self.path.into());
-        // Whatever is no archive has no first entry.
+        // A file that is not an archive has no first entry.
         let mut first = self.entries.next().and_then(Result::ok).ok_or_else(other)?;
         if first.path_bytes().as_ref() != MANIFEST.as_bytes() {
             return Err(other());

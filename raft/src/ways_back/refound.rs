@@ -1,9 +1,9 @@
-//! A new cluster that goes on with what is left of another: with a backup, or with the folder of
-//! the machine that has lost the others (decision 102).
+//! Rebuilds a cluster from a backup, or from the folder of a machine that has lost the other
+//! members (decision 102).
 //!
 //! The new folder is that of a node that has just installed a snapshot: the state, a snapshot of
-//! it, and a log that begins after it. Its keys are new, so nobody of the old cluster is taken for
-//! a member. The file `member` is written last, as always.
+//! it, and a log that begins after it. Its keys are new, so no node of the old cluster is mistaken
+//! for a member. The file `member` is written last, as always.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -34,10 +34,10 @@ use crate::store::state::{Generation, StateStore, first_generation};
 use crate::types::{LogEntry, LogId, Membership, StoredMembership, Vote, log_id};
 use crate::ways_back::backup::{BackupError, unpack};
 
-/// How long closing the databases may take.
+/// The timeout for closing the databases.
 const CLOSE_LIMIT: Duration = Duration::from_secs(5);
 
-/// Where a new cluster begins.
+/// The folder and machine on which a cluster is rebuilt.
 #[derive(Clone, Debug)]
 pub struct Beginning {
     /// An empty folder, which becomes that of the new cluster's only member.
@@ -48,11 +48,11 @@ pub struct Beginning {
     pub host: String,
     /// The time, milliseconds since 1970.
     pub wall_millis: u64,
-    /// Where jobs run.
+    /// The spawner for background jobs.
     pub jobs: Jobs,
 }
 
-/// A cluster that goes on with the state of another.
+/// A new cluster that continues with the state of an old one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refounded {
     /// Its id.
@@ -63,35 +63,35 @@ pub struct Refounded {
     pub members: Vec<String>,
     /// The last entry that was taken over.
     pub index: u64,
-    /// When that was written, milliseconds since 1970.
+    /// The time of that entry, in milliseconds since 1970.
     pub at_millis: u64,
 }
 
-/// What a machine that has lost the others could save.
+/// The data recovered from a machine that has lost the other members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recovered {
     /// The new cluster.
     pub cluster: Refounded,
-    /// Whether this machine alone decided what was answered, so that nothing can be missing.
+    /// True if this machine was the only voter, so that no acknowledged write can be missing.
     pub is_complete: bool,
-    /// Up to when this machine is known to have had everything, if it was stopped cleanly.
+    /// The time up to which this machine is known to have every write, if it was stopped cleanly.
     pub complete_until: Option<u64>,
     /// The entries of which this machine had not heard that they were agreed on.
     pub unconfirmed: Vec<Unconfirmed>,
 }
 
-/// An entry of which it is not known whether it was answered.
+/// An entry that may or may not have been acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unconfirmed {
     /// Its place in the log.
     pub index: u64,
-    /// When it was written, milliseconds since 1970.
+    /// The time of the entry, in milliseconds since 1970.
     pub at_millis: u64,
-    /// What it does, such as `mail.send`.
+    /// The kind of command, such as `mail.send`.
     pub kind: &'static str,
 }
 
-/// What the folder of a member says about its cluster.
+/// A summary of the cluster, read from a member's folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Survey {
     /// The cluster's id.
@@ -100,11 +100,11 @@ pub struct Survey {
     pub name: String,
     /// The names of all members.
     pub members: Vec<String>,
-    /// The names of those that vote.
+    /// The names of the voters.
     pub voters: Vec<String>,
-    /// When the last entry was written, milliseconds since 1970.
+    /// The time of the last entry, in milliseconds since 1970.
     pub at_millis: u64,
-    /// Up to when this machine is known to have had everything, if it was stopped cleanly.
+    /// The time up to which this machine is known to have every write, if it was stopped cleanly.
     pub complete_until: Option<u64>,
 }
 
@@ -122,7 +122,7 @@ impl Survey {
     }
 }
 
-/// Why no new cluster was made.
+/// A failure to rebuild a cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum RefoundError {
     /// The backup cannot be used.
@@ -134,18 +134,18 @@ pub enum RefoundError {
     /// A database or file cannot be used.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The state or the new names are not such that a cluster could go on with them.
+    /// The state or the new names are invalid for a new cluster.
     #[error("{0}")]
     Refused(String),
 }
 
-/// Looks into the folder of a member that does not run.
+/// Inspects the folder of a member that is not running.
 ///
 /// # Errors
-/// When it is no member's folder, or cannot be read.
+/// When the folder is not a member's, or cannot be read.
 pub async fn survey(data: &Path) -> Result<Survey, RefoundError> {
     let found = look(data);
-    // The same process may go on with the folder.
+    // The same process may open the folder next.
     wait_until_closed(data, CLOSE_LIMIT).await;
     found
 }
@@ -170,8 +170,8 @@ fn look(data: &Path) -> Result<Survey, RefoundError> {
     })
 }
 
-/// Returns who votes. Raft goes by the last membership in its log, whether that is agreed on or
-/// not: a change that was left half-done needs both the old voters and the new ones.
+/// Returns the voters. Raft uses the last membership in its log, committed or not, so an unfinished
+/// change needs both the old and the new voters.
 fn voters(log: &LogStore, state: &Generation) -> io::Result<BTreeSet<NodeId>> {
     let (applied, membership) = state.position()?;
     let mut voters = membership.membership().voter_ids().collect();
@@ -185,17 +185,17 @@ fn voters(log: &LogStore, state: &Generation) -> io::Result<BTreeSet<NodeId>> {
     Ok(voters)
 }
 
-/// Returns whose folder it is.
+/// Returns the folder's member file.
 fn member_at(data: &Path) -> Result<MemberFile, RefoundError> {
     let nobody = || RefoundError::Refused(format!("{}: is no member's folder", data.display()));
     member_of(data)?.ok_or_else(nobody)
 }
 
-/// Moves what was made into a data folder, so that a node can start there. It is a member's from
-/// the last step on.
+/// Moves a rebuilt cluster into a data folder, so that a node can start there. Only the last step
+/// makes it a member's folder.
 ///
 /// # Errors
-/// When the disk refuses.
+/// When disk I/O fails.
 pub fn move_in(made: &Path, data: &Path) -> Result<(), RefoundError> {
     let unusable = |source| RefoundError::from(StoreError::io(made)(source));
     for entry in fs::read_dir(made).map_err(unusable)? {
@@ -209,8 +209,7 @@ pub fn move_in(made: &Path, data: &Path) -> Result<(), RefoundError> {
     sync_folder(data).map_err(unusable)
 }
 
-/// Founds a cluster with what a backup holds. `progress` is told how many bytes of the file were
-/// read, and of how many.
+/// Founds a cluster from a backup. `progress` receives the bytes read and the total.
 ///
 /// # Errors
 /// See [`RefoundError`]; the folder then holds whatever was made.
@@ -226,12 +225,10 @@ pub async fn restore(
     refound(beginning, state, "cluster.restore").await
 }
 
-/// Founds a cluster with what the folder of a member holds, its whole log included: an entry that
-/// nobody was answered for may become done, but none that was answered is dropped. The old folder
-/// stays as it is.
+/// Founds a cluster from a member's folder, including its whole log. An unacknowledged entry may
+/// take effect, but no acknowledged write is dropped. The old folder is not changed.
 ///
-/// With `drop_unconfirmed`, the entries of which this member never heard that they were agreed on
-/// are left out.
+/// With `drop_unconfirmed`, entries that this member does not know to be committed are left out.
 ///
 /// # Errors
 /// See [`RefoundError`]; the new folder then holds whatever was made.

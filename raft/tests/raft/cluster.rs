@@ -282,7 +282,7 @@ async fn a_voter_that_the_others_need_stays_until_the_dead_one_is_removed() {
     register(&two, "mcp-two").await.unwrap();
     let gone = three.cluster.node();
     let _three = three.crash().await;
-    // Whoever passes it on, the leader decides.
+    // The leader decides, regardless of which node forwards the request.
     let refused = two.cluster.remove(two.cluster.node()).await;
     let Err(ProposeError::Rejected(Rejection::Conflict { what })) = &refused else {
         panic!("{refused:?}")

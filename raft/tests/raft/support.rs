@@ -15,7 +15,7 @@ use nexus_rt::{Jobs, SystemClock};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-/// How long anything in these tests may take.
+/// The timeout of every wait in these tests.
 pub(crate) const LIMIT: Duration = Duration::from_secs(30);
 
 /// A node with its folder and its jobs.

@@ -54,30 +54,30 @@ use super::{CallError, ChannelBinding, Directory, Duplex, Handler, Hello, Lane, 
 use super::{Refusal, Transport};
 use crate::identity::NodeIdentity;
 
-/// How many members are asked at once for a circuit.
+/// The number of members that are asked for a circuit at once.
 const ASKED_MAX: usize = 8;
-/// For how long a relay through which nothing came is not asked, as long as there are others.
+/// The time for which a relay that delivered nothing is skipped, as long as there are others.
 const FAILED_LASTS: Duration = Duration::from_secs(30);
-/// The pause before another search for a relay to a node that nobody reaches. A sleeping machine is
-/// not worth more; when it wakes, its own search ends the pause.
+/// The initial pause between searches for a relay to an unreachable node. A sleeping machine needs
+/// no more searches: when it wakes, its own search ends the pause.
 const SEARCH_PAUSE_MIN: Duration = Duration::from_millis(500);
 /// The longest pause.
 const SEARCH_PAUSE_MAX: Duration = Duration::from_secs(30);
 
-/// What detours need to start.
+/// The configuration of the detour transport.
 #[derive(Debug)]
 pub struct DetourConfig {
     /// This node.
     pub node: NodeId,
-    /// The transport that goes directly.
+    /// The direct transport.
     pub direct: Arc<dyn Transport>,
     /// The node's key and certificate, which the far end checks.
     pub identity: NodeIdentity,
-    /// Where its tasks run.
+    /// The spawner for its jobs.
     pub jobs: Jobs,
     /// The clock of this machine.
     pub clock: Arc<dyn Clock>,
-    /// How long a node may give no sign of life before a relay is searched for.
+    /// The silence of a node after which a relay is searched for.
     pub silence: watch::Receiver<Duration>,
 }
 
@@ -97,7 +97,7 @@ impl std::fmt::Debug for Detours {
     }
 }
 
-/// What all parts share.
+/// The state shared by all parts of the detour transport.
 pub(super) struct Shared {
     node: NodeId,
     direct: Arc<dyn Transport>,
@@ -113,22 +113,22 @@ pub(super) struct Shared {
     relaying: Arc<Semaphore>,
 }
 
-/// What is known about the route to a node.
+/// The state of the route to a node.
 #[derive(Debug)]
 struct Route {
-    /// When it last answered directly.
+    /// The time of the node's last direct answer.
     answered: Option<Instant>,
-    /// When it last answered through a relay, or when the detour began.
+    /// The time of the node's last answer through a relay, or of the start of the detour.
     carried: Option<Instant>,
-    /// When it was last called.
+    /// The time of the last call to the node.
     used: Option<Instant>,
-    /// Whether calls go through a relay.
+    /// True if calls go through a relay.
     detour: bool,
-    /// Whether a job watches this route.
+    /// True if a job watches this route.
     watched: bool,
     /// No relay is searched for before this time, unless some node comes back.
     search_after: Option<Instant>,
-    /// Whether another relay is wanted than the one in use.
+    /// True if the current relay should be replaced.
     doubted: bool,
     pause: Backoff,
     /// Relays through which nothing came, and when that was.
@@ -198,8 +198,7 @@ impl Detours {
         Ok(Self { shared: Arc::new(shared) })
     }
 
-    /// Serves what comes through relays, and returns the handler that the direct transport must
-    /// serve.
+    /// Serves relayed calls, and returns the handler that the direct transport must serve.
     pub fn serve(&self, handler: Arc<dyn Handler>) -> Arc<dyn Handler> {
         self.shared.tunnel.serve(Arc::clone(&handler));
         Arc::new(CircuitHandler { shared: Arc::clone(&self.shared), handler })
@@ -239,7 +238,7 @@ impl Shared {
         route.detour
     }
 
-    /// Records what the result of a direct call says about the route.
+    /// Updates the route from the result of a direct call.
     fn note_direct<T>(self: &Arc<Self>, node: NodeId, result: &Result<T, CallError>) {
         let mut routes = lock(&self.routes);
         let route = routes.entry(node).or_default();
@@ -265,7 +264,7 @@ impl Shared {
         self.jobs.spawn("detour", Watch::new(Arc::clone(self), node).run());
     }
 
-    /// Records what the result of a call through a relay says about that relay.
+    /// Updates the relay's standing from the result of a relayed call.
     fn note_carried<T>(&self, node: NodeId, result: &Result<T, CallError>) {
         let answered = !result.as_ref().is_err_and(is_silence);
         let newest = self.circuits.newest(node);
@@ -317,8 +316,8 @@ impl Shared {
         Ok(())
     }
 
-    /// Returns whom to ask for a circuit to a node, the most promising first; `None` if there is
-    /// one that is not in doubt.
+    /// Returns the members to ask for a circuit to a node, the most promising first; `None` if a
+    /// working circuit exists.
     fn relays(&self, node: NodeId) -> Option<Vec<NodeId>> {
         let has_one = self.circuits.newest(node).is_some();
         let mut members = self.directory.members();
@@ -332,7 +331,7 @@ impl Shared {
         }
         route.failed.retain(|_, at| at.elapsed() < FAILED_LASTS);
         let failed = |member: &NodeId| route.failed.contains_key(member);
-        // Those that failed are asked only if there is nobody else, and nothing to lose.
+        // Failed relays are asked only if there are no others, and no circuit to lose.
         if has_one || !members.iter().all(failed) {
             members.retain(|member| !failed(member));
         }
@@ -429,7 +428,7 @@ impl Transport for Detours {
                     () = shared.detour_begins(to) => Err(switched_to_relay(to, false)),
                 }
             };
-            // That it opened proves nothing: no answer has come yet.
+            // An opened stream proves nothing: no answer has arrived yet.
             if result.is_err() && detour {
                 shared.note_carried(to, &result);
             } else if result.is_err() {

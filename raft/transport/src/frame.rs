@@ -17,10 +17,10 @@ pub(crate) const HEADER_BYTES: usize = 8;
 /// two. Larger ones are passed on as they are.
 const COPY_BYTES_MAX: usize = 2048;
 
-/// How much memory a header alone may allocate.
+/// The maximum memory that a header alone can make the decoder allocate.
 const RESERVE_BYTES_MAX: usize = 64 * 1024;
 
-/// Why a stream ended before its end.
+/// The reason why a stream ended early.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StreamError {
     /// The connection or the stream broke.
@@ -205,7 +205,7 @@ pub(crate) fn pieces(prefix: &[u8], frames: &[Bytes]) -> Vec<Bytes> {
 #[derive(Debug)]
 pub(crate) struct Decoder {
     limit: usize,
-    /// What arrived last, and has not been decoded yet.
+    /// The received bytes that have not been decoded yet.
     pending: Bytes,
     /// A frame of which only a part has arrived, including its header.
     partial: BytesMut,

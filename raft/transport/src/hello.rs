@@ -1,4 +1,5 @@
-//! The first exchange on a connection: who speaks, on which lane, and whether that is acceptable.
+//! The first exchange on a connection: the peer's identity, the lane, and whether both are
+//! acceptable.
 
 use bytes::Bytes;
 use minicbor::{Decode, Encode};
@@ -8,7 +9,7 @@ use super::{Lane, NodeId, Refusal, code};
 /// The version of this protocol, raised only when two versions cannot talk to each other at all.
 pub const PROTOCOL: u32 = 1;
 
-/// What a node says about itself when a connection is made.
+/// A node's self-description, sent when a connection is made.
 ///
 /// Fields are numbered, and a reader ignores those that it does not know, so new ones can be added.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -40,7 +41,7 @@ pub struct Hello {
     #[n(7)]
     #[cbor(default)]
     pub state_version: u32,
-    /// The sender's program version, for people.
+    /// The version of the sender's binary, for display.
     #[n(8)]
     #[cbor(default)]
     pub software: String,
@@ -120,8 +121,8 @@ pub(crate) fn decode_refusal(frame: &[u8]) -> Refusal {
     }
 }
 
-/// Checks what every connection needs, whoever owns the transport. `proved` is the node id in the
-/// peer's certificate.
+/// Runs the checks that every connection needs, independent of the transport's owner. `proved` is
+/// the node id in the peer's certificate.
 pub(crate) fn check(ours: &Hello, peer: &Hello, proved: NodeId) -> Result<(), Refusal> {
     if peer.protocol != ours.protocol {
         let text = format!(

@@ -1,9 +1,9 @@
-//! Who a node is: keys, certificates, the cluster's authority, and invite codes.
+//! Node identity: keys, certificates, the cluster's authority, and invite codes.
 //!
 //! - [`NodeKey`], [`NodeIdentity`]: a node's key, its certificate, and both on disk.
 //! - [`Authority`]: the certificate authority of one cluster, held by signers only.
-//! - [`InviteCode`]: what an operator carries to a new machine.
-//! - [`Subject`]: what a certificate says, and how much tolerance its validity period gets.
+//! - [`InviteCode`]: the code that lets a new machine join.
+//! - [`Subject`]: the contents of a certificate, and the grace period after its expiry.
 //!
 //! A certificate alone admits nobody: the membership records the key of each node id, and the
 //! transport checks it for every connection. The certificate ties key, node id and cluster

@@ -1,9 +1,10 @@
-//! How the members of a cluster communicate: short calls and long streams of frames, on lanes.
+//! Communication between the members of a cluster: short calls and long streams of frames, on
+//! lanes.
 //!
 //! The contract is deliberately weak. A call may be lost before or after it was handled, and in the
 //! in-process network it may be handled twice; a request that must not be repeated carries an id of
 //! its own. A stream keeps its frames in order until it breaks, and then says nothing about the
-//! last ones. What the transport does promise:
+//! last ones. The transport guarantees that:
 //!
 //! - no byte of a frame reaches a handler before the peer has proved its key, the [`Directory`] has
 //!   admitted that key, and both sides have accepted each other's [`Hello`];
@@ -121,7 +122,7 @@ impl fmt::Display for Lane {
 pub struct Peer {
     /// The node that its certificate names.
     pub node: NodeId,
-    /// What it said when it connected.
+    /// The hello that the peer sent when it connected.
     pub hello: Hello,
     /// The address that it connected from.
     pub address: SocketAddr,
@@ -153,7 +154,7 @@ pub mod code {
     pub const TOO_LARGE: u32 = 10;
     /// The exchange is complete.
     pub const DONE: u32 = 11;
-    /// This node has founded another cluster, without whoever asks.
+    /// This node has founded another cluster, of which the caller is not a member.
     pub const MOVED_ON: u32 = 12;
     /// The first code whose meaning is up to the owner of the transport.
     pub const OWNER: u32 = 1000;
@@ -165,7 +166,7 @@ pub mod code {
 pub struct Refusal {
     /// One of [`code`], or the owner's own from [`code::OWNER`] on.
     pub code: u32,
-    /// What is wrong and what would be right.
+    /// The problem and its fix.
     pub text: String,
 }
 
@@ -177,7 +178,7 @@ impl Refusal {
     }
 }
 
-/// Why a call or a stream failed.
+/// A failed call or stream.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// Nothing was sent: there is no address or no connection, or the node is not dialled again
@@ -186,7 +187,7 @@ pub enum CallError {
     Unreachable {
         /// The node that was called.
         node: NodeId,
-        /// Why.
+        /// The reason.
         cause: String,
     },
     /// The time limit was reached.
@@ -194,7 +195,7 @@ pub enum CallError {
     TimedOut {
         /// The node that was called.
         node: NodeId,
-        /// Whether the request may have arrived.
+        /// True if the request may have arrived.
         sent: bool,
     },
     /// The connection broke.
@@ -202,9 +203,9 @@ pub enum CallError {
     Broken {
         /// The node that was called.
         node: NodeId,
-        /// Whether the request may have arrived.
+        /// True if the request may have arrived.
         sent: bool,
-        /// Why.
+        /// The reason.
         cause: String,
     },
     /// The peer refused the connection or the request; the text is its own.
@@ -214,9 +215,10 @@ pub enum CallError {
         node: NodeId,
         /// The code of the refusal.
         code: u32,
-        /// What the peer said.
+        /// The peer's message.
         text: String,
-        /// Whether it refused the request itself; otherwise it refused the connection before that.
+        /// True if the peer refused the request itself; false if it refused the connection before
+        /// that.
         sent: bool,
     },
     /// The request or the answer exceeds the limit of its lane.
@@ -228,7 +230,7 @@ pub enum CallError {
         bytes: usize,
         /// The limit of the lane.
         limit: usize,
-        /// Whether it was the answer that was too large, after the request had been sent.
+        /// True if the answer was too large, which means that the request was sent.
         sent: bool,
     },
 }
@@ -300,7 +302,7 @@ pub trait Transport: Send + Sync + fmt::Debug + 'static {
     fn close(&self, code: u32, reason: &str) -> BoxFuture<'static, ()>;
 }
 
-/// What answers calls and streams of other nodes.
+/// The handler for calls and streams from other nodes.
 pub trait Handler: Send + Sync + 'static {
     /// Answers one request.
     fn call(
@@ -325,9 +327,10 @@ pub trait Handler: Send + Sync + 'static {
     ) -> BoxFuture<'static, Bytes>;
 }
 
-/// What the transport asks its owner. Every answer is cheap, and none blocks.
+/// The membership information that the transport needs from its owner. All methods are cheap and
+/// never block.
 pub trait Directory: Send + Sync + 'static {
-    /// Returns what this node says about itself now.
+    /// Returns this node's current hello.
     fn hello(&self) -> Hello;
 
     /// Checks whether a key may act as a node on a lane.
@@ -340,8 +343,8 @@ pub trait Directory: Send + Sync + 'static {
     /// A [`Refusal`] that the peer is shown.
     fn admit(&self, node: NodeId, spki: &[u8], lane: Lane) -> Result<(), Refusal>;
 
-    /// Checks whether what a peer said agrees with what is known about it; its node id, cluster and
-    /// protocol version have been checked.
+    /// Checks a peer's hello against the records about the peer. Its node id, cluster and protocol
+    /// version have already been checked.
     ///
     /// # Errors
     ///
@@ -363,8 +366,8 @@ pub trait Directory: Send + Sync + 'static {
     /// Returns the certificates of the authorities that are accepted now.
     fn roots(&self) -> Vec<CertificateDer<'static>>;
 
-    /// Returns the authorities before, and what each of them certified of its successor: by that,
-    /// whoever has not heard of the change accepts this node.
+    /// Returns the former authorities, and their cross-signatures of their successors. These let a
+    /// node that has not heard of the change accept this node.
     fn former_roots(&self) -> Vec<CertificateDer<'static>> {
         Vec::new()
     }

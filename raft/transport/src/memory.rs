@@ -58,7 +58,7 @@ struct Node {
     stop: CancellationToken,
 }
 
-/// What two nodes have agreed on for a lane.
+/// The connection between two nodes on one lane.
 struct Connection {
     /// Cancelled when the connection ends.
     over: CancellationToken,
@@ -158,7 +158,7 @@ impl MemoryNet {
         state.firewalls.clear();
     }
 
-    /// Returns the address that stands for a node.
+    /// Returns the synthetic address of a node.
     #[must_use]
     pub fn address(node: NodeId) -> SocketAddr {
         let [a, b, c, d] = [node >> 48, node >> 32, node >> 16, node]
@@ -166,7 +166,7 @@ impl MemoryNet {
         SocketAddr::from((Ipv6Addr::new(0xfd00, 0, 0, 0, a, b, c, d), 1))
     }
 
-    /// Returns what stands for the public key of a node that was attached without one.
+    /// Returns a placeholder public key for a node that was attached without one.
     #[must_use]
     pub fn public_key(node: NodeId) -> Vec<u8> {
         format!("key of node {node}").into_bytes()
@@ -182,7 +182,7 @@ impl Net {
         state.links.entry((from, to)).or_insert_with(|| Link::new(self.seed, from, to))
     }
 
-    /// Draws what becomes of one message: when it arrives, or that it does not.
+    /// Draws the faults of one message: its arrival time, or its loss.
     fn draw(&self, from: NodeId, to: NodeId) -> Fate {
         let mut state = self.lock();
         let is_cut = state.cuts.contains(&(from, to));
@@ -217,7 +217,7 @@ impl State {
     }
 }
 
-/// What becomes of one message.
+/// The faults that are applied to one message.
 #[derive(Debug, Clone, Copy)]
 struct Fate {
     delay: Duration,
@@ -299,7 +299,7 @@ impl MemoryTransport {
         Ok((connection, theirs))
     }
 
-    /// Does what both sides do with a hello, and records the connection.
+    /// Runs both sides' checks of the hello, and records the connection.
     fn greet(
         &self,
         to: NodeId,

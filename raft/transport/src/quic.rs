@@ -55,16 +55,16 @@ const KEEP_ALIVE: Duration = Duration::from_secs(2);
 const IDLE_LIMIT: Duration = Duration::from_secs(5);
 /// The most that a LAN usually takes. With the library's 333 ms, one lost packet costs a second.
 const INITIAL_RTT: Duration = Duration::from_millis(50);
-/// How many streams a peer may have open at once: all proposals that may wait on a node (4,096),
-/// with room for reads and signs of life. Without one, a living leader would count as silent.
+/// The maximum number of open streams per peer: all pending proposals of a node (4,096), with room
+/// for reads and pings. Without that room, a live leader would count as silent.
 const STREAMS_MAX: u32 = 5 * 1024;
-/// How many bytes one stream may have in flight.
+/// The maximum bytes in flight on one stream.
 const STREAM_WINDOW: u32 = 4 * 1024 * 1024;
-/// How many bytes all streams of a connection may have in flight, so that one with a stuck reader
-/// does not stop the others.
+/// The maximum bytes in flight on all streams of a connection. It is large enough that a stream
+/// with a stuck reader does not block the others.
 const CONNECTION_WINDOW: u32 = 32 * 1024 * 1024;
-/// How many bytes are queued for a peer before senders wait: enough for a fast LAN, and at most a
-/// second's worth on slow Wi-Fi.
+/// The bytes queued for a peer before senders wait: enough for a fast LAN, and at most a second's
+/// worth on slow Wi-Fi.
 const SEND_WINDOW: u64 = 4 * 1024 * 1024;
 
 /// The largest hello.
@@ -84,10 +84,10 @@ const ANSWER_DONE: u8 = 0;
 /// First byte of a refusal.
 const ANSWER_REFUSED: u8 = 1;
 
-/// How long closing waits for the peers to be told.
+/// The time that closing waits for the peers to be notified.
 const CLOSE_LIMIT: Duration = Duration::from_secs(1);
 
-/// Why the transport did not start.
+/// A failure to start the transport.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The address could not be bound.
@@ -95,7 +95,7 @@ pub enum StartError {
     Bind {
         /// The address.
         address: SocketAddr,
-        /// What the operating system said.
+        /// The operating system's error.
         source: io::Error,
     },
     /// The key or the certificate cannot be used.
@@ -109,20 +109,20 @@ impl StartError {
     }
 }
 
-/// What the transport needs to start.
+/// The configuration of the QUIC transport.
 #[derive(Debug)]
 pub struct QuicConfig {
     /// The address to listen on; a wildcard address means IPv4 and IPv6.
     pub bind: SocketAddr,
     /// This node's key and certificate.
     pub identity: NodeIdentity,
-    /// Where its jobs are started.
+    /// The spawner for its jobs.
     pub jobs: Jobs,
     /// The clock that certificates are checked with.
     pub clock: Arc<dyn Clock>,
 }
 
-/// What all parts of the transport share.
+/// The state shared by all parts of the transport.
 pub(crate) struct Shared {
     endpoint: Endpoint,
     directory: Arc<dyn Directory>,
@@ -392,7 +392,7 @@ async fn start(
     }
 }
 
-/// Returns what a broken exchange means for the caller.
+/// Converts a broken exchange into the caller's error.
 fn after_sending(node: NodeId, connection: &Connection, error: StreamError) -> CallError {
     if let StreamError::TooLarge { bytes, limit } = error {
         return CallError::TooLarge { node, bytes, limit, sent: true };
@@ -433,9 +433,9 @@ fn member_transport() -> Arc<TransportConfig> {
 
 /// Returns the settings of connections that this node accepts, which are made once.
 ///
-/// Who dials is asked to acknowledge answers at once. It is awake when one arrives, and otherwise
-/// both machines would wake again 25 ms later for nothing else. A request needs no such thing: its
-/// answer acknowledges it.
+/// The dialling side is asked to acknowledge answers immediately. It is awake when an answer
+/// arrives, and otherwise both machines would wake again 25 ms later just for the acknowledgement.
+/// A request does not need this, because its answer acknowledges it.
 fn answering_transport() -> Arc<TransportConfig> {
     static CONFIG: OnceLock<Arc<TransportConfig>> = OnceLock::new();
     Arc::clone(CONFIG.get_or_init(|| {

@@ -1,5 +1,5 @@
-//! The contract of the transport, tested over QUIC on loopback and over the in-process network;
-//! then what only one of the two has.
+//! The contract of the transport, tested over QUIC on loopback and over the in-process network, and
+//! the features specific to each.
 
 #![expect(
     clippy::unwrap_used,

@@ -1,4 +1,4 @@
-//! Manifests: what projects say about themselves.
+//! Manifests: the self-descriptions of projects.
 //!
 //! Every field is returned exactly as it was given. If a patch has a list or map, it replaces the
 //! existing one completely.

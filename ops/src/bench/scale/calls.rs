@@ -1,4 +1,4 @@
-//! Which calls are measured, and what is expected of each.
+//! The measured calls and their targets.
 
 use bytes::Bytes;
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ use super::{ScaleOptions, Side};
 use crate::bench::usage::micros;
 use crate::bench::whole::{Who, body};
 
-/// How much longer a call may take among much.
+/// The maximum ratio of a call's latency on the full node to that on the near-empty one.
 const RATIO_MAX: f64 = 1.5;
 /// Microseconds of a search.
 const SEARCH_MICROS_MAX: u64 = 5_000;
@@ -18,9 +18,9 @@ const SEARCH_MICROS_MAX: u64 = 5_000;
 const TOPOLOGY_MICROS_MAX: u64 = 20;
 /// Microseconds of a page for people.
 const PAGE_MICROS_MAX: u64 = 100_000;
-/// The pages that show the most.
+/// The largest pages of the web UI.
 const PAGES: [&str; 6] = ["/", "/chat", "/meetings", "/tasks", "/documents", "/projects"];
-/// Who only looks.
+/// The id of the caller that only reads.
 const READER: &str = "bench-reader";
 
 /// One call, as a node is asked it.
@@ -104,7 +104,7 @@ fn all(node: &Filled) -> Vec<Asked> {
     all
 }
 
-/// What is unread, with one message that just came from somebody else: a read and a write.
+/// Reads unread messages just after another caller has posted one: a read and a write.
 fn unread(node: &Filled, target: Target) -> Asked {
     let meeting = json!({"meetingId": node.meeting});
     let mut asked = Asked::new("unread, one new", target, "read_messages", &meeting);
@@ -127,7 +127,7 @@ pub(super) async fn measure(
     for round in 0..options.rounds.max(1) {
         (options.progress)(&format!("round {} of {}", round + 1, options.rounds.max(1)));
         for ((near, full), (near_samples, full_samples)) in pairs.iter().zip(&mut samples) {
-            // The first of each is not counted: what a call needs was last used a round ago.
+            // The first call of each kind is not counted, since its data was last used a round ago.
             for number in 0..=options.calls {
                 near_samples.add(page, near, number > 0).await?;
                 full_samples.add(much, full, number > 0).await?;
@@ -143,7 +143,7 @@ pub(super) async fn measure(
     Ok(reports.collect())
 }
 
-/// What one call took at one node.
+/// The samples of one call on one node.
 #[derive(Clone, Debug, Default)]
 struct Samples {
     micros: Vec<u64>,

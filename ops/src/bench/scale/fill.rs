@@ -1,4 +1,4 @@
-//! Filling a node by the calls that anybody makes, many at a time.
+//! Fills a node through ordinary tool calls, many at a time.
 
 use anyhow::Context as _;
 use futures::StreamExt as _;
@@ -11,7 +11,7 @@ use crate::bench::whole::{Caller, Who, body};
 
 /// Calls that are under way at a time: enough that each flush of the log has many of them.
 const AT_ONCE: usize = 64;
-/// Calls between two words on how far it is.
+/// The number of calls between progress messages.
 const SAY_EVERY: u64 = 25_000;
 /// Bytes of a message.
 const MESSAGE_BYTES: usize = 256;
@@ -22,7 +22,7 @@ const GROUP: u64 = 10;
 /// One meeting of so many stays active; every other of the rest is archived.
 const ACTIVE_EVERY: u64 = 10;
 
-/// What calls need to know of a filled node.
+/// The ids that the calls need on a filled node.
 #[derive(Debug)]
 pub(super) struct Filled {
     pub(super) amounts: Amounts,
@@ -95,8 +95,8 @@ struct Filling<'a> {
     say: &'a (dyn Fn(&str) + Sync),
 }
 
-/// Returns what orders the ids of meetings as the log has them: their last part, the number of the
-/// entry.
+/// Returns the sort key that orders meeting ids as the log does: their last part, the entry's
+/// index.
 fn entry_part(id: &str) -> (usize, &str) {
     let part = id.rsplit('-').next().unwrap_or_default();
     (part.len(), part)
@@ -227,7 +227,7 @@ impl Filling<'_> {
         Ok(())
     }
 
-    /// Makes so many calls, many at a time; returns their results in order.
+    /// Makes a number of calls concurrently, and returns their results in order.
     async fn calls(
         &self,
         what: &str,

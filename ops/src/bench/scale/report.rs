@@ -1,4 +1,4 @@
-//! What calls took among little and among much, and whether that is what was wanted.
+//! The latencies on the near-empty and the full node, compared with their targets.
 
 use std::fmt;
 
@@ -6,18 +6,18 @@ use serde::{Deserialize, Serialize};
 
 use super::{Amounts, RESIDENT_BYTES_MAX};
 
-/// What was measured.
+/// The benchmark's results.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ScaleReport {
     /// The load average before.
     pub load_before: Option<f64>,
     /// The load average after.
     pub load_after: Option<f64>,
-    /// What the near-empty node held.
+    /// The amount of data on the near-empty node.
     pub near_empty: Amounts,
-    /// What the full node held.
+    /// The amount of data on the full node.
     pub full: Amounts,
-    /// For how long both were idle before the calls.
+    /// The idle time of both nodes before the calls.
     pub idle_seconds: u64,
     /// The calls.
     pub calls: Vec<CallReport>,
@@ -25,7 +25,7 @@ pub struct ScaleReport {
     pub memory: MemoryReport,
 }
 
-/// What is wanted of a call at the full node.
+/// The latency target of a call on the full node.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Target {
@@ -38,9 +38,9 @@ pub enum Target {
 /// One call at both nodes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CallReport {
-    /// The tool, and what is asked of it.
+    /// The tool and a summary of its arguments.
     pub name: String,
-    /// What is wanted.
+    /// The call's target.
     pub target: Target,
     /// At the near-empty node.
     pub near_empty: SideReport,
@@ -62,7 +62,7 @@ pub struct SideReport {
 /// Resident bytes of the full node's process.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct MemoryReport {
-    /// When it was filled.
+    /// Right after the node was filled.
     pub filled: u64,
     /// After the idle time.
     pub idle: u64,

@@ -1,8 +1,8 @@
 //! Approvals: an agent waits for permission, or for the answer to a question.
 //!
-//! The log says that it waits, so that every page can show it, and which answer came first, so that
-//! this one counts for everybody. The answer stays until the agent's machine has taken it and
-//! closes the approval.
+//! The log records the pending approval, so that the web UI of every node can show it, and the
+//! first answer, which is the one that counts. The answer is kept until the agent's machine has
+//! read it and closes the approval.
 
 use alloc::format;
 use alloc::string::String;
@@ -22,7 +22,7 @@ use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::{calendar, cluster, events, limits, tables};
 
-/// Something that an agent waits for, or has waited for.
+/// An agent's pending or answered request for approval.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Approval {
     /// The machine of the agent.
@@ -40,7 +40,7 @@ pub struct Approval {
     /// The tool that it wants to use.
     #[n(4)]
     pub tool: String,
-    /// Since when it waits, milliseconds since 1970.
+    /// The time of the request, in milliseconds since 1970.
     #[n(5)]
     pub asked_at: u64,
     /// The tick of that.
@@ -54,18 +54,18 @@ pub struct Approval {
 /// The answer that counts.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Answer {
-    /// What it is.
+    /// The decision.
     #[n(0)]
     pub verdict: Verdict,
-    /// Who gave it: the id of a person.
+    /// The id of the person who answered.
     #[n(1)]
     pub by: String,
-    /// When, milliseconds since 1970.
+    /// The time of the answer, in milliseconds since 1970.
     #[n(2)]
     pub at: u64,
 }
 
-/// Returns what all agents wait for, machine by machine; at most 500.
+/// Returns the pending approvals of all machines, ordered by machine; at most 500.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -78,7 +78,7 @@ pub fn waiting(state: &impl Read) -> Result<Vec<Approval>, Fault> {
     open.take(limits::APPROVALS_LIST_MAX).collect()
 }
 
-/// Returns what the agents of a machine wait for, and the answers that it has not taken yet.
+/// Returns a machine's pending approvals, and the answered ones that it has not closed yet.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -96,7 +96,7 @@ pub fn approval(state: &impl Read, node: NodeId, id: &str) -> Result<Option<Appr
     tables::APPROVALS.get(state, (node, id))
 }
 
-/// What an agent asks for.
+/// The fields of a new approval request.
 pub(super) struct Wanted<'a> {
     pub(super) id: &'a str,
     pub(super) agent: &'a str,
@@ -201,7 +201,7 @@ pub(super) fn close(
     Ok(Reply::Done)
 }
 
-/// Says why a question has gone from the pages, unless an answer says it.
+/// Records why an unanswered question has disappeared from the web UI.
 fn note_unanswered(
     context: &mut Context<'_, impl Store>,
     approval: Approval,
@@ -215,7 +215,7 @@ fn note_unanswered(
     events::record(context, "approval.expire", Some(approval.tool), Some(detail))
 }
 
-/// Closes everything that the agents of a machine wait for, because they are gone.
+/// Closes all approvals of a machine, because its agents are gone.
 pub(crate) fn close_all(context: &mut Context<'_, impl Store>, node: NodeId) -> Result<(), Fault> {
     for approval in approvals(context.state, node)? {
         forget(context, &approval)?;

@@ -1,7 +1,7 @@
-//! Where a session goes on that was moved to another machine.
+//! The owner of each session that was moved to another machine.
 //!
-//! Both machines have its files then. The log says which of them may write there, so that it never
-//! goes on in two places; of a session that was never moved, it says nothing.
+//! After a move, both machines have the session's files. The log records which of them may write,
+//! so that the session never continues in two places. A session that was never moved has no record.
 
 use alloc::format;
 use alloc::string::String;
@@ -18,21 +18,21 @@ use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::{board, cluster, events, limits, tables};
 
-/// The machine on which a session goes on.
+/// The machine that owns a moved session.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Holder {
     /// The machine.
     #[n(0)]
     pub node: NodeId,
-    /// Who moved it there: the id of a person.
+    /// The id of the person who moved the session.
     #[n(1)]
     pub by: String,
-    /// When, milliseconds since 1970.
+    /// The time of the move, in milliseconds since 1970.
     #[n(2)]
     pub at: u64,
 }
 
-/// Returns where a session goes on; `None` if it was never moved, or if that machine has left.
+/// Returns the owner of a session; `None` if it was never moved, or if that machine has left.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -63,7 +63,7 @@ pub(super) fn hand_over(
         return Err(Rejection::conflict(what).into());
     }
     for machine in [from, to] {
-        // One that has left the cluster decides nothing any more.
+        // A machine that has left the cluster no longer owns anything.
         if tables::MEMBERS.has(context.state, machine)?
             && permissions::level(context.state, machine, context.node, Some(by))?
                 < Some(Level::Steer)
@@ -87,7 +87,7 @@ pub(super) fn hand_over(
     Ok(Reply::Done)
 }
 
-/// Forgets the session that was moved longest ago if there are too many: nobody goes on with it.
+/// Evicts the session that was moved longest ago, if there are too many.
 fn make_room(state: &mut impl Store) -> Result<(), Fault> {
     let all = tables::HOLDERS.all();
     if tables::HOLDERS.count(state, all.clone(), limits::HOLDERS_MAX)? < limits::HOLDERS_MAX {

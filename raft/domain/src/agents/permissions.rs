@@ -1,8 +1,8 @@
-//! Who may see and steer the agents of a machine: its own callers, and whom a person there allows
-//! it.
+//! Permissions to see and control a machine's agents. The machine's own callers have them, and
+//! others need a grant from a person on that machine.
 //!
-//! Each machine has one row with the levels that it allows, and one with single rights. They are
-//! short, and every look needs all of them.
+//! Each machine has one row with access levels, and one with fine-grained permissions. The rows are
+//! short, and every check needs all of their entries.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -31,7 +31,7 @@ pub struct Grant {
     pub deadline: Option<u64>,
 }
 
-/// Returns which levels a machine allows to whom.
+/// Returns the access levels that a machine grants, by grantee.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -39,7 +39,7 @@ pub fn permissions(state: &impl Read, machine: NodeId) -> Result<BTreeMap<Who, L
     Ok(tables::PERMISSIONS.get(state, machine)?.unwrap_or_default())
 }
 
-/// Returns the permanent grants of a machine, levels and single rights alike.
+/// Returns the permanent grants of a machine, both levels and fine-grained permissions.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -71,8 +71,8 @@ pub fn grants(
     Ok(all)
 }
 
-/// Returns the highest level that somebody has with all agents of a machine. A machine's own
-/// callers may do everything. Only the cluster's clock expires grants here.
+/// Returns the highest level that a caller has for all agents of a machine. A machine's own callers
+/// may do everything. Only the cluster's clock expires grants here.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -169,13 +169,13 @@ pub(super) fn replace(
     }
 }
 
-/// Forgets what a removed member allowed, and what others allowed to it.
+/// Deletes the grants that a removed member gave and received.
 pub(super) fn forget(context: &mut Context<'_, impl Store>, member: NodeId) -> Result<(), Fault> {
     forget_in(context, &tables::PERMISSIONS, member)?;
     forget_in(context, &tables::PERMITS, member)
 }
 
-/// A table with one row for each machine that allows something.
+/// A table with one row for each machine that has grants.
 type Allowed<T> = Table<u64, BTreeMap<Who, T>>;
 
 fn forget_in<T: Encode<()> + for<'a> Decode<'a, ()>>(
@@ -195,7 +195,7 @@ fn forget_in<T: Encode<()> + for<'a> Decode<'a, ()>>(
     Ok(())
 }
 
-/// Takes somebody out of this machine's row, and returns what they had.
+/// Removes a grantee from this machine's row, and returns the removed grant.
 fn take<T: Encode<()> + for<'a> Decode<'a, ()>>(
     context: &mut Context<'_, impl Store>,
     table: &Allowed<T>,
@@ -209,7 +209,7 @@ fn take<T: Encode<()> + for<'a> Decode<'a, ()>>(
     Ok(had)
 }
 
-/// Writes what a machine allows, or deletes its row if that is nothing.
+/// Writes a machine's grants, or deletes its row if there are none.
 pub(super) fn put<T: Encode<()> + for<'a> Decode<'a, ()>>(
     state: &mut impl Store,
     table: &Allowed<T>,
@@ -223,7 +223,7 @@ pub(super) fn put<T: Encode<()> + for<'a> Decode<'a, ()>>(
     }
 }
 
-/// Checks that a person lets somebody in who can come.
+/// Checks that the caller is a person, and that the grantee is valid.
 pub(super) fn check_guest(context: &Context<'_, impl Store>, who: &Who) -> Result<(), Stop> {
     check_person(context)?;
     check(who)?;
@@ -247,7 +247,7 @@ fn check(who: &Who) -> Result<(), Rejection> {
     }
 }
 
-/// Tells people and pages of a change.
+/// Records a change as an event, and notifies the web UI.
 pub(super) fn record(
     context: &mut Context<'_, impl Store>,
     action: &str,

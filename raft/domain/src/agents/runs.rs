@@ -1,5 +1,5 @@
-//! Runs: an agent was given work, and is done with it. Only events are recorded, with none of the
-//! texts.
+//! Runs: the start and end of an agent's work on a prompt. Only events are recorded, without any of
+//! the texts.
 
 use alloc::format;
 use alloc::string::String;

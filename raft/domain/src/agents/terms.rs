@@ -1,4 +1,5 @@
-//! Single rights to the agents of a machine: which of them go together, and how they are told.
+//! Fine-grained permissions for a machine's agents: their valid combinations, and their
+//! descriptions.
 
 use alloc::format;
 use alloc::string::String;
@@ -53,7 +54,7 @@ impl Terms {
         Ok(())
     }
 
-    /// Returns them in words, as what somebody may do.
+    /// Returns a description of the permissions, as a list of allowed actions.
     pub(super) fn words(&self) -> String {
         let rights: Vec<_> = self.rights.iter().map(|right| word(*right)).collect();
         let part = |before: &str, items: &[String]| match items {

@@ -1,5 +1,5 @@
-//! A task while a command changes it. Saving it keeps its indexes, its timer, its promise and the
-//! tasks that depend on it right, whatever was changed.
+//! A task that a command is changing. Saving it updates its indexes, its timer, its promise and its
+//! dependent tasks, whatever the change was.
 
 use alloc::format;
 use alloc::string::String;
@@ -22,9 +22,9 @@ use crate::{chat, people, tables, tally};
 pub(super) struct Card {
     /// The task as it is stored.
     pub(super) task: Task,
-    /// What it is to be.
+    /// The task's new board state.
     pub(super) work: Work,
-    /// Who acts.
+    /// The id of the caller.
     pub(super) by: String,
 }
 
@@ -45,7 +45,7 @@ impl Card {
         people::is_person(&self.by)
     }
 
-    /// Returns the refusal of something that cannot be done with it now.
+    /// Returns the refusal of an action that is not possible in the task's current state.
     pub(super) fn conflict(&self, why: &str) -> Rejection {
         Rejection::conflict(format!("task {}: {}; {why}", self.task.id, self.work.stage.words()))
     }
@@ -55,7 +55,7 @@ impl Card {
         if stages.contains(&self.work.stage) { Ok(()) } else { Err(self.conflict(why)) }
     }
 
-    /// Checks that whoever acts is a person, its author or its approver.
+    /// Checks that the caller is a person, the task's author or its approver.
     pub(super) fn check_in_charge(&self) -> Result<(), Rejection> {
         let is_named =
             self.by == self.task.created_by || self.work.approver.as_ref() == Some(&self.by);
@@ -65,7 +65,7 @@ impl Card {
         Err(Rejection::forbidden("caller: only a person, the task's author or its approver may"))
     }
 
-    /// Notes what was done.
+    /// Adds a step to the task's history.
     pub(super) fn note(
         &mut self,
         context: &mut Context<'_, impl Store>,
@@ -82,7 +82,7 @@ impl Card {
         tables::STEPS.put(context.state, (self.task.id, self.work.steps), &step)
     }
 
-    /// Moves it to a stage, which ends what belonged to the one before.
+    /// Moves the task to a stage, and clears the state of the previous one.
     pub(super) fn enter(&mut self, stage: Stage, tick: u64) {
         let work = &mut self.work;
         if work.stage == Stage::InProgress {
@@ -98,7 +98,8 @@ impl Card {
         self.work.until_tick = Some(tick.saturating_add(self.work.lease_ticks));
     }
 
-    /// Begins an assignment, and tells its owner unless that is who acts or a machine does it.
+    /// Begins an assignment, and notifies the owner unless it is the caller or a machine runs the
+    /// task.
     pub(super) fn begin(&mut self, context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
         self.enter(Stage::InProgress, context.now.tick);
         let work = &mut self.work;
@@ -124,7 +125,7 @@ impl Card {
         self.begin(context)
     }
 
-    /// Puts one that nobody works on where the tasks on which it depends let it be.
+    /// Moves a task without a worker to the stage that its dependencies allow.
     pub(super) fn line_up(&mut self, context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
         self.enter(Stage::Ready, context.now.tick);
         for needed in self.work.needs.clone() {
@@ -143,7 +144,7 @@ impl Card {
         Ok(())
     }
 
-    /// Lines it up, and lets it begin at once if it is ready and has an owner.
+    /// Queues the task, and begins it immediately if it is ready and has an owner.
     pub(super) fn launch(&mut self, context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
         self.line_up(context)?;
         let may_begin = self.work.stage == Stage::Ready && self.work.started.is_none();
@@ -163,7 +164,7 @@ impl Card {
         letters::troubled(context, self, why)
     }
 
-    /// Does the same without a letter.
+    /// Does the same without a notification.
     fn set_aside(&mut self, context: &mut Context<'_, impl Store>, why: &str) -> Result<(), Fault> {
         self.enter(Stage::Escalated, context.now.tick);
         self.work.trouble = Some(why.into());
@@ -183,7 +184,7 @@ impl Card {
         tables::HISTORIES.put(state, owner, &history)
     }
 
-    /// Writes it, and lines up those that depend on it if it was finished or is no more.
+    /// Writes the task, and requeues its dependents if it became finished or was reopened.
     pub(super) fn save(mut self, context: &mut Context<'_, impl Store>) -> Result<Reply, Stop> {
         promises::settle(context, &mut self)?;
         self.write(context)?;
@@ -237,7 +238,7 @@ impl Card {
         match (self.task.work.as_ref().map(|work| work.stage), self.work.stage) {
             (before, now) if before == Some(now) => Ok(()),
             (Some(Stage::InProgress), _) => handing::look_again(context),
-            // No hand has become free, so older tasks have nothing to gain.
+            // No candidate has become free, so older tasks need no rescan.
             (_, Stage::Ready) => handing::look_from(context, self.task.id),
             _ => Ok(()),
         }
@@ -261,7 +262,7 @@ pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
     keys
 }
 
-/// Deletes what the board has of a task that is deleted.
+/// Deletes the board's rows of a deleted task.
 pub(crate) fn forget(state: &mut impl Store, task: &Task) -> Result<(), Fault> {
     let mut keys = index_keys(task);
     for row in state.scan(tables::STEPS.beginning::<u64>(task.id), Direction::Forward) {

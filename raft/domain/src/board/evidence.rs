@@ -1,5 +1,5 @@
-//! The form of evidence. Whether it is true is for the approver to say; here, only what shows
-//! nothing at all is told from the rest.
+//! Checks the form of evidence. The approver judges whether evidence is true; this module only
+//! rejects evidence that shows nothing at all.
 
 use alloc::string::String;
 
@@ -8,11 +8,11 @@ use crate::limits::team;
 use crate::rejection::Rejection;
 use crate::{SEVENTH_VERSION, texts};
 
-/// Words of which a mere acknowledgement is made.
+/// The words that make up a bare acknowledgement.
 const NODS: &str = "a ack all complete completed do done finished good got i is it later n none \
                     now ok okay on soon sure task tbd thanks the todo understood will wip working \
                     yes";
-/// How somebody begins who has not done it yet.
+/// The openings of a text that only announces work.
 const INTENTIONS: [&str; 7] =
     ["will ", "i will ", "i'll ", "i’ll ", "we will ", "i am going to ", "i'm going to "];
 
@@ -67,7 +67,7 @@ fn is_empty_chinese_talk(line: &str) -> bool {
             rest = shorter;
             continue;
         }
-        // English words and emoji may stand between the Chinese ones.
+        // English words and emoji may appear between the Chinese ones.
         let is_chinese =
             |letter| is_punctuation(letter) || matches!(letter, '\u{4e00}'..='\u{9fff}');
         let (other, after) = rest.split_at(rest.find(is_chinese).unwrap_or(rest.len()));

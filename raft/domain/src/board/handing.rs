@@ -1,8 +1,8 @@
-//! Handing out: a ready task goes to the best conversation that fits and waits for messages, else
-//! to a machine that starts an agent for it.
+//! The scheduler: a ready task goes to the best matching conversation that is waiting for messages,
+//! or else to a worker machine that starts an agent for it.
 //!
-//! Whatever may let a task find somebody sets one timer, and only while a task is ready. So a board
-//! on which nothing changes costs no entry.
+//! Any change that could make a task assignable sets one timer, and only while a task is ready. An
+//! idle board therefore writes no entries.
 
 use alloc::format;
 use alloc::string::String;
@@ -25,12 +25,12 @@ use crate::reply::Reply;
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::{FIFTH_VERSION, cluster, people, tables, tally};
 
-/// The folder in which machines keep the worktrees of tasks. Whoever works there was started for
-/// one task, and gets no other.
+/// The folder in which machines keep the worktrees of tasks. An agent that works there was started
+/// for one task, and gets no other.
 pub const WORKTREES: &str = "task-worktrees";
 
-/// Under which number the index of stages has the tasks for which [`is_pressing`] holds. While all
-/// hands are full, only these are looked at, however many are ready.
+/// The pseudo-stage under which the stage index lists the tasks for which [`is_pressing`] holds.
+/// While all candidates are busy, only these tasks are scanned, however many are ready.
 pub(super) const PRESSING: u8 = u8::MAX;
 
 /// Returns whether a path leads through a folder with the name of a project; any does if that is
@@ -40,7 +40,7 @@ pub fn is_in_project(path: &str, project: &str) -> bool {
     project.is_empty() || path.split(['/', '\\']).any(|part| part.eq_ignore_ascii_case(project))
 }
 
-/// Has the ready tasks handed out, if there are any.
+/// Schedules a scheduler run, if any task is ready.
 pub(crate) fn look_again(context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
     look_from(context, 0)
 }
@@ -62,14 +62,14 @@ pub(super) fn look_from(context: &mut Context<'_, impl Store>, first: u64) -> Re
     context.arm(&timer(first))
 }
 
-/// Returns whether a task is ready, and is somebody's already or was let go.
+/// Returns whether a task is ready, and already has an owner or a started agent, or was given up.
 pub(super) fn is_pressing(work: &Work) -> bool {
     let is_placed = work.owner.is_some() || work.started.is_some();
     work.stage == Stage::Ready && (is_placed || !work.former.is_empty())
 }
 
-/// Has a task worked on again by whoever did it. Returns `false` if that
-/// needs an agent for which its machine has no room now.
+/// Gives a task back to its previous owner. Returns `false` if that needs an agent for which the
+/// machine has no capacity now.
 pub(super) fn resume(
     context: &mut Context<'_, impl Store>,
     card: &mut Card,
@@ -94,7 +94,7 @@ pub(super) fn find_room(state: &impl Read, work: &mut Work) -> Result<Option<boo
     Ok(workshop.offer_for(project).map(|offer| !workshop.rests && has_room(offer, load)))
 }
 
-/// Looks again if a conversation has begun to wait for messages, or does so in another place.
+/// Schedules a run if a conversation has begun to wait for messages, or now waits in another place.
 pub(crate) fn note_status(
     context: &mut Context<'_, impl Store>,
     before: &CallerRow,
@@ -104,7 +104,7 @@ pub(crate) fn note_status(
     if is_idle(after) && is_new { look_again(context) } else { Ok(()) }
 }
 
-/// Returns the timer that hands out tasks from this one on. It is due at once.
+/// Returns the timer that assigns tasks from this one on. It is due immediately.
 fn timer(first: u64) -> Due {
     Due { due: 0, kind: DueKind::HandOut, id: "board".into(), generation: first }
 }
@@ -126,7 +126,7 @@ fn is_idle(row: &CallerRow) -> bool {
         && !is_in_project(&row.cwd, WORKTREES)
 }
 
-/// Hands out some tasks, oldest first, and sets the timer again if more are ready.
+/// Assigns a batch of tasks, oldest first, and sets the timer again if more are ready.
 pub(crate) fn hand_out(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop> {
     let mut hands = Hands::load(context.state)?;
     let (mut first, mut handed) = (due.generation, 0_usize);
@@ -163,7 +163,7 @@ pub(crate) fn hand_out(context: &mut Context<'_, impl Store>, due: &Due) -> Resu
     Ok(Reply::fired(handed))
 }
 
-/// Who could take a task, each with the number of those that it works on.
+/// The candidates for a task, each with its number of tasks in progress.
 struct Hands {
     /// The best first.
     conversations: Vec<(CallerRow, usize)>,
@@ -202,7 +202,8 @@ impl Hands {
         self.conversations.iter().any(|(_, load)| *load == 0) || self.machines.iter().any(starts)
     }
 
-    /// Returns who gets a task. One that somebody has let go does not wait for a free hand.
+    /// Returns the conversation that gets a task. A task that was given up does not wait for an
+    /// idle one.
     fn conversation_for(&self, state: &impl Read, card: &Card) -> Result<Option<String>, Fault> {
         let Card { task, work, .. } = card;
         if let Some(owner) = &work.owner {

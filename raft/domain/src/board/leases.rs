@@ -1,5 +1,4 @@
-//! Leases: what renews them, and what follows when they end. They run on ticks, so no wall clock
-//! ends one.
+//! Lease renewal and expiry. Leases run on ticks, so a wrong wall clock cannot end one.
 
 use alloc::format;
 use alloc::string::String;
@@ -54,7 +53,7 @@ pub(super) fn release(
     card.line_up(context)
 }
 
-/// Says that a task has cost more than it may, if it has.
+/// Returns a message if the task has exceeded its token budget.
 pub(super) fn over_limit(work: &Work) -> Option<String> {
     let (used, most) = (work.tokens()?, work.tokens_max?);
     (used >= most).then(|| format!("it has used {used} tokens, and its limit is {most}"))
@@ -68,7 +67,7 @@ pub(crate) fn expire(
 ) -> Result<Reply, Stop> {
     let (mut card, tick) = (Card::load(context, id)?, context.now.tick);
     if tick.saturating_sub(due.due) > team::MINUTE_TICKS && !card.work.has_respite {
-        // The cluster has stood still, so nobody could have renewed anything.
+        // The cluster was stalled, so no lease could have been renewed.
         card.wait(tick);
         card.work.has_respite = true;
     } else if card.work.stage == Stage::InProgress {
@@ -86,7 +85,7 @@ pub(crate) fn expire(
     Ok(Reply::fired(1))
 }
 
-/// Notes what the node has seen on which a task is worked on.
+/// Applies an observation from the node on which a task is worked on.
 pub(super) fn saw(
     context: &mut Context<'_, impl Store>,
     task: u64,
@@ -137,7 +136,7 @@ pub(super) fn saw(
     card.save(context)
 }
 
-/// Checks that a node can know what it tells.
+/// Checks that a node is in a position to make the observation.
 fn check_witness(
     context: &Context<'_, impl Store>,
     card: &Card,

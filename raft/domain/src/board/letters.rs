@@ -1,5 +1,6 @@
-//! What the board writes to whom. The first line is what wakes the reader, so it says it all. These
-//! words are state: others need a new state version.
+//! The board's notifications and their recipients. The first line wakes the reader, so it must
+//! stand alone. The texts are part of the replicated state: changing them needs a new state
+//! version.
 
 use alloc::format;
 use alloc::string::String;
@@ -15,7 +16,7 @@ use crate::store::{Fault, Read, Store};
 use crate::tasks::{self, Task};
 use crate::{people, texts};
 
-/// Returns what whoever does a task has to know: what was wrong last time, the text, the criteria.
+/// Returns the brief for a task's owner: the last rejection reason, the text and the criteria.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -38,7 +39,7 @@ fn criteria(work: &Work) -> String {
     format!("It is accepted when:\n- {}", work.criteria.join("\n- "))
 }
 
-/// Returns how a letter about a task begins.
+/// Returns the opening of a notification about a task.
 pub(super) fn heading(card: &Card) -> String {
     let title = card.task.title.as_deref().unwrap_or_default();
     format!("Task {} ({})", card.task.id, texts::beginning(title, 40))
@@ -49,7 +50,7 @@ pub(super) fn for_models(to: &str, advice: &str) -> String {
     if people::is_person(to) { String::new() } else { format!("\n\nThe tool {advice}") }
 }
 
-/// Returns the owner, unless it acts itself or its machine speaks to it.
+/// Returns the owner to notify, unless it is the caller or is driven by its machine.
 fn owner(card: &Card) -> Option<&str> {
     card.work.owner.as_deref().filter(|owner| *owner != card.by && card.work.started.is_none())
 }
@@ -71,7 +72,7 @@ pub(super) fn assigned(context: &mut Context<'_, impl Store>, card: &Card) -> Re
     mail::tell(context, to, &Subject::Work(id, epoch), &text, true)
 }
 
-/// Tells an owner at work to stop. That wakes nobody who has stopped already.
+/// Tells a working owner to stop. An owner that has already stopped is not woken.
 pub(super) fn taken_away(
     context: &mut Context<'_, impl Store>,
     card: &Card,
@@ -114,7 +115,8 @@ pub(super) fn accepted(context: &mut Context<'_, impl Store>, card: &Card) -> Re
     mail::tell(context, to, &Subject::Task(card.task.id), &text, false)
 }
 
-/// Tells its author that a person has to look at it; the pages show that to all of them.
+/// Tells the task's author that it needs a person's attention. The web UI shows this to every
+/// person.
 pub(super) fn troubled(
     context: &mut Context<'_, impl Store>,
     card: &Card,

@@ -1,4 +1,4 @@
-//! What conversations and people do with a task, and who may.
+//! The task transitions that conversations and people can request, and their permission checks.
 
 use alloc::format;
 
@@ -54,8 +54,8 @@ pub(super) fn run(
     card.save(context)
 }
 
-/// Does on the board what `update_task` means there, and returns the task after that: `running`
-/// claims it, and progress renews its lease.
+/// Applies `update_task` to a board task, and returns the updated task: `running` claims it, and
+/// progress renews its lease.
 pub(crate) fn follow_update(
     context: &mut Context<'_, impl Store>,
     task: Task,
@@ -84,7 +84,7 @@ pub(crate) fn follow_update(
     Ok(tables::TASKS.must(context.state, task.id)?)
 }
 
-/// Checks that whoever acts works on it now.
+/// Checks that the caller is currently working on the task.
 fn check_own(state: &impl Read, card: &Card) -> Result<(), Stop> {
     if card.work.workers().contains(&card.by) {
         return Ok(());

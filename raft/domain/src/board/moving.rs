@@ -1,5 +1,5 @@
-//! A started agent that moves to another machine takes its task along: that machine goes on with
-//! it, under its own offer.
+//! Task migration: when a started agent moves to another machine, its task moves too, and continues
+//! under that machine's offer.
 
 use alloc::format;
 use alloc::string::String;
@@ -39,7 +39,8 @@ pub fn moved_to(state: &impl Read, work: &Work) -> Result<Option<NodeId>, Fault>
     Ok(agents::holder(state, agent, session)?.map(|holder| holder.node))
 }
 
-/// Has the task of a session go on where that has just moved, or wait for room there.
+/// Continues a session's task on the machine to which the session has just moved, or queues it
+/// until that machine has capacity.
 pub(crate) fn follow_session(
     context: &mut Context<'_, impl Store>,
     (agent, session): (&str, &str),
@@ -50,7 +51,7 @@ pub(crate) fn follow_session(
     let place = cluster::display_name(context.state, to)?;
     card.note(context, Did::Assigned, &format!("to {place}, where its agent has moved"), None)?;
     if handing::find_room(context.state, &mut card.work)? == Some(true) {
-        // What the old machine still tells must not count, but tokens and time count on.
+        // Late reports from the old machine must not count, but tokens and time keep accumulating.
         card.work.epoch = card.work.epoch.saturating_add(1);
         leases::renew(&mut card, context.now.tick);
     } else {

@@ -1,4 +1,4 @@
-//! New tasks, and what they depend on.
+//! Creation of tasks and their dependencies.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -54,7 +54,7 @@ pub(super) fn create(context: &mut Context<'_, impl Store>, plan: &Plan) -> Resu
     Ok(tasks::answer(context.state, &tables::TASKS.must(context.state, id)?)?)
 }
 
-/// Replaces what a task depends on.
+/// Replaces a task's dependencies.
 pub(super) fn depend(
     context: &mut Context<'_, impl Store>,
     card: &mut Card,
@@ -70,7 +70,7 @@ pub(super) fn depend(
     Ok(())
 }
 
-/// Checks that nobody accepts their own work.
+/// Checks that the owner is not also the approver.
 pub(super) fn check_owner(work: &Work, owner: Option<&str>) -> Result<(), Rejection> {
     if owner.is_some() && owner == work.approver.as_deref() {
         return Err(Rejection::invalid("owner", "is the approver; somebody else has to do it"));
@@ -120,7 +120,7 @@ fn needs(state: &impl Read, task: u64, given: &[u64]) -> Result<Vec<u64>, Stop> 
             return refuse(format!("100 depend on task {needed}; depend on one of those"));
         }
     }
-    // A new task has none that wait for it, so the walk goes that way.
+    // A new task has no dependents, so the walk follows dependents.
     let (mut behind, mut next) = (BTreeSet::new(), dependents(state, task)?);
     while let Some(other) = next.pop() {
         if needs.contains(&other) {

@@ -1,5 +1,5 @@
-//! Promises: a date counts once whoever is to keep it has confirmed it, and ends kept or broken. It
-//! changes neither owner nor lease.
+//! Promises: a due date counts once the responsible party has confirmed it, and ends as kept or
+//! broken. A promise changes neither owner nor lease.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -16,7 +16,7 @@ use crate::rejection::{Rejection, Thing};
 use crate::store::{Fault, Store};
 use crate::{calendar, people, tally};
 
-/// Promises a date, asks somebody to, or confirms what the caller was asked.
+/// Promises a date, requests a promise, or confirms one that was requested from the caller.
 pub(super) fn make(
     context: &mut Context<'_, impl Store>,
     card: &mut Card,
@@ -43,7 +43,7 @@ pub(super) fn make(
     }
     let date = calendar::text(at);
     let (standing, alarm_at) = if by == card.by {
-        // A stranger's date would stand in the way of the owner's.
+        // A third party's date would block the owner's.
         if card.work.owner.as_ref().is_some_and(|owner| *owner != by) && asked(card).is_err() {
             card.check_in_charge()?;
         }
@@ -84,7 +84,7 @@ pub(super) fn settle(context: &mut Context<'_, impl Store>, card: &mut Card) -> 
         (Standing::Asked, _) if is_over || stage.status().is_finished() => Standing::Void,
         (Standing::Confirmed, Stage::Cancelled) => Standing::Void,
         (Standing::Confirmed, Stage::Done) => Standing::Kept,
-        // How long a review takes is not up to whoever has promised.
+        // The promiser has no control over how long a review takes.
         (Standing::Confirmed, Stage::Review) if was_in_review => Standing::Confirmed,
         (Standing::Confirmed, _) if is_over => Standing::Broken,
         (standing, _) => standing,
@@ -127,7 +127,7 @@ pub(crate) fn ring(context: &mut Context<'_, impl Store>, task: u64) -> Result<(
     card.save(context).map(drop)
 }
 
-/// Tells of a broken promise, and later again if other tasks wait.
+/// Reports a broken promise, and repeats that later if other tasks are waiting.
 fn nag(
     context: &mut Context<'_, impl Store>,
     card: &Card,

@@ -1,4 +1,4 @@
-//! Handing in, and what the approver makes of it.
+//! Submission of a task, and the approver's verdict.
 
 use alloc::format;
 use alloc::string::String;
@@ -50,7 +50,7 @@ pub(super) fn hand_in(
     Ok(letters::handed_in(context, card, text, evidence)?)
 }
 
-/// Has any person review it.
+/// Opens the review to any person.
 pub(super) fn ask_people(
     context: &mut Context<'_, impl Store>,
     card: &mut Card,
@@ -61,7 +61,7 @@ pub(super) fn ask_people(
     letters::troubled(context, card, why)
 }
 
-/// Checks that whoever acts may judge it: a person or its reviewer, and never its owner.
+/// Checks that the caller may review the task: a person or its reviewer, and never its owner.
 fn check_judge(card: &Card) -> Result<(), Rejection> {
     card.must_be(&[Stage::Review], "only what was handed in can be accepted or returned")?;
     if card.work.owner.as_ref() == Some(&card.by) {

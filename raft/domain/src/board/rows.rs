@@ -1,4 +1,4 @@
-//! What the board keeps.
+//! The board's stored rows.
 
 use alloc::format;
 use alloc::string::String;
@@ -10,7 +10,7 @@ use crate::command::board::Evidence;
 use crate::command::tasks::TaskStatus;
 use crate::entry::NodeId;
 
-/// Where a task is on the board.
+/// The stage of a task on the board.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Stage {
@@ -21,22 +21,22 @@ pub enum Stage {
     /// A task on which it depends is not done.
     #[n(1)]
     Waiting,
-    /// It can be claimed, and is handed out.
+    /// The task can be claimed, and is assigned by the scheduler.
     #[n(2)]
     Ready,
     /// Its owner works on it.
     #[n(3)]
     InProgress,
-    /// It was handed in.
+    /// The task was submitted.
     #[n(4)]
     Review,
     /// A person has to assign or cancel it.
     #[n(5)]
     Escalated,
-    /// It was accepted.
+    /// The task was accepted.
     #[n(6)]
     Done,
-    /// It was called off.
+    /// The task was cancelled.
     #[n(7)]
     Cancelled,
 }
@@ -55,7 +55,7 @@ impl Stage {
         }
     }
 
-    /// Returns how a sentence goes on that begins with the task.
+    /// Returns the predicate of a sentence whose subject is the task.
     #[must_use]
     pub fn words(self) -> &'static str {
         match self {
@@ -85,88 +85,88 @@ impl Stage {
     }
 }
 
-/// What the board knows of a task.
+/// The board's state of a task.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Work {
-    /// Where it is.
+    /// The current stage.
     #[n(0)]
     pub stage: Stage,
-    /// By what it is accepted.
+    /// The acceptance criteria.
     #[n(1)]
     pub criteria: Vec<String>,
-    /// Who does it, did it, or is to do it.
+    /// The current, past or designated owner.
     #[n(2)]
     pub owner: Option<String>,
-    /// Who was named to accept it.
+    /// The designated approver.
     #[n(3)]
     pub approver: Option<String>,
     /// The tasks on which it depends.
     #[n(4)]
     pub needs: Vec<u64>,
-    /// Whether its risk is high.
+    /// True if the task is high-risk.
     #[n(5)]
     pub is_risky: bool,
-    /// Whether a person has written or confirmed it: only then is an agent started for it.
+    /// True if a person wrote or confirmed the task. Only then is an agent started for it.
     #[n(6)]
     pub is_vouched: bool,
     /// The name of the folder in which it is done; empty for any.
     #[n(7)]
     pub project: String,
-    /// How many assignments there have been.
+    /// The number of assignments so far.
     #[n(8)]
     pub epoch: u64,
-    /// How long its owner may show no progress.
+    /// The maximum time without progress from the owner.
     #[n(9)]
     pub lease_ticks: u64,
-    /// When the lease ends, or the wait for the next owner or for the approver.
+    /// The end of the lease, or of the wait for the next owner or the approver.
     #[n(10)]
     pub until_tick: Option<u64>,
-    /// Whether that was put off because the cluster had stood still.
+    /// True if that deadline was extended because the cluster was stalled.
     #[n(11)]
     pub has_respite: bool,
-    /// When the latest assignment began.
+    /// The start of the latest assignment.
     #[n(12)]
     pub began_tick: u64,
     /// The same in milliseconds since 1970.
     #[n(13)]
     pub began_at: u64,
-    /// Where an agent was started for it.
+    /// The machine and offer on which an agent was started for the task.
     #[n(14)]
     pub started: Option<Started>,
-    /// Who has let it go, since a person last had a say.
+    /// The former owners that gave the task up since a person last intervened.
     #[n(15)]
     pub former: Vec<String>,
-    /// How often in a row it was handed in without evidence.
+    /// The number of consecutive submissions without evidence.
     #[n(16)]
     pub refusals: u32,
-    /// How often conversations have returned it, since a person last had a say.
+    /// The number of change requests by conversations since a person last intervened.
     #[n(17)]
     pub returns: u32,
-    /// How often it came to review.
+    /// The number of submissions that reached review.
     #[n(18)]
     pub deliveries: u32,
-    /// In review: who is asked; else any person is.
+    /// In review: the requested reviewer. If absent, any person may review.
     #[n(19)]
     pub reviewer: Option<String>,
-    /// Why a person has to look at it.
+    /// The reason why the task needs a person's attention.
     #[n(20)]
     pub trouble: Option<String>,
-    /// Why it was accepted or cancelled.
+    /// The reason for accepting or cancelling the task.
     #[n(21)]
     pub reason: Option<String>,
     /// The date that was promised last.
     #[n(22)]
     pub promise: Option<Promise>,
-    /// After how many tokens a person is asked.
+    /// The token budget, after which a person is asked.
     #[n(23)]
     pub tokens_max: Option<u64>,
-    /// What earlier assignments have cost, as far as programs wrote it down.
+    /// The tokens used by earlier assignments, as far as the agents reported them.
     #[n(24)]
     pub earlier_tokens: Option<u64>,
-    /// What the latest has.
+    /// The tokens used by the latest assignment.
     #[n(25)]
     pub latest_tokens: Option<u64>,
-    /// How long the assignments took that have ended.
+    /// The total duration of the finished assignments.
     #[n(26)]
     pub worked_ticks: u64,
     /// The number of its newest step.
@@ -178,13 +178,13 @@ pub struct Work {
 }
 
 impl Work {
-    /// Returns what it has cost, if anything was written down.
+    /// Returns the tokens used, if any were reported.
     #[must_use]
     pub fn tokens(&self) -> Option<u64> {
         self.earlier_tokens.into_iter().chain(self.latest_tokens).reduce(u64::saturating_add)
     }
 
-    /// Returns who is at work on it: its owner, and the machine that has started that.
+    /// Returns the task's workers: its owner, and the machine that started the owner.
     pub(crate) fn workers(&self) -> Vec<String> {
         if self.stage != Stage::InProgress {
             return Vec::new();
@@ -194,74 +194,74 @@ impl Work {
     }
 }
 
-/// Returns what a machine is called among workers; ids of conversations have no `/`.
+/// Returns a machine's worker id. Conversation ids contain no `/`.
 pub(super) fn machine(node: NodeId) -> String {
     format!("node/{node}")
 }
 
-/// Where an agent is started for a task.
+/// The machine and offer on which an agent is started for a task.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Started {
     /// The machine.
     #[n(0)]
     pub node: NodeId,
-    /// Which of its offers.
+    /// The project of the machine's offer.
     #[n(1)]
     pub project: String,
 }
 
-/// Something that was done with a task.
+/// One step in a task's history.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Step {
-    /// When, milliseconds since 1970.
+    /// The time of the step, in milliseconds since 1970.
     #[n(0)]
     pub at: u64,
-    /// By whom.
+    /// The id of the actor.
     #[n(1)]
     pub by: String,
-    /// What.
+    /// The action.
     #[n(2)]
     pub did: Did,
-    /// What was said about it.
+    /// The accompanying comment.
     #[n(3)]
     pub text: String,
-    /// What was handed in.
+    /// The submitted evidence.
     #[n(4)]
     pub evidence: Option<Evidence>,
 }
 
-/// What was done with a task.
+/// An action in a task's history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Did {
-    /// A person has let it begin.
+    /// A person confirmed the task.
     #[n(0)]
     Confirmed,
-    /// It was given to somebody, or taken.
+    /// The task was assigned or claimed.
     #[n(1)]
     Assigned,
-    /// Its owner has let it go, or the lease has ended.
+    /// The owner gave the task up, or the lease expired.
     #[n(2)]
     Released,
-    /// It was handed in without evidence.
+    /// The task was submitted without evidence.
     #[n(3)]
     Refused,
-    /// It came to review.
+    /// The task was submitted for review.
     #[n(4)]
     HandedIn,
-    /// It was not accepted.
+    /// Changes were requested.
     #[n(5)]
     Returned,
-    /// It was.
+    /// The task was accepted.
     #[n(6)]
     Accepted,
     /// A person was asked.
     #[n(7)]
     Escalated,
-    /// It was called off.
+    /// The task was cancelled.
     #[n(8)]
     Cancelled,
-    /// It was done, and is no more.
+    /// A finished task was reopened.
     #[n(9)]
     Reopened,
     /// A promise was made, or has ended.
@@ -269,54 +269,54 @@ pub enum Did {
     Promised,
 }
 
-/// A date by which a task is to be handed in.
+/// A date by which a task is to be submitted.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Promise {
-    /// Who promises.
+    /// The id of the promiser.
     #[n(0)]
     pub by: String,
     /// The date, milliseconds since 1970.
     #[n(1)]
     pub at: u64,
-    /// What has become of it.
+    /// The promise's status.
     #[n(2)]
     pub standing: Standing,
-    /// When to look at it next.
+    /// The time of the next check.
     #[n(3)]
     pub alarm_at: Option<u64>,
-    /// How often its maker was told that it is broken.
+    /// The number of reminders sent to the promiser since the promise was broken.
     #[n(4)]
     pub nags: u32,
 }
 
-/// What has become of a promise.
+/// The status of a promise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Standing {
-    /// Somebody was asked for it. That does not count yet.
+    /// Requested, but not confirmed, so it does not count yet.
     #[n(0)]
     Asked,
-    /// It was given.
+    /// The promise was confirmed.
     #[n(1)]
     Confirmed,
-    /// What was accepted had been handed in by then.
+    /// The accepted work was submitted on time.
     #[n(2)]
     Kept,
-    /// It had not.
+    /// The work was not submitted on time.
     #[n(3)]
     Broken,
-    /// It was never given, or the task was cancelled.
+    /// The promise was never confirmed, or the task was cancelled.
     #[n(4)]
     Void,
 }
 
-/// How the tasks of a conversation have ended.
+/// The outcomes of a conversation's past tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct History {
-    /// How many were accepted.
+    /// The number of accepted tasks.
     #[n(0)]
     pub(crate) done: u32,
-    /// How many were cancelled or escalated, or outlasted their lease.
+    /// The number of tasks that were cancelled or escalated, or whose lease expired.
     #[n(1)]
     pub(crate) failed: u32,
 }

@@ -1,4 +1,5 @@
-//! What machines do for the board. Only a person at a machine says that, never another machine.
+//! Worker machines, which start agents for tasks. Only a person on a machine can configure it,
+//! never another machine.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -19,19 +20,19 @@ use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::WORKSHOPS;
 use crate::{conversations, events, people, texts};
 
-/// What a machine does for the board.
+/// The configuration of a worker machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Workshop {
-    /// Where it starts agents.
+    /// The repositories in which the machine starts agents.
     #[n(0)]
     pub offers: Vec<Offer>,
-    /// The person who has allowed that last.
+    /// The person who last changed the configuration.
     #[n(1)]
     pub by: String,
-    /// After how many tokens a day it gets no more tasks.
+    /// The daily token budget, after which the machine gets no more tasks.
     #[n(2)]
     pub tokens_a_day: Option<u64>,
-    /// Whether those are used up.
+    /// True if the daily budget is used up.
     #[n(3)]
     pub rests: bool,
 }
@@ -48,7 +49,7 @@ impl Workshop {
     }
 }
 
-/// Returns what the machines do that do anything.
+/// Returns the configurations of all worker machines.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -90,7 +91,7 @@ pub(super) fn limit(
     save(context, &workshop)
 }
 
-/// Returns whether somebody is a conversation whose machine has used up the day's tokens.
+/// Returns whether the id belongs to a conversation whose machine has used up its daily tokens.
 pub(super) fn is_resting(state: &impl Read, id: &str) -> Result<bool, Fault> {
     let row = conversations::caller_row(state, id)?.filter(|_| !people::is_person(id));
     let workshop = row.map(|row| WORKSHOPS.get(state, row.home)).transpose()?.flatten();
@@ -102,7 +103,7 @@ pub(super) fn rest(context: &mut Context<'_, impl Store>, rests: bool) -> Result
     save(context, &Workshop { rests: rests && before.tokens_a_day.is_some(), ..before })
 }
 
-/// Forgets what a removed member did; the leases of its tasks end by themselves.
+/// Deletes a removed member's configuration. The leases of its tasks expire by themselves.
 pub(crate) fn forget_member(
     context: &mut Context<'_, impl Store>,
     node: NodeId,

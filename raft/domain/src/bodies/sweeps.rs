@@ -1,4 +1,4 @@
-//! Deletes, in bounded steps, what nothing refers to any more.
+//! Deletes unreferenced data in bounded steps.
 //!
 //! A step deletes chunks by their position, without reading them. But the state's digest reads and
 //! hashes what is deleted, so a step is limited to 2 MiB.
@@ -15,14 +15,14 @@ use crate::reply::Reply;
 use crate::store::{Direction, Fault, Store};
 use crate::{limits, tables};
 
-/// What a timer is to delete. The timer's name also records its progress.
+/// The data that a timer is to delete. The timer's name also records its progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Sweep {
     /// The first `left` chunks of a body; the ones after them are gone.
     Body {
         /// Its number.
         number: u64,
-        /// How many are left.
+        /// The number of remaining chunks.
         left: u64,
     },
     /// The assets of a deleted project, by its number.

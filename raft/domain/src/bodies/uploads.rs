@@ -1,8 +1,8 @@
 //! Uploads: bodies that arrive chunk by chunk, each chunk an entry of its own (decision 41).
 //!
 //! An upload has the number of its body. Its bytes are hashed as they arrive, so checking them at
-//! the end is free. It belongs to whoever began it, and ends when it is used or abandoned, or by
-//! itself an hour after it began.
+//! the end is free. It belongs to the caller that began it, and ends when it is used or abandoned,
+//! or by itself an hour after it began.
 
 use alloc::borrow::ToOwned;
 use alloc::format;
@@ -22,7 +22,7 @@ use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::{conversations, limits, tables};
 
-/// What an upload is for.
+/// The destination of an upload.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum UploadFor {
     /// An asset.
@@ -46,10 +46,10 @@ pub enum UploadFor {
 /// An open upload.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Upload {
-    /// What it is for.
+    /// The destination.
     #[n(0)]
     pub target: UploadFor,
-    /// Who began it.
+    /// The id of the caller that began the upload.
     #[n(1)]
     pub owner: String,
     /// All its bytes.
@@ -58,7 +58,7 @@ pub struct Upload {
     /// Their SHA-256, as stated by the owner.
     #[cbor(n(3), with = "minicbor::bytes")]
     pub sha256: [u8; 32],
-    /// How many have arrived.
+    /// The number of bytes received.
     #[n(4)]
     pub received: u64,
     /// The SHA-256 state after them; the hash itself once all have arrived.
@@ -119,10 +119,10 @@ pub fn upload(state: &impl Read, number: u64) -> Result<Option<Upload>, Fault> {
     tables::UPLOADS.get(state, number)
 }
 
-/// What a new upload is to be.
+/// The fields of a new upload.
 #[derive(Debug)]
 pub(crate) struct Beginning<'a> {
-    /// What it is for; already checked.
+    /// The destination, already validated.
     pub(crate) target: UploadFor,
     /// All its bytes.
     pub(crate) size: u64,

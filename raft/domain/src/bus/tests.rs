@@ -1,4 +1,4 @@
-//! The bounds of the bus, and what is repeated.
+//! Tests of the bus's limits and of repeated envelopes.
 
 use super::*;
 use crate::command::{Client, ClusterCommand};

@@ -72,7 +72,7 @@ pub(crate) struct Post<'a> {
 }
 
 impl<'a> Post<'a> {
-    /// Returns a message of the cluster itself, which reports somebody's action.
+    /// Returns a message of the cluster itself, which reports a caller's action.
     pub(crate) fn by_cluster(text: &'a str, category: Category, about: &str) -> Self {
         Self { from: CLUSTER, sender_name: None, text, category, about: Some(about.into()) }
     }
@@ -153,8 +153,8 @@ fn move_cursor(
     tables::CURSORS.put(state, (room_key(room), reader), &after)
 }
 
-/// Returns after which number a reader continues. Another process is offered again what may not
-/// have arrived.
+/// Returns the number after which a reader continues. A new process is offered the messages that
+/// may not have arrived again.
 pub(crate) fn resume_point(cursor: &Cursor, incarnation: u64) -> u64 {
     if cursor.incarnation == incarnation { cursor.taken } else { cursor.seen }
 }

@@ -1,6 +1,6 @@
 //! Invites, for one use and a limited time. A used invite stays until it expires, so that a machine
-//! that missed its answer gets the same one again. It stays for another day so that people see what
-//! became of it.
+//! that missed its answer gets the same one again. It stays for another day so that people can see
+//! its outcome.
 
 use alloc::format;
 use alloc::string::String;
@@ -23,13 +23,13 @@ use crate::{events, limits, tables};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum InviteState {
-    /// It can be used.
+    /// The invite can be used.
     #[n(0)]
     Open,
     /// A machine joined with it.
     #[n(1)]
     Used,
-    /// It was withdrawn.
+    /// The invite was withdrawn.
     #[n(2)]
     Withdrawn,
     /// Too many wrong secrets were tried.
@@ -49,7 +49,7 @@ pub struct Invite {
     /// The role for the machine.
     #[n(2)]
     pub role: Role,
-    /// When it was made, milliseconds since 1970.
+    /// The creation time, in milliseconds since 1970.
     #[n(3)]
     pub made_at: u64,
     /// The tick at which it expires.
@@ -117,7 +117,7 @@ pub fn invite(state: &impl Read, id: &str) -> Result<Option<Invite>, Fault> {
     tables::INVITES.get(state, id)
 }
 
-/// What a new invite is to be.
+/// The fields of a new invite.
 pub(super) struct Wanted<'a> {
     pub(super) id: &'a str,
     pub(super) secret_hash: &'a [u8],
@@ -181,8 +181,8 @@ pub(super) fn burn(context: &mut Context<'_, impl Store>, id: &str) -> Result<Re
     close(context, id, InviteState::Burned)
 }
 
-/// Closes an open invite before it expires. It is kept until then, so that whoever has the code
-/// learns why.
+/// Closes an open invite before it expires. It is kept until expiry, so that the holder of the code
+/// is told the reason.
 fn close(context: &mut Context<'_, impl Store>, id: &str, to: InviteState) -> Result<Reply, Stop> {
     let mut invite = existing(context.state, id)?;
     if invite.state != InviteState::Open {

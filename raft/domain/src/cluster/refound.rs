@@ -1,9 +1,9 @@
-//! A new cluster that goes on with the state of one that is gone: from a backup, or on the machine
-//! that is left.
+//! Turns the state of a lost cluster into that of a new one, from a backup or on a surviving
+//! machine.
 //!
-//! This happens outside the log, once, on a state that nobody else has. Whoever joins later gets
-//! the result as a snapshot. Everything that people put in stays; the old members are removed as
-//! [`super::removal`] removes one, and their machines can join again.
+//! This happens once, outside the log, on a state that no other node has. Machines that join later
+//! get the result as a snapshot. All user content is kept. The old members are removed as in
+//! [`super::removal`], and their machines can join again.
 
 use alloc::format;
 use alloc::string::String;
@@ -34,14 +34,14 @@ pub struct NewCluster<'a> {
     pub host: &'a str,
     /// The time of that machine, milliseconds since 1970.
     pub at: u64,
-    /// What happened, such as `cluster.restore`; for the list of events.
+    /// The action for the event list, such as `cluster.restore`.
     pub action: &'a str,
 }
 
-/// Makes the state that of a new cluster whose only member is `node`, the index after the last one
-/// that was applied.
+/// Turns the state into that of a new cluster whose only member is `node`, the index after the last
+/// applied one.
 ///
-/// The inner result says what is wrong with the new names; then the writes must be discarded.
+/// The inner result reports invalid new names, in which case the writes must be discarded.
 ///
 /// # Errors
 /// A fault if the state cannot be read or written.
@@ -51,13 +51,13 @@ pub fn refound(
     new: &NewCluster<'_>,
 ) -> Result<Result<(), Rejection>, Fault> {
     let mut now = clock::clock(store)?;
-    // Nobody is left whose clock could be compared.
+    // No other member remains whose clock could be compared.
     now.at = now.at.max(new.at.min(system::TIME_MAX));
     tables::CLOCK.put(store, (), &now)?;
     let version = system::known_version(store)?;
     let context = &mut Context {
         state: store,
-        // Nobody waits yet.
+        // There are no waiters yet.
         events: &mut Vec::new(),
         index: node,
         now,

@@ -1,9 +1,9 @@
-//! Who holds the key of the cluster's authority: the signers, which let machines join.
+//! Signers: the members that hold the key of the cluster's authority, and so can admit machines.
 //!
-//! The leader appoints members. Each gets the key from one that has it, and then says so here. When
-//! a signer is removed, it still knows the key; so one that is left replaces the authority, and the
-//! old key opens nothing any more. This came with state version 3; before that, nothing was noted,
-//! and the first node was the only signer.
+//! The leader appoints signers. Each fetches the key from an existing signer, and then records that
+//! here. A removed signer still knows the key, so a remaining one replaces the authority, which
+//! invalidates the old key. State version 3 added this; before it, nothing was recorded and the
+//! first node was the only signer.
 
 use alloc::format;
 use alloc::string::ToString;
@@ -20,19 +20,19 @@ use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
 use crate::{THIRD_VERSION, events, limits, tables};
 
-/// Who holds the key of the cluster's authority, and which authorities there were before.
+/// The signers of the cluster, and its former authorities.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Signers {
-    /// How many authorities came before the present one.
+    /// The number of authorities before the current one.
     #[n(0)]
     pub generation: u32,
     /// The members that shall hold its key, in the order of their ids.
     #[n(1)]
     pub appointed: Vec<NodeId>,
-    /// Those of them that have it on their disks.
+    /// The appointed members that have the key on disk.
     #[n(2)]
     pub holders: Vec<NodeId>,
-    /// Whether a machine that is no member any more may know the key.
+    /// True if a former member may know the key.
     #[n(3)]
     pub exposed: bool,
     /// The authorities before, latest first.
@@ -52,7 +52,7 @@ pub struct FormerAuthority {
     pub link: Vec<u8>,
 }
 
-/// Returns who holds the authority's key. Before anything was noted, that is the first node.
+/// Returns the signers. Before any were recorded, the first node is the only one.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -75,7 +75,7 @@ pub(super) fn appoint(context: &mut Context<'_, impl Store>, node: NodeId) -> Re
     Ok(Reply::Done)
 }
 
-/// Notes that the node has the present authority's key; also if somebody has copied it there.
+/// Records that the node has the current authority's key, even if it was copied there by hand.
 pub(super) fn hold(context: &mut Context<'_, impl Store>, generation: u32) -> Result<Reply, Stop> {
     let node = context.node;
     existing(context.state, node)?;
@@ -93,7 +93,7 @@ pub(super) fn hold(context: &mut Context<'_, impl Store>, generation: u32) -> Re
     Ok(Reply::Done)
 }
 
-/// Replaces the authority by one whose key only the node has that proposes it.
+/// Replaces the authority with one whose key only the proposing node has.
 pub(super) fn replace(
     context: &mut Context<'_, impl Store>,
     generation: u32,

@@ -1,7 +1,7 @@
-//! Who votes, for people to see: promotions and demotions become events.
+//! The set of voters, recorded for display: promotions and demotions become events.
 //!
-//! What counts is the consensus side's membership. This row holds what the leader last noted of it,
-//! so it may lag behind.
+//! Raft's membership is authoritative. This row holds the leader's last record of it, so it may lag
+//! behind.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -17,7 +17,7 @@ use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
 use crate::{events, limits, tables};
 
-/// Who votes.
+/// The recorded set of voters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Voters {
     /// Their ids, in order.
@@ -25,7 +25,7 @@ pub(crate) struct Voters {
     pub(crate) voters: Vec<NodeId>,
 }
 
-/// Returns who votes, as last noted by the leader, in the order of ids.
+/// Returns the voters as last recorded by the leader, ordered by id.
 ///
 /// # Errors
 /// A fault if the state cannot be read.

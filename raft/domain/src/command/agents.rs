@@ -1,6 +1,6 @@
-//! Commands about the coding agents of a machine: who may see and steer them, what they ask for,
-//! their runs, and where a session goes on. They came with state version 4, single rights with 6,
-//! temporary grants and grants bound to a machine with 7.
+//! Commands about a machine's coding agents: permissions, approvals, runs, and session ownership.
+//! State version 4 added them, 6 fine-grained permissions, and 7 temporary grants and grants bound
+//! to a machine.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -10,13 +10,13 @@ use minicbor::{Decode, Encode};
 use super::Origin;
 use crate::entry::NodeId;
 
-/// Whom a machine allows something.
+/// The grantee of a permission.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum Who {
-    /// Everybody in the cluster.
+    /// Every caller in the cluster.
     #[n(0)]
     Everybody,
-    /// Everybody who comes through a member.
+    /// Every caller on one member.
     #[n(1)]
     Member(#[n(0)] NodeId),
     /// A person, by the id of its conversation (`person:anna`), which need not exist yet.
@@ -55,35 +55,35 @@ impl Who {
     }
 }
 
-/// What somebody may do with the agents of a machine; each level includes those before it.
+/// A level of access to a machine's agents. Each level includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Level {
-    /// See what they do.
+    /// See the agents' activity.
     #[n(0)]
     Read,
-    /// Give them work, stop them, and answer what they ask.
+    /// Send the agents prompts, stop them, and answer their approvals.
     #[n(1)]
     Steer,
 }
 
-/// One thing that somebody may do with the agents of a machine.
+/// A single permission for the agents of a machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Right {
-    /// See what they do.
+    /// See the agents' activity.
     #[n(0)]
     Read,
     /// Give them work, and stop that.
     #[n(1)]
     Send,
-    /// Stop what others have begun.
+    /// Stop runs that others have started.
     #[n(2)]
     Stop,
     /// Have them do everything without asking.
     #[n(3)]
     Full,
-    /// Let others in who ask.
+    /// Approve access requests.
     #[n(4)]
     Approve,
     /// All of [`Level::Steer`].
@@ -91,10 +91,10 @@ pub enum Right {
     Steer,
 }
 
-/// Rights, and where they hold. The machine itself keeps others to them.
+/// Permissions and their scope. The granting machine enforces them.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Terms {
-    /// The rights.
+    /// The permissions.
     #[n(0)]
     pub rights: Vec<Right>,
     /// The agents, such as `codex`; none means all.
@@ -105,44 +105,44 @@ pub struct Terms {
     pub folders: Vec<String>,
 }
 
-/// The answer to what an agent asks.
+/// The answer to an agent's request for approval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Verdict {
-    /// It may do it.
+    /// The action is allowed.
     #[n(0)]
     Allow,
-    /// It may not do it.
+    /// The action is denied.
     #[n(1)]
     Deny,
-    /// A question was answered; what was said goes to its machine another way.
+    /// A question was answered. The answer's text reaches the agent's machine outside the log.
     #[n(2)]
     Answered,
 }
 
-/// Why an agent no longer waits for an answer.
+/// The reason why an agent no longer waits for an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum End {
-    /// Somebody answered at its own keyboard.
+    /// The user answered in the agent's own terminal.
     #[n(0)]
     Keyboard,
-    /// It has got the answer that was given here, or wants none any more.
+    /// The agent has received the answer given here, or no longer needs one.
     #[n(1)]
     Gone,
 }
 
-/// How a run ended.
+/// The outcome of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Outcome {
     /// The agent has done its turn.
     #[n(0)]
     Done,
-    /// Something went wrong.
+    /// The run failed.
     #[n(1)]
     Failed,
-    /// Somebody stopped it.
+    /// The run was stopped on request.
     #[n(2)]
     Stopped,
 }
@@ -150,21 +150,20 @@ pub enum Outcome {
 /// Commands about coding agents. Those of a member are about the agents on its own machine.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum AgentCommand {
-    /// Allows somebody to see or steer the agents of the machine through which this comes.
+    /// Grants an access level for the agents of the proposing machine.
     #[n(0)]
     Allow {
-        /// Whom.
+        /// The grantee.
         #[n(0)]
         who: Who,
-        /// What; it replaces what was allowed before.
+        /// The new level, which replaces the previous grant.
         #[n(1)]
         level: Level,
     },
-    /// Takes back what was allowed there. It forbids nothing: what everybody may do, this one still
-    /// may.
+    /// Revokes a grant. This is not a ban: a grant to everybody still applies to the grantee.
     #[n(1)]
     Deny {
-        /// From whom.
+        /// The grantee.
         #[n(0)]
         who: Who,
     },
@@ -180,17 +179,17 @@ pub enum AgentCommand {
         /// The agent's session.
         #[n(2)]
         session: String,
-        /// The tool that it wants to use; what exactly it wants stays on its machine.
+        /// The requested tool. Its input stays on the agent's machine.
         #[n(3)]
         tool: String,
     },
-    /// Answers that, for everybody.
+    /// Answers an approval, for all members.
     #[n(3)]
     Answer {
         /// The machine of the agent.
         #[n(0)]
         node: NodeId,
-        /// What is answered.
+        /// The id of the approval.
         #[n(1)]
         id: String,
         /// The answer.
@@ -200,10 +199,10 @@ pub enum AgentCommand {
     /// Notes that the agent does not wait any more.
     #[n(4)]
     Close {
-        /// For what.
+        /// The id of the approval.
         #[n(0)]
         id: String,
-        /// Why.
+        /// The reason.
         #[n(1)]
         end: End,
     },
@@ -216,10 +215,10 @@ pub enum AgentCommand {
         /// The agent.
         #[n(1)]
         agent: String,
-        /// The session that it goes on with; empty for a new one.
+        /// The session that the run resumes; empty for a new one.
         #[n(2)]
         session: String,
-        /// Who gave it the work: the id of a conversation or instance.
+        /// The id of the conversation or instance that started the run.
         #[n(3)]
         by: String,
     },
@@ -232,11 +231,11 @@ pub enum AgentCommand {
         /// The agent.
         #[n(1)]
         agent: String,
-        /// How it ended.
+        /// The outcome.
         #[n(2)]
         outcome: Outcome,
     },
-    /// Has a session go on on another machine.
+    /// Transfers a session to another machine.
     #[n(7)]
     HandOver {
         /// The agent.
@@ -245,20 +244,20 @@ pub enum AgentCommand {
         /// The session.
         #[n(1)]
         session: String,
-        /// Where it has gone on until now.
+        /// The previous owner.
         #[n(2)]
         from: NodeId,
-        /// Where it goes on.
+        /// The new owner.
         #[n(3)]
         to: NodeId,
     },
-    /// Does as [`Self::Allow`], with single rights instead of a level.
+    /// Like [`Self::Allow`], with fine-grained permissions instead of a level.
     #[n(8)]
     Permit {
-        /// Whom.
+        /// The grantee.
         #[n(0)]
         who: Who,
-        /// What; it replaces what was allowed before.
+        /// The new permissions, which replace the previous grant.
         #[n(1)]
         terms: Terms,
     },
@@ -297,7 +296,7 @@ impl AgentCommand {
         )
     }
 
-    /// Returns who may propose it.
+    /// Returns the kind of sender that may propose this command.
     pub(super) fn origin(&self) -> Origin {
         match self {
             Self::Allow { .. }

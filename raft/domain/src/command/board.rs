@@ -12,37 +12,37 @@ use super::tasks::Metadata;
 /// A new task for the board.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Plan {
-    /// What it is called.
+    /// The title.
     #[n(0)]
     pub title: String,
-    /// What is to be done.
+    /// The description of the work.
     #[n(1)]
     pub text: Option<String>,
-    /// By what it is accepted: 1 to 20 lines.
+    /// The acceptance criteria: 1 to 20 lines.
     #[n(2)]
     pub criteria: Vec<String>,
-    /// Who is to do it, by name or id; else it is handed out.
+    /// The owner, by name or id. If absent, the scheduler assigns the task.
     #[n(3)]
     pub owner: Option<String>,
-    /// Who accepts it, by name or id; else its author, or a person.
+    /// The approver, by name or id. If absent, the author or a person approves.
     #[n(4)]
     pub approver: Option<String>,
     /// The tasks that have to be done before.
     #[n(5)]
     pub needs: Vec<u64>,
-    /// Whether a person has to confirm it before anybody begins.
+    /// True if a person must confirm the task before work begins.
     #[n(6)]
     pub is_risky: bool,
     /// The name of the folder in which it is done; empty for any.
     #[n(7)]
     pub project: String,
-    /// The room or meeting to whose members it is handed out.
+    /// The room or meeting among whose members the task is assigned.
     #[n(8)]
     pub room: Option<String>,
-    /// How long its owner may show no progress; else half an hour.
+    /// The maximum time without progress from the owner; half an hour by default.
     #[n(9)]
     pub lease_ticks: Option<u64>,
-    /// After how many tokens a person is asked.
+    /// The token budget, after which a person is asked.
     #[n(10)]
     pub tokens_max: Option<u64>,
     /// As for any task.
@@ -50,7 +50,7 @@ pub struct Plan {
     pub metadata: Option<Metadata>,
 }
 
-/// What shows that a task is done.
+/// The evidence that a task is done.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Evidence {
     /// The files that were made or changed.
@@ -59,15 +59,15 @@ pub struct Evidence {
     /// The changes.
     #[n(1)]
     pub diff: String,
-    /// What tests or commands have printed, or the result itself.
+    /// The output of tests or commands, or the result itself.
     #[n(2)]
     pub output: String,
 }
 
-/// What somebody does with a task.
+/// An action on a task.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Move {
-    /// Lets it begin, also with an agent that is started for it. Only a person may.
+    /// Allows work to begin, including by an agent started for the task. Only a person may confirm.
     #[n(0)]
     Confirm,
     /// Takes a ready one.
@@ -82,86 +82,87 @@ pub enum Move {
     /// Asks for its acceptance.
     #[n(4)]
     HandIn(#[n(0)] Evidence),
-    /// Accepts what was handed in.
+    /// Accepts the submission.
     #[n(5)]
     Accept,
-    /// Has its owner work on it again.
+    /// Requests changes from the owner.
     #[n(6)]
     Return,
-    /// Gives it to somebody else.
+    /// Reassigns the task.
     #[n(7)]
     Assign {
-        /// To whom, by name or id; else it is handed out.
+        /// The new owner, by name or id. If absent, the scheduler assigns the task.
         #[n(0)]
         owner: Option<String>,
         /// Its new limit.
         #[n(1)]
         tokens_max: Option<u64>,
     },
-    /// Replaces what it depends on.
+    /// Replaces the task's dependencies.
     #[n(8)]
     Depend(#[n(0)] Vec<u64>),
     /// Calls it off.
     #[n(9)]
     Cancel,
-    /// Has a done one worked on again.
+    /// Reopens a finished task.
     #[n(10)]
     Reopen,
-    /// Promises a date, or asks somebody to.
+    /// Promises a date, or requests a promise.
     #[n(11)]
     Promise {
-        /// Who promises, by name or id; else the caller.
+        /// The promiser, by name or id; the caller by default.
         #[n(0)]
         by: Option<String>,
-        /// The date; without one, the caller confirms what it was asked.
+        /// The date. Without one, the caller confirms the requested date.
         #[n(1)]
         at: Option<When>,
     },
-    /// Refuses to promise what the caller was asked.
+    /// Declines a promise that was requested from the caller.
     #[n(12)]
     Decline,
 }
 
-/// A moment. A repeated call must be the same command, so "in an hour" is worked out here.
+/// A point in time. A retried call must encode the same command, so relative times such as "in an
+/// hour" are resolved in the state machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct When {
     /// Milliseconds.
     #[n(0)]
     pub millis: u64,
-    /// Whether they count from now, and not from 1970.
+    /// True if the milliseconds count from now instead of from 1970.
     #[n(1)]
     pub is_from_now: bool,
 }
 
-/// What a node has seen of the work on a task.
+/// A node's observation of the work on a task.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Sighting {
     /// Its owner has used a tool.
     #[n(0)]
     Progress,
-    /// Nothing but what it has cost.
+    /// Only the token count.
     #[n(1)]
     Cost,
     /// The agent that was started for it is this conversation.
     #[n(2)]
     Began(#[n(0)] String),
-    /// That agent has ended its turn.
+    /// The started agent has ended its turn.
     #[n(3)]
     Ended {
-        /// What it said last.
+        /// The agent's last message.
         #[n(0)]
         text: String,
-        /// What it has left.
+        /// The evidence of its work.
         #[n(1)]
         evidence: Evidence,
     },
-    /// That agent did not get to the end.
+    /// The started agent did not finish.
     #[n(4)]
     Failed {
         /// The cause.
         #[n(0)]
         why: String,
-        /// Whether somebody stopped it: then no other one is started.
+        /// True if the agent was stopped on request, in which case no other one is started.
         #[n(1)]
         was_stopped: bool,
     },
@@ -173,19 +174,19 @@ pub enum Sighting {
 /// A folder in which a machine starts agents for tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Offer {
-    /// What tasks call it.
+    /// The project name by which tasks refer to the folder.
     #[n(0)]
     pub project: String,
     /// The repository.
     #[n(1)]
     pub folder: String,
-    /// Which agent.
+    /// The coding agent to start.
     #[n(2)]
     pub agent: String,
     /// None is started while so many work on that machine; 0 ends the offer.
     #[n(3)]
     pub most: u32,
-    /// Whether they run commands without asking.
+    /// True if the agents run commands without asking for approval.
     #[n(4)]
     pub is_free: bool,
 }
@@ -196,7 +197,7 @@ pub enum BoardCommand {
     /// Creates a task.
     #[n(0)]
     Create(#[n(0)] Box<Plan>),
-    /// Does something with one.
+    /// Applies an action to a task.
     #[n(1)]
     Move {
         /// Its number.
@@ -205,14 +206,14 @@ pub enum BoardCommand {
         /// The assignment that the caller means; refused if that is over.
         #[n(1)]
         epoch: Option<u64>,
-        /// What the caller says about it.
+        /// The caller's comment.
         #[n(2)]
         text: String,
-        /// What is done.
+        /// The action.
         #[n(3)]
         what: Move,
     },
-    /// Tells of the work on one; from the node on which that is done.
+    /// Reports an observation of a task; from the node on which the work is done.
     #[n(2)]
     Saw {
         /// Its number.
@@ -221,26 +222,26 @@ pub enum BoardCommand {
         /// The assignment.
         #[n(1)]
         epoch: u64,
-        /// What that has cost so far, if its program has written it down.
+        /// The tokens used so far, if the agent has reported them.
         #[n(2)]
         tokens: Option<u64>,
-        /// What was seen.
+        /// The observation.
         #[n(3)]
         what: Sighting,
     },
-    /// Lets the node through which a person says it start agents.
+    /// Lets the calling person's node start agents in a folder.
     #[n(3)]
     Offer(#[n(0)] Offer),
-    /// Says after how many tokens a day that node gets no more tasks.
+    /// Sets that node's daily token budget.
     #[n(4)]
     Limit(#[n(0)] Option<u64>),
-    /// Says whether the day's tokens are used up; from the node itself.
+    /// Reports whether the daily budget is used up; from the node itself.
     #[n(5)]
     Rest(#[n(0)] bool),
 }
 
 impl BoardCommand {
-    /// Returns who may propose it.
+    /// Returns the kind of sender that may propose this command.
     pub(super) fn origin(&self) -> Origin {
         match self {
             Self::Create(_) | Self::Move { .. } | Self::Offer(_) | Self::Limit(_) => Origin::Caller,

@@ -8,7 +8,7 @@ use minicbor::{Decode, Encode};
 use super::board::Move;
 use super::{DecisionCommand, MailCommand, ReminderCommand, Room};
 
-/// How far an agent has got what was for it.
+/// An agent's acknowledged positions in its inbox and its rooms.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Marks {
     /// The number in its inbox; 0 if it got no mail.
@@ -19,19 +19,19 @@ pub struct Marks {
     pub rooms: Vec<(String, u64)>,
 }
 
-/// What an envelope means.
+/// The action that an envelope stands for.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Deed {
     /// A message in a room, if the gates let it through.
     #[n(0)]
     Say {
-        /// Where.
+        /// The target room.
         #[n(0)]
         room: Room,
-        /// What conversations and people read.
+        /// The text shown to conversations and people.
         #[n(1)]
         text: String,
-        /// What other agents get, if it is a broadcast.
+        /// The envelope delivered to other agents, if this is a broadcast.
         #[n(2)]
         envelope: Option<String>,
     },
@@ -47,10 +47,10 @@ pub enum Deed {
         /// The assignment.
         #[n(1)]
         epoch: Option<u64>,
-        /// What the agent says about it.
+        /// The agent's comment.
         #[n(2)]
         text: String,
-        /// What is done.
+        /// The action.
         #[n(3)]
         what: Move,
     },
@@ -71,20 +71,20 @@ pub enum BusCommand {
     /// Puts the caller into the directory, where it waits for messages.
     #[n(0)]
     Arrive {
-        /// What it is to be called; a name that is taken gets a number.
+        /// The requested name. A taken name gets a numeric suffix.
         #[n(0)]
         name: String,
-        /// Where it says that it listens.
+        /// The address that the agent advertises.
         #[n(1)]
         url: String,
-        /// What it says about itself, as JSON.
+        /// The agent's self-description, as JSON.
         #[n(2)]
         card: Option<String>,
     },
     /// Takes it out of the directory and its rooms.
     #[n(1)]
     Depart {
-        /// Whether it fell silent.
+        /// True if the agent was evicted for inactivity.
         #[n(0)]
         is_evicted: bool,
     },
@@ -94,27 +94,27 @@ pub enum BusCommand {
         /// Its name.
         #[n(0)]
         room: String,
-        /// What agents call it.
+        /// The channel's name, as agents use it.
         #[n(1)]
         channel: String,
     },
     /// Closes a named room, and takes the agents out.
     #[n(3)]
     Close(#[n(0)] String),
-    /// Does what an envelope means, unless that was done.
+    /// Applies an envelope's action, unless the envelope is a duplicate.
     #[n(4)]
     Send {
         /// The envelope's id; without one it is always new.
         #[n(0)]
         id: String,
-        /// Tells it from other envelopes under that id.
+        /// Distinguishes the envelope from others with the same id.
         #[n(1)]
         hash: u64,
-        /// What it means.
+        /// The action.
         #[n(2)]
         deed: Deed,
     },
-    /// Notes what has reached the agent.
+    /// Records the messages that have reached the agent.
     #[n(5)]
     Acknowledge(#[n(0)] Marks),
 }

@@ -4,7 +4,7 @@ use alloc::string::String;
 
 use minicbor::{Decode, Encode};
 
-/// What kind of chat message.
+/// The category of a chat message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Category {
@@ -28,7 +28,7 @@ pub enum Category {
     MeetingStart,
 }
 
-/// Which room a message is in.
+/// The room of a message.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum Room {
     /// The global chat.
@@ -61,14 +61,14 @@ pub enum ChatCommand {
         /// The room.
         #[n(0)]
         room: Room,
-        /// How many at most, 1 to 500.
+        /// The maximum number of messages, 1 to 500.
         #[n(1)]
         limit: u32,
     },
     /// Removes the oldest messages of the global chat.
     #[n(2)]
     Prune {
-        /// How many, at least 1.
+        /// The number of messages, at least 1.
         #[n(0)]
         count: u64,
     },

@@ -72,7 +72,7 @@ pub enum ClusterCommand {
         /// The role for the machine.
         #[n(2)]
         role: Role,
-        /// For how many ticks (milliseconds) it is valid.
+        /// The validity, in ticks (milliseconds).
         #[n(3)]
         ttl: u64,
     },
@@ -108,14 +108,14 @@ pub enum ClusterCommand {
         /// Identifies its machine.
         #[n(1)]
         host: String,
-        /// Where it can be reached, best first; never link-local.
+        /// The node's addresses, best first; never link-local.
         #[n(2)]
         addresses: Vec<String>,
     },
     /// Removes a member permanently.
     #[n(5)]
     Remove {
-        /// Which one.
+        /// The node's id.
         #[n(0)]
         node: NodeId,
     },
@@ -133,7 +133,7 @@ pub enum ClusterCommand {
         #[n(0)]
         id: String,
     },
-    /// Notes who votes after a change of membership, so that people see promotions. Leader only.
+    /// Records the voters after a change of membership, so that people see promotions. Leader only.
     #[n(8)]
     Voters {
         /// All voters, in the order of their ids.
@@ -143,21 +143,21 @@ pub enum ClusterCommand {
     /// Appoints a member that shall hold the authority's key. Leader only; state version 3.
     #[n(9)]
     Appoint {
-        /// Which one.
+        /// The node's id.
         #[n(0)]
         node: NodeId,
     },
     /// Notes that the node has the authority's key on its disk. State version 3.
     #[n(10)]
     HoldKey {
-        /// Of which authority: how many came before it.
+        /// The authority's generation: the number of authorities before it.
         #[n(0)]
         generation: u32,
     },
     /// Replaces the authority, because a machine that was removed knows its key. State version 3.
     #[n(11)]
     ReplaceAuthority {
-        /// How many authorities came before the one that is replaced.
+        /// The generation of the authority that is replaced.
         #[n(0)]
         generation: u32,
         /// The new authority's certificate (DER).
@@ -170,7 +170,7 @@ pub enum ClusterCommand {
 }
 
 impl ClusterCommand {
-    /// Returns who may propose it.
+    /// Returns the kind of sender that may propose this command.
     pub(super) fn origin(&self) -> Origin {
         match self {
             Self::Invite { .. }

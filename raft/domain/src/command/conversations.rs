@@ -8,7 +8,7 @@ use minicbor::{Decode, Encode};
 use super::Origin;
 use super::presence::{NodeChange, Report};
 
-/// The program that a conversation runs in.
+/// The client that a conversation runs in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Client {
@@ -27,7 +27,7 @@ pub enum Client {
     Other,
 }
 
-/// What a conversation is doing.
+/// The status of a conversation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Status {
@@ -37,10 +37,10 @@ pub enum Status {
     /// The turn ended.
     #[n(1)]
     Idle,
-    /// It waits for messages.
+    /// The conversation waits for messages.
     #[n(2)]
     Listening,
-    /// It ended, or was silent for 30 minutes.
+    /// The conversation ended, or was silent for 30 minutes.
     #[n(3)]
     Offline,
 }
@@ -51,15 +51,15 @@ pub enum ConversationCommand {
     /// Registers the caller at home on the entry's node, or moves it there from another one.
     #[n(0)]
     Register {
-        /// The program that it runs in.
+        /// The client that the conversation runs in.
         #[n(0)]
         client: Client,
         /// Its working directory (empty: unknown).
         #[n(1)]
         cwd: String,
         /// A number that identifies the caller's process; a different one means a resumed
-        /// conversation. 0 if whoever registers it is not that process or does not know: the last
-        /// number stays.
+        /// conversation. 0 if the registering process is another one or does not know the number,
+        /// which then stays unchanged.
         #[n(2)]
         incarnation: u64,
     },
@@ -83,8 +83,8 @@ pub enum ConversationCommand {
         #[n(2)]
         title: Option<String>,
     },
-    /// What hooks reported about conversations at home on the node; from the node itself, at most
-    /// once a second (decision 57).
+    /// Hook reports about the node's conversations. The node itself proposes this, at most once a
+    /// second (decision 57).
     #[n(3)]
     Report {
         /// The latest report of each conversation; at most 120.
@@ -94,7 +94,7 @@ pub enum ConversationCommand {
     /// Sets whether the end of the caller's turns waits for messages.
     #[n(4)]
     Listen {
-        /// Whether it does.
+        /// True to turn listening on.
         #[n(0)]
         on: bool,
     },
@@ -113,7 +113,7 @@ pub struct Change {
     /// The conversation.
     #[n(0)]
     pub id: String,
-    /// What it does now.
+    /// The new status.
     #[n(1)]
     pub status: Status,
     /// The title that the client shows; empty if unknown or unchanged.
@@ -122,7 +122,7 @@ pub struct Change {
 }
 
 impl ConversationCommand {
-    /// Returns who may propose it.
+    /// Returns the kind of sender that may propose this command.
     pub(super) fn origin(&self) -> Origin {
         match self {
             Self::Register { .. } | Self::SetProfile { .. } | Self::Listen { .. } => Origin::Caller,
@@ -131,8 +131,8 @@ impl ConversationCommand {
         }
     }
 
-    /// Returns whether it says what state version 1 does not know: that a conversation is run anew,
-    /// or in a program without hooks.
+    /// Returns whether the command uses features of state version 2: a resumed run, or a client
+    /// without hooks.
     pub(super) fn needs_second_version(&self) -> bool {
         match self {
             Self::Register { client, .. } => *client == Client::Other,

@@ -7,10 +7,10 @@ use minicbor::{Decode, Encode};
 
 use super::Room;
 
-/// What is to be decided, and how.
+/// The question of a decision, and its voting rules.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Motion {
-    /// Whose members vote; in the global chat, everybody's.
+    /// The room whose members vote. In the global chat, everybody votes.
     #[n(0)]
     pub room: Room,
     /// The question, on one line.
@@ -19,16 +19,16 @@ pub struct Motion {
     /// 2 to 10 answers.
     #[n(2)]
     pub options: Vec<String>,
-    /// The one that holds if nobody decides; empty for the first.
+    /// The option that applies if no decision is made; empty for the first.
     #[n(3)]
     pub default: String,
-    /// How long the members have, and then a person.
+    /// The time that the members have to vote, and that a person has afterwards.
     #[n(4)]
     pub ticks: u64,
-    /// Which share of those present has to agree, 1 to 100.
+    /// The percentage of those present that must agree, 1 to 100.
     #[n(5)]
     pub percent: u32,
-    /// By what to choose; may be empty.
+    /// The criterion for the choice; may be empty.
     #[n(6)]
     pub criterion: String,
 }
@@ -36,7 +36,7 @@ pub struct Motion {
 /// Commands about decisions. An option is given by its words, or by its number from 1.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum DecisionCommand {
-    /// Asks those who are present.
+    /// Starts a vote among the members that are present.
     #[n(0)]
     Open(#[n(0)] Motion),
     /// Votes, once in a round.
@@ -48,7 +48,7 @@ pub enum DecisionCommand {
         /// The round in which the caller was asked.
         #[n(1)]
         round: u32,
-        /// For what.
+        /// The option voted for.
         #[n(2)]
         option: String,
         /// The reason; may be empty.
@@ -61,17 +61,17 @@ pub enum DecisionCommand {
         /// Its number.
         #[n(0)]
         decision: u64,
-        /// What holds.
+        /// The chosen option.
         #[n(1)]
         option: String,
     },
-    /// Begins another round of one that is decided.
+    /// Begins another round of a decided decision.
     #[n(3)]
     Reopen {
         /// Its number.
         #[n(0)]
         decision: u64,
-        /// What is known now that was not before.
+        /// The new information that justifies reopening.
         #[n(1)]
         evidence: String,
     },

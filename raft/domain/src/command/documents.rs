@@ -25,7 +25,7 @@ pub enum DocumentCommand {
     /// Deletes a document.
     #[n(1)]
     Delete {
-        /// Which one.
+        /// The document's id.
         #[n(0)]
         id: String,
     },

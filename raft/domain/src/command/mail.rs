@@ -7,7 +7,7 @@ use minicbor::{Decode, Encode};
 /// Commands of direct messages.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum MailCommand {
-    /// Sends a message to somebody's inbox.
+    /// Sends a message to a conversation's inbox.
     #[n(0)]
     Send {
         /// A conversation's id, or the name of one that is not offline.
@@ -16,13 +16,13 @@ pub enum MailCommand {
         /// Its text, 1 to 32,000 characters.
         #[n(1)]
         text: String,
-        /// Whether the sender wants an answer.
+        /// True if the sender wants an answer.
         #[n(2)]
         expects_reply: bool,
-        /// Whether it may wake the reader or hold its turn.
+        /// True if the message may wake the reader or hold its turn.
         #[n(3)]
         wake: bool,
-        /// Whether the sender wants to be notified once when the reader's turn ends.
+        /// True if the sender wants to be notified once when the reader's turn ends.
         #[n(4)]
         notify_when_idle: bool,
     },
@@ -35,17 +35,17 @@ pub enum MailCommand {
         /// Its text, 1 to 32,000 characters.
         #[n(1)]
         text: String,
-        /// Whether the sender wants an answer.
+        /// True if the sender wants an answer.
         #[n(2)]
         expects_reply: bool,
-        /// Whether it may wake the reader or hold its turn.
+        /// True if the message may wake the reader or hold its turn.
         #[n(3)]
         wake: bool,
     },
     /// Takes the next unread messages (decision 106).
     #[n(2)]
     Take {
-        /// How many at most, 1 to 50.
+        /// The maximum number of messages, 1 to 50.
         #[n(0)]
         limit: u32,
     },

@@ -7,31 +7,31 @@ use minicbor::{Decode, Encode};
 
 use super::{Category, Origin};
 
-/// How a member takes part.
+/// A member's mode of participation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Mode {
     /// Others' messages wake it or hold its turn.
     #[n(0)]
     Active,
-    /// It sees them at its next prompt or tool call.
+    /// The member sees messages at its next prompt or tool call.
     #[n(1)]
     Async,
 }
 
-/// Whether a draft needs a member's endorsement.
+/// A member's role in approving drafts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Approver {
     /// There is no consensus without it.
     #[n(0)]
     Required,
-    /// It may take a stance, but does not have to.
+    /// The member may take a stance, but does not have to.
     #[n(1)]
     Optional,
 }
 
-/// From which message on a member reads.
+/// The message from which a new member starts reading.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum Since {
     /// Not given: a new member starts after the newest message, an existing one stays where it is.
@@ -45,7 +45,7 @@ pub enum Since {
     After(#[n(0)] u64),
 }
 
-/// Somebody's opinion of a proposal.
+/// An opinion on a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Opinion {
@@ -67,14 +67,14 @@ pub enum MeetingCommand {
     /// Starts a meeting; the caller joins it as an active member and required approver.
     #[n(0)]
     Start {
-        /// What it is about, 1 to 200 characters on one line.
+        /// The topic: 1 to 200 characters on one line.
         #[n(0)]
         topic: String,
     },
     /// Ends an active meeting.
     #[n(1)]
     End {
-        /// Which one; empty for the default one.
+        /// The meeting's id; empty for the default meeting.
         #[n(0)]
         meeting: String,
         /// The outcome, at most 8,000 characters; may be empty.
@@ -84,37 +84,37 @@ pub enum MeetingCommand {
     /// Archives a closed meeting.
     #[n(2)]
     Archive {
-        /// Which one.
+        /// The meeting's id.
         #[n(0)]
         meeting: String,
     },
     /// Reactivates a closed or archived meeting.
     #[n(3)]
     Reopen {
-        /// Which one.
+        /// The meeting's id.
         #[n(0)]
         meeting: String,
     },
     /// Joins an active meeting, or changes how a member takes part.
     #[n(4)]
     Join {
-        /// Which one.
+        /// The meeting's id.
         #[n(0)]
         meeting: String,
-        /// How it takes part.
+        /// The mode of participation.
         #[n(1)]
         mode: Mode,
-        /// Whether drafts need its endorsement.
+        /// The member's role in approving drafts.
         #[n(2)]
         approver: Approver,
-        /// From which message on it reads.
+        /// The message from which the member starts reading.
         #[n(3)]
         since: Since,
     },
     /// Leaves a meeting.
     #[n(5)]
     Leave {
-        /// Which one.
+        /// The meeting's id.
         #[n(0)]
         meeting: String,
     },
@@ -132,35 +132,35 @@ pub enum MeetingCommand {
     /// Posts a proposal as the meeting's current draft.
     #[n(7)]
     Draft {
-        /// Which one; empty for the default one.
+        /// The meeting's id; empty for the default meeting.
         #[n(0)]
         meeting: String,
         /// Its text, 1 to 32,000 characters.
         #[n(1)]
         text: String,
-        /// After how many quiet minutes approvers without a stance are reminded; 0 for never. This
-        /// is a setting of the node, so it does not distinguish one call from another.
+        /// The minutes of inactivity after which approvers without a stance are reminded; 0 for
+        /// never. This is a setting of the node, so it does not distinguish one call from another.
         #[n(2)]
         reminder_minutes: u32,
     },
     /// Takes a stance on a proposal of an active meeting.
     #[n(8)]
     Stance {
-        /// Which one.
+        /// The meeting's id.
         #[n(0)]
         meeting: String,
         /// The proposal's number.
         #[n(1)]
         proposal: u64,
-        /// What the caller thinks of it.
+        /// The caller's opinion.
         #[n(2)]
         opinion: Opinion,
         /// The reason, at most 2,000 characters; required for an objection.
         #[n(3)]
         note: String,
     },
-    /// What conversations at home on the node were told about meetings, and which of them it woke
-    /// or held for that; from the node itself.
+    /// Records the meeting news that the node delivered to its conversations, and which of them it
+    /// woke or held. The node itself proposes this.
     #[n(9)]
     Told {
         /// One for each conversation and meeting, at most 240.
@@ -169,7 +169,7 @@ pub enum MeetingCommand {
     },
 }
 
-/// What a conversation was told about a meeting. The marks only rise, so repeating it is harmless.
+/// The meeting news delivered to a conversation. The marks only rise, so repeating it is harmless.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Told {
     /// The meeting.
@@ -178,26 +178,26 @@ pub struct Told {
     /// The conversation.
     #[n(1)]
     pub conversation: String,
-    /// Up to which message.
+    /// The last message delivered.
     #[n(2)]
     pub messages: u64,
-    /// Up to which stance on its own draft (see `taken`).
+    /// The last delivered stance on the conversation's own draft (see `taken`).
     #[n(3)]
     pub stances: u64,
-    /// The draft about whose reminder it was told: that its own stance is missing, or, as the
-    /// author, whose are; 0 for none.
+    /// The draft whose reminder was delivered; 0 for none. An approver is told that its stance is
+    /// missing, and the author whose stances are.
     #[n(4)]
     pub reminder: u64,
-    /// Which end of the meeting (see `ended`); 0 for none.
+    /// The end of the meeting that was delivered (see `ended`); 0 for none.
     #[n(5)]
     pub ended: u64,
-    /// Whether the meeting woke it or held its turn for this.
+    /// True if the news woke the conversation or held its turn.
     #[n(6)]
     pub woke: bool,
 }
 
 impl MeetingCommand {
-    /// Returns who may propose it.
+    /// Returns the kind of sender that may propose this command.
     pub(super) fn origin(&self) -> Origin {
         match self {
             Self::Start { .. }

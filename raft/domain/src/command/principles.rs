@@ -7,7 +7,7 @@ use minicbor::{Decode, Encode};
 /// Commands about lessons and principles.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum PrincipleCommand {
-    /// Notes what a finished task has taught.
+    /// Records a lesson from a finished task.
     #[n(0)]
     Learn {
         /// Its number.

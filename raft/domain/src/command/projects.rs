@@ -1,4 +1,4 @@
-//! Commands about projects and their assets, and uploads of whatever is too long for one entry.
+//! Commands about projects and their assets, and uploads of content that is too long for one entry.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -9,7 +9,7 @@ use minicbor::{Decode, Encode};
 
 use super::Origin;
 
-/// Commands about projects; the actor is whoever changes them.
+/// Commands about projects; the actor is the author of the change.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ProjectCommand {
     /// Creates or replaces a project: its manifest and its internal notes.
@@ -25,7 +25,7 @@ pub enum ProjectCommand {
     /// Sets the given fields of a manifest.
     #[n(1)]
     Update {
-        /// Which project.
+        /// The project's id.
         #[n(0)]
         id: String,
         /// The fields.
@@ -45,7 +45,7 @@ pub enum ProjectCommand {
     /// Deletes a project with its notes and assets.
     #[n(3)]
     Delete {
-        /// Which one.
+        /// The project's id.
         #[n(0)]
         id: String,
     },
@@ -75,7 +75,7 @@ pub enum ProjectCommand {
     /// Begins an upload of an asset, or of a text that another command then refers to.
     #[n(6)]
     BeginUpload {
-        /// What it is for.
+        /// The upload's destination.
         #[n(0)]
         target: UploadTarget,
         /// All its bytes.
@@ -88,7 +88,7 @@ pub enum ProjectCommand {
     /// Uploads the next chunk; every chunk but the last is full.
     #[n(7)]
     UploadChunk {
-        /// Which upload.
+        /// The upload's number.
         #[n(0)]
         upload: u64,
         /// The chunk's position, from 0.
@@ -101,28 +101,28 @@ pub enum ProjectCommand {
     /// Turns a complete upload into the project's asset.
     #[n(8)]
     CommitAsset {
-        /// Which upload.
+        /// The upload's number.
         #[n(0)]
         upload: u64,
     },
     /// Abandons an upload.
     #[n(9)]
     AbandonUpload {
-        /// Which upload.
+        /// The upload's number.
         #[n(0)]
         upload: u64,
     },
     /// Sets how many bytes the assets of all projects may have. From a node.
     #[n(10)]
     SetQuota {
-        /// How many.
+        /// The new quota, in bytes.
         #[n(0)]
         bytes: u64,
     },
 }
 
 impl ProjectCommand {
-    /// Returns who may propose it.
+    /// Returns the kind of sender that may propose this command.
     pub(super) fn origin(&self) -> Origin {
         match self {
             Self::Sync { .. }
@@ -157,7 +157,7 @@ impl ProjectCommand {
     }
 }
 
-/// What an upload is for.
+/// The destination of an upload.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum UploadTarget {
     /// A project's asset; completed by `CommitAsset`.
@@ -186,7 +186,7 @@ pub enum Content {
     Uploaded(#[n(0)] u64),
 }
 
-/// What a project says about itself (n2n-nexus §7.1).
+/// A project's self-description.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Manifest {
     /// Its id.
@@ -195,43 +195,43 @@ pub struct Manifest {
     /// Its name.
     #[n(1)]
     pub name: String,
-    /// What it is.
+    /// The description.
     #[n(2)]
     pub description: String,
-    /// What it is built with.
+    /// The technologies that the project uses.
     #[n(3)]
     pub tech_stack: Vec<String>,
     /// Its relations to other projects.
     #[n(4)]
     pub relations: Vec<Relation>,
-    /// Where its source code is.
+    /// The URL of the source repository.
     #[n(5)]
     pub repository_url: String,
-    /// Where it is on a machine.
+    /// The project's path on a machine.
     #[n(6)]
     pub local_path: String,
-    /// Where it can be reached.
+    /// The project's endpoints.
     #[n(7)]
     pub endpoints: Vec<Endpoint>,
     /// The operations that it offers.
     #[n(8)]
     pub api_spec: Vec<Operation>,
-    /// What it costs.
+    /// The pricing.
     #[n(9)]
     pub billing: Option<Billing>,
-    /// When it changed, as its owner says; kept as given.
+    /// The time of the last change according to the owner; stored as given.
     #[n(10)]
     pub last_updated: Option<String>,
-    /// Which versions of other projects it needs.
+    /// The required versions of other projects.
     #[n(11)]
     pub api_dependencies: Option<BTreeMap<String, String>>,
-    /// Which gateways it is compatible with.
+    /// The compatible gateways.
     #[n(12)]
     pub gateway_compatibility: Option<String>,
     /// Versions of its features.
     #[n(13)]
     pub api_versions: Option<BTreeMap<String, String>>,
-    /// Who may use it.
+    /// The feature tier.
     #[n(14)]
     pub feature_tier: FeatureTier,
 }
@@ -321,12 +321,12 @@ pub struct Relation {
     /// The other project's id; it need not exist yet.
     #[n(0)]
     pub target: String,
-    /// What the other project is to this one.
+    /// The other project's relation to this one.
     #[n(1)]
     pub kind: RelationKind,
 }
 
-/// What another project is to this one.
+/// The kind of another project's relation to this one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum RelationKind {
@@ -339,12 +339,12 @@ pub enum RelationKind {
     /// Its child.
     #[n(2)]
     Child,
-    /// It is related in some other way.
+    /// Any other relation.
     #[n(3)]
     Related,
 }
 
-/// Where a project can be reached.
+/// An address at which a project can be reached.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Endpoint {
     /// Its name.
@@ -353,7 +353,7 @@ pub struct Endpoint {
     /// Its address.
     #[n(1)]
     pub url: String,
-    /// What it is for.
+    /// The endpoint's purpose.
     #[n(2)]
     pub description: String,
 }
@@ -367,12 +367,12 @@ pub struct Operation {
     /// The path.
     #[n(1)]
     pub path: String,
-    /// What it does.
+    /// A summary of the operation.
     #[n(2)]
     pub summary: String,
 }
 
-/// What a project costs, in free text.
+/// A project's pricing, in free text.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Billing {
     /// The plan.
@@ -383,7 +383,7 @@ pub struct Billing {
     pub price: String,
 }
 
-/// Who may use a project.
+/// The tier of users that may use a project.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum FeatureTier {
@@ -391,7 +391,7 @@ pub enum FeatureTier {
     #[default]
     #[n(0)]
     Unsaid,
-    /// Everybody.
+    /// All users.
     #[n(1)]
     Standard,
     /// Paying users.

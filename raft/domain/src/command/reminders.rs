@@ -9,20 +9,20 @@ use super::board::When;
 /// Commands about reminders.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ReminderCommand {
-    /// Has a text sent later.
+    /// Schedules a reminder.
     #[n(0)]
     Set {
-        /// To whom, by name or id; else to the caller.
+        /// The recipient, by name or id; the caller by default.
         #[n(0)]
         to: Option<String>,
         /// The text.
         #[n(1)]
         text: String,
-        /// When; a moment that is over means at once.
+        /// The due time. A time in the past means immediately.
         #[n(2)]
         at: When,
     },
-    /// Cancels one that is still to come.
+    /// Cancels a pending reminder.
     #[n(1)]
     Cancel(#[n(0)] u64),
 }

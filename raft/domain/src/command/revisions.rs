@@ -1,5 +1,5 @@
-//! Changes that are made only if what they replace is what their caller has read. From state
-//! version 2.
+//! Conditional changes, which apply only if the current content is what the caller has read.
+//! Available from state version 2.
 
 use alloc::vec::Vec;
 
@@ -10,7 +10,7 @@ use super::{DocumentCommand, Origin, ProjectCommand};
 /// A change of a text or file, and what its caller expects to replace.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Revise {
-    /// What is expected to be there.
+    /// The expected current content.
     #[n(0)]
     pub expected: Expected,
     /// The change.
@@ -18,7 +18,7 @@ pub struct Revise {
     pub change: Revision,
 }
 
-/// What the caller of a change expects to replace.
+/// The content that the caller of a change expects to replace.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Expected {
     /// Nothing: the change creates it.
@@ -27,7 +27,7 @@ pub enum Expected {
     /// Anything that exists.
     #[n(1)]
     Something,
-    /// What was written at this time, milliseconds since 1970.
+    /// The content written at this time, in milliseconds since 1970.
     #[n(2)]
     WrittenAt(#[n(0)] u64),
     /// A file with this SHA-256.
@@ -38,16 +38,16 @@ pub enum Expected {
 /// A change that replaces or deletes one text or file.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Revision {
-    /// Of a project or one of its assets.
+    /// A change of a project or one of its assets.
     #[n(0)]
     Project(#[n(0)] ProjectCommand),
-    /// Of a document or the strategy.
+    /// A change of a document or the strategy.
     #[n(1)]
     Document(#[n(0)] DocumentCommand),
 }
 
 impl Revise {
-    /// Returns who may propose it.
+    /// Returns the kind of sender that may propose this command.
     pub(super) fn origin(&self) -> Origin {
         match &self.change {
             Revision::Project(command) => command.origin(),

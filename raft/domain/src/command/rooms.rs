@@ -13,23 +13,23 @@ pub enum RoomCommand {
     /// Joins a named room, which is opened if it is not there or was closed.
     #[n(0)]
     Enter {
-        /// Its name: a small letter, then up to 47 of `a-z 0-9 - _`.
+        /// Its name: a lower-case letter, then up to 47 of `a-z 0-9 - _`.
         #[n(0)]
         name: String,
-        /// What a new one is about; empty for its name.
+        /// The topic of a new room; empty to use its name.
         #[n(1)]
         topic: String,
-        /// Whether every message there wakes the caller.
+        /// The mode, which decides whether every message in the room wakes the caller.
         #[n(2)]
         mode: Mode,
     },
     /// Turns the gates on or off. Only a person may.
     #[n(1)]
     Gates {
-        /// The room; meetings of which nothing was said follow the global chat.
+        /// The room. Meetings without their own setting follow the global chat.
         #[n(0)]
         room: Room,
-        /// Whether messages of agents can be held there.
+        /// True if the room's rate limits apply to agents.
         #[n(1)]
         on: bool,
     },

@@ -18,10 +18,10 @@ pub enum SystemCommand {
         /// A random number drawn at this start.
         #[n(1)]
         nonce: u64,
-        /// The newest state version that the program supports.
+        /// The newest state version that the binary supports.
         #[n(2)]
         supports: u32,
-        /// The program's version, for people.
+        /// The binary's version, for display.
         #[n(3)]
         software: String,
     },
@@ -42,13 +42,13 @@ pub enum SystemCommand {
     /// Fires a timer (decision 104). Leader only.
     #[n(3)]
     Fire {
-        /// When it is due, as in the index.
+        /// The due tick, as in the index.
         #[n(0)]
         due: u64,
         /// Its kind.
         #[n(1)]
         kind: DueKind,
-        /// What it is for (the format depends on the kind).
+        /// The timer's id, whose format depends on the kind.
         #[n(2)]
         id: String,
         /// The generation that the timer was set for.
@@ -82,7 +82,7 @@ pub enum DueKind {
     /// An archived meeting expires.
     #[n(6)]
     Meeting,
-    /// Deletes what an expired meeting left behind.
+    /// Deletes the remaining rows of an expired meeting.
     #[n(7)]
     MeetingRest,
     /// An open task's time to live is over, or a finished task has been kept for long enough.
@@ -97,37 +97,37 @@ pub enum DueKind {
     /// A request to be notified at the end of a turn expires.
     #[n(11)]
     Watch,
-    /// Notifies those who wait for turns that an entry ended.
+    /// Notifies the watchers of turns that an entry ended.
     #[n(12)]
     Turns,
     /// Deletes the rows of pruned chat messages.
     #[n(13)]
     Chat,
-    /// Removes conversations that nobody used for 30 days.
+    /// Removes conversations that were unused for 30 days.
     #[n(14)]
     Closed,
     /// Deletes events that are more than 90 days old.
     #[n(15)]
     Events,
-    /// A node is down: notifies those who wait for the end of a turn there.
+    /// Notifies the watchers of turns on a node that is down.
     #[n(16)]
     NodeDown,
     /// An agent has waited for a day. State version 4.
     #[n(17)]
     Approval,
-    /// Hands out the tasks that are ready. State version 5, as are those below.
+    /// Assigns the tasks that are ready. State version 5, as are those below.
     #[n(18)]
     HandOut,
     /// The time of a decision is up.
     #[n(19)]
     Decision,
-    /// Something is due at a time of day.
+    /// An alarm is due at a wall-clock time.
     #[n(20)]
     Alarm,
 }
 
 impl SystemCommand {
-    /// Returns who may propose it.
+    /// Returns the kind of sender that may propose this command.
     pub(super) fn origin(&self) -> Origin {
         match self {
             Self::Started { .. } => Origin::Member,

@@ -1,4 +1,4 @@
-//! Commands about tasks; the actor is whoever creates or changes one.
+//! Commands about tasks; the actor is the caller that creates or changes a task.
 
 use alloc::string::String;
 
@@ -8,19 +8,19 @@ use minicbor::{Decode, Encode};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum TaskStatus {
-    /// Nobody works on it.
+    /// Work has not started.
     #[n(0)]
     Pending,
-    /// Somebody does.
+    /// The task is in progress.
     #[n(1)]
     Running,
-    /// It is done.
+    /// The task is done.
     #[n(2)]
     Completed,
-    /// It did not succeed, or its time ran out.
+    /// The task failed or timed out.
     #[n(3)]
     Failed,
-    /// It was called off.
+    /// The task was cancelled.
     #[n(4)]
     Cancelled,
 }
@@ -35,7 +35,7 @@ impl TaskStatus {
         }
     }
 
-    /// Returns the word for people.
+    /// Returns the display name.
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
@@ -101,14 +101,14 @@ impl From<Option<TaskStatus>> for GivenStatus {
     }
 }
 
-/// What the caller expects a task to be. If it is not, the command is refused, and the refusal says
-/// what it is.
+/// The state that the caller expects a task to have. On a mismatch the command is refused, and the
+/// refusal gives the actual state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Expected {
     /// Its status.
     #[n(0)]
     pub status: GivenStatus,
-    /// When it was changed last, milliseconds since 1970.
+    /// The time of the last change, in milliseconds since 1970.
     #[n(1)]
     pub updated_at: Option<u64>,
 }
@@ -133,10 +133,10 @@ pub struct TaskChange {
     /// The new progress in millionths, 0 to 1,000,000.
     #[n(1)]
     pub progress: Option<u32>,
-    /// Where the result is.
+    /// The location of the result.
     #[n(2)]
     pub result_uri: Option<String>,
-    /// What went wrong.
+    /// The error message.
     #[n(3)]
     pub error_message: Option<String>,
     /// The new metadata, which replaces all of the old.
@@ -159,16 +159,16 @@ pub enum TaskCommand {
         /// The meeting that it came out of.
         #[n(0)]
         source_meeting: Option<String>,
-        /// What it is about.
+        /// The task's metadata.
         #[n(1)]
         metadata: Option<Metadata>,
-        /// After how many ticks (milliseconds) it fails if it is not finished.
+        /// The ticks (milliseconds) after which an unfinished task fails.
         #[n(2)]
         ttl: Option<u64>,
-        /// What it is called, from state version 2 on.
+        /// The title, from state version 2 on.
         #[n(3)]
         title: Option<String>,
-        /// What is to be done, from state version 2 on.
+        /// The description of the work, from state version 2 on.
         #[n(4)]
         text: Option<String>,
     },
@@ -178,10 +178,10 @@ pub enum TaskCommand {
         /// Its number.
         #[n(0)]
         task: u64,
-        /// What the caller expects it to be.
+        /// The expected current state.
         #[n(1)]
         expected: Expected,
-        /// What to change.
+        /// The changes.
         #[n(2)]
         change: TaskChange,
     },
@@ -191,7 +191,7 @@ pub enum TaskCommand {
         /// Its number.
         #[n(0)]
         task: u64,
-        /// What the caller expects it to be.
+        /// The expected current state.
         #[n(1)]
         expected: Expected,
     },

@@ -1,8 +1,7 @@
-//! Conversations that nobody used for 30 days are removed with everything that belongs to them
-//! (n2n-nexus §8.4); if any of their messages are left, only after those expire. What they left in
-//! meetings (membership, cursor, stances) belongs to the meetings and stays as long as those. So no
-//! list of approvers changes because somebody was silent, and whoever comes back under the same id
-//! continues where it was.
+//! Removal of conversations that were unused for 30 days, with all their data. If any of their
+//! messages remain, removal waits until those expire. Their data in meetings (membership, cursor,
+//! stances) belongs to the meetings and is kept with them. So inactivity never changes a list of
+//! approvers, and a conversation that returns under the same id resumes where it was.
 //!
 //! When a conversation goes offline, it sets a timer for a day one month ahead, one for all of that
 //! day. The timer walks through the index of activity from its oldest end, in bounded steps.
@@ -67,8 +66,8 @@ impl Walk {
     }
 }
 
-/// Takes the next step of a walk: removes what may go, and schedules another step until all
-/// inactive conversations were looked at.
+/// Takes the next step of a walk: removes the expired conversations, and schedules another step
+/// until all inactive conversations were looked at.
 pub(crate) fn remove_inactive(
     context: &mut Context<'_, impl Store>,
     due: &Due,
@@ -103,7 +102,7 @@ pub(crate) fn remove_inactive(
     Ok(Reply::fired(changed))
 }
 
-/// Returns conversations that were silent for 30 days, after the one that was looked at last.
+/// Returns the conversations that were inactive for 30 days, starting after the last one scanned.
 fn inactive(
     state: &impl Read,
     last: Option<&(u64, String)>,

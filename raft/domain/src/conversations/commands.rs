@@ -38,15 +38,14 @@ pub(crate) fn run(
     }
 }
 
-/// What a client says when it registers.
+/// The fields of a client's registration.
 struct Arrival<'a> {
     client: Client,
     cwd: &'a str,
     incarnation: u64,
 }
 
-/// Checks that an id has its client's format, so that nobody takes one that another client could
-/// use.
+/// Checks that an id has its client's format, so that it cannot collide with another client's ids.
 fn check_client(id: &str, client: Client) -> Result<(), Rejection> {
     let (fits, rule) = match client {
         Client::Claude => (has_prefix(id, "claude:"), "must begin with claude:"),
@@ -99,8 +98,8 @@ fn register(context: &mut Context<'_, impl Store>, arrival: &Arrival<'_>) -> Res
     Ok(Reply::Registered { name: after.name, from })
 }
 
-/// Returns whether a move is recorded as an event. If somebody calls through several nodes in turn
-/// it is not; otherwise the newest 10,000 events would be nothing but those moves.
+/// Returns whether a move is recorded as an event. A caller that alternates between nodes is not
+/// recorded, or its moves would fill the newest 10,000 events.
 fn is_told(before: &CallerRow, now: Clock) -> bool {
     let silent = now.tick.saturating_sub(before.last_active_tick);
     before.client != Client::Instance && silent >= limits::MOVE_TOLD_TICKS
@@ -176,7 +175,7 @@ fn transition(context: &mut Context<'_, impl Store>, changes: &[Change]) -> Resu
     }
     let mut turns = Vec::new();
     for change in changes {
-        // One that has moved away in the meantime does not hold up the others.
+        // A conversation that has moved away meanwhile does not block the others.
         let Some(before) = caller_row(context.state, &change.id)? else { continue };
         if before.home != context.node {
             continue;

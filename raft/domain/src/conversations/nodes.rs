@@ -1,6 +1,6 @@
-//! Which nodes are up, and for how long. A day in which a machine slept does not count as a day
-//! unread for its mail (decision 46), and what waits for all members does not wait for one that is
-//! gone (decision 103).
+//! Node liveness and accumulated downtime. Time in which a machine slept does not count towards the
+//! unread limit of its mail (decision 46), and a wait for all members skips one that is gone
+//! (decision 103).
 //!
 //! The leader notes what it sees. The tick of a note survives changes of leader and restarts, and
 //! is later than the last sign of life of the node, so no node counts as gone too early. If leaders
@@ -10,7 +10,7 @@
 //! home on, so it stays right when the conversation moves.
 //!
 //! While a node is down, its conversations look offline to everybody, although their rows and names
-//! stay unchanged. So whoever waits for the end of a turn there is notified.
+//! stay unchanged. So callers that wait for the end of a turn on that node are notified.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -28,16 +28,16 @@ use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::{board, limits, mail, tables};
 
-/// What was noted about a node; a node without a row was always up.
+/// The stored liveness of a node. A node without a row has always been up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct NodeRow {
-    /// What it does.
+    /// The current state.
     #[n(0)]
     pub(crate) state: NodeState,
     /// The tick since which it is up, or away; asleep and down are one absence.
     #[n(1)]
     pub(crate) since: u64,
-    /// For how many ticks it was away before that.
+    /// The total downtime before that, in ticks.
     #[n(2)]
     pub(crate) away: u64,
     /// The tick of its timer for unread mail, if one is set.
@@ -61,12 +61,12 @@ impl NodeRow {
     }
 }
 
-/// What the leader noted about a node.
+/// The leader's record of a node's liveness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeRecord {
-    /// Which one.
+    /// The node's id.
     pub node: NodeId,
-    /// What it does.
+    /// The current state.
     pub state: NodeState,
     /// The tick since which it is up, or away.
     pub since: u64,
@@ -80,7 +80,7 @@ impl NodeRecord {
     }
 }
 
-/// Returns what was noted about nodes, by id. A node that is not included was always up.
+/// Returns the recorded liveness of nodes, by id. A node that is not included has always been up.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -146,7 +146,7 @@ pub(super) fn note(
         return Err(Rejection::invalid("changes", "must be at most 128").into());
     }
     for change in changes {
-        // One that was removed in the meantime does not hold up the others.
+        // A node that was removed meanwhile does not block the others.
         if !tables::MEMBERS.has(context.state, change.node)? {
             continue;
         }
@@ -185,7 +185,7 @@ fn set(context: &mut Context<'_, impl Store>, change: NodeChange) -> Result<(), 
     Ok(())
 }
 
-/// Forgets a removed node. Nobody waits for its return, so it counts as if it had always been up.
+/// Deletes a removed node's record. It will not return, so it counts as having always been up.
 pub(crate) fn forget_node(
     context: &mut Context<'_, impl Store>,
     node: NodeId,

@@ -58,8 +58,8 @@ fn is_stale(conversation: &CallerRow, now: Clock) -> bool {
     now.tick.saturating_sub(conversation.last_active_tick) >= limits::TOUCH_TICKS
 }
 
-/// Notes that the caller is active: whatever it took has arrived, and it is back if it was offline.
-/// Returns its row after that.
+/// Records that the caller is active: the messages that it took have arrived, and it is online
+/// again. Returns its updated row.
 pub(crate) fn mark_active<'a>(
     context: &mut Context<'a, impl Store>,
 ) -> Result<Cow<'a, CallerRow>, Stop> {
@@ -79,9 +79,8 @@ pub(crate) fn mark_active<'a>(
     Ok(Cow::Owned(after))
 }
 
-/// Takes conversations of a removed node offline. Looks at a bounded number of them, after `after`.
-/// Returns the last one that it looked at (`None` if there are no more), and how many it took
-/// offline.
+/// Takes the conversations of a removed node offline, scanning a bounded number after `after`.
+/// Returns the last one scanned (`None` if there are no more), and the number taken offline.
 pub(crate) fn take_offline(
     context: &mut Context<'_, impl Store>,
     node: NodeId,
@@ -112,8 +111,7 @@ pub(crate) fn take_offline(
     Ok((rows.last().map(|(id, _)| id.clone()), turned))
 }
 
-/// Brings a caller back from offline. It gets its name back, or one with a number if somebody else
-/// has taken it.
+/// Brings a caller back online. It gets its name back, with a numeric suffix if the name is taken.
 pub(super) fn bring_back(
     state: &impl Read,
     conversation: &mut CallerRow,

@@ -1,4 +1,4 @@
-//! What hooks report, and whether a conversation listens at the end of its turns.
+//! Applies hook reports, and the setting whether a conversation listens at the end of its turns.
 
 use alloc::vec::Vec;
 
@@ -22,7 +22,7 @@ pub(super) fn report(
     }
     let mut turns = Vec::new();
     for report in reports {
-        // One that has moved away in the meantime does not hold up the others.
+        // A conversation that has moved away meanwhile does not block the others.
         let Some(before) = caller_row(context.state, &report.id)? else { continue };
         if before.home != context.node {
             continue;
@@ -30,7 +30,7 @@ pub(super) fn report(
         let mut after = before.clone();
         set_status(context, report, &mut after)?;
         if report.runs_anew == Some(true) {
-            // What is sent to it from now on is not for the process that called last.
+            // Messages sent from now on are not for the process that called last.
             after.incarnation = 0;
         }
         if !report.title.is_empty() {

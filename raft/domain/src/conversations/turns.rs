@@ -1,4 +1,5 @@
-//! Who is notified when a turn ends (n2n-nexus §5.7): once, at its next end, within a day.
+//! Notifications for the end of a conversation's turn. Each is sent once, at the next end of a turn
+//! within a day.
 //!
 //! One entry may end many turns, and many may wait for each. So the entry only notes which turns
 //! ended, and timers notify those who wait, a bounded number at a time.
@@ -36,10 +37,10 @@ pub(crate) struct Watch {
 /// Turns that one entry ended and that somebody waited for.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Ended {
-    /// When, milliseconds since 1970.
+    /// The time at which the turns ended, in milliseconds since 1970.
     #[n(0)]
     pub(crate) at: u64,
-    /// The turns; they are removed from the end once everybody was notified.
+    /// The turns. Each is removed from the end once all its watchers were notified.
     #[n(1)]
     pub(crate) turns: Vec<Turn>,
 }
@@ -50,7 +51,7 @@ pub(crate) struct Turn {
     /// The conversation.
     #[n(0)]
     pub(crate) conversation: String,
-    /// What the conversation did then.
+    /// The conversation's status after the turn.
     #[n(1)]
     pub(crate) status: Status,
 }
@@ -65,7 +66,7 @@ fn ends_turn(before: Status, after: Status) -> bool {
     }
 }
 
-/// Returns whether anybody waits for the end of a conversation's turn.
+/// Returns whether a conversation's turn has watchers.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -74,7 +75,7 @@ pub fn is_awaited(state: &impl Read, conversation: &str) -> Result<bool, Fault> 
     Ok(state.scan(range, Direction::Forward).next().transpose()?.is_some())
 }
 
-/// Adds the end of a turn to `turns`, if somebody waits for it.
+/// Adds the end of a turn to `turns`, if it has watchers.
 pub(super) fn collect_end(
     state: &impl Read,
     before: &CallerRow,
@@ -87,7 +88,7 @@ pub(super) fn collect_end(
     Ok(())
 }
 
-/// Stores the turns that an entry ended, and sets the timer that notifies those who wait: two rows.
+/// Stores the turns that an entry ended, and sets the timer that notifies their watchers: two rows.
 pub(super) fn announce_ends(
     context: &mut Context<'_, impl Store>,
     turns: Vec<Turn>,
@@ -105,8 +106,8 @@ pub(super) fn announce_ends(
     context.arm(&timer)
 }
 
-/// Sets the timer that notifies those who wait for a conversation on a node that went down, if
-/// anybody waits for anybody.
+/// Sets the timer that notifies the watchers of conversations on a node that went down, if there
+/// are any watchers.
 pub(super) fn begin_node_down(
     context: &mut Context<'_, impl Store>,
     node: NodeId,
@@ -118,8 +119,8 @@ pub(super) fn begin_node_down(
     context.arm(&Due { due: context.now.tick, kind: DueKind::NodeDown, id, generation: 1 })
 }
 
-/// Ends the turns on a node that is down, for those who wait for them. Looks at a bounded number of
-/// conversations, and schedules another step until it has seen all that somebody waits for.
+/// Ends the watched turns on a node that is down. Scans a bounded number of conversations, and
+/// schedules another step until all watched ones are done.
 pub(crate) fn end_turns_of_node(
     context: &mut Context<'_, impl Store>,
     due: &Due,
@@ -127,7 +128,8 @@ pub(crate) fn end_turns_of_node(
     let Some(mut walk) = Walk::read(&due.id) else {
         return Err(due.misnamed("a node that is down").into());
     };
-    // It is back, and its turns continue: those who still wait are notified when they really end.
+    // The node is back and its turns continue. Remaining watchers are notified when the turns
+    // really end.
     if nodes::row(context.state, walk.node)?.state != NodeState::Down {
         return Ok(Reply::fired(0));
     }
@@ -152,7 +154,7 @@ pub(crate) fn end_turns_of_node(
     Ok(Reply::fired(changed))
 }
 
-/// Returns the first conversation after `after` that somebody waits for.
+/// Returns the first watched conversation after `after`.
 fn watched(state: &impl Read, after: &str) -> Result<Option<String>, Fault> {
     let mut range = tables::WATCHES.all();
     if !after.is_empty()
@@ -164,7 +166,7 @@ fn watched(state: &impl Read, after: &str) -> Result<Option<String>, Fault> {
     Ok(first.map(|(conversation, _)| conversation))
 }
 
-/// Notifies those who wait for the turns that an entry ended, and schedules another step if any are
+/// Notifies the watchers of the turns that an entry ended, and schedules another step if any are
 /// left.
 pub(crate) fn notify_watchers(
     context: &mut Context<'_, impl Store>,
@@ -199,7 +201,7 @@ pub(crate) fn notify_watchers(
     Ok(Reply::fired(limits::TURNS_TOLD_MAX.saturating_sub(left)))
 }
 
-/// Returns who was already waiting for a conversation before an entry.
+/// Returns the watchers that a conversation already had before an entry.
 fn waiting(
     state: &impl Read,
     conversation: &str,
@@ -245,8 +247,8 @@ pub(crate) fn check_room(
     }))
 }
 
-/// Notes that somebody wants to be notified of a conversation's next end of a turn; replaces an
-/// earlier request.
+/// Subscribes a watcher to the next end of a conversation's turn, replacing an earlier
+/// subscription.
 pub(crate) fn watch(
     context: &mut Context<'_, impl Store>,
     conversation: &str,

@@ -1,4 +1,4 @@
-//! A round of a decision: who is asked, their votes, and its end.
+//! A round of a decision: its voters, their votes, and its end.
 
 use alloc::format;
 use alloc::string::String;
@@ -21,7 +21,7 @@ use crate::store::{Direction, Read, Store};
 use crate::tables::{self, OPEN_DECISIONS};
 use crate::{board, calendar, meetings, people, tally};
 
-/// Begins a round, and asks those who are present.
+/// Begins a round, and asks the members that are present.
 pub(super) fn begin(
     context: &mut Context<'_, impl Store>,
     decision: &mut Decision,
@@ -68,9 +68,9 @@ fn check_room(state: &impl Read, by: &str) -> Result<(), Stop> {
     Ok(())
 }
 
-/// Returns the members of a room who are present: conversations on machines that are up, people who
-/// have a page open, and those who have joined it and were active lately. A person who asks wants
-/// to hear the others, and an agent that was started for a task waits for no letter.
+/// Returns the members of a room that are present: conversations on live machines, people with the
+/// web UI open, and members that were active recently. A person who asks is excluded, and so is an
+/// agent started for a task, which does not wait for mail.
 fn present(state: &impl Read, tick: u64, room: &Room, asker: &str) -> Result<Vec<String>, Stop> {
     let mut members = Vec::new();
     if let Room::Meeting(id) = room {
@@ -135,7 +135,7 @@ pub(super) fn vote(
     Ok(())
 }
 
-/// Ends a round, and tells the room and whoever has asked.
+/// Ends a round, and notifies the room and the caller that asked.
 pub(super) fn decide(
     context: &mut Context<'_, impl Store>,
     decision: &mut Decision,
@@ -176,8 +176,8 @@ pub(crate) fn expire(context: &mut Context<'_, impl Store>, due: &Due) -> Result
     Ok(Reply::fired(1))
 }
 
-/// Gives people four lines, and as much time as the members had: of many, whoever has asked and
-/// those who were active last.
+/// Sends people a four-line summary, and gives them as much time as the members had. If there are
+/// many people, it goes to the asker and the most recently active ones.
 fn escalate(context: &mut Context<'_, impl Store>, decision: &mut Decision) -> Result<(), Stop> {
     enter(context, decision, Phase::Escalated);
     tally::count(context.state, "decisions_escalated")?;

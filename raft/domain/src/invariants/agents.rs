@@ -1,4 +1,4 @@
-//! What must hold between members, what they allow, and what their agents wait for.
+//! Invariants between members, their grants, and their agents' approvals.
 
 use alloc::collections::BTreeMap;
 use alloc::format;

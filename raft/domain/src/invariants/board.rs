@@ -1,4 +1,4 @@
-//! What must hold for the tasks of the board, their indexes, and the machines that work on them.
+//! Invariants of the board's tasks, their indexes, and the worker machines.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;

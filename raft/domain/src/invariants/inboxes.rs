@@ -1,4 +1,4 @@
-//! What must hold between inboxes, their messages, notices, watches and timers.
+//! Invariants between inboxes, their messages, notices, watches and timers.
 
 use alloc::collections::BTreeMap;
 use alloc::format;

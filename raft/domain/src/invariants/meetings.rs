@@ -1,4 +1,4 @@
-//! What must hold between meetings, their members, drafts, stances, readers and timers.
+//! Invariants between meetings, their members, drafts, stances, readers and timers.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;

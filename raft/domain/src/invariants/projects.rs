@@ -1,4 +1,4 @@
-//! What must hold between projects, labels, assets, documents, uploads and bodies.
+//! Invariants between projects, labels, assets, documents, uploads and bodies.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -25,7 +25,7 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
     bodies.check(state, found)
 }
 
-/// How many bytes each body must have, and how much they use in total.
+/// The expected size of each body, and their total storage.
 #[derive(Default)]
 struct Bodies {
     bytes: BTreeMap<u64, u64>,

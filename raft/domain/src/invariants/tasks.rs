@@ -1,4 +1,4 @@
-//! What must hold between tasks, their indexes and their timers.
+//! Invariants between tasks, their indexes and their timers.
 
 use alloc::format;
 use alloc::string::String;

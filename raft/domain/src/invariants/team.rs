@@ -1,4 +1,4 @@
-//! What must hold for gates, decisions, alarms, principles and the bus.
+//! Invariants of rate limits, decisions, alarms, principles and the bus.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;

@@ -1,4 +1,4 @@
-//! How the bounds must relate; a change that breaks this does not compile.
+//! Compile-time checks of the relations between the bounds.
 
 use super::*;
 
@@ -50,7 +50,7 @@ const _: () = assert!(14 + 1 + MEETING_SLUG_CHARS_MAX + 1 + 13 <= MEETING_ID_BYT
 // leaves room for others.
 const _: () = assert!(INBOX_MESSAGES_MAX > 100_000 && INBOX_BYTES_MAX > 100_000 * 2_048);
 const _: () = assert!(INBOX_MESSAGES_MAX < MAIL_KEPT_MAX && INBOX_BYTES_MAX < MAIL_BYTES_MAX);
-// What one `Fire` changes: see each bound. A notice takes up to four rows.
+// The rows that one `Fire` changes: see each bound. A notice takes up to four rows.
 const _: () = assert!(TURNS_TOLD_MAX * 6 + 8 <= FIRE_ROWS_MAX);
 const _: () = assert!(UNREAD_TOLD_MAX * 4 + 12 <= FIRE_ROWS_MAX);
 const _: () = assert!(MAIL_EXPIRED_MAX * 8 + 12 <= FIRE_ROWS_MAX);
@@ -73,10 +73,10 @@ const _: () = assert!(
         + 2_048
         <= ENTRY_BYTES_MAX
 );
-// A letter of the cluster has four rows, and changes three of its inbox and three of that one's
-// node. A task of the board that is handed out changes its row, five of indexes, and two each for
-// its timer, its alarm and two steps; it may send two letters. One that depends on another changes
-// its row, two of an index, two for a step, and its timer.
+// A notification of the cluster has four rows, and changes three of its inbox and three of the
+// inbox's node. Assigning a board task changes its row, five index rows, and two each for its
+// timer, its alarm and two steps; it may send two notifications. A dependent task changes its row,
+// two index rows, two for a step, and its timer.
 const _: () = {
     let (letter, card, dependent) = (10, 14, 7);
     assert!(team::HANDED_MAX * (card + 2 * letter) + 12 <= FIRE_ROWS_MAX);

@@ -3,90 +3,91 @@
 
 /// A minute.
 pub const MINUTE_TICKS: u64 = 60_000;
-/// How many named rooms there are, closed ones too; all are listed at once.
+/// Named rooms, including closed ones; all are listed at once.
 pub const ROOMS_MAX: usize = 256;
-/// How many names of one message are looked up; later ones reach nobody.
+/// Mentions that are resolved in one message; later ones are ignored.
 pub const MENTIONS_MAX: usize = 16;
-/// How often an agent may try to speak in a room within a minute.
+/// Attempts of one agent to post in a room per minute.
 pub const ATTEMPTS_MAX: u32 = 30;
-/// How long a person counts as present after speaking.
+/// The time for which a person counts as present after posting.
 pub const PRESENT_TICKS: u64 = 10 * MINUTE_TICKS;
-/// How many messages of agents a room bears after a person has spoken: two each of three.
+/// The minimum allowance of agent messages in a room after a person has posted: two each for three
+/// agents.
 pub const ROUND_MIN: u32 = 6;
-/// How many it ever bears. Without a ceiling, full rounds would raise the limit without end.
+/// The maximum allowance. Without a ceiling, full rounds would raise the limit indefinitely.
 pub const ROUND_MAX: u32 = 12;
-/// From how many rounds a room learns what is usual there.
+/// The number of past rounds from which a room's allowance is derived.
 pub const ROUNDS_KEPT: usize = 100;
-/// How many criteria a task has: more are several tasks.
+/// Acceptance criteria of one task. A task with more should be split.
 pub const CRITERIA_MAX: usize = 20;
-/// How long a criterion, a question or the name of a file is.
+/// Characters of a criterion, a question or a file name.
 pub const LINE_CHARS_MAX: usize = 300;
-/// How much somebody says with a move, a reminder or a reopening.
+/// Characters of the comment on a task action, a reminder or a reopening.
 pub const NOTE_CHARS_MAX: usize = 2_000;
-/// How many files evidence names.
+/// Files listed in evidence.
 pub const FILES_MAX: usize = 100;
-/// How much output evidence has, and how much of a diff a letter quotes.
+/// Characters of output in evidence, and of a diff that a notification quotes.
 pub const OUTPUT_CHARS_MAX: usize = 8_000;
-/// How long a diff is: half of an entry.
+/// Bytes of a diff: half of an entry.
 pub const DIFF_BYTES_MAX: usize = 64 * 1_024;
-/// On how many tasks one depends.
+/// Dependencies of one task.
 pub const NEEDS_MAX: usize = 16;
-/// How many depend on one: all of them change in the entry that accepts it.
+/// Dependents of one task. All of them change in the entry that accepts it.
 pub const DEPENDENTS_MAX: usize = 100;
-/// How many tasks one entry looks through, for a cycle or to hand them out.
+/// Tasks that one entry scans, to detect a cycle or to assign them.
 pub const WALK_MAX: usize = 1_000;
-/// How many tasks one entry hands out; the next one goes on.
+/// Tasks that one entry assigns; the next entry continues.
 pub const HANDED_MAX: usize = 7;
-/// How many are told in one entry that a person is needed; pages show it to the others.
+/// People that one entry notifies of an escalation. The others see it in the web UI.
 pub const ALERTED_MAX: usize = 24;
-/// How many tasks somebody may claim, and how many agents a machine starts at a time.
+/// Tasks that one caller may claim, and agents that one machine runs, at a time.
 pub const AT_WORK_MAX: usize = 4;
-/// In how many folders a machine starts agents.
+/// Folders in which one machine starts agents.
 pub const OFFERS_MAX: usize = 32;
-/// How many steps of a task are kept, the newest.
+/// Steps that are kept in a task's history, newest first.
 pub const STEPS_MAX: u64 = 40;
-/// How long an owner may show no progress, unless the task says otherwise.
+/// The default for the maximum time without progress from a task's owner.
 pub const LEASE_TICKS: u64 = 30 * MINUTE_TICKS;
-/// How long a conversation keeps a task, however often its lease is renewed.
+/// The maximum duration of one assignment, however often its lease is renewed.
 pub const ASSIGNMENT_TICKS_MAX: u64 = 24 * 60 * MINUTE_TICKS;
-/// How often evidence is refused, or a conversation returns a task, before a person is asked.
+/// Refusals of evidence, or change requests by conversations, before a person is asked.
 pub const STRIKES_MAX: u32 = 2;
-/// How long the reason for a cancellation is at least.
+/// The minimum length of the reason for a cancellation.
 pub const REASON_CHARS_MIN: usize = 10;
-/// How long finished tasks of the board and decisions are kept.
+/// The retention of finished board tasks and of decisions.
 pub const KEPT_TICKS: u64 = 90 * 24 * 60 * MINUTE_TICKS;
-/// After how long somebody is told again that others wait for a broken promise.
+/// The interval between reminders that others are waiting for a broken promise.
 pub const NAG_MILLIS: u64 = 45 * MINUTE_TICKS;
-/// How often.
+/// The maximum number of such reminders.
 pub const NAGS_MAX: u32 = 3;
-/// How far ahead a date is: a later one is a slip.
+/// The furthest that a date may lie ahead. A later date is assumed to be a mistake.
 pub const AHEAD_MILLIS_MAX: u64 = 10 * 366 * 24 * 60 * MINUTE_TICKS;
-/// How many options a decision has.
+/// Options of one decision.
 pub const OPTIONS_MAX: usize = 10;
-/// How many vote: all get their letter in one entry.
+/// Voters of one decision. All are notified in one entry.
 pub const VOTERS_MAX: usize = 64;
-/// How many decisions are open.
+/// Open decisions.
 pub const OPEN_DECISIONS_MAX: usize = 100;
-/// How many of those one conversation has opened: each wakes everybody.
+/// Open decisions started by one conversation. Each wakes all voters.
 pub const OWN_DECISIONS_MAX: usize = 3;
-/// How many votes agents begin in a room until a person speaks, or they have let it be for ten
-/// minutes: each is posted there, past the gates.
+/// Votes that agents may start in a room until a person posts or ten minutes pass without one. Each
+/// is posted in the room and bypasses its rate limits.
 pub const MOTIONS_MAX: u32 = 6;
-/// How many decisions are kept; a new one pushes out an old one.
+/// Kept decisions. A new one evicts an old one.
 pub const DECISIONS_MAX: u64 = 10_000;
-/// How often a decision is reopened.
+/// Rounds of one decision, which limits reopenings.
 pub const DECISION_ROUNDS_MAX: usize = 10;
-/// How long a vote takes.
+/// The maximum duration of a vote.
 pub const TIME_BOX_TICKS_MAX: u64 = 30 * 24 * 60 * MINUTE_TICKS;
-/// How many reminders are to come; all are read at once.
+/// Pending reminders; all are read at once.
 pub const REMINDERS_MAX: usize = 1_000;
-/// How many of those are from one caller.
+/// Pending reminders of one caller.
 pub const OWN_REMINDERS_MAX: usize = 100;
-/// How many lessons are kept; the oldest that is no principle makes room.
+/// Kept lessons. The oldest one that is not a principle is evicted first.
 pub const LESSONS_MAX: usize = 1_000;
-/// How long one is: every new conversation reads it.
+/// Characters of a lesson, which every new conversation reads.
 pub const LESSON_CHARS_MAX: usize = 200;
-/// How many of the tasks are named that have taught one.
+/// Source tasks that are recorded for one lesson.
 pub const SOURCES_MAX: usize = 8;
-/// How many principles a project has.
+/// Principles of one project.
 pub const PRINCIPLES_MAX: usize = 20;

@@ -88,8 +88,8 @@ fn send(
     Ok(Reply::Sent { id, to: recipient.id })
 }
 
-/// Sends a letter of the cluster itself. Whoever is gone, has no inbox or a full one gets none:
-/// what it tells of has happened all the same.
+/// Sends a notification from the cluster itself. A recipient that is gone, has no inbox or has a
+/// full one is skipped, and the command still succeeds.
 pub(crate) fn tell(
     context: &mut Context<'_, impl Store>,
     to: &str,
@@ -102,7 +102,7 @@ pub(crate) fn tell(
     let text = texts::beginning(text, limits::TEXT_CHARS_MAX.saturating_sub(1));
     let letter = Letter { subject: Some(subject), ..Letter::new(&text, false, wake) };
     match capacity(context.state, &recipient, &letter) {
-        // Many may be told in one entry, which has no room for sweeping their inboxes.
+        // One entry may notify many recipients, and has no room for sweeping their inboxes.
         Ok(capacity) if capacity.sweep_upto == capacity.before.unwrap_or_default().swept => {
             let from = (chat::CLUSTER, chat::CLUSTER);
             deliver(context, from, &recipient, &letter, capacity).map(drop)
@@ -136,8 +136,7 @@ fn reply(
 ) -> Result<Reply, Stop> {
     texts::check_message(letter.text)?;
     let own = &context.caller()?.id;
-    // Somebody else's message looks like a missing one, so that nobody learns about others'
-    // messages.
+    // Another caller's message looks like a missing one, so that its existence is not revealed.
     let place = tables::MAIL_IDS.get(context.state, message)?.filter(|place| place.owner == *own);
     let Some(Place { owner, number }) = place else {
         return Err(Rejection::not_found(Thing::Message, message).into());
@@ -282,7 +281,7 @@ fn take(context: &mut Context<'_, impl Store>, limit: u32) -> Result<Reply, Stop
     Ok(Reply::Taken { again, fresh, first: false })
 }
 
-/// Returns what a reader's process is given next, without moving the cursor.
+/// Returns the messages that a reader's process gets next, without moving the cursor.
 pub(super) fn offer(
     state: &impl Read,
     reader: &str,

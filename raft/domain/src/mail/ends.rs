@@ -1,5 +1,5 @@
-//! What happens to messages over time. If one lies unread for a day, its sender is notified; texts
-//! are deleted after they were read, and everything after 30 days.
+//! Message expiry. The sender of a message that stays unread for a day is notified. Texts are
+//! deleted after they were read, and everything else after 30 days.
 
 use super::inbox::{BySender, Owner, count, save};
 use super::{Inbox, MailTotals, arm_unread_timer};
@@ -139,7 +139,7 @@ pub(super) fn sweep(
     Ok(changed)
 }
 
-/// Deletes messages that are 30 days old, and collects the senders of those that nobody had taken.
+/// Deletes messages that are 30 days old, and collects the senders of the unread ones.
 fn expire(
     state: &mut impl Store,
     owner: &str,

@@ -26,22 +26,23 @@ pub(crate) struct Inbox {
     /// The newest message's number.
     #[n(0)]
     pub(crate) last: u64,
-    /// Up to which number everything is deleted.
+    /// The last message that is fully deleted.
     #[n(1)]
     pub(crate) gone: u64,
-    /// Up to which number the reader was shown first lines.
+    /// The last message whose first line was shown to the reader.
     #[n(2)]
     pub(crate) announced: u64,
-    /// Up to which number messages were taken and seen, as in a chat.
+    /// The positions up to which messages were taken and seen, as in a chat.
     #[n(3)]
     pub(crate) cursor: Cursor,
-    /// Up to which number senders were notified that a message lay unread for a day.
+    /// The last message whose sender was notified that it stayed unread for a day.
     #[n(4)]
     pub(crate) told: u64,
-    /// Up to which number texts are deleted.
+    /// The last message whose text is deleted.
     #[n(5)]
     pub(crate) swept: u64,
-    /// Up to which number texts are deleted at `sweep_at`; equal to `swept` if none are waiting.
+    /// The last message whose text will be deleted at `sweep_at`; equal to `swept` if none is
+    /// pending.
     #[n(6)]
     pub(crate) sweep_to: u64,
     /// The tick of that.
@@ -50,10 +51,10 @@ pub(crate) struct Inbox {
     /// The bytes of the texts that are kept.
     #[n(8)]
     pub(crate) bytes: u64,
-    /// For how many ticks the reader's nodes were away before it came to the present one.
+    /// The downtime of the reader's previous nodes, in ticks.
     #[n(9)]
     pub(crate) away: u64,
-    /// For how many ticks the present node had been away at that time.
+    /// The downtime of the current node when the reader moved there, in ticks.
     #[n(10)]
     pub(crate) away_mark: u64,
     /// Its entry in the index of unread mail.
@@ -256,7 +257,7 @@ fn node_timer(node: NodeId, due: u64) -> Due {
     Due { due, kind: DueKind::Unread, id: node.to_string(), generation: 1 }
 }
 
-/// Notes that the reader is active: whatever its current process had taken has arrived.
+/// Records that the reader is active, so the messages that its current process took have arrived.
 pub(crate) fn mark_arrived(
     context: &mut Context<'_, impl Store>,
     reader: &CallerRow,
@@ -264,8 +265,8 @@ pub(crate) fn mark_arrived(
     report(context, reader, 0, u64::MAX)
 }
 
-/// Notes what hooks reported about an inbox: up to where messages were announced, and up to where
-/// they had been taken when a hook event arrived.
+/// Applies a hook report to an inbox: the last message announced, and the last one that had been
+/// taken when a hook event arrived.
 pub(crate) fn report(
     context: &mut Context<'_, impl Store>,
     reader: &CallerRow,

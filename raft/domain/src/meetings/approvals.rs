@@ -1,4 +1,4 @@
-//! Whose endorsement a proposal needs, and who has endorsed it.
+//! The required and received endorsements of a proposal.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -14,19 +14,19 @@ use crate::{limits, tables};
 pub struct Approvals {
     /// The proposal's message.
     pub message_id: u64,
-    /// Who made it.
+    /// The proposal's author.
     pub author: String,
     /// The version of the list of required approvers; 0 if it is not the current draft.
     pub approvers_version: u64,
-    /// Whose endorsement it needs.
+    /// The members whose endorsement is required.
     pub required: Vec<String>,
-    /// Those of them who endorsed it.
+    /// The required approvers that endorsed the proposal.
     pub endorsed: Vec<String>,
-    /// Those of them who have not taken a stance.
+    /// The required approvers that have not taken a stance.
     pub waiting: Vec<String>,
-    /// Who objects, required or not, and why.
+    /// All objections with their reasons, from required approvers or others.
     pub objections: Vec<StanceNote>,
-    /// Reservations of those who endorsed it.
+    /// The reservations of the endorsers.
     pub reservations: Vec<StanceNote>,
 }
 
@@ -41,10 +41,10 @@ impl Approvals {
     }
 }
 
-/// Somebody's note on a proposal.
+/// A caller's note on a proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StanceNote {
-    /// Whose it is.
+    /// The caller's id.
     pub id: String,
     /// The note.
     pub note: String,

@@ -5,21 +5,21 @@
 //! 1. `send_message` with `draft` makes a `MeetingCommand::Draft`, which includes after how many
 //!    minutes to remind, from this node's settings. `raft/domain/src/meetings/drafts.rs` `publish`
 //!    posts the draft and makes it the meeting's current one; `schedule_reminder` sets the timer of
-//!    the reminder. Who must endorse it is not stored: `meetings/approvals.rs` `of_draft` works it
-//!    out from the members' rows.
+//!    the reminder. The required approvers are not stored: `meetings/approvals.rs` `of_draft`
+//!    derives them from the members' rows.
 //! 2. `stance` goes through `node/src/service/meetings/stances.rs` to `drafts.rs` `stance`.
 //!    `follow_stance` posts an objection, and `agree` checks whether all endorse and nobody
-//!    objects. The last missing stance, or the departure of whoever owed it, posts the `DECISION`
-//!    and closes the meeting (`meetings/life.rs` `close`) in the same entry. So whichever node
-//!    dies, no draft is ever endorsed by all and left undecided.
-//! 3. `Reply::Stanced` has the decision's number. How the proposal stands is read from a state that
+//!    objects. The last missing stance, or the departure of the member that owed it, posts the
+//!    `DECISION` and closes the meeting (`meetings/life.rs` `close`) in the same entry. So
+//!    whichever node dies, no draft is ever endorsed by all and left undecided.
+//! 3. `Reply::Stanced` has the decision's number. The proposal's status is read from a state that
 //!    includes the entry (`Service::read_after_write`). If this node does not get the entry in
 //!    time, `stances.rs` `apply_stance` adds the stance to what is known here, and the answer is
 //!    marked.
 //! 4. When a meeting has gone quiet, the leader finds the timer due (`raft/src/jobs/duties.rs`
 //!    `next_duty`) and proposes `Fire`. `drafts.rs` `remind` marks those who have said nothing,
-//!    once per draft, or looks again later. `meetings/news.rs` `news` works out what the marks mean
-//!    for whom.
+//!    once per draft, or looks again later. `meetings/news.rs` `news` derives each conversation's
+//!    news from the marks.
 
 use alloc::format;
 use alloc::string::String;
@@ -41,7 +41,7 @@ use crate::store::{Fault, Read, Store};
 use crate::{SECOND_VERSION, limits, rooms, tables, texts};
 
 /// Posts a message to the caller's own meeting, or to the global chat if it has joined none. State
-/// version 1 takes the default meeting, whoever has joined it.
+/// version 1 uses the default meeting, regardless of its members.
 pub(super) fn post(
     context: &mut Context<'_, impl Store>,
     text: &str,
@@ -189,7 +189,7 @@ fn has_room(state: &impl Read, id: &str, proposal: u64, caller: &str) -> Result<
     Err(Rejection::full(what).into())
 }
 
-/// Returns whether a stance says nothing new.
+/// Returns whether a stance is unchanged.
 fn is_same(before: Option<&Stance>, after: &Stance) -> bool {
     match before {
         Some(before) => (before.opinion, &before.note) == (after.opinion, &after.note),
@@ -277,7 +277,7 @@ fn proposal(state: &impl Read, meeting: &Meeting, number: u64) -> Result<Message
     Err(Rejection::conflict(what).into())
 }
 
-/// Returns how messages name somebody: the name for people, and the id for tools.
+/// Returns a caller's label in messages: the name for people, and the id for tools.
 fn name_of(caller: &CallerRow) -> String {
     match caller.name.as_str() {
         "" => caller.id.clone(),
@@ -304,7 +304,7 @@ fn names_of(state: &impl Read, ids: &[String]) -> Result<String, Fault> {
     Ok(names)
 }
 
-/// Notes that somebody spoke, if a reminder is waiting for the meeting to be quiet.
+/// Records a new message, if a reminder is waiting for the meeting to be quiet.
 pub(super) fn note_activity(
     context: &mut Context<'_, impl Store>,
     meeting: &Meeting,

@@ -90,7 +90,7 @@ fn next_turn(state: &mut impl Store, more: u64) -> Result<u64, Fault> {
 
 fn check_topic(topic: &str) -> Result<(), Rejection> {
     let short = texts::has_at_most(topic, limits::TOPIC_CHARS_MAX);
-    // It is shown in one line of a notice, and must not begin another one.
+    // The topic is shown in one line of a notice, so it must not contain a line break.
     if short && !topic.trim().is_empty() && texts::is_plain(topic) {
         return Ok(());
     }
@@ -115,7 +115,7 @@ pub(crate) fn end(
     Ok(Reply::Meeting { id })
 }
 
-/// Closes an active meeting and writes it. Its members are told, except for whoever ended it.
+/// Closes an active meeting and writes it. Its members are told, except the caller that ended it.
 pub(super) fn close(
     context: &mut Context<'_, impl Store>,
     meeting: &mut Meeting,
@@ -230,7 +230,7 @@ pub(super) fn write(
     tables::MEETINGS.put(state, &after.id, after)
 }
 
-/// Records an event about a meeting, and wakes those who watch it.
+/// Records an event about a meeting, and wakes its watchers.
 pub(super) fn record(
     context: &mut Context<'_, impl Store>,
     action: &str,

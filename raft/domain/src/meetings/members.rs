@@ -1,4 +1,4 @@
-//! Members: joining, leaving, and what they were told.
+//! Meeting members: joining, leaving, and the news delivered to them.
 //!
 //! The table `INVOLVED` lists the meetings that may have news for a conversation: as an active
 //! meeting's member, as a member that was not yet told about the end or the last messages, or as
@@ -22,7 +22,7 @@ use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::{board, chat, limits, tables};
 
-/// How a conversation wants to take part.
+/// A conversation's requested participation settings.
 pub(super) struct Part {
     pub(super) mode: Mode,
     pub(super) approver: Approver,
@@ -133,7 +133,7 @@ fn has_room(state: &impl Read, id: &str) -> Result<(), Stop> {
 }
 
 /// Checks that a conversation may take part in one more meeting. Returns the ended meetings to drop
-/// for that ([`drop_news`]): whoever ends a meeting must not keep others from the next one.
+/// for that ([`drop_news`]): ending a meeting must not block its members from joining another.
 pub(super) fn room_for_meeting(
     state: &impl Read,
     id: &str,
@@ -160,8 +160,8 @@ pub(super) fn room_for_reopening(
         if tables::INVOLVED.has(state, (member, id))? {
             continue;
         }
-        // Members must not be left out, so this limit is higher. One look for news still goes
-        // through all of them.
+        // Members must not be left out, so this limit is higher. One query for news still scans all
+        // of them.
         let Some(displaced) = meetings_to_drop(state, member, limits::NEWS_MEETINGS_MAX)? else {
             let what = format!(
                 "meeting {id}: a member takes part in 512 active meetings, which is the limit; end \
@@ -207,7 +207,7 @@ fn meetings_to_drop(
     Ok(Some(ended.into_iter().take(over).map(|(_, id)| id).collect()))
 }
 
-/// Drops what ended meetings would still have told a conversation.
+/// Drops a conversation's pending news of ended meetings.
 pub(super) fn drop_news(
     state: &mut impl Store,
     conversation: &str,
@@ -247,7 +247,7 @@ pub(super) fn new(
 /// Writes a member.
 pub(super) fn add(state: &mut impl Store, id: &str, member: &Member) -> Result<(), Fault> {
     tables::MEETING_MEMBERS.put(state, (id, &member.id), member)?;
-    // An instance can never be told anything.
+    // An instance never receives news.
     if member.instance { Ok(()) } else { involve(state, id, &member.id) }
 }
 
@@ -271,8 +271,8 @@ fn is_author(meeting: &Meeting, conversation: &str) -> bool {
     meeting.draft.as_ref().is_some_and(|draft| draft.author == conversation)
 }
 
-/// Releases those for whom a meeting that just ended may have no news: whoever ended it, and the
-/// author of its draft.
+/// Releases the conversations for which a meeting that just ended may have no news: the caller that
+/// ended it, and the author of its draft.
 pub(super) fn release_after_end(
     state: &mut impl Store,
     meeting: &Meeting,
@@ -332,13 +332,13 @@ fn has_stance_news(
     Ok(stances.iter().any(|stance| stance.id != conversation && stance.taken > draft.told_stances))
 }
 
-/// Notes what conversations at home on the node were told.
+/// Records the news that the node delivered to its conversations.
 pub(super) fn told(context: &mut Context<'_, impl Store>, marks: &[Told]) -> Result<Reply, Stop> {
     if marks.len() > limits::TOLD_MAX {
         return Err(Rejection::invalid("told", "must be at most 240").into());
     }
     for mark in marks {
-        // One that moved away, or a meeting that is gone, does not hold up the others.
+        // A conversation that moved away, or a deleted meeting, does not block the others.
         let Some(meeting) = super::meeting(context.state, &mark.meeting)? else { continue };
         let row = conversations::caller_row(context.state, &mark.conversation)?;
         if row.is_none_or(|row| row.home != context.node) {

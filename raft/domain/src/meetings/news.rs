@@ -1,5 +1,5 @@
-//! What meetings have to tell a conversation. Its home node asks on every hint and at every hook.
-//! The answer follows from marks, so asking twice is harmless.
+//! A conversation's pending meeting news. Its home node queries this on every hint and at every
+//! hook. The result is derived from marks, so querying twice is harmless.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -11,34 +11,35 @@ use crate::command::meetings::{Mode, Told};
 use crate::store::{Direction, Fault, Read};
 use crate::{board, limits, tables};
 
-/// What one meeting has to tell a conversation.
+/// The pending news of one meeting for a conversation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct News {
     /// The meeting: its topic, and how it ended.
     pub meeting: Meeting,
-    /// How the conversation takes part; `None` if it is the draft's author but not a member.
+    /// The conversation's mode of participation; `None` if it is the draft's author but not a
+    /// member.
     pub mode: Option<Mode>,
-    /// Messages of others that it was not told about and has not read. If there are none among very
-    /// many of its own, there is nothing to tell, but reporting it lets the next look continue
-    /// after those.
+    /// Messages of others that the conversation has neither read nor been notified of. If the scan
+    /// found only its own messages, there is nothing to deliver, but reporting it lets the next
+    /// query continue after them.
     pub messages: Gist,
-    /// Whether to tell it that the meeting ended, through whom and how.
+    /// True if the conversation is to be told that the meeting ended, by whom and how.
     pub ended: bool,
-    /// Stances on its draft that it was not told about, including withdrawn ones.
+    /// Stances on the conversation's draft that it was not notified of, including withdrawn ones.
     pub stances: Vec<Stance>,
-    /// Whether to remind it that its stance on the draft is missing.
+    /// True if the conversation is to be reminded that its stance on the draft is missing.
     pub reminded: bool,
-    /// Whose stances on its own draft are missing after a reminder.
+    /// The approvers whose stances on the conversation's own draft are missing after a reminder.
     pub missing: Vec<String>,
-    /// Whether any of this wakes it, or holds its turn.
+    /// True if any of this news wakes the conversation or holds its turn.
     pub wakes: bool,
-    /// What to report once it was told all this; `woke` is false.
+    /// The report to make once all of this news is delivered; `woke` is false.
     pub told: Told,
 }
 
-/// Returns what meetings have to tell a conversation, in the order of the meetings' ids. Its home
-/// node may know that it was told something (`shown`) before the log does. While it works on a task
-/// of the board, all of that waits.
+/// Returns a conversation's pending meeting news, ordered by meeting id. Its home node may know of
+/// delivered news (`shown`) before the log does. All news is deferred while the conversation works
+/// on a board task.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -109,7 +110,7 @@ fn of_meeting(
     Ok(Some(News { meeting, mode, messages, ended, stances, reminded, missing, wakes, told }))
 }
 
-/// Raises the marks of a conversation to what it was told, as
+/// Raises the marks of a conversation to the delivered news, as
 /// [`crate::command::MeetingCommand::Told`] will do in the state.
 fn note_told(meeting: &mut Meeting, member: Option<&mut Member>, told: &Told) {
     if let Some(member) = member {
@@ -140,7 +141,7 @@ fn is_reminded(meeting: &Meeting, member: Option<&Member>, standing: Option<&App
         && standing.waiting.binary_search(&member.id).is_ok()
 }
 
-/// Returns what to tell the author of the draft: stances of others, and whose are missing.
+/// Returns the news for the draft's author: the stances of others, and the missing ones.
 fn of_author(
     state: &impl Read,
     conversation: &str,

@@ -1,4 +1,4 @@
-//! The end of archived meetings: after a year they disappear at once for everybody, and their rows
+//! Expiry of archived meetings: after a year they disappear for all readers at once, and their rows
 //! are deleted in bounded steps.
 
 use alloc::format;
@@ -83,8 +83,7 @@ pub(crate) fn expire(context: &mut Context<'_, impl Store>, due: &Due) -> Result
     Ok(Reply::fired(1))
 }
 
-/// Deletes some of what an expired meeting left behind, and schedules another step if anything is
-/// left.
+/// Deletes a batch of an expired meeting's rows, and schedules another step if any are left.
 pub(crate) fn sweep(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop> {
     // The name of a room that left nothing behind may be in use again.
     if super::is_kept(context.state, &due.id)? {

@@ -1,4 +1,4 @@
-//! Meetings as people see them: everything that the tools answer.
+//! Read views of meetings, with everything that the tools return.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -18,11 +18,11 @@ use crate::{limits, tables};
 pub struct View {
     /// The meeting itself.
     pub meeting: Meeting,
-    /// Who spoke in it: the first 200, in the order of their ids.
+    /// The first 200 callers that posted in the meeting, ordered by id.
     pub participants: Vec<String>,
-    /// Who joined and has not left.
+    /// The current members.
     pub members: Vec<MemberView>,
-    /// How many messages it has.
+    /// The number of messages.
     pub messages: u64,
     /// The status of its current draft.
     pub proposal: Option<Approvals>,
@@ -33,23 +33,23 @@ pub struct View {
 pub struct MemberView {
     /// The conversation or instance.
     pub id: String,
-    /// Whether it is an instance.
+    /// True for an instance.
     pub instance: bool,
     /// The conversation's name; `None` for an instance.
     pub name: Option<String>,
     /// The conversation's title; `None` for an instance.
     pub title: Option<String>,
-    /// What the conversation does; `None` for an instance.
+    /// The conversation's status; `None` for an instance.
     pub status: Option<Status>,
     /// Its home node; 0 if it is not known any more.
     pub home: NodeId,
-    /// How it takes part.
+    /// The mode of participation.
     pub mode: Mode,
-    /// Whether drafts need its endorsement.
+    /// The member's role in approving drafts.
     pub approver: Approver,
-    /// When it joined, milliseconds since 1970.
+    /// The time of joining, in milliseconds since 1970.
     pub joined_at: u64,
-    /// How often the meeting woke it or held its turn.
+    /// The number of times that the meeting woke the member or held its turn.
     pub wakes: u64,
     /// The last time, milliseconds since 1970.
     pub last_woken_at: Option<u64>,

@@ -29,10 +29,10 @@ pub struct Asset {
     /// Their SHA-256.
     #[cbor(n(2), with = "minicbor::bytes")]
     pub sha256: [u8; 32],
-    /// When it came, milliseconds since 1970.
+    /// The upload time, in milliseconds since 1970.
     #[n(3)]
     pub updated_at: u64,
-    /// Who uploaded it.
+    /// The uploader.
     #[n(4)]
     pub updated_by: String,
     /// The name under which it was first uploaded, before that was cleaned; `None` if that was
@@ -42,8 +42,8 @@ pub struct Asset {
 }
 
 impl Asset {
-    /// Returns whether this is the file that a name means: the one that it has, or the one that it
-    /// was given. Another name may be cleaned to the same one, and still means another file.
+    /// Returns whether a name refers to this file, as its stored or its original name. A different
+    /// name that is cleaned to the same one still refers to another file.
     fn is_called(&self, name: &str) -> bool {
         name == self.name || self.given.as_deref().is_none_or(|given| given == name)
     }
@@ -145,7 +145,7 @@ fn existing(state: &impl Read, project: &str) -> Result<Head, Stop> {
     Ok(head.ok_or_else(|| Rejection::not_found(Thing::Project, project))?)
 }
 
-/// Returns who wrote the asset that a command would replace or delete, if there is one.
+/// Returns the last write of the asset that a command would replace or delete, if there is one.
 pub(super) fn written(
     state: &impl Read,
     project: &str,

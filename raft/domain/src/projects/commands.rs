@@ -64,7 +64,7 @@ pub(crate) fn run(
     }
 }
 
-/// Returns who wrote what a command would replace or delete, if there is anything.
+/// Returns the last write of the content that a command would replace or delete, if any.
 pub(crate) fn written(
     context: &Context<'_, impl Store>,
     command: &ProjectCommand,

@@ -1,4 +1,4 @@
-//! Manifests: what they may contain, and how they are stored.
+//! Validation and storage of manifests.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -54,8 +54,8 @@ impl Stored {
 }
 
 impl Stored {
-    /// Returns who last wrote its manifest or notes. What was written before state version 2 counts
-    /// as changed with its assets, too.
+    /// Returns the last write of the manifest or notes. For writes before state version 2, asset
+    /// changes count too.
     pub(super) fn written(&self) -> Written {
         let Self { head, details } = self;
         Written {

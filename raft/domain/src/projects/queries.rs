@@ -17,16 +17,16 @@ pub struct Project {
     pub manifest: Manifest,
     /// Its internal notes; [`internal_docs`] loads the text.
     pub docs: Body,
-    /// How many assets it has; [`super::assets()`] lists them.
+    /// The number of assets; [`super::assets()`] lists them.
     pub assets: u64,
     /// Their bytes.
     pub asset_bytes: u64,
-    /// When it was made, milliseconds since 1970.
+    /// The creation time, in milliseconds since 1970.
     pub created_at: u64,
-    /// When its manifest or notes were last written; before state version 2, when its assets last
-    /// changed, too.
+    /// The time of the last write to the manifest or notes. Before state version 2, asset changes
+    /// count too.
     pub updated_at: u64,
-    /// By whom.
+    /// The author of that write.
     pub updated_by: String,
 }
 
@@ -67,7 +67,7 @@ pub struct Found {
     pub id: String,
     /// Its name.
     pub name: String,
-    /// What it is.
+    /// The description.
     pub description: String,
 }
 
@@ -79,7 +79,7 @@ pub fn ids(state: &impl Read) -> impl Iterator<Item = Result<String, Fault>> {
 /// Returns projects whose id, name or description contains a text, ignoring case, in the order of
 /// their ids: at most `limit` and 200.
 ///
-/// It reads the heads of at most all projects.
+/// It reads each project's head at most once.
 ///
 /// # Errors
 /// A fault if the state cannot be read.

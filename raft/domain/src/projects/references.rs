@@ -22,18 +22,18 @@ pub(crate) struct Label {
     /// The id.
     #[n(0)]
     pub(crate) id: String,
-    /// Whether there is such a project.
+    /// True if a project has this id.
     #[n(1)]
     pub(crate) project: bool,
-    /// How many projects refer to it.
+    /// The number of projects that refer to the id.
     #[n(2)]
     pub(crate) referrers: u64,
-    /// How many relations point to it.
+    /// The number of relations that point to the id.
     #[n(3)]
     pub(crate) relations: u64,
 }
 
-/// What a project refers to.
+/// A project's outgoing references.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct References {
     /// Its relations, in the order of the manifest.
@@ -114,7 +114,7 @@ pub(crate) fn find(state: &impl Read, id: &str) -> Result<Option<(u64, Label)>, 
     }
 }
 
-/// Returns what a project refers to.
+/// Returns a project's outgoing references.
 pub(crate) fn of(state: &impl Read, source: u64) -> Result<References, Fault> {
     Ok(tables::REFERENCES.get(state, source)?.unwrap_or_default())
 }
@@ -247,9 +247,9 @@ fn replace(
     Ok(())
 }
 
-/// Gives a project's label another id, which must not be a project's. Whoever referred to that id
-/// now refers to the project. Whoever referred to both keeps one relation of each kind, and the
-/// version that it gave for the new id.
+/// Gives a project's label another id, which must not belong to a project. References to that id
+/// now point to the project. A project that referred to both keeps one relation of each kind, and
+/// the version that it gave for the new id.
 pub(super) fn rename(
     state: &mut impl Store,
     totals: &mut ProjectTotals,

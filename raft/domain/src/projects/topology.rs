@@ -21,9 +21,9 @@ pub struct Summary {
     pub id: String,
     /// Its name.
     pub name: String,
-    /// What it is.
+    /// The description.
     pub description: String,
-    /// When it or its assets last changed, milliseconds since 1970.
+    /// The time of the last change to the project or its assets, in milliseconds since 1970.
     pub updated_at: u64,
 }
 
@@ -32,9 +32,9 @@ pub struct Summary {
 pub struct Topology {
     /// The projects in the order of their ids.
     pub projects: Vec<Summary>,
-    /// How many relations there are from project to project.
+    /// The number of relations between existing projects.
     pub relations: u64,
-    /// How many relations there are to ids without a project.
+    /// The number of relations to ids without a project.
     pub dangling: u64,
 }
 
@@ -45,11 +45,11 @@ pub struct Edge {
     pub from: String,
     /// The project that it points to.
     pub to: String,
-    /// What the other project is to the first.
+    /// The other project's relation to the first.
     pub kind: RelationKind,
 }
 
-/// What a project depends on, directly or not.
+/// A project's direct and indirect dependencies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Surroundings {
     /// The project and everything that its relations lead to, nearest first.
@@ -58,7 +58,7 @@ pub struct Surroundings {
     pub edges: Vec<Edge>,
     /// Their relations to ids without a project.
     pub dangling: Vec<Edge>,
-    /// Whether there are more than the 10,000 relations that are shown.
+    /// True if there are more relations than the 10,000 shown.
     pub more: bool,
 }
 
@@ -132,7 +132,7 @@ fn take(state: &impl Read, known: &mut BTreeMap<u64, Label>, number: u64) -> Res
     Ok(label)
 }
 
-/// Returns what is shown of a project that an index refers to.
+/// Returns the summary of a project that an index refers to.
 fn head(state: &impl Read, id: &str) -> Result<Summary, Fault> {
     let key = tables::PROJECTS.key(id);
     let lost = || Fault::at(&key, "an index refers to a missing row");

@@ -1,8 +1,10 @@
-//! Gates against endless chatter: they hold messages of agents, never those of people.
+//! Gates: the rate limits and loop protection of rooms. They hold back messages of agents, never
+//! those of people.
 //!
-//! Checking a message is applying it, so no two nodes let two through. A held message is kept for
-//! people to see until its sender says something else. Named rooms have gates from the start; the
-//! global chat and meetings when a person says so, since programs that post there never met any.
+//! A message is checked when it is applied, so concurrent posts on different nodes cannot both slip
+//! through. A held message stays visible to people until its sender posts again. Named rooms have
+//! gates by default. The global chat and meetings have them only if a person turns them on, since
+//! existing clients that post there do not expect them.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -19,23 +21,23 @@ use crate::reply::{IdRange, Reply};
 use crate::store::{Direction, Fault, Read, Store};
 use crate::{FIFTH_VERSION, conversations, events, meetings, people, tables, tally};
 
-/// Why a message is held, in the order of the checks.
+/// The reason why a message is held, in the order of the checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Gate {
     /// Its sender has tried more than 30 within a minute.
     #[n(0)]
     Rate,
-    /// It says what its sender, or the room, has said last.
+    /// The message repeats the last one of its sender or of the room.
     #[n(1)]
     Repeated,
-    /// Its sender has not read what others have said.
+    /// The sender has unread messages from others.
     #[n(2)]
     Unread,
     /// No person is present, and the agents have had a message each.
     #[n(3)]
     Lapping,
-    /// A person is present, and the agents have said as much as the room bears.
+    /// A person is present, and the agents have used up the room's allowance.
     #[n(4)]
     Cap,
 }
@@ -56,61 +58,61 @@ impl Gate {
         }
     }
 
-    /// Returns its word.
+    /// Returns the gate's name.
     #[must_use]
     pub fn word(self) -> &'static str {
         self.counter().trim_start_matches("held_")
     }
 }
 
-/// What agents have said in a room since a person spoke.
+/// The agents' activity in a room since a person last posted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Round {
-    /// Whether the gates are on, if a person has said so.
+    /// True if the gates are on; `None` unless a person has set it.
     #[n(0)]
     is_gated: Option<bool>,
-    /// When a person spoke last.
+    /// The tick of a person's last message.
     #[n(1)]
     person_tick: Option<u64>,
-    /// How many messages have passed the gates since.
+    /// The number of messages that have passed the gates since.
     #[n(2)]
     messages: u32,
-    /// From whom.
+    /// The senders of those messages.
     #[n(3)]
     speakers: Vec<String>,
-    /// How many passed in earlier rounds, the newest last.
+    /// The message counts of earlier rounds, newest last.
     #[n(4)]
     earlier: Vec<u32>,
-    /// How many messages have woken somebody by a mention.
+    /// The number of messages that woke a reader by a mention.
     #[n(5)]
     pub(super) calls: u32,
-    /// When an agent mentioned somebody last.
+    /// The tick of an agent's last mention.
     #[n(6)]
     pub(super) call_tick: u64,
-    /// How many votes agents have begun.
+    /// The number of votes that agents have started.
     #[n(7)]
     motions: u32,
-    /// When the last of those.
+    /// The tick of the last of those votes.
     #[n(8)]
     motion_tick: u64,
 }
 
-/// What the gates of a room know of a speaker.
+/// The rate-limit state of one speaker in a room.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Voice {
-    /// When the minute began in which its attempts are counted.
+    /// The start of the minute in which the speaker's attempts are counted.
     #[n(0)]
     minute_tick: u64,
-    /// How many there were, held ones too.
+    /// The number of attempts, including held ones.
     #[n(1)]
     attempts: u32,
     /// The number of its last message.
     #[n(2)]
     last: u64,
-    /// Up to which message a gate has shown it what it had not read.
+    /// The last unread message that a gate has shown to the speaker.
     #[n(3)]
     shown: u64,
-    /// What it could not say.
+    /// The speaker's held message.
     #[n(4)]
     held: Option<Held>,
 }
@@ -118,13 +120,13 @@ pub(crate) struct Voice {
 /// A message that was not posted.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Held {
-    /// Why.
+    /// The gate that held the message.
     #[n(0)]
     pub gate: Gate,
-    /// What it says.
+    /// The message's text.
     #[n(1)]
     pub text: String,
-    /// When, milliseconds since 1970.
+    /// The time of the attempt, in milliseconds since 1970.
     #[n(2)]
     pub at: u64,
 }
@@ -137,8 +139,8 @@ pub fn is_on(state: &impl Read, room: &Room) -> Result<bool, Fault> {
     is_gated(state, room, &round(state, room)?)
 }
 
-/// Returns what is held in a room, with its senders: of the first thousand speakers, at most
-/// `most`.
+/// Returns a room's held messages with their senders: at most `most`, from the first thousand
+/// speakers.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -154,8 +156,8 @@ pub fn held(state: &impl Read, room: &Room, most: usize) -> Result<Vec<(String, 
     Ok(found)
 }
 
-/// Returns how many messages a room bears while a person is present: the mean of its earlier rounds
-/// and twice their deviation, from 6 to 12.
+/// Returns a room's allowance of messages while a person is present: the mean of its earlier rounds
+/// plus twice their standard deviation, from 6 to 12.
 #[must_use]
 pub fn cap(earlier: &[u32]) -> u32 {
     let sum_of = |power| {
@@ -256,8 +258,8 @@ pub(crate) fn pass(
     Ok(gate.map(|gate| Reply::Held { gate, room: room.clone(), unread }))
 }
 
-/// Counts a vote that an agent begins, or refuses it. Each wakes the whole room, so agents that
-/// settle them at once could go on talking that way.
+/// Counts a vote that an agent starts, or refuses it. Each vote wakes the whole room, so agents
+/// could otherwise use votes to bypass the gates.
 pub(crate) fn pass_motion(context: &mut Context<'_, impl Store>, room: &Room) -> Result<(), Stop> {
     let (mut round, tick) = (round(context.state, room)?, context.now.tick);
     if tick.saturating_sub(round.motion_tick) >= team::PRESENT_TICKS {

@@ -1,5 +1,5 @@
-//! Mentions: `@name` in a room is a letter to that conversation or person, member or not, in focus
-//! or not.
+//! Mentions: `@name` in a room sends a direct message to that conversation or person, regardless of
+//! membership and focus.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -13,7 +13,7 @@ use crate::mail::{self, Subject};
 use crate::store::{Fault, Read, Store};
 use crate::{FIFTH_VERSION, names, people, tables, texts};
 
-/// Tells those whom the caller's message names.
+/// Notifies the callers that a message mentions.
 pub(crate) fn tell(
     context: &mut Context<'_, impl Store>,
     room: &Room,
@@ -43,7 +43,7 @@ pub(crate) fn tell(
     Ok(())
 }
 
-/// Returns the first name in a text that tells nobody, because nobody is called so.
+/// Returns the first mention in a text that matches no name.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -68,8 +68,7 @@ fn may_wake(context: &mut Context<'_, impl Store>, room: &Room) -> Result<bool, 
     Ok(round.calls <= team::ROUND_MAX)
 }
 
-/// Returns the names behind each `@` that begins a word. Names have one themselves, as addresses
-/// do.
+/// Returns the name after each `@` that begins a word. Names may contain an `@`, as addresses do.
 pub(crate) fn names_in(text: &str) -> impl Iterator<Item = &str> {
     let text = if text.contains('@') { text } else { "" };
     let words = text.split(|letter| !names::is_allowed(letter));

@@ -36,7 +36,7 @@ pub(crate) fn run(
     }
 }
 
-/// What a new task is to be.
+/// The fields of a new task.
 pub(crate) struct Wanted<'a> {
     pub(crate) source_meeting: Option<&'a str>,
     pub(crate) metadata: Option<&'a Metadata>,
@@ -216,7 +216,7 @@ fn cancel(
     Ok(answer(context.state, &after)?)
 }
 
-/// Returns a task, or the refusal if it is not what the caller expects.
+/// Returns a task, or a refusal if it does not have the expected state.
 fn as_expected(state: &impl Read, id: u64, expected: &Expected) -> Result<Task, Stop> {
     let Some(task) = task(state, id)? else {
         return Err(Rejection::not_found(Thing::Task, id).into());
@@ -226,7 +226,7 @@ fn as_expected(state: &impl Read, id: u64, expected: &Expected) -> Result<Task, 
     if status && same { Ok(task) } else { Err(changed(&task).into()) }
 }
 
-/// Returns the refusal that says what a task is, and who changed it.
+/// Returns the refusal that gives a task's current state and its author.
 fn changed(task: &Task) -> Rejection {
     Rejection::TaskChanged {
         task: task.id,
@@ -251,7 +251,7 @@ pub(crate) fn set_status(task: &mut Task, status: TaskStatus, now: Clock) {
     task.status = status;
 }
 
-/// Notes who changed a task, and when.
+/// Records the author and time of a change to a task.
 fn sign(task: &mut Task, caller: &CallerRow, now: Clock) {
     task.updated_by.clone_from(&caller.id);
     task.updated_by_name = shown_name(caller);

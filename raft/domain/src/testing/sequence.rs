@@ -1,4 +1,4 @@
-//! The log of a seed.
+//! Generates a log from a seed.
 
 mod agents;
 mod meetings;
@@ -19,7 +19,7 @@ use crate::entry::{Actor, Answered, Entry, NodeId, Proposal, RequestId, Stamp};
 use crate::store::MemoryStore;
 use crate::{apply, cluster, due};
 
-/// How many old proposals a retry can choose from.
+/// The number of old proposals that a retry can choose from.
 const PAST_MAX: usize = 300;
 
 /// A small random number generator (`SplitMix64`), the same on every machine.
@@ -59,7 +59,7 @@ impl Random {
     }
 }
 
-/// What a node remembers about its own requests.
+/// A node's record of its own requests.
 #[derive(Clone, Debug)]
 struct Node {
     id: NodeId,
@@ -78,7 +78,7 @@ pub struct Sequence {
     tick: u64,
     at: u64,
     clients: u64,
-    /// Whether the log begins with the newest state version rather than with the first.
+    /// True if the log begins with the newest state version rather than with the first.
     begins_upgraded: bool,
     nodes: Vec<Node>,
     past: Vec<(NodeId, Proposal)>,

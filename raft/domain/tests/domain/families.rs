@@ -1,5 +1,5 @@
-//! What families promise beyond single situations: what their commands and queries cost, however
-//! full the state is, and that no message is lost.
+//! Properties of the families beyond single scenarios: the cost of their commands and queries in a
+//! full state, and that no message is lost.
 //!
 //! Costs are counted in rows rather than time, so they are the same on every machine.
 

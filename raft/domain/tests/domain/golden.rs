@@ -84,7 +84,7 @@ fn number(command: &Command) -> usize {
     }
 }
 
-/// How many commands there are besides those of teams.
+/// The number of commands, not counting those of teams.
 const COMMANDS: usize = 47 + logs::meetings::COMMANDS + logs::fourth::COMMANDS;
 
 fn hex(bytes: &[u8]) -> String {

@@ -1,4 +1,4 @@
-//! What must hold for every log: invariants, batch borders, retries, and arbitrary input.
+//! Properties of every log: invariants, batch borders, retries, and arbitrary input.
 
 use nexus_domain::command::{BoardCommand, DueKind, Origin};
 use nexus_domain::testing::{self, Random, Sequence};
@@ -11,7 +11,7 @@ use proptest::prelude::*;
 
 use crate::common;
 
-/// How many random logs each test tries; `PROPTEST_CASES` changes it.
+/// The number of random logs per test; `PROPTEST_CASES` overrides it.
 const CASES: u32 = 24;
 
 /// The seeds of the logs in which everything must happen at least once.
@@ -180,7 +180,8 @@ fn following(last: &Entry, node: u64, actor: Actor, command: Command) -> Entry {
     entry
 }
 
-/// Whatever lets a task find somebody sets the timer: without one, a look finds nothing.
+/// Any change that makes a task assignable sets the timer: without one, a scheduler run finds
+/// nothing.
 #[test]
 fn no_task_is_overlooked() {
     let mut looks = 0;

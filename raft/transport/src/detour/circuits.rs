@@ -19,12 +19,12 @@ use tokio::sync::{mpsc, watch};
 
 use crate::{Duplex, FrameReceiver, FrameSender, NodeId, StreamError};
 
-/// How many packets may wait for a circuit: with 1,452 bytes each, 1.5 MB, about what a socket
-/// holds.
+/// The maximum number of packets queued for a circuit. At 1,452 bytes each that is 1.5 MB, about
+/// the size of a socket buffer.
 const QUEUE_MAX: usize = 1024;
-/// How many packets may have arrived without QUIC having taken them.
+/// The maximum number of received packets that QUIC has not read yet.
 const ARRIVED_MAX: usize = 1024;
-/// How many packets go out in one write.
+/// The maximum number of packets in one write.
 const BATCH_MAX: usize = 64;
 /// Circuits to one node: one opened by each side, and old ones whose end has not been noticed yet.
 const CIRCUITS_OF_NODE_MAX: usize = 4;
@@ -32,7 +32,7 @@ const CIRCUITS_OF_NODE_MAX: usize = 4;
 /// The addresses that stand for nodes have a prefix of their own for local use (RFC 4193).
 const PREFIX: [u16; 4] = [0xfd6e, 0x6578, 0x7573, 0];
 
-/// Returns the address that stands for a node.
+/// Returns the synthetic address of a node.
 pub(super) fn address(node: NodeId) -> SocketAddr {
     let [p, q, r, s] = PREFIX;
     let [a, b, c, d] = [node >> 48, node >> 32, node >> 16, node]
@@ -40,7 +40,7 @@ pub(super) fn address(node: NodeId) -> SocketAddr {
     SocketAddr::from((Ipv6Addr::new(p, q, r, s, a, b, c, d), 1))
 }
 
-/// Returns the node that an address stands for.
+/// Returns the node of a synthetic address.
 fn node_at(address: SocketAddr) -> Option<NodeId> {
     let SocketAddr::V6(v6) = address else { return None };
     let [p, q, r, s, parts @ ..] = v6.ip().segments();
@@ -65,7 +65,7 @@ pub(super) struct Circuits {
 struct Circuit {
     number: u64,
     by: NodeId,
-    /// Whether this node asked for it.
+    /// True if this node requested the circuit.
     ours: bool,
     packets: mpsc::Sender<Bytes>,
 }
@@ -146,7 +146,7 @@ impl Circuits {
         self.changes.subscribe()
     }
 
-    /// Wakes those who wait for changes.
+    /// Wakes the waiters for changes.
     pub(super) fn nudge(&self) {
         self.changes.send_modify(|changes| *changes = changes.wrapping_add(1));
     }

@@ -21,8 +21,8 @@ pub(super) const KIND_RELAY: u8 = 128;
 /// A stream that brings a circuit from the node that its first frame names.
 pub(super) const KIND_RELAYED: u8 = 129;
 
-/// How many circuits a node carries for others: one for each pair of members in a cluster of two
-/// dozen.
+/// The maximum number of circuits that a node relays: one for each pair in a cluster of two dozen
+/// members.
 pub(super) const RELAYED_MAX: usize = 256;
 
 /// The longest refusal that is read.
@@ -45,7 +45,7 @@ async fn read_name(receiver: &mut FrameReceiver) -> Result<NodeId, String> {
 /// Opens a stream, names a node on it, and reads the answer.
 ///
 /// # Errors
-/// Why there is no circuit, in the words of whoever said so.
+/// Returns the reason why there is no circuit, as given by the node that failed or refused.
 pub(super) async fn open(
     shared: &Shared,
     to: NodeId,
@@ -72,7 +72,7 @@ pub(super) async fn open(
     answered.unwrap_or_else(|_elapsed| Err(format!("node {to} did not answer in time")))
 }
 
-/// Answers a stream, with an empty frame or the reason why not; returns whether it goes on.
+/// Answers a stream with an empty frame or a refusal. Returns whether the stream continues.
 async fn answer(sender: &mut FrameSender, answer: &Result<(), String>) -> bool {
     let frame = match answer {
         Ok(()) => Bytes::new(),
@@ -81,7 +81,7 @@ async fn answer(sender: &mut FrameSender, answer: &Result<(), String>) -> bool {
     sender.send(frame).await.is_ok() && answer.is_ok()
 }
 
-/// The relay's part: passes on what `from` and the node that it names send each other.
+/// The relay's part: forwards frames between `from` and the node that it names.
 pub(super) async fn relay(shared: &Shared, from: NodeId, duplex: Duplex) {
     let Duplex { mut sender, mut receiver } = duplex;
     let (far, refusal) = match read_name(&mut receiver).await {

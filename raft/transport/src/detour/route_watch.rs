@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 use super::{Shared, silent_for};
 use crate::{NodeId, Transport as _};
 
-/// How often the direct route is tried during a detour.
+/// The interval at which the direct route is probed during a detour.
 const PROBE_EVERY: Duration = Duration::from_secs(1);
 /// A detour that nobody has used for this long is given up.
 const UNUSED_MAX: Duration = Duration::from_secs(600);
@@ -117,7 +117,7 @@ impl Watch {
                 }
             }
         };
-        // Either way, it is time to look.
+        // Either way, it is time to probe.
         let _lost = timeout(PROBE_EVERY, lost).await;
     }
 

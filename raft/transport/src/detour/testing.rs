@@ -1,4 +1,4 @@
-//! What tests of whole nodes inspect and manipulate.
+//! Inspection and fault injection for tests of whole nodes.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -36,8 +36,7 @@ impl Detours {
         Arc::clone(&self.shared.relaying).acquire_many_owned(all).await.ok()
     }
 
-    /// Returns a handler that takes every circuit for its own, and so poses as whoever is asked
-    /// for.
+    /// Returns a handler that terminates every circuit itself, and so poses as the requested node.
     pub fn pose(&self, handler: Arc<dyn Handler>) -> Arc<dyn Handler> {
         self.shared.tunnel.serve(Arc::clone(&handler));
         Arc::new(Posing { shared: Arc::clone(&self.shared), handler })

@@ -1,4 +1,4 @@
-//! The certificate authority of a cluster: it signs which key is which node.
+//! The certificate authority of a cluster, which certifies the key of each node.
 //!
 //! Only signers hold its key. A certificate is issued for exactly the (id, key) that the replicated
 //! state holds; the caller has to make sure of that.
@@ -32,7 +32,7 @@ const NODE_EARLY: Duration = Duration::from_secs(24 * 3600);
 /// creation.
 const AUTHORITY_EARLY: Duration = Duration::from_secs(2 * 24 * 3600);
 
-/// Why the authority could not do what was asked.
+/// A failed operation of the authority.
 #[derive(Debug, thiserror::Error)]
 pub enum AuthorityError {
     /// A file could not be read or written.
@@ -47,9 +47,9 @@ pub enum AuthorityError {
     /// The library could not make the key or the certificate.
     #[error("cannot make {what}: {cause}")]
     Make {
-        /// What was to be made.
+        /// The object that could not be created.
         what: &'static str,
-        /// What the library said.
+        /// The library's error message.
         cause: String,
     },
     /// The authority's own certificate is damaged.
@@ -84,8 +84,7 @@ impl Authority {
         Self::assemble(key, certificate.der().clone())
     }
 
-    /// Certifies the authority that follows this one: by that, whoever knows only this one accepts
-    /// it.
+    /// Cross-signs the next authority, so that nodes that know only this one accept it.
     ///
     /// # Errors
     ///
@@ -106,7 +105,7 @@ impl Authority {
         &self.key_pem
     }
 
-    /// Puts an authority together from what another signer has sent.
+    /// Assembles an authority from the parts that another signer has sent.
     ///
     /// # Errors
     ///
@@ -228,7 +227,7 @@ impl Authority {
     }
 }
 
-/// Returns what stands in an authority's certificate.
+/// Returns the parameters of an authority's certificate.
 fn params(cluster: &str, wall_millis: u64) -> Result<CertificateParams, AuthorityError> {
     check_cluster(cluster)?;
     let mut params = CertificateParams::default();

@@ -1,4 +1,4 @@
-//! Invite codes: what an operator carries from a member to a new machine.
+//! Invite codes, which an operator copies from a member to a new machine.
 //!
 //! `nexus1.<role>.<authority>.<id>.<secret>`: by the fingerprint of the cluster's authority, the
 //! new machine recognises the cluster before it says anything. The id is public and names the
@@ -23,7 +23,7 @@ const SECRET_BYTES: usize = 20;
 /// Characters of the secret in base 32.
 const SECRET_LENGTH: usize = 32;
 
-/// Why a text is not an invite code; never shows the secret.
+/// A malformed invite code. The message never shows the secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InviteError {
     /// The text does not begin as a code does.
@@ -50,7 +50,7 @@ pub enum InviteError {
     /// There is no such role.
     #[error("invite code has the role {found:?}, expected voter, learner or auto")]
     Role {
-        /// What the code has in place of the role.
+        /// The text found in place of the role.
         found: String,
     },
     /// A part holds characters that a code never has.
@@ -64,7 +64,7 @@ pub enum InviteError {
     Random,
 }
 
-/// What an invited machine becomes.
+/// The role of an invited machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum InviteRole {
     /// A voter as soon as it has caught up.
@@ -76,7 +76,7 @@ pub enum InviteRole {
 }
 
 impl InviteRole {
-    /// Returns the word for the role.
+    /// Returns the role's name.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -203,7 +203,7 @@ impl InviteCode {
         Ok(Self { role, authority, id: id.to_owned(), secret })
     }
 
-    /// Returns what the invited machine becomes.
+    /// Returns the role of the invited machine.
     #[must_use]
     pub fn role(&self) -> InviteRole {
         self.role
@@ -227,7 +227,7 @@ impl InviteCode {
         &self.secret
     }
 
-    /// Returns what the state keeps of the secret.
+    /// Returns the hash of the secret, which the state stores.
     #[must_use]
     pub fn secret_hash(&self) -> SecretHash {
         SecretHash::of(&self.secret)

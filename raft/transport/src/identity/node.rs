@@ -24,7 +24,7 @@ const CERTIFICATE_FILE: &str = "node.crt";
 /// for nothing else.
 const JOIN_PROOF_LABEL: &[u8] = b"nexus join proof v1\0";
 
-/// Why a node's identity could not be made, loaded or saved.
+/// A failure to create, load or save a node's identity.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
     /// A file could not be read or written.
@@ -221,7 +221,7 @@ impl NodeIdentity {
         &self.chain
     }
 
-    /// Returns what the certificate says.
+    /// Returns the certificate's subject.
     #[must_use]
     pub fn subject(&self) -> &Subject {
         &self.subject

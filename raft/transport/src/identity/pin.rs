@@ -1,4 +1,4 @@
-//! What a certificate says about its holder, and fingerprints of public keys.
+//! The subject of a certificate, and fingerprints of public keys.
 
 use std::fmt;
 use std::time::Duration;
@@ -10,14 +10,14 @@ use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::invite::base32;
 
-/// How long after its end a certificate still opens a connection, so that a machine that slept
-/// through its renewal can ask for a new one. Membership still decides whether it is admitted.
+/// The time after expiry during which a certificate still opens connections, so that a machine that
+/// slept through its renewal can request a new one. Membership still decides admission.
 const LATE_MAX: Duration = Duration::from_secs(90 * 24 * 3600);
 
 /// The scheme of the URI in a node's certificate.
 const SCHEME: &str = "nexus://";
 
-/// Why a certificate does not name a node.
+/// The reason why a certificate does not identify a node.
 #[derive(Debug, thiserror::Error)]
 pub enum SubjectError {
     /// The bytes are not an X.509 certificate.
@@ -64,7 +64,7 @@ impl fmt::Debug for Fingerprint {
     }
 }
 
-/// What the certificate of a node says.
+/// The contents of a node's certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Subject {
     /// The cluster that the node belongs to.
@@ -116,8 +116,8 @@ pub(super) fn node_uri(cluster: &str, node: u64) -> String {
 /// Within the tolerance that is the nearest moment at which the certificate is valid, so the strict
 /// check that follows accepts it. Outside of it, that is `now` itself, and the check fails.
 ///
-/// A certificate counts before its life begins, too: its key is what proves its node. Otherwise,
-/// one that was made while a clock was ahead by a month would keep everybody out for a month.
+/// A certificate is also accepted before its validity begins, since its key is what identifies the
+/// node. Otherwise, one issued while a clock was a month ahead would lock the node out for a month.
 pub(crate) fn lenient_time(subject: &Subject, now: UnixTime) -> UnixTime {
     let seconds = now.as_secs();
     let late = subject.not_after.saturating_add(LATE_MAX.as_secs());

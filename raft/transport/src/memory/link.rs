@@ -7,7 +7,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use crate::NodeId;
 
-/// What a link does to messages; by default, nothing.
+/// The faults of a link; none by default.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct LinkRule {
     /// Share of messages that are lost, 0 to 1; on streams they only arrive later.

@@ -12,7 +12,7 @@ use super::Net;
 use crate::frame::{Duplex, FrameReceiver, FrameSender, StreamError};
 use crate::{Lane, NodeId};
 
-/// How many frames may be under way in one direction before the sender waits.
+/// The maximum number of frames in flight in one direction before the sender waits.
 const FRAMES_MAX: usize = 256;
 
 /// The delay of a frame that is lost and sent again.
@@ -70,7 +70,7 @@ pub(crate) struct MemorySender {
     way: (NodeId, NodeId),
     /// `None` once the stream is finished.
     items: Option<mpsc::Sender<Item>>,
-    /// When the last frame arrives; later ones do not overtake it.
+    /// The arrival time of the last frame. Later frames do not overtake it.
     last: Instant,
     over: CancellationToken,
 }

@@ -24,37 +24,37 @@ use super::{
 use crate::frame::{Duplex, FrameReceiver, FrameSender, StreamError, pieces};
 use crate::{Handler, JOIN_BYTES_MAX, Lane, NodeId, Peer, Refusal, code, hello};
 
-/// How many connections may be open: five lanes of two hundred members, with room for old ones that
-/// are ending.
+/// The maximum number of open connections: five lanes for two hundred members, with room for old
+/// connections that are closing.
 const CONNECTIONS_MAX: usize = 1280;
-/// How many connections may be open whose peer has not proved anything yet.
+/// The maximum number of open connections whose peer is not authenticated yet.
 const HANDSHAKES_MAX: usize = 128;
-/// With more of them than this, a source must first show that it receives what is sent to it.
+/// With more pending handshakes than this, a source must first prove that it owns its address.
 const HANDSHAKES_TRUSTING: usize = 32;
-/// How many joins are answered at once.
+/// The maximum number of concurrent joins.
 const JOINS_MAX: usize = 16;
-/// How many connections one node may have on one lane: the attempts of a race, and one whose end
+/// The maximum number of connections per node and lane: the attempts of a race, and one whose end
 /// has not been noticed yet.
 const CONNECTIONS_OF_LANE_MAX: usize = 4;
 
-/// How often to look whether members have moved to other addresses, if they do not call: their
-/// connections go on from there, but ours to them go to where nobody is.
+/// The interval between checks for members that changed their address without making a call. Their
+/// connections migrate to the new address, but ours still point to the old one.
 const MOVES_EVERY: Duration = Duration::from_secs(1);
 
-/// How long TLS and hello may take together.
+/// The timeout for the TLS handshake and the hello together.
 const HANDSHAKE_LIMIT: Duration = Duration::from_secs(5);
-/// How long a request may take to arrive, and an answer to leave.
+/// The timeout for receiving a request, and for sending an answer.
 const TRANSFER_LIMIT: Duration = Duration::from_secs(30);
-/// How long a join may take in all: the leader must commit it.
+/// The timeout for a whole join, which the leader must commit.
 const JOIN_LIMIT: Duration = Duration::from_secs(60);
-/// How long the side that has finished waits for the other one to close.
+/// The time that the side that has finished waits for the other side to close.
 const LINGER: Duration = Duration::from_secs(3);
 
 /// Accepted connections of members, by node and lane, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Inbound {
     connections: BTreeMap<(NodeId, Lane), Vec<Arrived>>,
-    /// Where members were when they last moved.
+    /// Each member's address after its last move.
     moved_to: BTreeMap<NodeId, SocketAddr>,
 }
 
@@ -87,8 +87,8 @@ impl Inbound {
         }
     }
 
-    /// Returns who sends from another address than before, and from which. The connections of one
-    /// member follow one after the other, and only the first one is news.
+    /// Returns the members whose source address has changed, with the new address. A member's
+    /// connections migrate one after the other, and only the first is reported.
     fn moved(&mut self) -> BTreeMap<NodeId, SocketAddr> {
         let mut moved = BTreeMap::new();
         for (&(node, _), list) in &mut self.connections {
@@ -456,7 +456,7 @@ struct Ended(mpsc::UnboundedSender<()>);
 
 impl Drop for Ended {
     fn drop(&mut self) {
-        // The loop may have ended before; then nobody counts any more.
+        // The loop may already have ended, and then the count no longer matters.
         self.0.send(()).ok();
     }
 }

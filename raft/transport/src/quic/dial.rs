@@ -18,7 +18,7 @@ use crate::frame::pieces;
 use crate::identity::Subject;
 use crate::{CallError, Hello, Lane, NodeId, Refusal, code, hello};
 
-/// How long a dial may take in all: a few round trips on slow Wi-Fi, with losses.
+/// The timeout for a whole dial: a few round trips on slow Wi-Fi, with losses.
 const DIAL_LIMIT: Duration = Duration::from_secs(2);
 /// The next address is tried this long after the one before, if that has not answered; sooner when
 /// there are so many that the last ones would have no time left.
@@ -27,7 +27,7 @@ const STAGGER: Duration = Duration::from_millis(150);
 /// handshake double with each loss, so a new attempt reaches a node that has just come up much
 /// sooner.
 const ROUND_PAUSE: Duration = Duration::from_millis(600);
-/// How often to look whether another address has become known.
+/// The interval between checks for newly known addresses.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// The transport errors that stand for TLS alerts.
@@ -35,12 +35,12 @@ const CRYPTO_ERRORS: std::ops::Range<u64> = 0x100..0x200;
 /// The alert of a peer that speaks none of our protocols.
 const NO_COMMON_PROTOCOL: u64 = 0x100 + 120;
 
-/// Why a dial failed; kept for calls during the pause that follows.
+/// The reason why a dial failed, kept for calls during the pause that follows.
 #[derive(Clone, Debug)]
 pub(super) enum DialError {
     /// One side refused the other.
     Refused(Refusal),
-    /// Nobody answered, or the connection broke.
+    /// No address answered, or the connection broke.
     Failed(String),
 }
 
@@ -140,7 +140,7 @@ where
     let mut failures = Vec::new();
     let mut running = FuturesUnordered::new();
     let mut tried: Vec<SocketAddr> = Vec::new();
-    // The place in `tried` of whom a further round tries next.
+    // The index in `tried` of the address that a further round tries next.
     let mut again = 0;
     let mut last_start: Option<Instant> = None;
     loop {
@@ -197,7 +197,7 @@ async fn attempt(
         .connect_with(config, address, server_name(&shared.directory.hello().cluster))
         .map_err(|error| failed(&error))?;
     let connection = connecting.await.map_err(|error| match other.get() {
-        // The address is out of date, or this node's own: nobody has refused anything.
+        // The address is out of date, or is this node's own. That is not a refusal.
         Some(other) => failed(&format!("node {other} answered where node {node} was dialled")),
         None => DialError::from_connection(&error),
     })?;
@@ -213,7 +213,7 @@ async fn attempt(
     }
 }
 
-/// Says who we are and on which lane, and checks the answer.
+/// Sends our hello and lane, and checks the answer.
 async fn greet(
     shared: &Shared,
     connection: &Connection,
@@ -250,7 +250,7 @@ async fn greet(
     Ok(theirs)
 }
 
-/// Returns what the peer's certificate says, once the connection is established.
+/// Returns the subject of the peer's certificate, once the connection is established.
 pub(super) fn peer_subject(connection: &Connection) -> Result<Subject, Refusal> {
     let identity = connection
         .peer_identity()

@@ -9,14 +9,15 @@ use nexus_rt::lock;
 use super::dial::DialError;
 use crate::{Lane, NodeId, Refusal};
 
-/// How many sources are remembered; beyond that all are forgotten, which only costs repeated lines.
+/// The maximum number of remembered sources. Beyond it all are forgotten, which only repeats some
+/// log lines.
 const SOURCES_MAX: usize = 256;
 
-/// How many texts are remembered of one node or source: its addresses may fail in turn, each in its
-/// own way.
+/// The maximum number of remembered messages per node or source. Its addresses may fail in turn,
+/// each with its own message.
 const TEXTS_MAX: usize = 8;
 
-/// What has been logged about each node and source.
+/// The messages already logged for each node and source.
 #[derive(Debug, Default)]
 pub(super) struct FailureLog {
     dials: Mutex<BTreeMap<(NodeId, Lane), BTreeSet<String>>>,

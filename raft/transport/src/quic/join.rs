@@ -1,4 +1,5 @@
-//! The joining side of `nexus-join/1`: one request, one answer, and nothing is said to strangers.
+//! The joining side of `nexus-join/1`: one request and one answer. Nothing is sent to an unverified
+//! server.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, PoisonError};
@@ -21,16 +22,16 @@ use crate::{ChannelBinding, JOIN_BYTES_MAX, Refusal, StreamError, code};
 /// The label with which both ends derive the channel binding.
 pub(super) const BINDING_LABEL: &[u8] = b"EXPORTER-nexus-join-1";
 
-/// Why a join got no answer.
+/// A join that got no answer.
 #[derive(Debug, thiserror::Error)]
 pub enum JoinError {
     /// There is no address to dial.
     #[error("no address of a member is known: give one with --seed")]
     NoAddress,
-    /// Nobody answered.
+    /// No address answered.
     #[error("no member can be reached: {cause}")]
     Unreachable {
-        /// What was tried.
+        /// The failed attempts.
         cause: String,
     },
     /// The node that answered does not belong to the cluster that the code names; nothing was sent.
@@ -49,19 +50,19 @@ pub enum JoinError {
     Refused {
         /// The code of the refusal.
         code: u32,
-        /// What it said.
+        /// The member's message.
         text: String,
     },
     /// No answer in time.
     #[error("no answer in time ({})", sent_word(*sent))]
     TimedOut {
-        /// Whether the request may have been handled.
+        /// True if the request may have been handled.
         sent: bool,
     },
     /// The connection broke after the request was sent: it may have been handled.
     #[error("connection broke after the request was sent: {cause}")]
     Broken {
-        /// Why.
+        /// The reason.
         cause: String,
     },
     /// The request is too large.

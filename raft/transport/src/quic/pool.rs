@@ -30,7 +30,7 @@ const SILENT_TIMEOUTS_MAX: u32 = 2;
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) connection: Connection,
-    /// What the peer said.
+    /// The peer's hello.
     pub(super) hello: Hello,
     silent_timeouts: AtomicU32,
 }
@@ -91,7 +91,7 @@ impl Slot {
     }
 }
 
-/// What a caller finds in a slot.
+/// The result of looking up a connection slot.
 enum Lookup {
     Ready(Arc<Link>),
     Wait(watch::Receiver<Outcome>),
@@ -169,7 +169,7 @@ impl Pool {
 
     /// Records that a node has connected to us: it is up, and in the boot that it names.
     ///
-    /// That ends pauses, and drops connections to an earlier boot of it, since nobody is there.
+    /// This ends pauses, and drops connections to an earlier boot of the node, which are dead.
     pub(super) fn note_hello(&self, hello: &Hello) {
         let mut slots = self.lock();
         for lane in Lane::ALL {

@@ -1,7 +1,7 @@
 //! Limits how often one source may try to join.
 //!
-//! Codes cannot be guessed, but wrong guesses burn an invite. So attempts are counted by source,
-//! delayed when they are frequent, and refused when they do not stop.
+//! Codes cannot be guessed, but wrong guesses invalidate an invite. So attempts are counted by
+//! source, delayed when they are frequent, and refused when they do not stop.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -13,13 +13,13 @@ use tokio::time::Instant;
 const WINDOW: Duration = Duration::from_secs(60);
 /// Attempts without a delay: a mistyped code and its repetitions.
 const FREE_TRIES: u32 = 10;
-/// How many attempts of one source are answered at all.
+/// The maximum number of attempts of one source that are answered.
 const TRIES_MAX: u32 = 30;
 /// The first delay; it doubles with each further attempt.
 const DELAY: Duration = Duration::from_millis(250);
 /// The longest delay: a machine that joins waits longer than that.
 const DELAY_MAX: Duration = Duration::from_secs(8);
-/// How many sources are counted at once; the oldest one makes room.
+/// The maximum number of tracked sources. The oldest is evicted first.
 const SOURCES_MAX: usize = 1024;
 
 #[derive(Debug, Clone, Copy)]

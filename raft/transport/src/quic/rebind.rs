@@ -10,12 +10,12 @@ use tokio::time::{Instant, sleep};
 use super::socket::{bind, canonical};
 use super::{Shared, StartError};
 
-/// How long it may take to release the old socket: connections hold it until they have moved.
+/// The timeout for releasing the old socket. Connections hold it until they have migrated.
 const RELEASE_LIMIT: Duration = Duration::from_secs(2);
 /// The pause between two attempts to bind.
 const RELEASE_PAUSE: Duration = Duration::from_millis(10);
 
-/// Ends all connections, moves the endpoint to `address`, and returns what was bound.
+/// Ends all connections, moves the endpoint to `address`, and returns the bound address.
 pub(super) async fn rebind(shared: &Shared, address: SocketAddr) -> Result<SocketAddr, StartError> {
     let endpoint = &shared.endpoint;
     let failed = |source| StartError::Bind { address, source };

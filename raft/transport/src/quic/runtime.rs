@@ -34,9 +34,9 @@ impl Runtime for QuicRuntime {
 
 /// A timer that forgets the moment from which it was moved.
 ///
-/// Tokio leaves a timer that is put off where it was, and wakes the process there for nothing. QUIC
-/// sets one for a repetition with each packet and puts it off when the answer comes: on an idle
-/// leader, that was one wake-up in four.
+/// A timer that avoids spurious wake-ups. Tokio leaves a postponed timer at its old deadline, and
+/// wakes the process there for nothing. QUIC sets a retransmission timer for each packet and
+/// postpones it when the answer arrives, which caused one in four wake-ups of an idle leader.
 #[derive(Debug)]
 struct Timer(Pin<Box<Sleep>>);
 

@@ -8,7 +8,7 @@ use super::describe;
 use crate::code;
 use crate::frame::{Decoder, StreamError, pieces};
 
-/// How many bytes are taken from a stream at once.
+/// The number of bytes read from a stream at once.
 const READ_BYTES: usize = 256 * 1024;
 
 /// The sending half.

@@ -1,4 +1,4 @@
-//! TLS of the transport: whom this node trusts, and how it presents itself.
+//! The transport's TLS configuration: the certificates that this node trusts and presents.
 //!
 //! Only version 1.3, no early data, no resumption: each connection proves its keys again, so a
 //! decision about a key takes effect with the next one.
@@ -33,10 +33,10 @@ pub(super) const ALPN_JOIN: &[u8] = b"nexus-join/1";
 /// The name that a joining machine asks for: it knows no cluster's id.
 pub(super) const SERVER_NAME: &str = "nexus";
 
-/// What rustls puts around our own texts when an error has passed through it.
+/// The prefix and suffix that rustls adds to our own error messages.
 const WRAPPED: (&str, &str) = ("OtherError(", "))");
 
-/// What is needed to make TLS configurations for members.
+/// The inputs for building the members' TLS configurations.
 #[derive(Clone)]
 pub(super) struct Tls {
     provider: Arc<CryptoProvider>,
@@ -79,8 +79,8 @@ impl Tls {
         Ok(())
     }
 
-    /// Presents the certificate that this node had in the cluster before to whoever asks for that
-    /// cluster, and accepts theirs, to tell them what has become of it.
+    /// Presents this node's certificate from its former cluster to peers that ask for that cluster,
+    /// and accepts their certificates, so that they can be told about the recovery.
     pub(super) fn present_former(&self, identity: &NodeIdentity) -> Result<(), StartError> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(identity.chain().last().cloned());
@@ -157,7 +157,7 @@ pub(super) fn server_name(cluster: &str) -> &str {
     if ServerName::try_from(cluster).is_ok() { cluster } else { SERVER_NAME }
 }
 
-/// Returns the text of an error without what rustls puts around it.
+/// Returns the text of an error without rustls's wrapper.
 pub(super) fn plain_text(text: &str) -> String {
     let (before, after) = WRAPPED;
     let inner = text.split_once(before).and_then(|(_, rest)| rest.strip_suffix(after));
@@ -193,8 +193,8 @@ fn authorities(directory: &dyn Directory) -> Vec<CertificateDer<'static>> {
     directory.roots().into_iter().chain(directory.former_roots()).collect()
 }
 
-/// Returns what this node presents: its chain, and after it the authorities, which a joining
-/// machine compares with its code.
+/// Returns the certificates that this node presents: its chain, and then the authorities, which a
+/// joining machine compares with its code.
 fn certified(
     identity: &NodeIdentity,
     roots: &[CertificateDer<'static>],
@@ -220,7 +220,7 @@ struct Credentials {
     former: OnceLock<Former>,
 }
 
-/// What this node was in the cluster that its own goes on from.
+/// This node's identity in the cluster from which the current one was recovered.
 #[derive(Debug)]
 struct Former {
     cluster: String,
@@ -265,7 +265,7 @@ impl TimeProvider for ClockTime {
     }
 }
 
-/// Which certificates are trusted: those of the accepted authorities, for our cluster.
+/// The trust policy: certificates of the accepted authorities, for our cluster.
 #[derive(Clone)]
 struct Trust {
     directory: Arc<dyn Directory>,
@@ -308,8 +308,8 @@ impl Trust {
     /// Returns whether a node may connect although no present authority has certified it: one of
     /// the two may not have heard yet that the authority was replaced.
     ///
-    /// That is so if the membership records its key. A node that an earlier authority has
-    /// certified, and that is no member, gets as far as the refusal that says so.
+    /// This holds if the membership records the node's key. A non-member with a certificate from an
+    /// earlier authority gets only as far as the refusal that says so.
     fn is_harmless(
         &self,
         subject: &Subject,
@@ -325,7 +325,7 @@ impl Trust {
     }
 }
 
-/// Why a certificate is not accepted.
+/// The reason why a certificate is rejected.
 #[derive(Debug)]
 enum ChainError {
     /// No authority that is accepted has signed it.
@@ -481,7 +481,7 @@ impl ClientCertVerifier for ClientVerifier {
     ) -> Result<ClientCertVerified, Error> {
         let subject = Subject::read(end_entity).map_err(|error| refuse(error.to_string()))?;
         if let Some(former) = self.credentials.former_of(&subject.cluster) {
-            // Good for one thing: to be told what has become of that cluster.
+            // Such a certificate is only good for being told about the recovery.
             let algorithms = &self.trust.algorithms;
             check_chain(&subject, end_entity, intermediates, &former.roots, now, algorithms)?;
         } else {
@@ -513,7 +513,7 @@ impl ClientCertVerifier for ClientVerifier {
     }
 }
 
-/// Trusts whoever the authority of the invite code has certified as a member.
+/// Trusts any server that the invite code's authority has certified as a member.
 #[derive(Debug)]
 struct JoinVerifier {
     authority: Fingerprint,

@@ -43,7 +43,7 @@ pub(crate) const ECHO_STREAM: u8 = 1;
 /// Kind of stream that counts frames, and reports how it ended.
 pub(crate) const COUNT: u8 = 2;
 
-/// How long anything in this suite may take.
+/// The timeout of every wait in this suite.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Creates a request.
@@ -169,7 +169,7 @@ impl Handler for Told {
     }
 }
 
-/// What a node knows about its world.
+/// A node's view of the test cluster.
 pub(crate) struct Known {
     hello: Mutex<Hello>,
     cluster: Arc<Cluster>,
@@ -234,7 +234,7 @@ impl Directory for Known {
     }
 }
 
-/// What all nodes of a world share.
+/// The state shared by all nodes of a test cluster.
 pub(crate) struct Cluster {
     pub(crate) name: String,
     pub(crate) authority: Authority,

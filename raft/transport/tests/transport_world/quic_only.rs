@@ -1,4 +1,4 @@
-//! What only the real transport has: keys, joins, and strangers on the port.
+//! Features specific to the QUIC transport: keys, joins, and unknown peers on the port.
 
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;

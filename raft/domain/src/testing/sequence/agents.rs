@@ -1,4 +1,4 @@
-//! What coding agents do in a seed's log, and what people decide about them.
+//! Commands about coding agents and their approvals in a generated log.
 
 use alloc::format;
 use alloc::string::String;

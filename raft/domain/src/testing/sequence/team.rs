@@ -1,5 +1,5 @@
-//! What a team does in a seed's log: mostly what brings a task or decision a step further, and now
-//! and then anything, by anybody.
+//! Team commands in a generated log: mostly steps that advance a task or decision, and occasionally
+//! an arbitrary command by an arbitrary caller.
 
 use alloc::boxed::Box;
 use alloc::string::String;

@@ -1,4 +1,4 @@
-//! What the board costs with many tasks.
+//! The cost of the board with many tasks.
 
 use nexus_domain::board::{self, Stage};
 use nexus_domain::command::board::{Evidence, Move, Plan, When};

@@ -46,7 +46,7 @@ pub(crate) struct Cluster {
     pub(crate) store: MemoryStore,
     index: u64,
     pub(crate) tick: u64,
-    /// How many ticks pass before each entry.
+    /// The ticks that pass before each entry.
     pub(crate) step: u64,
 }
 

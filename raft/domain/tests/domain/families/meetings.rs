@@ -1,4 +1,4 @@
-//! What meetings cost: no more among a thousand than among a few, and no entry changes too many
+//! The cost of meetings: the same among a thousand as among a few, and no entry changes too many
 //! rows.
 
 use nexus_domain::command::meetings::{Approver, Mode, Opinion, Since, Told};

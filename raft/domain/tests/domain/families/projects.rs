@@ -1,4 +1,5 @@
-//! How many rows commands about projects and documents change, and how many their queries read.
+//! The number of rows that commands about projects and documents change, and that their queries
+//! read.
 
 use nexus_domain::command::projects::{Content, Manifest, Relation, RelationKind, UploadTarget};
 use nexus_domain::command::{Client, Command, DocumentCommand, ProjectCommand};
@@ -8,7 +9,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::cluster::Cluster;
 
-/// Who speaks.
+/// The caller's id.
 const SPEAKER: &str = "mcp-1";
 
 /// A cluster with an instance, whose entries are more than a minute apart, so that its activity is

@@ -1,4 +1,5 @@
-//! What gates and mentions promise for any talk. The seeds are fixed, so a failure repeats.
+//! Properties of gates and mentions for arbitrary chats. The seeds are fixed, so a failure is
+//! reproducible.
 
 use nexus_domain::command::meetings::Mode;
 use nexus_domain::command::{

@@ -1,4 +1,4 @@
-//! What tasks, direct messages and lists of conversations cost in a full state.
+//! The cost of tasks, direct messages and lists of conversations in a full state.
 
 use nexus_domain::command::mail::MailCommand;
 use nexus_domain::command::projects::Content;

@@ -124,7 +124,7 @@ fn said() -> Vec<Said> {
     all
 }
 
-/// How many entries of this log other logs begin with: as many as it had when they were written.
+/// The number of this log's entries with which other logs begin: its length when they were written.
 pub(crate) const SHARED: usize = 31;
 
 /// Returns the log.

@@ -10,7 +10,7 @@ use nexus_domain::command::{
 
 use super::{base, fourth};
 
-/// How many commands there are, each deed counted.
+/// The number of commands, counting each `Deed`.
 pub(crate) const COMMANDS: usize = 11;
 
 /// Returns a number for each.

@@ -1,5 +1,5 @@
-//! A log of state version 5: rooms, the board, decisions, reminders and principles. The letters of
-//! the cluster are among its rows, so their words are pinned too.
+//! A log of state version 5: rooms, the board, decisions, reminders and principles. The cluster's
+//! notifications are among its rows, so their texts are pinned too.
 
 use nexus_domain::board::Stage;
 use nexus_domain::command::board::{Evidence, Move, Offer, Plan, Sighting, When};
@@ -17,7 +17,7 @@ use nexus_domain::{Entry, MemoryStore, Rejection, Reply, due, testing};
 
 use super::{Said, base, fourth};
 
-/// How many commands of teams there are, each move and sighting counted.
+/// The number of team commands, counting each `Move` and `Sighting`.
 pub(crate) const COMMANDS: usize = 34;
 
 const ANNA: &str = "person:anna";

@@ -8,7 +8,7 @@ use nexus_domain::command::{
 
 use super::{Said, base};
 
-/// How many commands about agents there are, those of later state versions included.
+/// The number of commands about agents, including those of later state versions.
 pub(crate) const COMMANDS: usize = 10;
 
 /// Returns a number for each of them, from 0.

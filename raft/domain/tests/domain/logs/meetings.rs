@@ -7,7 +7,7 @@ use nexus_domain::{Entry, MeetingCommand};
 
 use super::{Said, base};
 
-/// How many commands there are.
+/// The number of commands.
 pub(crate) const COMMANDS: usize = 10;
 
 /// Returns a number for each command; a new one must be added here, and to [`log`].

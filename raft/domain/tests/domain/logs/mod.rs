@@ -28,7 +28,7 @@ pub(crate) struct Log {
     pub(crate) prefix: &'static str,
     /// Its entries.
     pub(crate) entries: Vec<Entry>,
-    /// How many of them are already in another log's files.
+    /// The number of entries that are already in another log's files.
     pub(crate) shared: usize,
 }
 

@@ -1,4 +1,4 @@
-//! A log of state version 6: single rights to coding agents.
+//! A log of state version 6: fine-grained permissions for coding agents.
 
 use nexus_domain::Entry;
 use nexus_domain::command::agents::{AgentCommand, Level, Right, Terms, Who};

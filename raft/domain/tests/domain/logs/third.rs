@@ -1,4 +1,4 @@
-//! A log of state version 3: who holds the authority's key, and a change of the authority.
+//! A log of state version 3: signers, and a replacement of the authority.
 
 use nexus_domain::Entry;
 use nexus_domain::command::{ClusterCommand, Command, Role, SystemCommand};

@@ -1,7 +1,7 @@
 //! The language of the scripts: coding agents.
 //!
-//! Whom something is allowed is written as `everybody`, a node's number, a person's id, or
-//! `ID/NODE` for a person on one machine.
+//! A grantee is written as `everybody`, a node's number, a person's id, or `ID/NODE` for a person
+//! on one machine.
 
 use std::fmt::Write as _;
 

@@ -22,7 +22,7 @@ use nexus_domain::{
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-/// How many events of an entry are shown.
+/// The number of an entry's events that are shown.
 const HINTS_MAX: usize = 3;
 
 /// Runs scripts.

@@ -52,7 +52,7 @@ impl Runner {
     }
 }
 
-/// Returns the id of whoever has a name, or else the word itself.
+/// Returns the id of the caller with this name, or else the word itself.
 pub(super) fn id_of(state: &MemoryStore, word: &str) -> Result<String> {
     Ok(conversations::by_name(state, word)?.map_or_else(|| word.into(), |row| row.id))
 }

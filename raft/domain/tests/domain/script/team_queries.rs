@@ -10,7 +10,7 @@ use nexus_domain::{
 use super::team::id_of;
 use super::{Result, key, meetings, position};
 
-/// How many letters of an entry are shown.
+/// The number of an entry's notifications that are shown.
 const LETTERS_MAX: usize = 4;
 
 /// Answers a query; `None` if the word is not one of these.
