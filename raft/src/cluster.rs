@@ -28,6 +28,7 @@ use crate::membership::{runner, signers};
 use crate::messages::Call;
 use crate::messages::status::Status;
 use crate::progress::Hint;
+use crate::recovery::backup::{Backup, BackupError};
 use crate::server::Server;
 use crate::start::open::{Config, MemberFile, OpenError, Start, prepare};
 use crate::start::selftest;
@@ -35,7 +36,6 @@ use crate::start::{bind_quic, build_core, build_detours, open_folder, run_raft};
 use crate::store::state::View;
 use crate::transport::code;
 use crate::transport::quic::QuicTransport;
-use crate::ways_back::backup::{Backup, BackupError};
 
 /// The time that a stopping leader waits for another node to take over.
 const HAND_OVER_LIMIT: Duration = Duration::from_millis(1500);

@@ -14,7 +14,7 @@ mod joining;
 mod missing;
 mod outage;
 mod portable;
-mod refound;
+mod recovery;
 mod renewal;
 mod retention;
 mod second_copy;

@@ -10,7 +10,7 @@
 //! state), `calls` (writes and reads), `leader`, `membership`, `jobs` (background work), `server`
 //! (answers members), `start`, `recovery` (backup, restore and recover) and `cluster` (the handle).
 //!
-//! Floors: `cluster_tests`, `store_tests` → cluster → `ways_back` → start, server → jobs → leader,
+//! Floors: `cluster_tests`, `store_tests` → cluster → `recovery` → start, server → jobs → leader,
 //! membership → calls → core → machine, network → peers → messages → snapshot → store, progress,
 //! timing → wire → types.
 
@@ -27,6 +27,7 @@ mod messages;
 mod network;
 mod peers;
 mod progress;
+mod recovery;
 mod server;
 mod snapshot;
 mod start;
@@ -35,7 +36,6 @@ mod store;
 mod store_tests;
 mod timing;
 mod types;
-mod ways_back;
 mod wire;
 
 pub use calls::outage::how_to_follow;
@@ -52,12 +52,12 @@ pub use messages::status::{Difference, MemberRole, MemberState, MemberStatus, St
 pub use nexus_domain::command::{Role, Timing};
 pub use nexus_transport::{self as transport, identity};
 pub use progress::Hint;
+pub use recovery::backup::{Backup, BackupError, OpenBackup, open_backup};
+pub use recovery::rebuild::{
+    Beginning, Recovered, RefoundError, Refounded, Survey, Unconfirmed, move_in, recover, restore,
+    survey,
+};
 pub use start::open::{Config, Folder, OpenError, Start, give_up_join, inspect};
 pub use store::StoreError;
 pub use store::database_guard::wait_until_closed;
 pub use store::state::View;
-pub use ways_back::backup::{Backup, BackupError, OpenBackup, open_backup};
-pub use ways_back::refound::{
-    Beginning, Recovered, RefoundError, Refounded, Survey, Unconfirmed, move_in, recover, restore,
-    survey,
-};

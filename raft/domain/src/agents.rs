@@ -6,9 +6,9 @@
 //! temporary grants.
 
 mod approvals;
-mod holders;
 mod permissions;
 mod runs;
+mod session_owners;
 mod temporary;
 mod terms;
 
@@ -16,8 +16,8 @@ mod terms;
 pub(crate) use crate::agents::approvals::timer;
 pub use crate::agents::approvals::{Answer, Approval, approval, approvals, waiting};
 pub(crate) use crate::agents::approvals::{close_all, expire};
-pub use crate::agents::holders::{Holder, holder};
 pub use crate::agents::permissions::{Grant, grants, level, level_at, permissions, permits};
+pub use crate::agents::session_owners::{Holder, holder};
 pub(crate) use crate::agents::temporary::expire_grant;
 #[cfg(feature = "testing")]
 pub(crate) use crate::agents::temporary::first_expiry;
@@ -55,7 +55,7 @@ pub(crate) fn run(
         }
         AgentCommand::Ended { run, agent, outcome } => runs::end(context, run, agent, *outcome),
         AgentCommand::HandOver { agent, session, from, to } => {
-            holders::hand_over(context, (agent, session), *from, *to)
+            session_owners::hand_over(context, (agent, session), *from, *to)
         }
     }
 }

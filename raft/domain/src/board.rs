@@ -16,16 +16,16 @@
 
 mod card;
 mod evidence;
-mod handing;
 mod leases;
-mod letters;
-mod moves;
-mod moving;
+mod migration;
+mod notifications;
 mod plans;
 mod promises;
 mod review;
 mod rows;
-mod workshops;
+mod scheduler;
+mod transitions;
+mod workers;
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -33,18 +33,18 @@ use alloc::vec::Vec;
 pub(crate) use crate::board::card::forget;
 #[cfg(feature = "testing")]
 pub(crate) use crate::board::card::index_keys;
-pub use crate::board::handing::{WORKTREES, is_in_project};
-pub(crate) use crate::board::handing::{hand_out, look_again, note_status};
 pub(crate) use crate::board::leases::expire;
-pub use crate::board::letters::brief;
-pub(crate) use crate::board::moves::follow_update;
-pub(crate) use crate::board::moving::follow_session;
-pub use crate::board::moving::{moved_to, started_for};
+pub(crate) use crate::board::migration::follow_session;
+pub use crate::board::migration::{moved_to, started_for};
+pub use crate::board::notifications::brief;
 pub(crate) use crate::board::promises::ring;
 pub(crate) use crate::board::rows::History;
 pub use crate::board::rows::{Did, Promise, Stage, Standing, Started, Step, Work};
-pub(crate) use crate::board::workshops::forget_member;
-pub use crate::board::workshops::{Workshop, workshops};
+pub use crate::board::scheduler::{WORKTREES, is_in_project};
+pub(crate) use crate::board::scheduler::{hand_out, look_again, note_status};
+pub(crate) use crate::board::transitions::follow_update;
+pub(crate) use crate::board::workers::forget_member;
+pub use crate::board::workers::{Workshop, workshops};
 use crate::command::BoardCommand;
 use crate::context::{Context, Stop};
 use crate::reply::Reply;
@@ -59,14 +59,14 @@ pub(crate) fn run(
     match command {
         BoardCommand::Create(plan) => plans::create(context, plan),
         BoardCommand::Move { task, epoch, text, what } => {
-            moves::run(context, *task, *epoch, text, what)
+            transitions::run(context, *task, *epoch, text, what)
         }
         BoardCommand::Saw { task, epoch, tokens, what } => {
             leases::saw(context, *task, *epoch, *tokens, what)
         }
-        BoardCommand::Offer(offer) => workshops::offer(context, offer),
-        BoardCommand::Limit(tokens) => workshops::limit(context, *tokens),
-        BoardCommand::Rest(rests) => workshops::rest(context, *rests),
+        BoardCommand::Offer(offer) => workers::offer(context, offer),
+        BoardCommand::Limit(tokens) => workers::limit(context, *tokens),
+        BoardCommand::Rest(rests) => workers::rest(context, *rests),
     }
 }
 

@@ -5,7 +5,7 @@
 //! checks the secret before it proposes the admission.
 
 mod invites;
-mod refound;
+mod rebuild;
 mod removal;
 mod signers;
 mod voters;
@@ -20,7 +20,7 @@ pub(crate) use crate::cluster::invites::expire_invite;
 #[cfg(feature = "testing")]
 pub(crate) use crate::cluster::invites::timers;
 pub use crate::cluster::invites::{Invite, InviteState, invite, invites};
-pub use crate::cluster::refound::{NewCluster, refound};
+pub use crate::cluster::rebuild::{NewCluster, refound};
 pub(crate) use crate::cluster::removal::continue_removal;
 #[cfg(feature = "testing")]
 pub(crate) use crate::cluster::removal::removed_node;

@@ -1,10 +1,10 @@
 //! Every bound of the state machine, with its reason.
 //!
 //! Each says what happens when it is reached: a refusal that names the field, a cut, or work that
-//! is left to the next entry. Nothing is unbounded. They are grouped by family; `fits` proves how
-//! they relate.
+//! is left to the next entry. Nothing is unbounded. They are grouped by family; `assertions` proves
+//! how they relate.
 
-mod fits;
+mod assertions;
 pub mod team;
 
 /// One hour of ticks.

@@ -13,7 +13,7 @@
 //! notified.
 
 mod commands;
-mod ends;
+mod expiry;
 mod inbox;
 
 use alloc::string::String;
@@ -27,7 +27,7 @@ use crate::conversations;
 use crate::entry::NodeId;
 use crate::limits;
 pub(crate) use crate::mail::commands::{run, tell};
-pub(crate) use crate::mail::ends::{report_unread, sweep_inbox};
+pub(crate) use crate::mail::expiry::{report_unread, sweep_inbox};
 pub(crate) use crate::mail::inbox::{
     Inbox, arm_unread_timer, follow_reader, forget, is_empty, mark_arrived, report,
 };

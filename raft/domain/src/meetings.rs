@@ -15,7 +15,7 @@
 mod approvals;
 mod drafts;
 mod ids;
-mod life;
+mod lifecycle;
 mod members;
 mod news;
 mod retention;
@@ -34,7 +34,7 @@ use crate::context::{Context, Stop};
 pub(crate) use crate::meetings::approvals::stances_on;
 pub use crate::meetings::approvals::{Approvals, StanceNote};
 pub(crate) use crate::meetings::drafts::remind;
-pub(crate) use crate::meetings::life::{activate, create, end};
+pub(crate) use crate::meetings::lifecycle::{activate, create, end};
 pub(crate) use crate::meetings::members::release;
 pub use crate::meetings::news::{News, news};
 pub(crate) use crate::meetings::retention::{expire, sweep};
@@ -273,16 +273,16 @@ pub(crate) fn run(
     command: &MeetingCommand,
 ) -> Result<Reply, Stop> {
     match command {
-        MeetingCommand::Start { topic } => life::start(context, topic),
+        MeetingCommand::Start { topic } => lifecycle::start(context, topic),
         MeetingCommand::End { meeting, summary } => {
             rooms::check_closer(context, meeting)?;
             end(context, meeting, summary)
         }
         MeetingCommand::Archive { meeting } => {
             rooms::check_closer(context, meeting)?;
-            life::archive(context, meeting)
+            lifecycle::archive(context, meeting)
         }
-        MeetingCommand::Reopen { meeting } => life::reopen(context, meeting),
+        MeetingCommand::Reopen { meeting } => lifecycle::reopen(context, meeting),
         MeetingCommand::Join { meeting, mode, approver, since } => {
             let part = members::Part { mode: *mode, approver: *approver, since: *since };
             members::join(context, meeting, &part)

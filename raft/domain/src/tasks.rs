@@ -7,7 +7,7 @@
 //! task is deleted after a week.
 
 mod commands;
-mod ends;
+mod expiry;
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -21,8 +21,8 @@ use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::tables;
 pub(crate) use crate::tasks::commands::{Wanted, answer, later, new, run, set_status};
 #[cfg(feature = "testing")]
-pub(crate) use crate::tasks::ends::timer;
-pub(crate) use crate::tasks::ends::{expire, save};
+pub(crate) use crate::tasks::expiry::timer;
+pub(crate) use crate::tasks::expiry::{expire, save};
 
 /// A task.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

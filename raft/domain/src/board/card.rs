@@ -5,8 +5,8 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::workshops::is_resting;
-use super::{Did, Stage, Step, Work, dependents, handing, letters, promises};
+use super::workers::is_resting;
+use super::{Did, Stage, Step, Work, dependents, notifications, promises, scheduler};
 use crate::command::board::Evidence;
 use crate::context::{Context, Stop};
 use crate::conversations::caller_row;
@@ -110,7 +110,7 @@ impl Card {
         if !work.owner.as_deref().is_some_and(people::is_person) {
             self.wait(context.now.tick);
         }
-        letters::assigned(context, self)
+        notifications::assigned(context, self)
     }
 
     /// Gives it to a conversation or person.
@@ -161,7 +161,7 @@ impl Card {
         why: &str,
     ) -> Result<(), Fault> {
         self.set_aside(context, why)?;
-        letters::troubled(context, self, why)
+        notifications::troubled(context, self, why)
     }
 
     /// Does the same without a notification.
@@ -204,7 +204,7 @@ impl Card {
                 if let Some(why) = &other.work.trouble
                     && letters_left.next().is_some()
                 {
-                    letters::troubled(context, &other, why)?;
+                    notifications::troubled(context, &other, why)?;
                 }
             }
         }
@@ -237,9 +237,9 @@ impl Card {
         tasks::save(context, Some(&self.task), &after)?;
         match (self.task.work.as_ref().map(|work| work.stage), self.work.stage) {
             (before, now) if before == Some(now) => Ok(()),
-            (Some(Stage::InProgress), _) => handing::look_again(context),
+            (Some(Stage::InProgress), _) => scheduler::look_again(context),
             // No candidate has become free, so older tasks need no rescan.
-            (_, Stage::Ready) => handing::look_from(context, self.task.id),
+            (_, Stage::Ready) => scheduler::look_from(context, self.task.id),
             _ => Ok(()),
         }
     }
@@ -255,7 +255,7 @@ pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
     let Some(work) = &task.work else { return Vec::new() };
     let mut keys = Vec::from([tables::STAGES.key((work.stage.number(), task.id))]);
     keys.extend(
-        handing::is_pressing(work).then(|| tables::STAGES.key((handing::PRESSING, task.id))),
+        scheduler::is_pressing(work).then(|| tables::STAGES.key((scheduler::PRESSING, task.id))),
     );
     keys.extend(work.workers().iter().map(|worker| tables::AT_WORK.key((worker, task.id))));
     keys.extend(work.needs.iter().map(|needed| tables::DEPENDENTS.key((*needed, task.id))));

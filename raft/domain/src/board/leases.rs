@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 
 use super::card::Card;
-use super::{Did, Stage, Work, letters, review};
+use super::{Did, Stage, Work, notifications, review};
 use crate::command::board::Sighting;
 use crate::context::{Context, Stop};
 use crate::due::Due;
@@ -74,7 +74,7 @@ pub(crate) fn expire(
         let why = "the lease has ended without progress";
         tally::count(context.state, "leases_ended")?;
         card.score(context.state, false)?;
-        letters::taken_away(context, &card, why)?;
+        notifications::taken_away(context, &card, why)?;
         release(context, &mut card, why)?;
     } else if card.work.stage == Stage::Review {
         review::ask_people(context, &mut card, "its approver has not answered")?;
@@ -102,7 +102,7 @@ pub(super) fn saw(
         Sighting::Cost => {}
         Sighting::Progress => match over_limit(&card.work) {
             Some(why) => {
-                letters::taken_away(context, &card, &why)?;
+                notifications::taken_away(context, &card, &why)?;
                 card.escalate(context, &why)?;
             }
             None => renew(&mut card, context.now.tick),

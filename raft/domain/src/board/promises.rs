@@ -6,7 +6,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::card::{Card, stage_of};
-use super::{Did, Promise, Stage, Standing, dependents, letters};
+use super::{Did, Promise, Stage, Standing, dependents, notifications};
 use crate::alarms::{self, Alarm};
 use crate::command::board::When;
 use crate::context::{Context, Stop};
@@ -53,8 +53,8 @@ pub(super) fn make(
         card.check_in_charge()?;
         let text = format!(
             "{}: can you promise it for {date}?{}",
-            letters::heading(card),
-            letters::for_models(&by, "board with action promise says yes, with decline no."),
+            notifications::heading(card),
+            notifications::for_models(&by, "board with action promise says yes, with decline no."),
         );
         mail::tell(context, &by, &Subject::Promise(card.task.id), &text, true)?;
         (Standing::Asked, at)
@@ -115,7 +115,7 @@ pub(crate) fn ring(context: &mut Context<'_, impl Store>, task: u64) -> Result<(
         if promise.alarm_at.is_some() {
             let text = format!(
                 "{}: you have promised it for {}.",
-                letters::heading(&card),
+                notifications::heading(&card),
                 calendar::text(promise.at)
             );
             mail::tell(context, &promise.by, &Subject::Task(task), &text, true)?;
@@ -148,7 +148,7 @@ fn nag(
     }
     let text = format!(
         "{}: your promise for {} is broken.{others}",
-        letters::heading(card),
+        notifications::heading(card),
         calendar::text(promise.at)
     );
     mail::tell(context, &promise.by, &Subject::Task(card.task.id), &text, true)

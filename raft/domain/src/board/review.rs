@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::card::Card;
-use super::{Did, Stage, delivery, evidence, handing, leases, letters};
+use super::{Did, Stage, delivery, evidence, leases, notifications, scheduler};
 use crate::command::board::Evidence;
 use crate::context::{Context, Stop};
 use crate::limits::team;
@@ -47,7 +47,7 @@ pub(super) fn hand_in(
     if card.work.reviewer.as_ref().is_some_and(|id| !people::is_person(id)) {
         card.wait(context.now.tick);
     }
-    Ok(letters::handed_in(context, card, text, evidence)?)
+    Ok(notifications::handed_in(context, card, text, evidence)?)
 }
 
 /// Opens the review to any person.
@@ -58,7 +58,7 @@ pub(super) fn ask_people(
 ) -> Result<(), Fault> {
     card.enter(Stage::Review, context.now.tick);
     card.work.trouble = Some(why.into());
-    letters::troubled(context, card, why)
+    notifications::troubled(context, card, why)
 }
 
 /// Checks that the caller may review the task: a person or its reviewer, and never its owner.
@@ -91,7 +91,7 @@ pub(super) fn accept(
     card.score(context.state, true)?;
     tally::count(context.state, "tasks_accepted")?;
     card.note(context, Did::Accepted, why, None)?;
-    Ok(letters::accepted(context, card)?)
+    Ok(notifications::accepted(context, card)?)
 }
 
 /// Returns the paragraph that stays with accepted work.
@@ -154,7 +154,7 @@ fn rework(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), 
     if let Some(why) = leases::over_limit(&card.work) {
         return card.escalate(context, &why);
     }
-    if !handing::resume(context, card)? {
+    if !scheduler::resume(context, card)? {
         card.enter(Stage::Ready, context.now.tick);
     }
     Ok(())

@@ -3,7 +3,7 @@
 use alloc::borrow::ToOwned;
 use alloc::format;
 
-use super::ends::sweep;
+use super::expiry::sweep;
 use super::inbox::save;
 use super::{Envelope, Inbox, MailTotals, Offer, Place, Subject, Text, numbers};
 use crate::chat;

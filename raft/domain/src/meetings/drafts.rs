@@ -10,7 +10,7 @@
 //! 2. `stance` goes through `node/src/service/meetings/stances.rs` to `drafts.rs` `stance`.
 //!    `follow_stance` posts an objection, and `agree` checks whether all endorse and nobody
 //!    objects. The last missing stance, or the departure of the member that owed it, posts the
-//!    `DECISION` and closes the meeting (`meetings/life.rs` `close`) in the same entry. So
+//!    `DECISION` and closes the meeting (`meetings/lifecycle.rs` `close`) in the same entry. So
 //!    whichever node dies, no draft is ever endorsed by all and left undecided.
 //! 3. `Reply::Stanced` has the decision's number. The proposal's status is read from a state that
 //!    includes the entry (`Service::read_after_write`). If this node does not get the entry in
@@ -26,7 +26,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::approvals::{self, Approvals};
-use super::{Draft, Ending, Meeting, Stance, active, announce, given_or_default, life, members};
+use super::{
+    Draft, Ending, Meeting, Stance, active, announce, given_or_default, lifecycle, members,
+};
 use super::{active_with_room, existing};
 use crate::chat::{self, Message};
 use crate::command::meetings::Opinion;
@@ -237,7 +239,7 @@ fn agree(
     meeting.decisions = meeting.decisions.saturating_add(1);
     // A reopened meeting still has the summary of its last end, which this decision replaces.
     meeting.summary = None;
-    life::close(context, meeting, Ending::Consensus { decision })?;
+    lifecycle::close(context, meeting, Ending::Consensus { decision })?;
     Ok(Some(decision))
 }
 

@@ -11,7 +11,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::approvals::{is_asked, stances_on};
-use super::{Meeting, Member, Phase, active, check_reader, drafts, existing, life};
+use super::{Meeting, Member, Phase, active, check_reader, drafts, existing, lifecycle};
 use crate::command::Client;
 use crate::command::meetings::{Approver, Mode, Since, Told};
 use crate::context::{Context, Stop};
@@ -68,7 +68,7 @@ pub(super) fn join(
     if before.is_none() {
         add(context.state, id, &member)?;
         let detail = format!("{}, {}", word(part.mode), needed(part.approver));
-        life::record(context, "meeting.join", &meeting, Some(detail))?;
+        lifecycle::record(context, "meeting.join", &meeting, Some(detail))?;
         board::look_again(context)?;
     } else if before.as_ref() != Some(&member) {
         add(context.state, id, &member)?;
@@ -99,7 +99,7 @@ pub(super) fn leave(context: &mut Context<'_, impl Store>, id: &str) -> Result<R
     } else {
         tables::INVOLVED.delete(context.state, (key.1, id))?;
     }
-    life::record(context, "meeting.leave", &meeting, None)?;
+    lifecycle::record(context, "meeting.leave", &meeting, None)?;
     if meeting.phase == Phase::Active && is_asked(&member, &meeting) {
         drafts::approvers_changed(context, &mut meeting, &caller, "left")?;
     }

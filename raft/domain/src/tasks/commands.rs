@@ -3,7 +3,7 @@
 use alloc::borrow::ToOwned;
 use alloc::string::String;
 
-use super::ends::save;
+use super::expiry::save;
 use super::{Task, task, with_target};
 use crate::clock::Clock;
 use crate::command::Client;

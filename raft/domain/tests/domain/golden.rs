@@ -74,18 +74,18 @@ fn number(command: &Command) -> usize {
         Command::Cluster(ClusterCommand::ReplaceAuthority { .. }) => COMMANDS - 2,
         Command::Meeting(command) => logs::meetings::number(command),
         Command::Revise(_) => COMMANDS - 1,
-        Command::Agents(command) => COMMANDS - 5 - logs::fourth::number(command),
-        Command::Room(command) => COMMANDS + logs::fifth::room(command),
-        Command::Board(command) => COMMANDS + logs::fifth::board(command),
-        Command::Decision(command) => COMMANDS + logs::fifth::decision(command),
-        Command::Reminder(command) => COMMANDS + logs::fifth::reminder(command),
-        Command::Principle(command) => COMMANDS + logs::fifth::principle(command),
-        Command::Bus(command) => COMMANDS + logs::fifth::COMMANDS + logs::bus::number(command),
+        Command::Agents(command) => COMMANDS - 5 - logs::v4::number(command),
+        Command::Room(command) => COMMANDS + logs::v5::room(command),
+        Command::Board(command) => COMMANDS + logs::v5::board(command),
+        Command::Decision(command) => COMMANDS + logs::v5::decision(command),
+        Command::Reminder(command) => COMMANDS + logs::v5::reminder(command),
+        Command::Principle(command) => COMMANDS + logs::v5::principle(command),
+        Command::Bus(command) => COMMANDS + logs::v5::COMMANDS + logs::bus::number(command),
     }
 }
 
 /// The number of commands, not counting those of teams.
-const COMMANDS: usize = 47 + logs::meetings::COMMANDS + logs::fourth::COMMANDS;
+const COMMANDS: usize = 47 + logs::meetings::COMMANDS + logs::v4::COMMANDS;
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut text, byte| {
@@ -136,7 +136,7 @@ fn every_command_keeps_its_bytes() {
     }
     assert_eq!(
         covered.len(),
-        COMMANDS + logs::fifth::COMMANDS + logs::bus::COMMANDS,
+        COMMANDS + logs::v5::COMMANDS + logs::bus::COMMANDS,
         "a command is missing in the logs: {covered:?}"
     );
 }
@@ -275,7 +275,7 @@ fn refusals() -> Vec<Rejection> {
 fn every_answer_keeps_its_bytes() {
     answers_keep_their_bytes("v1/values.hex", &replies(), &refusals());
     answers_keep_their_bytes("v2/values.hex", &second_replies(), &second_refusals());
-    answers_keep_their_bytes("v5/values.hex", &logs::fifth::replies(), &logs::fifth::refusals());
+    answers_keep_their_bytes("v5/values.hex", &logs::v5::replies(), &logs::v5::refusals());
 }
 
 fn answers_keep_their_bytes(file: &str, replies: &[Reply], refusals: &[Rejection]) {

@@ -8,7 +8,7 @@ use nexus_domain::command::{
     ReminderCommand, Room, SystemCommand,
 };
 
-use super::{base, fourth};
+use super::{base, v4};
 
 /// The number of commands, counting each `Deed`.
 pub(crate) const COMMANDS: usize = 11;
@@ -34,7 +34,7 @@ pub(crate) fn number(command: &BusCommand) -> usize {
 
 /// Returns the log.
 pub(crate) fn log() -> Vec<Entry> {
-    let mut said = fourth::begin(5);
+    let mut said = v4::begin(5);
     said.push(("", Command::System(SystemCommand::Upgrade { to: 5 })));
     for (id, name) in [("bus:a", "a"), ("bus:b", "b")] {
         let register =

@@ -5,15 +5,15 @@
 
 mod base;
 pub(crate) mod bus;
-mod eighth;
-pub(crate) mod fifth;
-pub(crate) mod fourth;
 pub(crate) mod meetings;
 mod projects;
-mod second;
-mod seventh;
-mod sixth;
-mod third;
+mod v2;
+mod v3;
+pub(crate) mod v4;
+pub(crate) mod v5;
+mod v6;
+mod v7;
+mod v8;
 mod work;
 
 use nexus_domain::Entry;
@@ -40,13 +40,13 @@ pub(crate) fn all() -> [Log; 12] {
         Log { prefix: "v1/projects-", entries: projects::log(), shared: 0 },
         Log { prefix: "v1/meetings-", entries: meetings::log(), shared },
         Log { prefix: "v1/work-", entries: work::log(), shared },
-        Log { prefix: "v2/", entries: second::log(), shared: 0 },
-        Log { prefix: "v3/", entries: third::log(), shared: 0 },
-        Log { prefix: "v4/", entries: fourth::log(), shared: 0 },
-        Log { prefix: "v5/", entries: fifth::log(), shared: 0 },
+        Log { prefix: "v2/", entries: v2::log(), shared: 0 },
+        Log { prefix: "v3/", entries: v3::log(), shared: 0 },
+        Log { prefix: "v4/", entries: v4::log(), shared: 0 },
+        Log { prefix: "v5/", entries: v5::log(), shared: 0 },
         Log { prefix: "v5/bus-", entries: bus::log(), shared: 0 },
-        Log { prefix: "v6/", entries: sixth::log(), shared: 0 },
-        Log { prefix: "v7/", entries: seventh::log(), shared: 0 },
-        Log { prefix: "v8/", entries: eighth::log(), shared: 0 },
+        Log { prefix: "v6/", entries: v6::log(), shared: 0 },
+        Log { prefix: "v7/", entries: v7::log(), shared: 0 },
+        Log { prefix: "v8/", entries: v8::log(), shared: 0 },
     ]
 }

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::{handing, plans};
+use super::{plans, scheduler};
 use crate::command::board::Offer;
 use crate::context::{Context, Stop};
 use crate::entry::NodeId;
@@ -109,7 +109,7 @@ pub(crate) fn forget_member(
     node: NodeId,
 ) -> Result<(), Fault> {
     WORKSHOPS.discard(context.state, node)?;
-    handing::look_again(context)
+    scheduler::look_again(context)
 }
 
 fn own(context: &Context<'_, impl Store>) -> Result<Workshop, Fault> {
@@ -123,6 +123,6 @@ fn save(context: &mut Context<'_, impl Store>, workshop: &Workshop) -> Result<Re
         WORKSHOPS.put(context.state, context.node, workshop)?;
     }
     context.events.push(Event::Team);
-    handing::look_again(context)?;
+    scheduler::look_again(context)?;
     Ok(Reply::Done)
 }

@@ -15,7 +15,7 @@ use nexus_domain::reply::IdRange;
 use nexus_domain::rooms::gates::Gate;
 use nexus_domain::{Entry, MemoryStore, Rejection, Reply, due, testing};
 
-use super::{Said, base, fourth};
+use super::{Said, base, v4};
 
 /// The number of team commands, counting each `Move` and `Sighting`.
 pub(crate) const COMMANDS: usize = 34;
@@ -121,8 +121,7 @@ pub(crate) fn refusals() -> [Rejection; 6] {
 
 /// Returns the log. It ends with the timers of its first minute, each at its time.
 pub(crate) fn log() -> Vec<Entry> {
-    let said =
-        [fourth::begin(5), rooms(), by_hand(), by_machine(), open_tasks(), decisions(), notes()];
+    let said = [v4::begin(5), rooms(), by_hand(), by_machine(), open_tasks(), decisions(), notes()];
     let mut entries = base::entries((2u64..).zip(said.concat()), u64::MAX);
     let mut store = MemoryStore::default();
     for batch in testing::batches(&entries, 0) {

@@ -4,7 +4,7 @@ use nexus_domain::Entry;
 use nexus_domain::command::agents::{AgentCommand, Level, Terms, Who};
 use nexus_domain::command::{Command, DueKind, SystemCommand};
 
-use super::{base, fourth};
+use super::{base, v4};
 
 /// Returns the log.
 pub(crate) fn log() -> Vec<Entry> {
@@ -28,5 +28,5 @@ pub(crate) fn log() -> Vec<Entry> {
         steer_for(Who::Member(1), 60_000, None),
         anna(AgentCommand::Deny { who: Who::Member(1) }),
     ];
-    base::entries((2u64..).zip([fourth::begin(7), grants].concat()), u64::MAX)
+    base::entries((2u64..).zip([v4::begin(7), grants].concat()), u64::MAX)
 }

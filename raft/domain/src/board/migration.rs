@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::String;
 
 use super::card::Card;
-use super::{Did, Stage, Work, handing, leases};
+use super::{Did, Stage, Work, leases, scheduler};
 use crate::context::{Context, Stop};
 use crate::entry::NodeId;
 use crate::limits::team;
@@ -50,7 +50,7 @@ pub(crate) fn follow_session(
     let mut card = Card::load(context, task.id)?;
     let place = cluster::display_name(context.state, to)?;
     card.note(context, Did::Assigned, &format!("to {place}, where its agent has moved"), None)?;
-    if handing::find_room(context.state, &mut card.work)? == Some(true) {
+    if scheduler::find_room(context.state, &mut card.work)? == Some(true) {
         // Late reports from the old machine must not count, but tokens and time keep accumulating.
         card.work.epoch = card.work.epoch.saturating_add(1);
         leases::renew(&mut card, context.now.tick);
@@ -58,5 +58,5 @@ pub(crate) fn follow_session(
         card.enter(Stage::Ready, context.now.tick);
     }
     card.save(context)?;
-    Ok(handing::look_again(context)?)
+    Ok(scheduler::look_again(context)?)
 }

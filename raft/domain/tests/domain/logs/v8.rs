@@ -5,7 +5,7 @@ use nexus_domain::command::projects::{Content, Manifest};
 use nexus_domain::command::revisions::{Expected, Revise, Revision};
 use nexus_domain::command::{Command, ProjectCommand, SystemCommand};
 
-use super::{base, fourth};
+use super::{base, v4};
 
 /// Returns the log.
 pub(crate) fn log() -> Vec<Entry> {
@@ -25,6 +25,6 @@ pub(crate) fn log() -> Vec<Entry> {
         Command::Revise(Revise { expected: Expected::Something, change }),
     ];
     let uploads = uploads.map(|command| ("person:anna", command));
-    let commands = fourth::begin(8).into_iter().chain(upgrades).chain(uploads);
+    let commands = v4::begin(8).into_iter().chain(upgrades).chain(uploads);
     base::entries((2u64..).zip(commands), u64::MAX)
 }

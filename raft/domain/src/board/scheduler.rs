@@ -11,7 +11,7 @@ use core::cmp::Reverse;
 
 use super::card::Card;
 use super::rows::machine;
-use super::workshops::is_resting;
+use super::workers::is_resting;
 use super::{Did, History, Stage, Started, Work, Workshop, load, moved_to, workshops};
 use crate::command::board::Offer;
 use crate::command::presence::NodeState;

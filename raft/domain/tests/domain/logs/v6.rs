@@ -4,7 +4,7 @@ use nexus_domain::Entry;
 use nexus_domain::command::agents::{AgentCommand, Level, Right, Terms, Who};
 use nexus_domain::command::{Command, SystemCommand};
 
-use super::{base, fourth};
+use super::{base, v4};
 
 /// Returns the log.
 pub(crate) fn log() -> Vec<Entry> {
@@ -27,5 +27,5 @@ pub(crate) fn log() -> Vec<Entry> {
         permit(Who::Everybody, &[Right::Stop], &[], &[]),
         anna(AgentCommand::Deny { who: Who::Everybody }),
     ];
-    base::entries((2u64..).zip([fourth::begin(6), rights].concat()), u64::MAX)
+    base::entries((2u64..).zip([v4::begin(6), rights].concat()), u64::MAX)
 }

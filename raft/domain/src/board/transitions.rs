@@ -3,8 +3,8 @@
 use alloc::format;
 
 use super::card::{Card, stage_of};
-use super::workshops::is_resting;
-use super::{Did, Stage, handing, leases, letters, load, plans, promises, review};
+use super::workers::is_resting;
+use super::{Did, Stage, leases, load, notifications, plans, promises, review, scheduler};
 use crate::command::board::Move;
 use crate::command::tasks::{TaskChange, TaskStatus};
 use crate::context::{Context, Stop};
@@ -109,7 +109,7 @@ fn confirm(context: &mut Context<'_, impl Store>, card: &mut Card, text: &str) -
     if card.work.stage == Stage::Unconfirmed {
         card.launch(context)?;
     }
-    Ok(handing::look_again(context)?)
+    Ok(scheduler::look_again(context)?)
 }
 
 fn claim(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), Stop> {
@@ -150,7 +150,7 @@ fn assign(
         return Err(Rejection::invalid("max_tokens", format!("{why}; give a higher one")).into());
     }
     if owner != card.work.owner {
-        letters::taken_away(context, card, "it was given to somebody else")?;
+        notifications::taken_away(context, card, "it was given to somebody else")?;
     }
     if card.is_by_person() {
         (card.work.returns, card.work.is_vouched) = (0, true);
@@ -163,7 +163,7 @@ fn assign(
     }
     (card.work.owner, card.work.started) = (owner, None);
     card.launch(context)?;
-    Ok(handing::look_again(context)?)
+    Ok(scheduler::look_again(context)?)
 }
 
 fn cancel(context: &mut Context<'_, impl Store>, card: &mut Card, why: &str) -> Result<(), Stop> {
@@ -175,7 +175,7 @@ fn cancel(context: &mut Context<'_, impl Store>, card: &mut Card, why: &str) -> 
         let rule = "must say why it is cancelled, in at least 10 characters";
         return Err(Rejection::invalid("text", rule).into());
     }
-    letters::taken_away(context, card, &format!("it was cancelled: {why}"))?;
+    notifications::taken_away(context, card, &format!("it was cancelled: {why}"))?;
     if card.task.status == TaskStatus::Running {
         card.score(context.state, false)?;
     }

@@ -2,4 +2,4 @@
 //! from a surviving machine's folder (`rebuild`).
 
 pub(crate) mod backup;
-pub(crate) mod refound;
+pub(crate) mod rebuild;

@@ -20,6 +20,7 @@ use openraft::{EmptyNode, EntryPayload, RaftLogReader as _};
 use crate::identity::NodeIdentity;
 use crate::machine::{BATCH_ENTRIES, write_entries};
 use crate::peers::freshness::known_at_stop;
+use crate::recovery::backup::{BackupError, unpack};
 use crate::snapshot::Snapshots;
 use crate::snapshot::build::copy_state;
 use crate::start::former::{FORMER, UNTOLD};
@@ -32,7 +33,6 @@ use crate::store::log::LogStore;
 use crate::store::rocks::{Direct, cache};
 use crate::store::state::{Generation, StateStore, first_generation};
 use crate::types::{LogEntry, LogId, Membership, StoredMembership, Vote, log_id};
-use crate::ways_back::backup::{BackupError, unpack};
 
 /// The timeout for closing the databases.
 const CLOSE_LIMIT: Duration = Duration::from_secs(5);
