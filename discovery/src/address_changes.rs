@@ -6,7 +6,7 @@ use futures::StreamExt as _;
 use if_watch::tokio::IfWatcher;
 
 /// The wait for further changes, since a new network brings several addresses.
-const SETTLE: Duration = Duration::from_millis(50);
+const DEBOUNCE_DELAY: Duration = Duration::from_millis(50);
 
 /// The changes of this machine's addresses.
 #[derive(Debug)]
@@ -22,7 +22,7 @@ impl AddressChanges {
     /// Waits until some addresses have changed.
     pub async fn next(&mut self) {
         self.event().await;
-        while tokio::time::timeout(SETTLE, self.event()).await.is_ok() {}
+        while tokio::time::timeout(DEBOUNCE_DELAY, self.event()).await.is_ok() {}
     }
 
     async fn event(&mut self) {

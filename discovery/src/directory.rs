@@ -22,9 +22,9 @@ const INSTANCES_PER_NODE_MAX: usize = 2;
 /// The maximum number of seed addresses that are kept.
 const SEEDS_MAX: usize = 64;
 /// The lifetime of an announcement without renewal: that of its DNS records, 75 minutes.
-const ANNOUNCED_MILLIS: u64 = 4_500_000;
+const ANNOUNCEMENT_TTL_MILLIS: u64 = 4_500_000;
 /// The time within which an announcement must be seen again after a possible network change.
-const DOUBTED_MILLIS: u64 = 30_000;
+const RECONFIRM_MILLIS: u64 = 30_000;
 
 /// The source of an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -103,7 +103,7 @@ impl Directory {
         now: u64,
     ) -> bool {
         let addresses = usable(addresses);
-        let until = now.saturating_add(ANNOUNCED_MILLIS);
+        let until = now.saturating_add(ANNOUNCEMENT_TTL_MILLIS);
         if let Some(known) = self.announced.get_mut(instance) {
             let changed = known.record != record || known.addresses != addresses;
             *known = Announced { record, addresses, seen: now, until };
@@ -151,7 +151,7 @@ impl Directory {
     ///
     /// This is for a machine that slept or changed networks.
     pub fn doubt(&mut self, now: u64) {
-        let until = now.saturating_add(DOUBTED_MILLIS);
+        let until = now.saturating_add(RECONFIRM_MILLIS);
         for known in self.announced.values_mut() {
             known.until = known.until.min(until);
         }

@@ -16,7 +16,7 @@ pub const ADVERTISED_MAX: usize = 8;
 const IPV6_PER_INTERFACE_MAX: usize = 2;
 
 /// The name prefixes of interfaces to containers and virtual machines.
-const VIRTUAL: &[&str] = &[
+const VIRTUAL_PREFIXES: &[&str] = &[
     "docker",
     "br-",
     "veth",
@@ -39,10 +39,10 @@ const VIRTUAL: &[&str] = &[
     "llw",
 ];
 /// The name prefixes of tunnel interfaces, which lead off the site.
-const TUNNELS: &[&str] =
+const TUNNEL_PREFIXES: &[&str] =
     &["tun", "tap", "utun", "wg", "tailscale", "zt", "ipsec", "ppp", "gre", "sit", "ip6tnl"];
 /// The name prefixes of wireless interfaces.
-const WIRELESS: &[&str] = &["wl", "wifi", "wi-fi", "ath", "wwan"];
+const WIRELESS_PREFIXES: &[&str] = &["wl", "wifi", "wi-fi", "ath", "wwan"];
 
 /// The kind of an interface, best first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -138,7 +138,7 @@ pub fn rank(interfaces: &[Interface]) -> Vec<IpAddr> {
     let mut ipv6_of: BTreeMap<&str, usize> = BTreeMap::new();
     for interface in interfaces {
         let virtual_beside_real = real && interface.medium == Medium::Virtual;
-        let Some(worth) = worth(&interface.address) else { continue };
+        let Some(address_rank) = address_rank(&interface.address) else { continue };
         if virtual_beside_real || interface.medium == Medium::Loopback {
             continue;
         }
@@ -149,9 +149,9 @@ pub fn rank(interfaces: &[Interface]) -> Vec<IpAddr> {
                 continue;
             }
         }
-        kept.push((interface.medium, worth, interface.address));
+        kept.push((interface.medium, address_rank, interface.address));
     }
-    kept.sort_by_key(|(medium, worth, _)| (*medium, *worth));
+    kept.sort_by_key(|(medium, address_rank, _)| (*medium, *address_rank));
     let mut addresses: Vec<IpAddr> = Vec::new();
     for (_, _, address) in kept {
         if addresses.len() < ADVERTISED_MAX && !addresses.contains(&address) {
@@ -212,11 +212,11 @@ fn medium(name: &str, is_loopback: bool, is_point_to_point: bool) -> Medium {
     let begins = |list: &[&str]| list.iter().any(|beginning| name.starts_with(beginning));
     if is_loopback {
         Medium::Loopback
-    } else if begins(VIRTUAL) {
+    } else if begins(VIRTUAL_PREFIXES) {
         Medium::Virtual
-    } else if is_point_to_point || begins(TUNNELS) {
+    } else if is_point_to_point || begins(TUNNEL_PREFIXES) {
         Medium::Tunnel
-    } else if begins(WIRELESS) {
+    } else if begins(WIRELESS_PREFIXES) {
         Medium::Wireless
     } else {
         Medium::Wired
@@ -224,7 +224,7 @@ fn medium(name: &str, is_loopback: bool, is_point_to_point: bool) -> Medium {
 }
 
 /// Ranks the addresses of one medium; `None` for those that are meaningless elsewhere.
-fn worth(address: &IpAddr) -> Option<u8> {
+fn address_rank(address: &IpAddr) -> Option<u8> {
     match address {
         IpAddr::V4(v4) if v4.is_unspecified() || v4.is_loopback() => None,
         IpAddr::V4(v4) if v4.is_link_local() => Some(3),

@@ -42,12 +42,12 @@ pub use source::{Activity, Announcement, Status};
 use source::{Intent, Sink};
 
 /// The interval at which the names of seeds are resolved again during a search.
-const RESOLVE_EVERY: Duration = Duration::from_secs(15);
+const RESOLVE_INTERVAL: Duration = Duration::from_secs(15);
 /// The maximum number of addresses that a search returns per target. A target that keeps announcing
 /// new ones is forged.
-const GIVEN_PER_PLACE_MAX: usize = 32;
+const ADDRESSES_PER_TARGET_MAX: usize = 32;
 /// The maximum number of targets that a search returns between two rounds.
-const GIVEN_MAX: usize = 256;
+const TARGETS_MAX: usize = 256;
 
 /// The medium for announcements.
 #[derive(Clone, Debug)]
@@ -204,11 +204,11 @@ pub struct Search {
     discovery: Discovery,
     hint: Hint,
     changes: watch::Receiver<Directory>,
-    given: BTreeMap<Place, Vec<SocketAddr>>,
+    given: BTreeMap<TargetId, Vec<SocketAddr>>,
 }
 
 /// The identity of a target: the node, or the address of a seed.
-type Place = (Option<(ClusterHint, u64)>, Option<SocketAddr>);
+type TargetId = (Option<(ClusterHint, u64)>, Option<SocketAddr>);
 
 impl Search {
     /// Waits at most `limit` for a place that has not been returned yet, or that has a new address.
@@ -244,9 +244,9 @@ impl Search {
     fn first_new(&mut self) -> Option<Found> {
         let found =
             self.candidates().into_iter().find(|found| match self.given.get(&place(found)) {
-                None => self.given.len() < GIVEN_MAX,
+                None => self.given.len() < TARGETS_MAX,
                 Some(given) => {
-                    given.len() < GIVEN_PER_PLACE_MAX
+                    given.len() < ADDRESSES_PER_TARGET_MAX
                         && found.addresses.iter().any(|new| !given.contains(new))
                 }
             })?;
@@ -272,7 +272,7 @@ impl Drop for Search {
     }
 }
 
-fn place(found: &Found) -> Place {
+fn place(found: &Found) -> TargetId {
     match found.node {
         Some(node) => (Some(node), None),
         None => (None, found.addresses.first().copied()),
@@ -306,7 +306,7 @@ async fn follow_seeds(
             // The pause ends early when the last search ends, so that the next search begins with a
             // fresh lookup.
             let quiet = intent.wait_for(|intent| intent.searches == 0);
-            if let Ok(Err(_closed)) = tokio::time::timeout(RESOLVE_EVERY, quiet).await {
+            if let Ok(Err(_closed)) = tokio::time::timeout(RESOLVE_INTERVAL, quiet).await {
                 return;
             }
         }

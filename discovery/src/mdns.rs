@@ -27,14 +27,14 @@ use crate::source::{Activity, Announcement, Intent, Sink};
 /// The service type of every nexus node.
 pub const SERVICE: &str = "_nexus._udp.local.";
 /// The timeout for sending a goodbye, and for the daemon's shutdown.
-const GOODBYE_LIMIT: Duration = Duration::from_secs(1);
+const GOODBYE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The daemon repeats a goodbye after 120 ms, in case the first one was lost.
 const GOODBYE_REPEAT: Duration = Duration::from_millis(150);
 /// The interval at which the subscription is renewed, since a record that is merely refreshed is
 /// not reported.
-const REFRESH: Duration = Duration::from_secs(1800);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1800);
 /// A daemon that ran this long was healthy; one that a hostile packet kills at once was not.
-const STEADY: Duration = Duration::from_secs(60);
+const HEALTHY_UPTIME: Duration = Duration::from_secs(60);
 /// The cache lifetime of the list of interfaces. The daemon asks about each interface separately.
 const INTERFACES_MILLIS: u64 = 1000;
 
@@ -149,7 +149,7 @@ impl Driver {
         let wake_at = match (self.retry_at, &self.live) {
             (Some(at), _) => at,
             (None, Some(live)) => live.refresh_at,
-            (None, None) => Instant::now() + REFRESH,
+            (None, None) => Instant::now() + REFRESH_INTERVAL,
         };
         tokio::select! {
             biased;
@@ -210,7 +210,7 @@ impl Driver {
     async fn adjust(&self, live: &mut Live, wanted: Option<Announcement>) -> Result<(), MdnsError> {
         if live.browse.is_none() || live.refresh_at <= Instant::now() {
             live.browse = Some(live.daemon.browse(SERVICE).map_err(MdnsError::Browse)?);
-            live.refresh_at = Instant::now() + REFRESH;
+            live.refresh_at = Instant::now() + REFRESH_INTERVAL;
             self.sink.change(|directory, now| directory.expire(now));
         }
         if let Some((known, _)) = &live.announced {
@@ -276,7 +276,7 @@ impl Driver {
     /// Sets when to try again. A daemon that ran well for a while does not pay for earlier
     /// failures.
     fn pause(&mut self) {
-        if self.live.as_ref().is_some_and(|live| live.since.elapsed() >= STEADY) {
+        if self.live.as_ref().is_some_and(|live| live.since.elapsed() >= HEALTHY_UPTIME) {
             self.backoff.reset();
         }
         self.retry_at = Some(Instant::now() + self.backoff.next());
@@ -296,7 +296,7 @@ impl Driver {
         match live.daemon.unregister(&fullname) {
             Ok(done) => {
                 // With a dead daemon, the wait ends at once: its end of the channel is gone.
-                let said = tokio::time::timeout(GOODBYE_LIMIT, done.recv_async()).await;
+                let said = tokio::time::timeout(GOODBYE_TIMEOUT, done.recv_async()).await;
                 if matches!(said, Ok(Ok(_))) {
                     tokio::time::sleep(GOODBYE_REPEAT).await;
                 } else {
@@ -313,7 +313,7 @@ impl Driver {
         self.withdraw(&mut live).await;
         match live.daemon.shutdown() {
             Ok(done) => {
-                if tokio::time::timeout(GOODBYE_LIMIT, done.recv_async()).await.is_err() {
+                if tokio::time::timeout(GOODBYE_TIMEOUT, done.recv_async()).await.is_err() {
                     tracing::warn!("the mDNS daemon did not end within a second");
                 }
             }

@@ -14,7 +14,7 @@ pub const DEFAULT_PORT: u16 = 5689;
 /// The longest DNS name.
 const NAME_BYTES_MAX: usize = 253;
 /// The timeout for resolving a name. mDNS and other seeds continue meanwhile.
-const RESOLVE_LIMIT: Duration = Duration::from_secs(5);
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of addresses used per name.
 const ADDRESSES_MAX: usize = 8;
 
@@ -92,7 +92,7 @@ impl Seed {
 
     async fn look_up(&self, name: &str) -> Result<Vec<SocketAddr>, SeedError> {
         let lookup = tokio::net::lookup_host((name, self.port));
-        let answer = match tokio::time::timeout(RESOLVE_LIMIT, lookup).await {
+        let answer = match tokio::time::timeout(RESOLVE_TIMEOUT, lookup).await {
             Ok(answer) => answer,
             Err(_elapsed) => Err(std::io::ErrorKind::TimedOut.into()),
         };

@@ -6,7 +6,7 @@ use super::*;
 
 const LIMIT: Duration = Duration::from_secs(20);
 /// The time that a test waits to show that nothing is seen.
-const QUIET: Duration = Duration::from_millis(200);
+const QUIET_PERIOD: Duration = Duration::from_millis(200);
 
 fn announcement(node: u64, boot: u64, invites: &[&str]) -> Announcement {
     let invites = invites.iter().map(|id| id.parse().unwrap()).collect();
@@ -47,12 +47,12 @@ async fn a_joiner_finds_its_inviter_by_the_code_alone() {
     let node = desk.start(None, &[]);
     let joiner = desk.start(None, &[]);
     let mut search = joiner.search(inviter());
-    assert_eq!(search.next(QUIET).await, None);
+    assert_eq!(search.next(QUIET_PERIOD).await, None);
     node.announce(announcement(1, 1, &["abc123"]));
     let found = search.next(LIMIT).await.expect("the inviter is announced now");
     assert_eq!(found.node, Some((ClusterHint::of("ours"), 1)));
     assert_eq!(found.addresses, ["10.0.0.7:7000".parse().unwrap()]);
-    assert_eq!(search.next(QUIET).await, None, "nothing is given twice");
+    assert_eq!(search.next(QUIET_PERIOD).await, None, "nothing is given twice");
     search.restart();
     assert_eq!(search.next(LIMIT).await, Some(found));
 }
@@ -82,7 +82,7 @@ async fn nothing_is_seen_or_resolved_before_somebody_looks() {
     let silent = desk.start(None, &["10.0.0.9:1", "[fe80::1%nowhere0]:1"]);
     let mut changes = silent.changes();
     changes.mark_unchanged();
-    assert!(tokio::time::timeout(QUIET, changes.changed()).await.is_err());
+    assert!(tokio::time::timeout(QUIET_PERIOD, changes.changed()).await.is_err());
 
     let mut search = silent.search(inviter());
     let (mut seed, mut node) = (None, None);
@@ -100,7 +100,7 @@ async fn nothing_is_seen_or_resolved_before_somebody_looks() {
 async fn find_returns_at_once_or_at_the_end_of_its_time() {
     let desk = Desk::new();
     let joiner = desk.start(None, &[]);
-    assert!(joiner.find(inviter(), QUIET).await.is_empty());
+    assert!(joiner.find(inviter(), QUIET_PERIOD).await.is_empty());
     let _node = desk.start(Some(announcement(1, 1, &["abc123"])), &[]);
     assert_eq!(joiner.find(inviter(), LIMIT).await.len(), 1);
 }
@@ -117,13 +117,13 @@ async fn a_place_with_ever_new_addresses_is_not_returned_forever() {
         forged.addresses = vec![[10, 1, 1, turn].into()];
         forged.port = 7000 + u16::from(turn);
         node.announce(forged);
-        let limit = if given < GIVEN_PER_PLACE_MAX { LIMIT } else { Duration::ZERO };
+        let limit = if given < ADDRESSES_PER_TARGET_MAX { LIMIT } else { Duration::ZERO };
         match search.next(limit).await {
             Some(_) => given += 1,
             None => break,
         }
     }
-    assert_eq!(given, GIVEN_PER_PLACE_MAX);
+    assert_eq!(given, ADDRESSES_PER_TARGET_MAX);
 }
 
 #[tokio::test]

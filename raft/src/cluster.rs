@@ -38,14 +38,14 @@ use crate::transport::code;
 use crate::transport::quic::QuicTransport;
 
 /// The time that a stopping leader waits for another node to take over.
-const HAND_OVER_LIMIT: Duration = Duration::from_millis(1500);
+const HAND_OVER_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The timeout for announcing a shutdown to the other members.
-const GOODBYE_LIMIT: Duration = Duration::from_millis(500);
+const GOODBYE_TIMEOUT: Duration = Duration::from_millis(500);
 /// The timeout for a successor to confirm its leadership, and the poll interval meanwhile.
-const SUCCESSOR_LIMIT: Duration = Duration::from_millis(250);
+const SUCCESSOR_TIMEOUT: Duration = Duration::from_millis(250);
 const SUCCESSOR_PAUSE: Duration = Duration::from_millis(10);
 /// The timeout for stopping Raft, and then for closing the log.
-const CLOSE_LIMIT: Duration = Duration::from_secs(3);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A running node: the only handle that other crates use. Clones share it.
 #[derive(Clone, Debug)]
@@ -437,9 +437,9 @@ impl Cluster {
     /// Hands leadership over, and with it the only vote, if this node has them.
     async fn leave_to_others(&self, limit: Duration, sleeps: bool) {
         let core = &self.core;
-        core.begin_to_leave(sleeps);
+        core.begin_leaving(sleeps);
         if core.leads() && core.successor().is_none() {
-            core.pass_on_vote(limit).await;
+            core.transfer_sole_vote(limit).await;
         }
         if core.leads() && core.successor().is_some() {
             let handed = self.transfer_leadership(None, limit).await;
@@ -450,7 +450,7 @@ impl Cluster {
     /// Tells the leader that this node is leaving. A node that has just taken over may not know yet
     /// that it leads, so the call is retried briefly.
     async fn say_goodbye(&self, call: &Call, limit: Duration) -> Result<(), String> {
-        let until = tokio::time::Instant::now() + SUCCESSOR_LIMIT;
+        let until = tokio::time::Instant::now() + SUCCESSOR_TIMEOUT;
         loop {
             let told = self.core.ask_leader(call, limit).await.map(drop);
             if told.is_ok() || self.core.leads() || tokio::time::Instant::now() >= until {
@@ -464,19 +464,19 @@ impl Cluster {
     /// and closes the connections.
     pub async fn shutdown(&self) {
         let core = &self.core;
-        self.leave_to_others(HAND_OVER_LIMIT, false).await;
+        self.leave_to_others(HAND_OVER_TIMEOUT, false).await;
         if core.leader().is_some_and(|leader| leader != core.node) {
-            let goodbye = self.say_goodbye(&Call::Stop, GOODBYE_LIMIT);
-            let _in_time = tokio::time::timeout(GOODBYE_LIMIT, goodbye).await;
+            let goodbye = self.say_goodbye(&Call::Stop, GOODBYE_TIMEOUT);
+            let _in_time = tokio::time::timeout(GOODBYE_TIMEOUT, goodbye).await;
         }
         core.stopping.send_replace(true);
         // Both wait for the disk, which may never answer.
-        match tokio::time::timeout(CLOSE_LIMIT, core.raft().shutdown()).await {
+        match tokio::time::timeout(CLOSE_TIMEOUT, core.raft().shutdown()).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => tracing::warn!("raft: did not stop cleanly: {error}"),
             Err(_elapsed) => tracing::warn!("raft: did not stop in time"),
         }
-        match tokio::time::timeout(CLOSE_LIMIT, core.log.flusher().all_on_disk()).await {
+        match tokio::time::timeout(CLOSE_TIMEOUT, core.log.flusher().all_on_disk()).await {
             Ok(Ok(())) => core.save_freshness().await,
             Ok(Err(error)) => tracing::error!("log: {error}"),
             Err(_elapsed) => tracing::error!("log: the disk does not answer"),

@@ -39,7 +39,7 @@ use tokio::time::Instant;
 use crate::{Cluster, Config, MemberRole, OpenError, Request, Role, Start, Timing};
 
 /// The timeout of every wait in these tests.
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// Writes that arrive while the state machine is stalled.
 const WRITES: usize = 4_000;
 
@@ -104,7 +104,7 @@ struct Node {
 impl Node {
     async fn found(folder: &TempDir, clock: Arc<dyn Clock>) -> Self {
         let node = Self::open(config(folder.path(), "one", clock), Start::Found).await.unwrap();
-        assert!(node.cluster.ready(LIMIT).await, "{:?}", node.cluster.local_status());
+        assert!(node.cluster.ready(TIMEOUT).await, "{:?}", node.cluster.local_status());
         // The node's description is the last thing that it writes by itself.
         let addresses = || {
             let own = node.cluster.node();
@@ -117,7 +117,7 @@ impl Node {
     }
 
     async fn join(folder: &TempDir, name: &str, other: &Self, role: Role) -> Self {
-        let code = other.cluster.invite(role, LIMIT).await.unwrap().code;
+        let code = other.cluster.invite(role, TIMEOUT).await.unwrap().code;
         let seeds = vec![other.cluster.address()];
         let config = config(folder.path(), name, other.config.clock.clone());
         Self::open(config, Start::Join { code, seeds }).await.unwrap()
@@ -141,7 +141,7 @@ impl Node {
     /// Starts a node again from its disk, as soon as the instance before has closed it.
     async fn start(config: Config) -> Result<Self, OpenError> {
         assert!(
-            crate::wait_until_closed(&config.data, LIMIT).await,
+            crate::wait_until_closed(&config.data, TIMEOUT).await,
             "the databases are still open"
         );
         Self::open(config, Start::Resume).await
@@ -186,13 +186,13 @@ async fn wait_for<T: Debug>(
     mut look: impl FnMut() -> T,
     good: impl Fn(&T) -> bool,
 ) -> T {
-    let deadline = Instant::now() + LIMIT;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let seen = look();
         if good(&seen) {
             return seen;
         }
-        assert!(Instant::now() < deadline, "{what}: not within {LIMIT:?}; last seen: {seen:?}");
+        assert!(Instant::now() < deadline, "{what}: not within {TIMEOUT:?}; last seen: {seen:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

@@ -43,7 +43,7 @@ pub(crate) const WAITING_MAX: u64 = 4096;
 pub(crate) const WAITING_BYTES_MAX: u32 = 16 << 20;
 /// The time for which a leaving node cannot become the successor. It expires because an announced
 /// sleep may not happen.
-const LEAVES_FOR: Duration = Duration::from_secs(10);
+const LEAVING_TTL: Duration = Duration::from_secs(10);
 
 /// A running node.
 #[derive(Debug)]
@@ -267,7 +267,7 @@ impl Core {
     }
 
     /// Notes that this node leaves the others alone for a while.
-    pub(crate) fn begin_to_leave(&self, sleeps: bool) {
+    pub(crate) fn begin_leaving(&self, sleeps: bool) {
         *lock(&self.leaving) = Some(Leave { since: Instant::now(), sleeps });
     }
 
@@ -278,7 +278,7 @@ impl Core {
 
     /// Returns whether this node is about to stop or to sleep.
     pub(crate) fn is_leaving(&self) -> bool {
-        lock(&self.leaving).is_some_and(|leave| leave.since.elapsed() < LEAVES_FOR)
+        lock(&self.leaving).is_some_and(|leave| leave.since.elapsed() < LEAVING_TTL)
     }
 
     /// Returns whether this machine is about to sleep.

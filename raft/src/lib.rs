@@ -54,8 +54,8 @@ pub use nexus_transport::{self as transport, identity};
 pub use progress::Hint;
 pub use recovery::backup::{Backup, BackupError, OpenBackup, open_backup};
 pub use recovery::rebuild::{
-    Beginning, Recovered, RefoundError, Refounded, Survey, Unconfirmed, move_in, recover, restore,
-    survey,
+    FolderSummary, RebuildError, RebuildTarget, Rebuilt, Recovered, Unconfirmed, move_in, recover,
+    restore, survey,
 };
 pub use start::open::{Config, Folder, OpenError, Start, give_up_join, inspect};
 pub use store::StoreError;

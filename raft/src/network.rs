@@ -42,9 +42,9 @@ use crate::types::{TypeConfig, Vote};
 use crate::wire::{decode, encode};
 
 /// The timeout for opening the append stream. A dial on a LAN takes milliseconds.
-const OPEN_LIMIT: Duration = Duration::from_secs(2);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for an answer on the append stream. An fsync on a slow disk takes seconds.
-const STREAM_ANSWER_LIMIT: Duration = Duration::from_secs(10);
+const STREAM_ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Creates the network objects.
 #[derive(Clone, Debug)]
@@ -197,10 +197,10 @@ impl Network {
         };
         let input = futures::stream::iter([first]).chain(input);
         let opened =
-            self.factory.transport.open(self.target, self.lane, KIND_APPEND, OPEN_LIMIT).await;
+            self.factory.transport.open(self.target, self.lane, KIND_APPEND, OPEN_TIMEOUT).await;
         let Duplex { sender, receiver } = opened.map_err(|error| {
             self.factory.returns.note_away(self.target);
-            self.rpc_error(&error, RPCTypes::AppendEntries, OPEN_LIMIT)
+            self.rpc_error(&error, RPCTypes::AppendEntries, OPEN_TIMEOUT)
         })?;
         let counts = Arc::new(StreamCounts::default());
         let token = self.factory.jobs.token().child_token();
@@ -214,7 +214,7 @@ impl Network {
             action: RPCTypes::AppendEntries,
             id: self.factory.node,
             target: self.target,
-            timeout: STREAM_ANSWER_LIMIT,
+            timeout: STREAM_ANSWER_TIMEOUT,
         };
         let state = Some((receiver, counts, token.drop_guard(), timeout));
         Ok(Box::pin(futures::stream::unfold(state, |state| async move {
@@ -258,7 +258,7 @@ async fn next_answer(
     loop {
         let owed_before =
             counts.sent.load(Ordering::Relaxed) > counts.answered.load(Ordering::Relaxed);
-        match tokio::time::timeout(STREAM_ANSWER_LIMIT, receiver.recv()).await {
+        match tokio::time::timeout(STREAM_ANSWER_TIMEOUT, receiver.recv()).await {
             Ok(None) => return None,
             Ok(Some(Err(error))) => return Some(Err(RPCError::Network(NetworkError::new(&error)))),
             Ok(Some(Ok(frame))) => {
@@ -346,7 +346,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
             sent = sending => match sent {
                 Ok(vote) => Ok(SnapshotResponse::new(vote)),
                 Err(snapshots::SendError::Call(error)) => {
-                    Err(self.rpc_error(&error, kind, snapshots::CHUNK_LIMIT).into())
+                    Err(self.rpc_error(&error, kind, snapshots::CHUNK_TIMEOUT).into())
                 }
                 Err(error) => Err(StreamingError::Network(NetworkError::new(&error))),
             },

@@ -25,7 +25,7 @@ use crate::wire::{WireVote, decode, encode};
 use openraft::async_runtime::WatchReceiver as _;
 
 /// The time that a signer waits to apply an admission before it issues the certificate.
-const ADMITTED_WITHIN: Duration = Duration::from_secs(2);
+const ADMISSION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Answers other members.
 #[derive(Clone, Debug)]
@@ -292,7 +292,7 @@ impl Core {
             Call::Certify { node } => {
                 // A node's id is the index of its admission, which may not have been applied here
                 // yet.
-                self.wait_applied(node, ADMITTED_WITHIN).await;
+                self.wait_applied(node, ADMISSION_TIMEOUT).await;
                 self.certify(node).map_or_else(failed, Answer::Certificate)
             }
             Call::Digest { index, majority } => self.answer_digest(from, index, majority).await,

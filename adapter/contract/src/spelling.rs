@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 
 /// The minimum similarity for a name to count as the intended one: one wrong letter in four.
-const NEAR: f64 = 0.75;
+const SIMILARITY_MIN: f64 = 0.75;
 
 /// Returns the known name that was probably meant by another one, if there is one.
 pub fn nearest<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
@@ -14,7 +14,7 @@ pub fn nearest<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Opt
     let likeness = |name: &str| strsim::normalized_damerau_levenshtein(&plain(name), &given);
     let rated = known.into_iter().map(|name| (likeness(name), name));
     let best = rated.max_by(|(one, _), (other, _)| one.total_cmp(other));
-    best.filter(|(likeness, _)| *likeness >= NEAR).map(|(_, name)| name)
+    best.filter(|(likeness, _)| *likeness >= SIMILARITY_MIN).map(|(_, name)| name)
 }
 
 /// Gives fields that came under an alias their name, unless one has it.

@@ -57,16 +57,16 @@ fn an_announcement_ends_by_goodbye_by_time_and_by_doubt() {
     assert_eq!(found(&directory, NOW), 0);
 
     directory.add_announcement("a", record(2, &[]), &[at("192.168.1.2:1")], NOW);
-    assert_eq!(found(&directory, NOW + ANNOUNCED_MILLIS), 0);
-    assert!(directory.expire(NOW + ANNOUNCED_MILLIS) && !directory.expire(u64::MAX));
+    assert_eq!(found(&directory, NOW + ANNOUNCEMENT_TTL_MILLIS), 0);
+    assert!(directory.expire(NOW + ANNOUNCEMENT_TTL_MILLIS) && !directory.expire(u64::MAX));
 
     directory.add_announcement("a", record(2, &[]), &[at("192.168.1.2:1")], NOW);
     directory.doubt(NOW);
-    assert_eq!(found(&directory, NOW + DOUBTED_MILLIS - 1), 1);
-    assert_eq!(found(&directory, NOW + DOUBTED_MILLIS), 0);
+    assert_eq!(found(&directory, NOW + RECONFIRM_MILLIS - 1), 1);
+    assert_eq!(found(&directory, NOW + RECONFIRM_MILLIS), 0);
     let again = directory.add_announcement("a", record(2, &[]), &[at("192.168.1.2:1")], NOW + 5);
     assert!(!again, "seeing the same again renews it without news");
-    assert_eq!(found(&directory, NOW + DOUBTED_MILLIS), 1);
+    assert_eq!(found(&directory, NOW + RECONFIRM_MILLIS), 1);
 }
 
 #[test]

@@ -26,7 +26,7 @@ use file::{PresenceFile, SavedReport, SavedState};
 use liveness::Liveness;
 use nexus_domain::command::{Client, Status};
 use nexus_domain::conversations::{CallerRow, caller_row, is_awaited};
-use nexus_domain::{SECOND_VERSION, mail, system};
+use nexus_domain::{VERSION_REVISIONS, mail, system};
 use nexus_raft::{Cluster, View};
 use nexus_rt::Clock;
 pub use previews::Position;
@@ -333,7 +333,7 @@ impl Presence {
     /// Returns whether the log knows conversations of programs without hooks.
     pub(crate) fn has_other_programs(&self) -> bool {
         let version = self.cluster.read_local(|view| system::state_version(view));
-        version.is_ok_and(|version| version >= SECOND_VERSION)
+        version.is_ok_and(|version| version >= VERSION_REVISIONS)
     }
 
     /// Returns the id of a conversation's current run, if a hook reported its start.

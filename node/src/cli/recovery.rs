@@ -10,7 +10,7 @@ use nexus_node_config::folder::{Lock, REFOUNDING};
 use nexus_node_config::{Config, Flags, Folder, FolderError, Settings, value};
 use nexus_node_core::outbox;
 use nexus_node_format::time::{self, file_timestamp, local_time};
-use nexus_raft::{Beginning, Folder as Held, Recovered, RefoundError, Refounded, Survey};
+use nexus_raft::{Folder as Held, FolderSummary, RebuildError, RebuildTarget, Rebuilt, Recovered};
 use nexus_rt::{Clock as _, Jobs, SystemClock};
 use serde::Serialize;
 use serde_json::Value;
@@ -107,7 +107,7 @@ struct Made {
 }
 
 impl Made {
-    fn new(made: &Refounded) -> Self {
+    fn new(made: &Rebuilt) -> Self {
         Self {
             cluster: made.cluster.clone(),
             from_cluster: made.before.clone(),
@@ -159,11 +159,11 @@ impl Site {
     }
 
     /// Returns where to begin, in a new folder inside this one.
-    fn beginning(&self) -> Result<Beginning, Failure> {
+    fn beginning(&self) -> Result<RebuildTarget, Failure> {
         let data = self.folder.path().join(REFOUNDING);
         self.clear()?;
         std::fs::create_dir(&data).with_context(|| format!("{} cannot be made", data.display()))?;
-        Ok(Beginning {
+        Ok(RebuildTarget {
             data,
             name: self.name.clone(),
             host: self.host.clone(),
@@ -190,7 +190,7 @@ impl Site {
         out: &mut Out,
         what: &str,
         seen: &watch::Receiver<progress::Bytes>,
-        work: impl Future<Output = Result<T, RefoundError>>,
+        work: impl Future<Output = Result<T, RebuildError>>,
     ) -> Result<T, Failure> {
         let made = match progress::follow(out, what, seen, work).await {
             Ok(made) => made.map_err(|error| anyhow::Error::new(error).into()),
@@ -348,8 +348,8 @@ fn say_what_was_saved(out: &mut Out, recovered: &Recovered, folder: Option<&Path
 }
 
 /// Says what recovering would do.
-fn plan(survey: &Survey) -> String {
-    let Survey { cluster, voters, .. } = survey;
+fn plan(survey: &FolderSummary) -> String {
+    let FolderSummary { cluster, voters, .. } = survey;
     let others = survey.others().join(", ");
     let until = match survey.complete_until {
         Some(until) => format!("complete up to {}", local_time(until)),

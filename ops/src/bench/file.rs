@@ -24,13 +24,13 @@ use super::usage::{micros, resident_bytes};
 use super::whole::{Caller, Who, body};
 
 /// The maximum factor by which a transfer may slow down a message.
-const STALL_MAX: u64 = 10;
+const SLOWDOWN_MAX: u64 = 10;
 /// The interval between messages, which simulates a chat rather than a load.
-const TALK_EVERY: Duration = Duration::from_millis(20);
+const MESSAGE_INTERVAL: Duration = Duration::from_millis(20);
 /// The interval between samples of the node's memory.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
 /// The timeout for one transfer.
-const TRANSFER_LIMIT: Duration = Duration::from_secs(600);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(600);
 /// The number of downloads, chosen so that enough messages are sent meanwhile.
 const FETCHES: usize = 4;
 /// The project that has the file.
@@ -93,7 +93,7 @@ impl FileReport {
     pub fn holds(&self) -> bool {
         let Some(quiet) = self.stretches.first() else { return false };
         let flows = |stretch: &Stretch| {
-            let within = |took: u64, quiet: u64| took <= quiet.max(1).saturating_mul(STALL_MAX);
+            let within = |took: u64, quiet: u64| took <= quiet.max(1).saturating_mul(SLOWDOWN_MAX);
             within(stretch.p50_micros, quiet.p50_micros)
                 && within(stretch.p99_micros, quiet.p99_micros)
         };
@@ -170,7 +170,7 @@ fn path() -> String {
 
 async fn put(caller: &Caller, file: &Bytes) -> anyhow::Result<()> {
     let request = caller.request(Method::PUT, &format!("{}?instanceId=bench", path()));
-    let answer = request.timeout(TRANSFER_LIMIT).body(file.clone()).send().await?;
+    let answer = request.timeout(TRANSFER_TIMEOUT).body(file.clone()).send().await?;
     let good = answer.status().is_success();
     let text = answer.text().await?;
     ensure!(good, "PUT: {text}");
@@ -178,7 +178,7 @@ async fn put(caller: &Caller, file: &Bytes) -> anyhow::Result<()> {
 }
 
 async fn get(caller: &Caller, file: &Bytes) -> anyhow::Result<()> {
-    let request = caller.request(Method::GET, &path()).timeout(TRANSFER_LIMIT);
+    let request = caller.request(Method::GET, &path()).timeout(TRANSFER_TIMEOUT);
     let mut answer = request.send().await?.error_for_status()?;
     let mut at: usize = 0;
     while let Some(part) = answer.chunk().await? {
@@ -235,13 +235,13 @@ impl Chat<'_> {
             latency.add(took, 1);
             stretch.messages = stretch.messages.saturating_add(1);
             stretch.most_micros = stretch.most_micros.max(took);
-            tokio::time::sleep(TALK_EVERY).await;
+            tokio::time::sleep(MESSAGE_INTERVAL).await;
         }
     }
 
     /// Notes the most memory of each node, for ever.
     async fn watch(&self, most: &mut [u64]) -> anyhow::Result<()> {
-        let mut looks = tokio::time::interval(LOOK_EVERY);
+        let mut looks = tokio::time::interval(SAMPLE_INTERVAL);
         looks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             looks.tick().await;
@@ -261,7 +261,7 @@ impl fmt::Display for FileReport {
         writeln!(f, "A file of {mebibytes} MiB on {} nodes, send_message beside it:", self.nodes)?;
         self.stretches.iter().try_for_each(|stretch| writeln!(f, "{stretch}"))?;
         let word = if self.holds() { "holds" } else { "FAILS" };
-        writeln!(f, "At most {STALL_MAX} times the quiet p50 and p99, and 150 MB: {word}")
+        writeln!(f, "At most {SLOWDOWN_MAX} times the quiet p50 and p99, and 150 MB: {word}")
     }
 }
 

@@ -29,16 +29,16 @@ const IDLE_MILLICORES_MAX: u64 = 5;
 /// The duration of a simulated sleep: long enough for the node to assume that the leader is gone.
 const SLEEP: Duration = Duration::from_secs(2);
 /// The time for which a write is retried after a kill.
-const WRITE_LIMIT: Duration = Duration::from_secs(30);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for a node to become a voter again.
-const BACK_LIMIT: Duration = Duration::from_secs(60);
+const REJOIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval between checks of the voters.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A kill comes at any time between two heartbeats: each waits for another part of this span.
 const PHASES: Duration = Duration::from_millis(500);
 const PHASE_STEP: u32 = 37;
 /// The time that an idle cluster settles before it is measured.
-const SETTLE: Duration = Duration::from_secs(5);
+const SETTLE_TIME: Duration = Duration::from_secs(5);
 
 /// The benchmark's options.
 #[derive(Clone, Debug)]
@@ -170,7 +170,7 @@ impl Trio<'_> {
         leader.node.kill().await?;
         let begun = Instant::now();
         while let Err(error) = write(&other).await {
-            ensure!(begun.elapsed() < WRITE_LIMIT, "no write after a kill: {error:#}");
+            ensure!(begun.elapsed() < WRITE_TIMEOUT, "no write after a kill: {error:#}");
         }
         let took = micros(begun.elapsed());
         self.start_again(leader, address).await?;
@@ -209,7 +209,7 @@ impl Trio<'_> {
         sleeper.node.thaw()?;
         let begun = Instant::now();
         while let Err(error) = write(&sleeper.caller).await {
-            ensure!(begun.elapsed() < WRITE_LIMIT, "no write after a sleep: {error:#}");
+            ensure!(begun.elapsed() < WRITE_TIMEOUT, "no write after a sleep: {error:#}");
         }
         let took = micros(begun.elapsed());
         let after = cluster(&leader.caller).await?;
@@ -220,7 +220,7 @@ impl Trio<'_> {
     /// Returns the leader and the address of its cluster port, once it leads three voters that are
     /// all there.
     async fn take_leader(&mut self) -> anyhow::Result<(Member, String)> {
-        let deadline = Instant::now() + BACK_LIMIT;
+        let deadline = Instant::now() + REJOIN_TIMEOUT;
         loop {
             let mut seen = Value::Null;
             for place in 0..self.members.len() {
@@ -233,7 +233,7 @@ impl Trio<'_> {
                 }
             }
             ensure!(Instant::now() < deadline, "no leader of three; last seen: {seen}");
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -247,7 +247,7 @@ impl Trio<'_> {
     }
 
     async fn idle(&self, length: Duration) -> anyhow::Result<IdleUse> {
-        tokio::time::sleep(SETTLE).await;
+        tokio::time::sleep(SETTLE_TIME).await;
         let used = || {
             let nodes = self.members.iter().map(|member| cpu_millis(member.node.id()?));
             nodes.collect::<anyhow::Result<Vec<u64>>>()

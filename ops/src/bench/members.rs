@@ -12,9 +12,9 @@ use super::process::Program;
 use super::whole::{Caller, Whole};
 
 /// The timeout for all three nodes to become voters.
-const FORMING_LIMIT: Duration = Duration::from_secs(60);
+const FORMING_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval between checks of the voters.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A node of the cluster.
 #[derive(Debug)]
@@ -61,7 +61,7 @@ async fn member(up: &Program, data: PathBuf, arguments: &[String]) -> anyhow::Re
 
 /// Waits until all nodes vote.
 async fn formed(caller: &Caller, nodes: usize) -> anyhow::Result<()> {
-    let deadline = Instant::now() + FORMING_LIMIT;
+    let deadline = Instant::now() + FORMING_TIMEOUT;
     loop {
         let request = caller.request(Method::GET, "/api/cluster");
         let view: Value = request.send().await?.error_for_status()?.json().await?;
@@ -70,6 +70,6 @@ async fn formed(caller: &Caller, nodes: usize) -> anyhow::Result<()> {
             return Ok(());
         }
         ensure!(Instant::now() < deadline, "no {nodes} voters; last seen: {view}");
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

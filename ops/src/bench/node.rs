@@ -15,7 +15,7 @@ use super::order::{Answer, NodeStart, Order};
 use super::usage::usage;
 
 /// The timeout for a node to become ready, and for its jobs to end.
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// The lifetime of the benchmark's invites.
 const INVITE_TTL: Duration = Duration::from_secs(600);
 
@@ -29,7 +29,7 @@ pub async fn node_main(argument: &str) -> anyhow::Result<()> {
     let metrics = PrometheusBuilder::new().install_recorder().context("bench node: metrics")?;
     let jobs = Jobs::new();
     let cluster = open(&start, &jobs).await?;
-    anyhow::ensure!(cluster.ready(LIMIT).await, "not ready: {:?}", cluster.local_status());
+    anyhow::ensure!(cluster.ready(TIMEOUT).await, "not ready: {:?}", cluster.local_status());
     let mut out = tokio::io::stdout();
     tell(&mut out, &Answer::Ready { address: cluster.address().to_string() }).await?;
     let mut orders = BufReader::new(tokio::io::stdin()).lines();
@@ -46,7 +46,7 @@ pub async fn node_main(argument: &str) -> anyhow::Result<()> {
             break;
         }
     }
-    let _late = jobs.shutdown(LIMIT).await;
+    let _late = jobs.shutdown(TIMEOUT).await;
     Ok(())
 }
 

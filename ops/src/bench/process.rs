@@ -15,7 +15,7 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use super::order::{Answer, NodeStart, Order};
 
 /// The timeout for a node's answer, in addition to the duration of the order itself.
-const ANSWER_LIMIT: Duration = Duration::from_secs(60);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The command that starts a node.
 #[derive(Clone, Debug)]
@@ -88,7 +88,7 @@ impl Process {
     }
 
     async fn answer(&mut self, busy: Duration) -> anyhow::Result<Answer> {
-        let limit = ANSWER_LIMIT.saturating_add(busy);
+        let limit = ANSWER_TIMEOUT.saturating_add(busy);
         let line = tokio::time::timeout(limit, self.answers.next_line()).await;
         let line =
             line.with_context(|| format!("node: no answer within {} s", limit.as_secs()))??;
@@ -111,7 +111,7 @@ impl Process {
     pub(crate) async fn stop(mut self) -> anyhow::Result<()> {
         self.ask(&Order::Stop, Duration::ZERO).await?;
         drop(self.orders);
-        let ended = tokio::time::timeout(ANSWER_LIMIT, self.child.wait()).await;
+        let ended = tokio::time::timeout(ANSWER_TIMEOUT, self.child.wait()).await;
         ended.context("node: does not end")??;
         Ok(())
     }

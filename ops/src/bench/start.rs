@@ -18,7 +18,7 @@ use super::usage::resident_bytes;
 use super::whole::Whole;
 
 /// The timeout for writing the messages.
-const FILL_LIMIT: Duration = Duration::from_secs(900);
+const FILL_TIMEOUT: Duration = Duration::from_secs(900);
 /// Clients that write them.
 const FILL_CLIENTS: usize = 256;
 
@@ -60,10 +60,10 @@ async fn fill(options: &Options, data: &Path) -> anyhow::Result<()> {
         clients: FILL_CLIENTS,
         bytes: super::MESSAGE_BYTES,
         warm_millis: 0,
-        run_millis: u64::try_from(FILL_LIMIT.as_millis())?,
+        run_millis: u64::try_from(FILL_TIMEOUT.as_millis())?,
         messages: options.messages,
     };
-    match node.ask(&Order::Load(load), FILL_LIMIT).await? {
+    match node.ask(&Order::Load(load), FILL_TIMEOUT).await? {
         Answer::Loaded(loaded) if loaded.sent >= options.messages => node.stop().await,
         other => bail!("filling the folder: {other:?}"),
     }

@@ -16,9 +16,9 @@ use super::order::{Answer, Load, Loaded, Order, Usage};
 use super::process::{Process, Program};
 
 /// The timeout for all three nodes to become voters.
-const FORMING_LIMIT: Duration = Duration::from_secs(60);
+const FORMING_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval between checks of the voters.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The placement of the clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,7 +96,7 @@ impl Trio {
     }
 
     async fn formed(&mut self) -> anyhow::Result<()> {
-        let deadline = Instant::now() + FORMING_LIMIT;
+        let deadline = Instant::now() + FORMING_TIMEOUT;
         loop {
             let mut seen = Vec::new();
             for node in &mut self.nodes {
@@ -108,7 +108,7 @@ impl Trio {
                 return Ok(());
             }
             anyhow::ensure!(Instant::now() < deadline, "no three voters; last seen: {seen:?}");
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 

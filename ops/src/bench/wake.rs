@@ -34,13 +34,13 @@ const WAKE_MICROS_MAX: (u64, u64) = (9_000, 20_000);
 /// The background write load: the number of clients, and each one's pause between writes.
 const WRITERS: (usize, Duration) = (10, Duration::from_millis(20));
 /// The number of idle conversations.
-const IDLE: usize = 50;
+const IDLE_CONVERSATIONS: usize = 50;
 /// The time after a conversation's last event from which it counts as idle.
-const SETTLE: Duration = Duration::from_secs(5);
+const SETTLE_TIME: Duration = Duration::from_secs(5);
 /// The interval between checks whether the waiter has registered.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The timeout for the waiter to register.
-const LOOK_LIMIT: Duration = Duration::from_secs(10);
+const POLL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The session of the conversation that is woken.
 const SESSION: &str = "bench-woken";
 
@@ -278,7 +278,7 @@ impl Bench<'_> {
 
     /// Waits until the conversation has a waiter for its news.
     async fn until_waited_for(&self) -> anyhow::Result<()> {
-        let deadline = Instant::now() + LOOK_LIMIT;
+        let deadline = Instant::now() + POLL_TIMEOUT;
         loop {
             let heard = get(&self.woken.caller, "/api/hook").await?;
             let all = heard.get("conversations").and_then(Value::as_array);
@@ -287,23 +287,23 @@ impl Bench<'_> {
                 return Ok(());
             }
             ensure!(Instant::now() < deadline, "nothing waits for the conversation: {heard}");
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Leaves waiting conversations idle, and counts their activity.
     async fn idle(&self, duration: Duration) -> anyhow::Result<IdleReport> {
         let caller = &self.woken.caller;
-        for number in 0..IDLE {
+        for number in 0..IDLE_CONVERSATIONS {
             for name in ["SessionStart", "Stop"] {
                 let input = event(&session(number), name);
                 post(caller, "/api/hook", &json!({"client": "claude", "input": input})).await?;
             }
         }
         let told = AtomicU64::new(0);
-        let waits = (0..IDLE).map(|number| Box::pin(self.wait(number, &told)));
+        let waits = (0..IDLE_CONVERSATIONS).map(|number| Box::pin(self.wait(number, &told)));
         let counted = async {
-            tokio::time::sleep(SETTLE).await;
+            tokio::time::sleep(SETTLE_TIME).await;
             let before = self.applied().await?;
             tokio::time::sleep(duration).await;
             anyhow::Ok(self.applied().await?.saturating_sub(before))
@@ -313,7 +313,7 @@ impl Bench<'_> {
             entries = counted => entries?,
         };
         let (seconds, told) = (duration.as_secs(), told.load(Ordering::Relaxed));
-        Ok(IdleReport { conversations: IDLE, seconds, told, entries })
+        Ok(IdleReport { conversations: IDLE_CONVERSATIONS, seconds, told, entries })
     }
 
     /// Waits for news of an idle conversation, and counts it, until that fails.

@@ -14,9 +14,9 @@ use tokio::process::{Child, Command};
 use super::process::Program;
 
 /// The timeout for a node's ready line.
-const READY_LIMIT: Duration = Duration::from_secs(60);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout for one call. A slower call is a failure of the node, not a measurement.
-const CALL_LIMIT: Duration = Duration::from_secs(60);
+const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running node.
 #[derive(Debug)]
@@ -60,7 +60,7 @@ impl Whole {
             }
             bail!("nexus up: ended without a ready line; run it by hand on {}", data.display())
         };
-        let url = tokio::time::timeout(READY_LIMIT, ready).await;
+        let url = tokio::time::timeout(READY_TIMEOUT, ready).await;
         let url = url.context("nexus up: no ready line in time")??;
         Ok(Self { child, url })
     }
@@ -134,7 +134,7 @@ impl Whole {
         let token = std::fs::read_to_string(&path).with_context(|| path.display().to_string())?;
         Ok(Caller {
             // No connection is kept longer than the node keeps it.
-            http: nexus_rt::http::plain_client().timeout(CALL_LIMIT).build()?,
+            http: nexus_rt::http::plain_client().timeout(CALL_TIMEOUT).build()?,
             url: self.url.clone(),
             token: token.trim().to_owned(),
         })

@@ -43,7 +43,7 @@ pub(crate) fn run(
         }
         AgentCommand::Deny { who } => permissions::deny(context, who),
         AgentCommand::Ask { id, agent, session, tool } => {
-            let wanted = approvals::Wanted { id, agent, session, tool };
+            let wanted = approvals::NewApproval { id, agent, session, tool };
             approvals::ask(context, &wanted)
         }
         AgentCommand::Answer { node, id, verdict } => {

@@ -62,11 +62,11 @@ pub(crate) fn set(
     if let Some(at) = after {
         ALARMS.put(context.state, (at, alarm.number(), id), &())?;
     }
-    wind(context)
+    arm_timer(context)
 }
 
 /// Sets the timer for the first alarm, based on the current clock.
-pub(crate) fn wind(context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
+pub(crate) fn arm_timer(context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
     if let Some(tick) = ALARM_TICK.get(context.state, ())? {
         due::disarm(context.state, &timer(tick))?;
         ALARM_TICK.delete(context.state, ())?;
@@ -90,7 +90,7 @@ pub(crate) fn ring(context: &mut Context<'_, impl Store>) -> Result<Reply, Stop>
             board::ring(context, id)?;
         }
     }
-    wind(context)?;
+    arm_timer(context)?;
     Ok(Reply::fired(due.iter().count()))
 }
 

@@ -41,7 +41,7 @@ pub(crate) use crate::board::promises::ring;
 pub(crate) use crate::board::rows::History;
 pub use crate::board::rows::{Did, Promise, Stage, Standing, Started, Step, Work};
 pub use crate::board::scheduler::{WORKTREES, is_in_project};
-pub(crate) use crate::board::scheduler::{hand_out, look_again, note_status};
+pub(crate) use crate::board::scheduler::{assign_ready, note_status, schedule_assignment};
 pub(crate) use crate::board::transitions::follow_update;
 pub(crate) use crate::board::workers::forget_member;
 pub use crate::board::workers::{Workshop, workshops};

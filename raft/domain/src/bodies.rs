@@ -31,7 +31,7 @@ use crate::{limits, tables};
 pub(crate) use crate::bodies::sweeps::Sweep;
 pub(crate) use crate::bodies::sweeps::{discard, sweep, sweep_project};
 pub(crate) use crate::bodies::uploads::{
-    Beginning, abandon, asset_full, begin, chunk, close, complete, expire_upload,
+    NewUpload, abandon, asset_full, begin, chunk, close, complete, expire_upload,
 };
 pub use crate::bodies::uploads::{Upload, UploadFor, upload, uploads};
 

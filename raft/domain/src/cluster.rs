@@ -20,7 +20,7 @@ pub(crate) use crate::cluster::invites::expire_invite;
 #[cfg(feature = "testing")]
 pub(crate) use crate::cluster::invites::timers;
 pub use crate::cluster::invites::{Invite, InviteState, invite, invites};
-pub use crate::cluster::rebuild::{NewCluster, refound};
+pub use crate::cluster::rebuild::{NewCluster, rebuild};
 pub(crate) use crate::cluster::removal::continue_removal;
 #[cfg(feature = "testing")]
 pub(crate) use crate::cluster::removal::removed_node;
@@ -178,7 +178,7 @@ pub(crate) fn run(
             found(context, cluster, authority, &machine)
         }
         ClusterCommand::Invite { id, secret_hash, role, ttl } => {
-            let wanted = invites::Wanted { id, secret_hash, role: *role, ttl: *ttl };
+            let wanted = invites::NewInvite { id, secret_hash, role: *role, ttl: *ttl };
             invites::open(context, &wanted)
         }
         ClusterCommand::Withdraw { id } => invites::withdraw(context, id),

@@ -177,21 +177,23 @@ impl Command {
     #[must_use]
     pub fn needs(&self) -> u32 {
         match self {
-            Self::Agents(command) if command.is_seventh() => crate::SEVENTH_VERSION,
-            Self::Agents(AgentCommand::Permit { .. }) => crate::SIXTH_VERSION,
+            Self::Agents(command) if command.is_seventh() => crate::VERSION_TEMPORARY_GRANTS,
+            Self::Agents(AgentCommand::Permit { .. }) => crate::VERSION_PERMISSIONS,
             Self::Room(_)
             | Self::Board(_)
             | Self::Decision(_)
             | Self::Reminder(_)
             | Self::Principle(_)
-            | Self::Bus(_) => crate::FIFTH_VERSION,
-            Self::System(command) if command.is_fifth() => crate::FIFTH_VERSION,
-            Self::Agents(_) => crate::FOURTH_VERSION,
-            Self::System(command) if command.is_fourth() => crate::FOURTH_VERSION,
-            Self::Cluster(command) if command.is_third() => crate::THIRD_VERSION,
-            Self::Revise(_) => crate::SECOND_VERSION,
-            Self::Task(command) if command.has_words() => crate::SECOND_VERSION,
-            Self::Conversation(command) if command.needs_second_version() => crate::SECOND_VERSION,
+            | Self::Bus(_) => crate::VERSION_TEAMS,
+            Self::System(command) if command.is_fifth() => crate::VERSION_TEAMS,
+            Self::Agents(_) => crate::VERSION_AGENTS,
+            Self::System(command) if command.is_fourth() => crate::VERSION_AGENTS,
+            Self::Cluster(command) if command.is_third() => crate::VERSION_SIGNERS,
+            Self::Revise(_) => crate::VERSION_REVISIONS,
+            Self::Task(command) if command.has_words() => crate::VERSION_REVISIONS,
+            Self::Conversation(command) if command.needs_revisions_version() => {
+                crate::VERSION_REVISIONS
+            }
             Self::System(_)
             | Self::Cluster(_)
             | Self::Conversation(_)

@@ -48,10 +48,10 @@
 //!    `testing::Sequence` and `tests/domain/common` to generate the command, and list it in
 //!    `tests/domain/properties.rs`. If its cost could grow with the state, measure that in
 //!    `tests/domain/families/`.
-//! 6. Pin its encoding: add it to `number` in `tests/domain/golden.rs` and to a log in `tests/domain/logs/` (a
-//!    new log, if a longer one would change lines of later families). Then write the golden files
-//!    with `cargo run -p nexus-xtask -- fix`, and review the diff: lines may be added, but never
-//!    change.
+//! 6. Pin its encoding: add it to `number` in `tests/domain/golden.rs` and to a log in
+//!    `tests/domain/logs/` (a new log, if a longer one would change lines of later families). Then
+//!    write the golden files with `cargo run -p nexus-xtask -- fix`, and review the diff: lines may
+//!    be added, but never change.
 //!
 //! `ClusterCommand::Voters` is a small example: `cluster/voters.rs` is its step 3, and
 //! `tests/scripts/cluster/voters` its step 5.
@@ -137,29 +137,29 @@ pub const FIRST_VERSION: u32 = 1;
 /// name; readers are told of pruned messages; a message without a meeting goes to one that its
 /// sender has joined; a task has a title and a text; a conversation can run in a client without
 /// hooks, and a new run of one is recorded before its first call.
-pub const SECOND_VERSION: u32 = 2;
+pub const VERSION_REVISIONS: u32 = 2;
 
 /// The state version that records the signers, and can replace the authority.
-pub const THIRD_VERSION: u32 = 3;
+pub const VERSION_SIGNERS: u32 = 3;
 
 /// The state version that adds access levels and approvals for a machine's coding agents.
-pub const FOURTH_VERSION: u32 = 4;
+pub const VERSION_AGENTS: u32 = 4;
 
 /// The state version of teams: named rooms, mentions and rate limits, the board, decisions,
 /// reminders and principles.
-pub const FIFTH_VERSION: u32 = 5;
+pub const VERSION_TEAMS: u32 = 5;
 
 /// The state version that adds fine-grained permissions for a machine's coding agents, and their
 /// scopes.
-pub const SIXTH_VERSION: u32 = 6;
+pub const VERSION_PERMISSIONS: u32 = 6;
 
 /// The state version that adds temporary grants, and grants to a person on one machine. It also
 /// rejects Chinese acknowledgements as evidence.
-pub const SEVENTH_VERSION: u32 = 7;
+pub const VERSION_TEMPORARY_GRANTS: u32 = 7;
 
 /// The state version in which a project file is replaced only under its original name, unless the
 /// upload has a precondition.
-pub const EIGHTH_VERSION: u32 = 8;
+pub const VERSION_ASSET_NAMES: u32 = 8;
 
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = EIGHTH_VERSION;
+pub const SUPPORTED: u32 = VERSION_ASSET_NAMES;

@@ -151,7 +151,7 @@ pub const PEERS_SCAN_MAX: usize = 4_096;
 pub const CLOSED_TICKS: u64 = 30 * DAY_TICKS;
 
 /// Inactive conversations that one step looks at.
-pub const CLOSED_LOOKED_MAX: usize = 64;
+pub const CLOSED_SCANNED_MAX: usize = 64;
 
 /// Rows that the removals of one such step change.
 pub const CLOSED_ROWS_MAX: usize = 240;
@@ -174,7 +174,7 @@ pub const TURNS_TOLD_MAX: usize = 40;
 
 /// Conversations that one step looks at when a node is down, among those that somebody waits for.
 /// The ends of their turns are in one row until everybody was notified.
-pub const DOWN_LOOKED_MAX: usize = 120;
+pub const DOWN_SCANNED_MAX: usize = 120;
 
 /// Characters of a chat message (n2n-nexus: 1 to 32,000).
 pub const TEXT_CHARS_MAX: usize = 32_000;

@@ -42,7 +42,7 @@ pub use crate::meetings::view::{MemberView, View, approvals, list, members, newe
 use crate::rejection::{Rejection, Thing};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{SECOND_VERSION, limits, rooms, tables};
+use crate::{VERSION_REVISIONS, limits, rooms, tables};
 
 /// The phases of a meeting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -284,7 +284,7 @@ pub(crate) fn run(
         }
         MeetingCommand::Reopen { meeting } => lifecycle::reopen(context, meeting),
         MeetingCommand::Join { meeting, mode, approver, since } => {
-            let part = members::Part { mode: *mode, approver: *approver, since: *since };
+            let part = members::Participation { mode: *mode, approver: *approver, since: *since };
             members::join(context, meeting, &part)
         }
         MeetingCommand::Leave { meeting } => members::leave(context, meeting),
@@ -410,7 +410,7 @@ fn given_or_default(context: &Context<'_, impl Store>, given: &str) -> Result<St
         return Ok(given.into());
     }
     let state = &*context.state;
-    if context.version >= SECOND_VERSION
+    if context.version >= VERSION_REVISIONS
         && let Some(own) = own_meeting(state, &context.caller()?.id)?
     {
         return Ok(own);

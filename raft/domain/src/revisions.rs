@@ -12,7 +12,7 @@ use crate::context::{Context, Stop};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Store;
-use crate::{SECOND_VERSION, documents, projects};
+use crate::{VERSION_REVISIONS, documents, projects};
 
 /// The last write to a text or file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,7 +59,7 @@ fn changed(there: Option<Written>) -> Rejection {
 pub(crate) fn time(context: &Context<'_, impl Store>, replaced: Option<u64>) -> u64 {
     let now = context.now.at;
     match replaced {
-        Some(at) if context.version >= SECOND_VERSION => now.max(at.saturating_add(1)),
+        Some(at) if context.version >= VERSION_REVISIONS => now.max(at.saturating_add(1)),
         _ => now,
     }
 }
@@ -73,7 +73,7 @@ pub(crate) fn answer(
     answer: Reply,
 ) -> Reply {
     match replaced {
-        Some(old) if context.version >= SECOND_VERSION && old.by != by => {
+        Some(old) if context.version >= VERSION_REVISIONS && old.by != by => {
             Reply::Replaced { at: old.at, by: old.by }
         }
         _ => answer,

@@ -160,7 +160,7 @@ fn clock_step(context: &mut Context<'_, impl Store>, at: u64) -> Result<Reply, S
     }
     context.now = Clock { tick: context.now.tick, at };
     tables::CLOCK.put(context.state, (), &context.now)?;
-    alarms::wind(context)?;
+    alarms::arm_timer(context)?;
     Ok(Reply::Done)
 }
 
@@ -215,7 +215,7 @@ fn fire(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop>
         DueKind::Events => events::prune(context, due),
         DueKind::NodeDown => conversations::turns::end_turns_of_node(context, due),
         DueKind::Approval => agents::expire(context, due),
-        DueKind::HandOut => board::hand_out(context, due),
+        DueKind::HandOut => board::assign_ready(context, due),
         DueKind::Decision => decisions::expire(context, due),
         DueKind::Alarm => alarms::ring(context),
     }

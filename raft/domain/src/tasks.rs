@@ -19,7 +19,7 @@ use crate::command::tasks::TaskStatus;
 use crate::limits;
 use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::tables;
-pub(crate) use crate::tasks::commands::{Wanted, answer, later, new, run, set_status};
+pub(crate) use crate::tasks::commands::{NewTask, answer, later, new, run, set_status};
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::expiry::timer;
 pub(crate) use crate::tasks::expiry::{expire, save};

@@ -22,7 +22,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::calls::reach::NoAnswer;
-use crate::calls::request_ids::{format_request_id, no_longer_known, parse_request_id};
+use crate::calls::request_ids::{expired_id_message, format_request_id, parse_request_id};
 use crate::core::{Anchor, Core};
 use crate::messages::{Answer, Call, WireOutcome};
 use crate::peers::reachability::Leader;
@@ -31,7 +31,7 @@ use crate::store::state::View;
 use crate::types::{LogData, Outcome, TypeConfig};
 
 /// After this long without an answer, the outcome of a write is unknown.
-pub(crate) const WRITE_LIMIT: Duration = Duration::from_secs(10);
+pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum wait for a pending upgrade to the state version that a command needs.
 const VERSION_WAIT: Duration = Duration::from_secs(5);
 /// The time during which a write with an unknown outcome can be retried.
@@ -267,7 +267,7 @@ impl Core {
         self.freshness.clear_failures();
         let reply = outcome.map_err(ProposeError::Rejected)?;
         let hangs = *self.disk_hangs.borrow();
-        let left = WRITE_LIMIT.saturating_sub(begun.elapsed());
+        let left = WRITE_TIMEOUT.saturating_sub(begun.elapsed());
         // An entry that is not on this disk is not applied here.
         let applied_here = !hangs && self.wait_applied(index, left).await;
         Ok(Committed { reply, index, applied_here, request: id })
@@ -315,7 +315,7 @@ impl Core {
             return Ok(id);
         }
         // If it were taken for a new id, the call could be done twice.
-        let rule = no_longer_known(&text, node, self.node);
+        let rule = expired_id_message(&text, node, self.node);
         Err(ProposeError::Rejected(Rejection::Invalid { field: "requestId".to_owned(), rule }))
     }
 
@@ -331,7 +331,7 @@ impl Core {
         let mut moment = Backoff::new(Duration::from_millis(1), Duration::from_millis(50));
         let mut suggested: Option<NodeId> = None;
         loop {
-            let limit = if maybe_written { WRITE_LIMIT } else { self.profile().patience() };
+            let limit = if maybe_written { WRITE_TIMEOUT } else { self.profile().patience() };
             let left = limit.saturating_sub(begun.elapsed());
             if left.is_zero() {
                 return Err(self.give_up(maybe_written, proposal));
@@ -341,7 +341,7 @@ impl Core {
                 self.leader_change(known, backoff.next().min(left)).await;
                 continue;
             };
-            let whole = WRITE_LIMIT.saturating_sub(begun.elapsed());
+            let whole = WRITE_TIMEOUT.saturating_sub(begun.elapsed());
             match self.try_leader(leader, bytes, proposal, whole).await {
                 Attempt::Applied { index, outcome } => return Ok((index, outcome)),
                 // This node has just won, and takes writes in a moment.

@@ -26,13 +26,13 @@ const ASKED_MAX: usize = 8;
 const ATTEMPTS_MAX: usize = 4;
 
 /// The timeout for a member to confirm that it is not about to leave.
-const STAYS_LIMIT: Duration = Duration::from_millis(300);
+const LEAVING_CHECK_TIMEOUT: Duration = Duration::from_millis(300);
 /// The reason given when a call is abandoned because the leader changed.
 const REPLACED: &str = "another member leads now";
 
 /// The lifetime of a received refusal. It covers several rounds of `seek` and the longest wait of a
 /// write, so that the write's error can still give the reason.
-pub(crate) const REFUSAL_LASTS: Duration = Duration::from_secs(12);
+pub(crate) const REFUSAL_TTL: Duration = Duration::from_secs(12);
 
 /// A call without an answer.
 #[derive(Debug)]
@@ -186,7 +186,7 @@ impl Core {
 
     /// Asks a member whether it is there, and about neither to stop nor to sleep.
     pub(crate) async fn stays(&self, node: NodeId) -> bool {
-        matches!(self.ask(node, &Call::Ping, STAYS_LIMIT).await, Ok(Answer::Pong { .. }))
+        matches!(self.ask(node, &Call::Ping, LEAVING_CHECK_TIMEOUT).await, Ok(Answer::Pong { .. }))
     }
 
     /// Concludes from a failed call whether the leader can be reached.
@@ -355,7 +355,7 @@ impl Core {
     /// second. A leader asks nobody, so no answer would ever clear the refusal.
     pub(crate) fn refused(&self) -> Option<String> {
         let refused = lock(&self.refused);
-        let lasting = refused.as_ref().filter(|(_, at)| at.elapsed() < REFUSAL_LASTS);
+        let lasting = refused.as_ref().filter(|(_, at)| at.elapsed() < REFUSAL_TTL);
         lasting.map(|(text, _)| text.clone())
     }
 }

@@ -40,7 +40,8 @@ use crate::messages::{Answer, Call};
 use crate::store::state::View;
 
 /// The shortest and the longest pause after a round that failed, unless the leader changes.
-const ROUND_PAUSES: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(50));
+const ROUND_RETRY_DELAYS: (Duration, Duration) =
+    (Duration::from_millis(5), Duration::from_millis(50));
 
 /// A failed read.
 #[derive(Debug, thiserror::Error)]
@@ -97,7 +98,7 @@ impl Core {
             self.probe_leader();
             return false;
         }
-        let mut pause = Backoff::new(ROUND_PAUSES.0, ROUND_PAUSES.1);
+        let mut pause = Backoff::new(ROUND_RETRY_DELAYS.0, ROUND_RETRY_DELAYS.1);
         while begun.elapsed() < patience {
             let leader = self.leader();
             let left = patience.saturating_sub(begun.elapsed());

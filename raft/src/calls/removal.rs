@@ -19,13 +19,13 @@ use crate::core::Core;
 
 /// The maximum wait for a removal to become safe. The planner needs milliseconds for an earlier
 /// removal, and a new leader needs a few heartbeats to hear from the voters.
-const WAIT: Duration = Duration::from_secs(2);
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The interval between safety checks while a removal waits.
-const CHECK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The inputs of the safety check.
 #[derive(Debug, Default)]
-struct Situation {
+struct RemovalInput {
     /// Raft's voters; two sets while a change is under way.
     voters: Vec<BTreeSet<NodeId>>,
     /// The voters that the state records; it may lag behind Raft.
@@ -45,7 +45,7 @@ enum Obstacle {
     Silent(Vec<NodeId>),
 }
 
-impl Situation {
+impl RemovalInput {
     fn obstacle(&self, node: NodeId) -> Option<Obstacle> {
         let votes = self.voters.iter().any(|set| set.contains(&node));
         let is_only_voter = self.voters == [BTreeSet::from([node])] && self.recorded == [node];
@@ -83,7 +83,7 @@ impl Core {
         &self,
         node: NodeId,
     ) -> Result<OwnedMutexGuard<()>, Rejection> {
-        let (begun, deadline) = (TokioInstant::now(), Instant::now() + WAIT);
+        let (begun, deadline) = (TokioInstant::now(), Instant::now() + REMOVAL_TIMEOUT);
         if let Err(error) = self.raft().trigger().heartbeat().await {
             tracing::debug!("removal: {error}");
         }
@@ -99,7 +99,7 @@ impl Core {
             }
             // The planner needs the guard to clear the way.
             drop(alone);
-            tokio::time::sleep(CHECK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -118,7 +118,7 @@ impl Core {
         let metrics = self.raft().server_metrics();
         let voters =
             metrics.borrow_watched().membership_config.membership().get_joint_config().clone();
-        let situation = Situation {
+        let situation = RemovalInput {
             voters,
             recorded,
             members: members.iter().map(|member| member.id).collect(),
@@ -163,8 +163,8 @@ fn unsettled(node: NodeId) -> Rejection {
 mod tests {
     use super::*;
 
-    fn situation(voters: &[&[NodeId]], members: &[NodeId], answering: &[NodeId]) -> Situation {
-        Situation {
+    fn situation(voters: &[&[NodeId]], members: &[NodeId], answering: &[NodeId]) -> RemovalInput {
+        RemovalInput {
             voters: voters.iter().map(|set| set.iter().copied().collect()).collect(),
             recorded: voters.last().unwrap().to_vec(),
             members: members.iter().copied().collect(),
@@ -202,7 +202,7 @@ mod tests {
         assert_eq!(growing.obstacle(2), Some(Obstacle::Silent(vec![3])));
         // The state does not record it as the only voter yet, and would let it go.
         let unrecorded =
-            Situation { recorded: vec![1, 2, 3], ..situation(&[&[1]], &[1, 3], &[1, 3]) };
+            RemovalInput { recorded: vec![1, 2, 3], ..situation(&[&[1]], &[1, 3], &[1, 3]) };
         assert_eq!(unrecorded.obstacle(1), Some(Obstacle::Unsettled));
     }
 }

@@ -24,7 +24,7 @@ pub(crate) fn parse_request_id(text: &str) -> Option<RequestId> {
 }
 
 /// Explains why a node-generated id cannot be used here, and gives the fix. `own` is this node.
-pub(crate) fn no_longer_known(text: &str, node: NodeId, own: NodeId) -> String {
+pub(crate) fn expired_id_message(text: &str, node: NodeId, own: NodeId) -> String {
     if node == own {
         return format!(
             "{text} was made by this node, which has been started again since, or more than an \

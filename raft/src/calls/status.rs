@@ -14,7 +14,7 @@ use crate::messages::{Answer, Call};
 
 /// Without a leader, a member counts as up for this long after its last contact. It covers slow
 /// answers and lost packets over several rounds of `seek`, which polls all members each second.
-const SIGN_LASTS: Duration = Duration::from_secs(10);
+const LIVENESS_TTL: Duration = Duration::from_secs(10);
 
 impl Core {
     /// Returns the status as the leader reports it, or a local view, marked stale, if no leader
@@ -31,7 +31,7 @@ impl Core {
             let limit = self.profile().round_limit();
             let asked = tokio::time::timeout(limit, self.ask_leader(&Call::Status, limit));
             if let Ok(Ok(Answer::Status(status))) = asked.await {
-                return Status { node: self.node, ..self.up_itself(status) };
+                return Status { node: self.node, ..self.mark_self_up(status) };
             }
         }
         // Taken before the state is read: it holds only for views that are taken later.
@@ -41,7 +41,7 @@ impl Core {
 
     /// Marks this node as up in the leader's status, since the leader may not have heard a node
     /// that has just started.
-    fn up_itself(&self, mut status: Status) -> Status {
+    fn mark_self_up(&self, mut status: Status) -> Status {
         for member in &mut status.members {
             if member.id == self.node && member.state == MemberState::Down {
                 (member.state, member.since) = (MemberState::Up, 0);
@@ -148,7 +148,7 @@ impl Core {
             // A new leader has not heard from everybody yet, and a follower can ask the leader.
             Some(_) | None if self.hears_leader() => (MemberState::Up, 0),
             // Raft still names a leader that has died: what counts is who answers `seek`.
-            Some(_) | None if self.reach.seen_within(node, SIGN_LASTS) => (MemberState::Up, 0),
+            Some(_) | None if self.reach.seen_within(node, LIVENESS_TTL) => (MemberState::Up, 0),
             Some(_) | None => (MemberState::Down, 0),
         }
     }

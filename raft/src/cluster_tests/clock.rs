@@ -7,7 +7,7 @@ use nexus_domain::SystemCommand;
 use nexus_domain::command::Role;
 use nexus_rt::{Clock as _, SystemClock};
 
-use super::{LIMIT, Node, ShiftedClock, config, wait_for};
+use super::{Node, ShiftedClock, TIMEOUT, config, wait_for};
 use crate::Start;
 use crate::jobs::duties::Duty;
 
@@ -21,7 +21,7 @@ async fn a_leader_whose_clock_is_set_wrong_takes_nobody_along() {
     let one = Node::found(&folders[0], own.clone()).await;
     let mut joined = Vec::new();
     for (folder, name) in folders.iter().skip(1).zip(["two", "three"]) {
-        let code = one.cluster.invite(Role::Learner, LIMIT).await.unwrap().code;
+        let code = one.cluster.invite(Role::Learner, TIMEOUT).await.unwrap().code;
         let seeds = vec![one.cluster.address()];
         let config = config(folder.path(), name, others.clone());
         joined.push(Node::open(config, Start::Join { code, seeds }).await.unwrap());

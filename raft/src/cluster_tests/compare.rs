@@ -45,7 +45,7 @@ async fn the_odd_one_of_three_is_named_and_stops() {
     one.register("mcp-b").await;
     let applied = one.cluster.local_status().applied;
     for node in [&two, &three] {
-        assert!(node.cluster.wait_applied(applied, LIMIT).await);
+        assert!(node.cluster.wait_applied(applied, TIMEOUT).await);
     }
     let differs = || one.cluster.local_status().differs;
     assert_eq!(differs(), None);
@@ -94,7 +94,7 @@ async fn without_a_majority_both_are_named_and_nobody_stops() {
     let before = totals(&one);
     one.register("mcp-b").await;
     let applied = one.cluster.local_status().applied;
-    assert!(two.cluster.wait_applied(applied, LIMIT).await);
+    assert!(two.cluster.wait_applied(applied, TIMEOUT).await);
     corrupt(&two, &before);
     write_on(&one).await;
     let differs = || one.cluster.local_status().differs;
@@ -119,7 +119,7 @@ async fn a_claim_that_meets_no_difference_stops_nobody() {
     one.register("mcp-a").await;
     one.post("mcp-a", 80, 10).await;
     let applied = one.cluster.local_status().applied;
-    assert!(two.cluster.wait_applied(applied, LIMIT).await);
+    assert!(two.cluster.wait_applied(applied, TIMEOUT).await);
     let index = applied - applied % 64;
     let kept = |node: &Node, index| {
         node.cluster.read_local(|view| nexus_domain::digest::kept(view, index)).unwrap()

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use nexus_rt::SystemClock;
 
-use super::{LIMIT, Node, wait_for};
+use super::{Node, TIMEOUT, wait_for};
 use crate::store::folder::copy_all;
 use crate::{Config, Role};
 
@@ -14,7 +14,7 @@ async fn a_copied_folder_is_kept_out_at_every_start_and_does_not_campaign() {
     let one = Node::found(&folders[0], Arc::new(SystemClock)).await;
     let two = Node::join(&folders[1], "two", &one, Role::Learner).await;
     let config = two.stop().await;
-    assert!(crate::wait_until_closed(&config.data, LIMIT).await);
+    assert!(crate::wait_until_closed(&config.data, TIMEOUT).await);
     copy_all(&config.data, folders[2].path());
     // The original runs once more, and the cluster records that.
     let two = Node::start(config).await.unwrap();

@@ -7,7 +7,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::Instant;
 
 use super::world::{Node, World, number};
-use super::{LIMIT, wait_for};
+use super::{TIMEOUT, wait_for};
 use crate::Role;
 use crate::calls::propose::ProposeError;
 use crate::identity::NodeKey;
@@ -158,7 +158,7 @@ async fn an_answer_that_a_relay_lost_is_asked_for_again_with_the_same_id() {
     let writing = three.post("mcp-three", "once");
     let breaking = async {
         // The leader has it in its log, and has not answered: then the relay is lost, too.
-        let deadline = Instant::now() + LIMIT;
+        let deadline = Instant::now() + TIMEOUT;
         while world.one.posts("once").await.is_empty() {
             assert!(Instant::now() < deadline, "the relay passed nothing on");
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -259,9 +259,9 @@ async fn a_relay_cannot_pose_as_another_node() {
     world.cut(&world.one, &three);
     misses(&three, &world.one).await;
     // The node that it reached through the relay was not the leader.
-    let deadline = Instant::now() + LIMIT;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        let met = three.core.ask(world.one.id(), &Call::Ping, LIMIT).await.unwrap_err();
+        let met = three.core.ask(world.one.id(), &Call::Ping, TIMEOUT).await.unwrap_err();
         let text = met.to_string();
         let is_posing = text.contains(&format!("node {} answered where node 1 was", two.id()));
         if is_posing {
@@ -306,7 +306,7 @@ async fn a_machine_joins_through_a_member_that_does_not_reach_the_leader() {
     world.net.firewall(three.id(), world.one.id());
     let key = NodeKey::generate().unwrap();
     let request = world.invited("four", Role::Learner, &key).await;
-    let deadline = Instant::now() + LIMIT;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         match three.core.join_machine(request.clone()).await {
             JoinAnswer::Welcome { .. } => break,

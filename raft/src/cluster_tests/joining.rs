@@ -3,7 +3,7 @@
 use futures::future::join;
 
 use super::world::World;
-use super::{LIMIT, wait_for};
+use super::{TIMEOUT, wait_for};
 use crate::Role;
 use crate::identity::NodeKey;
 use crate::messages::JoinAnswer;
@@ -12,7 +12,7 @@ use crate::messages::JoinAnswer;
 async fn a_signer_that_applies_the_admission_late_still_signs_at_once() {
     let (world, two, _three) = World::of_three().await;
     let signer = &world.one.core;
-    assert!(signer.hand_over(two.id(), LIMIT).await, "{:?}", signer.local_status());
+    assert!(signer.hand_over(two.id(), TIMEOUT).await, "{:?}", signer.local_status());
     let key = NodeKey::generate().unwrap();
     let request = world.invited("four", Role::Learner, &key).await;
     wait_for("the new leader", || two.core.leads(), |leads| *leads).await;

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use super::wait_for;
 use super::world::{Node, World};
 use crate::calls::propose::ProposeError;
-use crate::calls::reach::REFUSAL_LASTS;
+use crate::calls::reach::REFUSAL_TTL;
 use crate::messages::Call;
 use crate::messages::status::{MemberState, Status};
 use crate::peers::reachability::Leader;
@@ -49,7 +49,7 @@ async fn a_node_that_becomes_leader_while_it_looks_for_one_does_not_call_itself(
     let search = async |node: &Node| {
         let mut found = Vec::new();
         let leads_now = || [&two, &three].iter().any(|node| node.core.leads());
-        let deadline = Instant::now() + super::LIMIT;
+        let deadline = Instant::now() + super::TIMEOUT;
         while !leads_now() {
             assert!(Instant::now() < deadline, "no new leader; found: {found:?}");
             node.core.reach.mark_lost(old);
@@ -67,15 +67,15 @@ async fn a_node_that_becomes_leader_while_it_looks_for_one_does_not_call_itself(
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refusal_is_of_another_member_and_is_forgotten_when_it_is_not_renewed() {
     let World { one, net: _net, .. } = World::found().await;
-    let itself = one.core.ask(one.id(), &Call::Ping, super::LIMIT).await;
+    let itself = one.core.ask(one.id(), &Call::Ping, super::TIMEOUT).await;
     assert!(matches!(itself, Err(CallError::Unreachable { .. })), "{itself:?}");
     assert_eq!(one.core.refused(), None);
 
     let before = |age| Instant::now().checked_sub(age).unwrap();
     let said = "removed".to_owned();
-    *lock(&one.core.refused) = Some((said.clone(), before(REFUSAL_LASTS / 2)));
+    *lock(&one.core.refused) = Some((said.clone(), before(REFUSAL_TTL / 2)));
     assert_eq!(one.core.refused(), Some(said.clone()));
-    *lock(&one.core.refused) = Some((said, before(REFUSAL_LASTS)));
+    *lock(&one.core.refused) = Some((said, before(REFUSAL_TTL)));
     assert_eq!(one.core.refused(), None);
     assert!(!one.core.outage_reason().contains("refuses"));
 }

@@ -6,7 +6,7 @@ use nexus_rt::{Clock as _, SystemClock};
 use tokio::time::Instant;
 
 use super::world::World;
-use super::{LIMIT, Node, wait_for};
+use super::{Node, TIMEOUT, wait_for};
 use crate::Role;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -15,7 +15,7 @@ async fn the_first_read_after_an_outage_is_fresh() {
     world.settles(&three).await;
     world.cut(&world.one, &three);
     world.cut(&two, &three);
-    let deadline = Instant::now() + LIMIT;
+    let deadline = Instant::now() + TIMEOUT;
     while !three.core.quorum_lost() {
         assert!(Instant::now() < deadline, "the outage is not noticed");
         assert!(three.last_message().await.stale.is_some());

@@ -13,7 +13,7 @@ async fn a_laptop_gives_its_vote_to_the_machine_that_stays() {
     let laptop =
         Config { portable: true, ..config(folders[0].path(), "lap", Arc::new(SystemClock)) };
     let laptop = Node::open(laptop, Start::Found).await.unwrap();
-    assert!(laptop.cluster.ready(super::LIMIT).await);
+    assert!(laptop.cluster.ready(super::TIMEOUT).await);
     laptop.register("mcp-a").await;
     let desk = Node::join(&folders[1], "desk", &laptop, Role::Voter).await;
     let decides = || {
@@ -24,6 +24,6 @@ async fn a_laptop_gives_its_vote_to_the_machine_that_stays() {
     // Both go on, and the lid may close without a word.
     laptop.post("mcp-a", 5, 10).await;
     drop(laptop.stop().await);
-    assert!(desk.cluster.ready(super::LIMIT).await, "{:?}", desk.cluster.local_status());
+    assert!(desk.cluster.ready(super::TIMEOUT).await, "{:?}", desk.cluster.local_status());
     assert_eq!(desk.voters(), 1);
 }

@@ -11,14 +11,14 @@ use nexus_rt::{Clock as _, Jobs, SystemClock};
 use openraft::ChangeMembers;
 use tempfile::TempDir;
 
-use super::{LIMIT, Node, config, wait_for};
+use super::{Node, TIMEOUT, config, wait_for};
 use crate::{
-    Beginning, Folder, OpenError, RefoundError, Refounded, Role, Start, inspect, recover, restore,
-    survey, wait_until_closed,
+    Folder, OpenError, RebuildError, RebuildTarget, Rebuilt, Role, Start, inspect, recover,
+    restore, survey, wait_until_closed,
 };
 
-fn beginning(folder: &Path) -> Beginning {
-    Beginning {
+fn destination(folder: &Path) -> RebuildTarget {
+    RebuildTarget {
         data: folder.to_owned(),
         name: "new".to_owned(),
         host: "new".to_owned(),
@@ -34,8 +34,8 @@ async fn backup(node: &Node, file: &Path) {
     assert_eq!(fs::metadata(file).unwrap().len(), backup.value.bytes());
 }
 
-async fn restored(file: &Path, folder: &TempDir) -> Result<Refounded, RefoundError> {
-    restore(&beginning(folder.path()), file, |read, of| assert!(read <= of)).await
+async fn restored(file: &Path, folder: &TempDir) -> Result<Rebuilt, RebuildError> {
+    restore(&destination(folder.path()), file, |read, of| assert!(read <= of)).await
 }
 
 fn messages(node: &Node) -> u64 {
@@ -43,12 +43,12 @@ fn messages(node: &Node) -> u64 {
 }
 
 /// Starts the new cluster, lets a machine join it, and checks that both have what was there.
-async fn goes_on(folder: &TempDir, made: &Refounded, count: u64) {
+async fn assert_resumes(folder: &TempDir, made: &Rebuilt, count: u64) {
     let held = inspect(folder.path()).unwrap();
     assert!(matches!(held, Folder::Member { cluster, .. } if cluster == made.cluster));
     let config = config(folder.path(), "new", Arc::new(SystemClock));
     let node = Node::open(config, Start::Resume).await.unwrap();
-    assert!(node.cluster.ready(LIMIT).await, "{:?}", node.cluster.local_status());
+    assert!(node.cluster.ready(TIMEOUT).await, "{:?}", node.cluster.local_status());
     assert_eq!(node.cluster.node(), made.index + 1, "ids are never used again");
     assert_eq!(messages(&node), count);
     node.register("mcp-a").await;
@@ -56,7 +56,7 @@ async fn goes_on(folder: &TempDir, made: &Refounded, count: u64) {
     let folder = tempfile::tempdir().unwrap();
     let two = Node::join(&folder, "two", &node, Role::Learner).await;
     let applied = node.cluster.local_status().applied;
-    assert!(two.cluster.wait_applied(applied, LIMIT).await);
+    assert!(two.cluster.wait_applied(applied, TIMEOUT).await);
     assert_eq!(messages(&two), count + 3);
     let look = |node: &Node| {
         let read = node.cluster.read_local(|view| {
@@ -86,7 +86,7 @@ async fn a_backup_goes_on_as_a_new_cluster() {
     node.stop().await;
     let made = restored(&file, &folders[2]).await.unwrap();
     assert_eq!(made.members, ["one"]);
-    goes_on(&folders[2], &made, 40).await;
+    assert_resumes(&folders[2], &made, 40).await;
     let again = restored(&file, &folders[3]).await.unwrap();
     assert_ne!(again.cluster, made.cluster, "each is a cluster of its own");
 }
@@ -136,12 +136,12 @@ async fn the_machine_that_is_left_has_everything_that_was_answered() {
     // The one with the vote is gone without a word.
     one.cluster.core.stopping.send_replace(true);
     two.stop().await;
-    assert!(wait_until_closed(folders[1].path(), LIMIT).await);
-    let lost = recover(&beginning(folders[2].path()), folders[1].path(), false).await.unwrap();
+    assert!(wait_until_closed(folders[1].path(), TIMEOUT).await);
+    let lost = recover(&destination(folders[2].path()), folders[1].path(), false).await.unwrap();
     assert_eq!(lost.cluster.members, ["one", "two"]);
     assert!(!lost.is_complete, "another machine may have answered alone");
     assert!(lost.complete_until.is_some());
-    goes_on(&folders[2], &lost.cluster, 60).await;
+    assert_resumes(&folders[2], &lost.cluster, 60).await;
     one.stop().await;
     // The old folder is as it was.
     let config = config(folders[0].path(), "one", Arc::new(SystemClock));
@@ -159,20 +159,20 @@ async fn a_vote_that_was_handed_over_half_way_is_no_dead_end() {
     one.post("mcp-a", 10, 100).await;
     let two = Node::join(&folders[1], "two", &one, Role::Voter).await;
     let applied = one.cluster.local_status().applied;
-    assert!(two.cluster.wait_applied(applied, LIMIT).await);
-    let heir = two.cluster.node();
+    assert!(two.cluster.wait_applied(applied, TIMEOUT).await);
+    let successor = two.cluster.node();
     two.stop().await;
-    let change = ChangeMembers::ReplaceAllVoters([heir].into());
+    let change = ChangeMembers::ReplaceAllVoters([successor].into());
     let changing = one.cluster.core.raft().change_membership(change, true);
     let changed = tokio::time::timeout(Duration::from_millis(500), changing).await;
     assert!(changed.is_err(), "nobody is there to agree");
     one.stop().await;
-    assert!(wait_until_closed(folders[0].path(), LIMIT).await);
+    assert!(wait_until_closed(folders[0].path(), TIMEOUT).await);
     let survey = survey(folders[0].path()).await.unwrap();
     assert!(!survey.decides_alone(), "{survey:?}");
     assert_eq!(survey.voters, ["one", "two"]);
-    let saved = recover(&beginning(folders[2].path()), folders[0].path(), false).await.unwrap();
-    goes_on(&folders[2], &saved.cluster, 10).await;
+    let saved = recover(&destination(folders[2].path()), folders[0].path(), false).await.unwrap();
+    assert_resumes(&folders[2], &saved.cluster, 10).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -182,22 +182,22 @@ async fn a_damaged_key_keeps_nobody_from_the_data() {
     one.register("mcp-a").await;
     one.post("mcp-a", 5, 100).await;
     one.stop().await;
-    assert!(wait_until_closed(folders[0].path(), LIMIT).await);
+    assert!(wait_until_closed(folders[0].path(), TIMEOUT).await);
     fs::write(folders[0].path().join("node.key"), "torn").unwrap();
-    let saved = recover(&beginning(folders[1].path()), folders[0].path(), false).await.unwrap();
+    let saved = recover(&destination(folders[1].path()), folders[0].path(), false).await.unwrap();
     // Nor does one that is damaged afterwards.
     let former = folders[1].path().join("former");
     fs::create_dir(&former).unwrap();
     fs::write(former.join("node.key"), "torn").unwrap();
-    goes_on(&folders[1], &saved.cluster, 5).await;
+    assert_resumes(&folders[1], &saved.cluster, 5).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_folder_without_a_member_cannot_be_recovered() {
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let recovered = recover(&beginning(folders[1].path()), folders[0].path(), false).await;
+    let recovered = recover(&destination(folders[1].path()), folders[0].path(), false).await;
     let error = recovered.unwrap_err();
-    assert!(matches!(error, RefoundError::Refused(_)), "{error}");
+    assert!(matches!(error, RebuildError::Refused(_)), "{error}");
     let opened = Node::open(config(folders[1].path(), "new", Arc::new(SystemClock)), Start::Resume);
     assert!(matches!(opened.await, Err(OpenError::Folder { .. })));
 }

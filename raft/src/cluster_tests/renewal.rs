@@ -39,7 +39,7 @@ async fn nodes_outlive_their_first_certificates() {
     let two = Node::start(config).await.unwrap();
     one.post("mcp-a", 1, 10).await;
     let applied = one.cluster.local_status().applied;
-    assert!(two.cluster.wait_applied(applied, LIMIT).await, "{:?}", two.cluster.local_status());
+    assert!(two.cluster.wait_applied(applied, TIMEOUT).await, "{:?}", two.cluster.local_status());
     let both = || [ends(&one.config), ends(&two.config)];
     wait_for("certificates renewed again", both, |ends| {
         ends.iter().zip(second).all(|(now, before)| *now > before)
@@ -55,7 +55,7 @@ async fn a_node_that_finds_no_signer_says_so() {
     let one = Node::found(&folders[0], clock.clone()).await;
     let two = Node::join(&folders[1], "two", &one, Role::Learner).await;
     let applied = one.cluster.local_status().applied;
-    assert!(two.cluster.wait_applied(applied, LIMIT).await);
+    assert!(two.cluster.wait_applied(applied, TIMEOUT).await);
     assert_eq!(two.cluster.certificate().trouble, None);
     let before = ends(&two.config);
     one.stop().await;

@@ -40,7 +40,7 @@ async fn short_lives_add_up_to_a_snapshot() {
         assert_eq!(node.cluster.storage().snapshot, 0, "life {life}");
         let config = node.stop().await;
         node = Node::start(config).await.unwrap();
-        assert!(node.cluster.ready(LIMIT).await);
+        assert!(node.cluster.ready(TIMEOUT).await);
     }
     node.post("mcp-a", enough() / 4 + 4, 8 << 10).await;
     let newest = || node.cluster.storage().snapshot;
@@ -48,7 +48,7 @@ async fn short_lives_add_up_to_a_snapshot() {
     // What it covers is not counted again in the next life.
     let config = node.stop().await;
     let node = Node::start(config).await.unwrap();
-    assert!(node.cluster.ready(LIMIT).await);
+    assert!(node.cluster.ready(TIMEOUT).await);
     assert!(node.cluster.core.log.bytes_after(made) < SNAPSHOT_LOG_BYTES);
     assert!(node.cluster.storage().log_bytes >= SNAPSHOT_LOG_BYTES, "nothing is purged yet");
     assert_eq!(node.cluster.storage().snapshot, made);
@@ -62,7 +62,7 @@ async fn a_member_that_sleeps_for_over_a_week_does_not_hold_the_log() {
     one.register("mcp-a").await;
     let two = Node::join(&folders[1], "two", &one, Role::Learner).await;
     let applied = one.cluster.local_status().applied;
-    assert!(two.cluster.wait_applied(applied, LIMIT).await);
+    assert!(two.cluster.wait_applied(applied, TIMEOUT).await);
     let asleep = two.stop().await;
     one.post("mcp-a", 1_500, 100).await;
     one.cluster.snapshot().await;
@@ -81,7 +81,7 @@ async fn a_member_that_sleeps_for_over_a_week_does_not_hold_the_log() {
     // The member returns, and gets a snapshot.
     let two = Node::start(asleep).await.unwrap();
     let applied = one.cluster.local_status().applied;
-    assert!(two.cluster.wait_applied(applied, LIMIT).await, "{:?}", two.cluster.local_status());
+    assert!(two.cluster.wait_applied(applied, TIMEOUT).await, "{:?}", two.cluster.local_status());
     assert!(two.cluster.storage().snapshot >= gone);
 }
 
@@ -94,7 +94,7 @@ async fn the_log_for_a_sleeper_outlives_leaders_and_restarts() {
     let two = Node::join(&folders[1], "two", &one, Role::Learner).await;
     let three = Node::join(&folders[2], "three", &one, Role::Learner).await;
     let applied = one.cluster.local_status().applied;
-    assert!(three.cluster.wait_applied(applied, LIMIT).await);
+    assert!(three.cluster.wait_applied(applied, TIMEOUT).await);
     let asleep = three.stop().await;
     // Several snapshots are made, each of which would let the log before it go.
     let mut two = two;
@@ -102,19 +102,19 @@ async fn the_log_for_a_sleeper_outlives_leaders_and_restarts() {
     for round in 0..3 {
         one.post("mcp-a", 1_200, 1 << 10).await;
         let applied = one.cluster.local_status().applied;
-        assert!(two.cluster.wait_applied(applied, LIMIT).await);
+        assert!(two.cluster.wait_applied(applied, TIMEOUT).await);
         let newest = || two.cluster.storage().snapshot;
         before = wait_for("a snapshot", newest, |index| *index > before + 1_000).await;
         let config = two.stop().await;
         two = Node::start(config).await.unwrap();
-        assert!(two.cluster.wait_applied(applied, LIMIT).await);
+        assert!(two.cluster.wait_applied(applied, TIMEOUT).await);
         assert_eq!(two.cluster.storage().purged, 0, "round {round}");
     }
     assert_eq!(one.cluster.storage().purged, 0);
     // Once the sleeping member has caught up, every node can purge its log.
     let three = Node::start(asleep).await.unwrap();
     let applied = one.cluster.local_status().applied;
-    assert!(three.cluster.wait_applied(applied, LIMIT).await);
+    assert!(three.cluster.wait_applied(applied, TIMEOUT).await);
     // It may have made a snapshot of its own by now.
     let [own, sent] = [&three, &one].map(|node| node.cluster.storage().snapshot);
     assert_ne!(own, sent, "it was sent the state, and not the log");

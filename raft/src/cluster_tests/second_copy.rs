@@ -7,7 +7,7 @@ use nexus_rt::SystemClock;
 use tokio::time::Instant;
 
 use super::world::World;
-use super::{LIMIT, Node, wait_for};
+use super::{Node, TIMEOUT, wait_for};
 use crate::Role;
 use crate::store::failpoint::DiskFault;
 
@@ -68,7 +68,7 @@ async fn who_leaves_last_keeps_the_vote() {
     wait_for("a copy", || one.cluster.core.copies.keeping_up().len(), |up| *up == 1).await;
     two.stop().await;
     let one = Node::start(one.stop().await).await.unwrap();
-    assert!(one.cluster.ready(LIMIT).await, "{:?}", one.cluster.local_status());
+    assert!(one.cluster.ready(TIMEOUT).await, "{:?}", one.cluster.local_status());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -80,20 +80,20 @@ async fn of_two_machines_the_one_that_stays_has_the_vote() {
     for round in 0..4 {
         // The member that stays online gets the vote, even if it has just come back.
         let applied = here.cluster.local_status().applied;
-        assert!(there.cluster.wait_applied(applied, LIMIT).await, "round {round}");
+        assert!(there.cluster.wait_applied(applied, TIMEOUT).await, "round {round}");
         // Here it comes back at another port, which its counterpart may still have to learn.
-        let deadline = Instant::now() + LIMIT;
+        let deadline = Instant::now() + TIMEOUT;
         while !here.cluster.core.stays(there.cluster.node()).await {
             assert!(Instant::now() < deadline, "round {round}");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         let stopped = here.stop().await;
-        assert!(there.cluster.ready(LIMIT).await, "round {round}");
+        assert!(there.cluster.ready(TIMEOUT).await, "round {round}");
         there.register("mcp-a").await;
         there.post("mcp-a", 5, 10).await;
         here = Node::start(stopped).await.unwrap();
         let applied = there.cluster.local_status().applied;
-        assert!(here.cluster.wait_applied(applied, LIMIT).await, "round {round}");
+        assert!(here.cluster.wait_applied(applied, TIMEOUT).await, "round {round}");
         assert_eq!(there.voters(), 1, "never a pair");
         std::mem::swap(&mut here, &mut there);
     }

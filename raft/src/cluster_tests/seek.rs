@@ -8,7 +8,7 @@ use nexus_rt::{Jobs, SystemClock};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-use super::{LIMIT, wait_for};
+use super::{TIMEOUT, wait_for};
 use crate::messages::{Answer, Call};
 use crate::transport::Directory as _;
 use crate::{Cluster, Config, Start, Timing};
@@ -36,7 +36,7 @@ async fn open(folder: TempDir, name: &str, start: Start) -> Place {
         jobs,
     };
     assert!(
-        crate::wait_until_closed(&config.data, LIMIT).await,
+        crate::wait_until_closed(&config.data, TIMEOUT).await,
         "{name}: the databases are still open"
     );
     let cluster = Cluster::open(config.clone(), start).await.unwrap();
@@ -45,7 +45,7 @@ async fn open(folder: TempDir, name: &str, start: Start) -> Place {
 
 impl Place {
     async fn join(&self, name: &str) -> Self {
-        let code = self.cluster.invite(Role::Learner, LIMIT).await.unwrap().code;
+        let code = self.cluster.invite(Role::Learner, TIMEOUT).await.unwrap().code;
         let seeds = vec![self.cluster.address()];
         let folder = tempfile::tempdir().unwrap();
         let joined = open(folder, name, Start::Join { code, seeds }).await;
@@ -72,7 +72,7 @@ impl Place {
 #[tokio::test(flavor = "multi_thread")]
 async fn two_whose_addresses_changed_find_each_other_through_a_third() {
     let voter = open(tempfile::tempdir().unwrap(), "voter", Start::Found).await;
-    assert!(voter.cluster.ready(LIMIT).await);
+    assert!(voter.cluster.ready(TIMEOUT).await);
     let one = voter.join("one").await;
     let two = voter.join("two").await;
     let third = voter.join("third").await;
@@ -94,7 +94,7 @@ async fn two_whose_addresses_changed_find_each_other_through_a_third() {
         let known = || core.peers.addresses(node);
         wait_for("the other's new address", known, |it| it.contains(&other.cluster.address()))
             .await;
-        let deadline = Instant::now() + LIMIT;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             match core.ask(node, &Call::Ping, Duration::from_secs(1)).await {
                 Ok(Answer::Pong { .. }) => break,

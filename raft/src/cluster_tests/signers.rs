@@ -69,11 +69,11 @@ async fn the_first_machine_may_go_and_its_key_opens_nothing_any_more() {
     let gone = one.cluster.node();
     let one = one.stop().await;
     let stolen = Authority::load(folders[0].path()).unwrap();
-    assert!(two.cluster.ready(LIMIT).await);
+    assert!(two.cluster.ready(TIMEOUT).await);
     let four = Node::join(&folders[4], "four", &two, Role::Learner).await;
     assert_eq!(certified_by(&four), first);
 
-    let early = two.cluster.invite(Role::Learner, LIMIT).await.unwrap().code;
+    let early = two.cluster.invite(Role::Learner, TIMEOUT).await.unwrap().code;
 
     // It is removed: the others go on with an authority whose key it does not know.
     two.cluster.remove(gone).await.unwrap();
@@ -92,16 +92,16 @@ async fn the_first_machine_may_go_and_its_key_opens_nothing_any_more() {
     // Who slept through all that finds the others, and is found.
     let sleeper = Node::start(sleeper).await.unwrap();
     let applied = two.cluster.local_status().applied;
-    assert!(sleeper.cluster.wait_applied(applied, LIMIT).await);
+    assert!(sleeper.cluster.wait_applied(applied, TIMEOUT).await);
     wait_for("its new certificate", || certified_by(&sleeper), |seen| *seen != first).await;
 
     // The removed machine is told so, and nobody else gets in with its key.
     let one = Node::start(one).await.unwrap();
-    let asked = one.cluster.core.ask(two.cluster.node(), &Call::Ping, LIMIT).await;
+    let asked = one.cluster.core.ask(two.cluster.node(), &Call::Ping, TIMEOUT).await;
     let refused = asked.unwrap_err().to_string();
     assert!(refused.contains("removed"), "{refused}");
     let intruder = intruder(&folders[5], &stolen, &two).await;
-    let asked = intruder.cluster.core.ask(two.cluster.node(), &Call::Ping, LIMIT).await;
+    let asked = intruder.cluster.core.ask(two.cluster.node(), &Call::Ping, TIMEOUT).await;
     let refused = asked.unwrap_err().to_string();
     assert!(refused.contains("is not signed by an authority"), "{refused}");
 }

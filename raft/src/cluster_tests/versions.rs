@@ -11,7 +11,7 @@ use crate::StoreError;
 async fn propose(node: &Node, command: Command) {
     let request = Request { actor: Actor::Node, id: None, command };
     // A command that stops the node is never answered.
-    let answer = tokio::time::timeout(LIMIT, node.cluster.propose(request)).await;
+    let answer = tokio::time::timeout(TIMEOUT, node.cluster.propose(request)).await;
     drop(answer.unwrap());
 }
 
@@ -62,7 +62,7 @@ async fn a_member_that_is_heard_is_not_recorded_as_away() {
     let one = Node::found(&folders[0], Arc::new(SystemClock)).await;
     let two = Node::join(&folders[1], "two", &one, Role::Learner).await;
     let applied = one.cluster.local_status().applied;
-    assert!(two.cluster.wait_applied(applied, LIMIT).await);
+    assert!(two.cluster.wait_applied(applied, TIMEOUT).await);
     let mut hints = one.cluster.hints();
     let nodes = [one.cluster.node(), two.cluster.node()];
     let changes = nodes.map(|node| NodeChange { node, state: NodeState::Down }).to_vec();
@@ -80,7 +80,7 @@ async fn a_member_that_is_heard_is_not_recorded_as_away() {
             }
         }
     };
-    let in_time = tokio::time::timeout(LIMIT, all_back).await;
+    let in_time = tokio::time::timeout(TIMEOUT, all_back).await;
     assert!(in_time.is_ok(), "changes of {changes:?}");
     let states =
         || one.cluster.read_local(|view| nexus_domain::conversations::nodes(view)).unwrap();

@@ -15,26 +15,26 @@ use crate::core::{Core, Sighting};
 use crate::messages::{Answer, Call};
 
 /// The leader's longest sleep between checks for due timers.
-const CHECK_AT_LEAST_EVERY: Duration = Duration::from_secs(30);
+const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(30);
 /// The interval at which a node without a leader asks other members for addresses.
-const SEEK_EVERY: Duration = Duration::from_secs(1);
+const SEEK_INTERVAL: Duration = Duration::from_secs(1);
 /// A leader polls silent members once in this many rounds.
-const ASK_SILENT_EVERY: u64 = 5;
+const SILENT_POLL_ROUNDS: u64 = 5;
 /// The timeout for polling a silent member: a dial continues until all addresses have been tried.
-const SILENT_LIMIT: Duration = Duration::from_secs(3);
+const SILENT_POLL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The number of members polled at once, which covers a small cluster. In a large one, dead members
 /// use up their whole timeout but delay only a few others.
-const SEEK_AT_ONCE: usize = 8;
+const SEEK_CONCURRENCY: usize = 8;
 /// The timeout for a member's answer.
-const SEEK_LIMIT: Duration = Duration::from_secs(1);
+const SEEK_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause after a proposal failed.
-const FAILED_PAUSE: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// Two members' clocks that differ by more than this do not agree.
 const CLOCKS_AGREE_MILLIS: u64 = 60_000;
 /// The interval at which the leader rechecks whether it may step the cluster's time forward.
-const CHECK_CLOCKS_EVERY: Duration = Duration::from_secs(1);
+const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The time that a new leader waits for a member's clock before it counts the member as offline.
-const CLOCK_SHOWN_WITHIN: Duration = Duration::from_secs(3);
+const CLOCK_REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The leader's next action.
 #[derive(Debug)]
@@ -64,7 +64,7 @@ pub(crate) async fn run_leader_duties(core: Arc<Core>) {
         // Before the check: whatever changes in the meantime causes another one.
         duties.mark_unchanged();
         let Some(wait) = core.do_next_duty().await else {
-            core.leader_change(core.leader(), CHECK_AT_LEAST_EVERY).await;
+            core.leader_change(core.leader(), CHECK_INTERVAL_MAX).await;
             continue;
         };
         let _earlier = tokio::time::timeout(wait, duties.changed()).await;
@@ -78,10 +78,10 @@ pub(crate) async fn run_leader_duties(core: Arc<Core>) {
 /// asked too, and its answer ends the use of a relay.
 pub(crate) async fn seek(core: Arc<Core>) {
     for round in 1_u64.. {
-        tokio::time::sleep_until(next_beat(SEEK_EVERY)).await;
-        if core.leads() && round.is_multiple_of(ASK_SILENT_EVERY) {
+        tokio::time::sleep_until(next_beat(SEEK_INTERVAL)).await;
+        if core.leads() && round.is_multiple_of(SILENT_POLL_ROUNDS) {
             // A member that has founded another cluster reports that in its answer.
-            core.ask_all(core.silent_members(), SILENT_LIMIT).await;
+            core.ask_all(core.silent_members(), SILENT_POLL_TIMEOUT).await;
         }
         let leader = core.leader();
         let lost = leader.is_none() || core.reach.lost_leader() == leader || !core.hears_leader();
@@ -90,7 +90,7 @@ pub(crate) async fn seek(core: Arc<Core>) {
         }
         let mut members = core.peers.others();
         members.sort_by_key(|member| Some(*member) != leader);
-        core.ask_all(members, SEEK_LIMIT).await;
+        core.ask_all(members, SEEK_TIMEOUT).await;
     }
 }
 
@@ -124,7 +124,7 @@ pub(crate) async fn announce(
                 }
                 Err(error) => {
                     tracing::debug!("{kind}: {error}");
-                    core.leader_change(core.leader(), FAILED_PAUSE).await;
+                    core.leader_change(core.leader(), RETRY_DELAY).await;
                 }
             }
         }
@@ -148,7 +148,9 @@ impl Core {
     /// Asks members for addresses, some at a time.
     async fn ask_all(&self, members: Vec<NodeId>, limit: Duration) {
         let asking = futures::stream::iter(members);
-        asking.for_each_concurrent(SEEK_AT_ONCE, |member| self.ask_addresses(member, limit)).await;
+        asking
+            .for_each_concurrent(SEEK_CONCURRENCY, |member| self.ask_addresses(member, limit))
+            .await;
     }
 
     /// Returns the members that this leader does not hear.
@@ -193,14 +195,14 @@ impl Core {
                     Ok(_) => Some(Duration::ZERO),
                     Err(error) => {
                         tracing::debug!("{kind}: {error}");
-                        Some(FAILED_PAUSE)
+                        Some(RETRY_DELAY)
                     }
                 }
             }
             Ok(Duty::Wait(wait)) => Some(wait),
             Err(fault) => {
                 tracing::error!("timers: {fault}");
-                Some(CHECK_AT_LEAST_EVERY)
+                Some(CHECK_INTERVAL_MAX)
             }
         }
     }
@@ -223,7 +225,7 @@ impl Core {
         {
             return Ok(Duty::Propose(SystemCommand::ClockStep { at }));
         }
-        let idle = if step.is_some() { CHECK_CLOCKS_EVERY } else { CHECK_AT_LEAST_EVERY };
+        let idle = if step.is_some() { CLOCK_CHECK_INTERVAL } else { CHECK_INTERVAL_MAX };
         // Never beyond this binary's version, whatever an earlier boot announced.
         if supported.min(SUPPORTED) > version {
             let to = version.saturating_add(1);
@@ -251,7 +253,7 @@ impl Core {
         {
             let sightings = lock(&self.sightings);
             let is_away = |sighting: &Sighting| {
-                !sighting.up && (sighting.heard || sighting.since.elapsed() >= CLOCK_SHOWN_WITHIN)
+                !sighting.up && (sighting.heard || sighting.since.elapsed() >= CLOCK_REPORT_TIMEOUT)
             };
             up.retain(|node| !sightings.get(node).is_some_and(is_away));
         }

@@ -21,11 +21,11 @@ use crate::identity::NodeIdentity;
 use crate::transport::quic::QuicTransport;
 
 /// The interval between checks whether the certificate is due for renewal.
-const CHECK_EVERY: Duration =
+const CHECK_INTERVAL: Duration =
     if cfg!(test) { Duration::from_millis(100) } else { Duration::from_secs(60 * 60) };
 /// The interval between checks for a replaced authority, and between requests for a certificate
 /// from the new one.
-const ASK_AGAIN: Duration =
+const AUTHORITY_POLL_INTERVAL: Duration =
     if cfg!(test) { Duration::from_millis(100) } else { Duration::from_secs(5) };
 /// The length of a day; failures are logged once in each.
 const DAY_MILLIS: u64 = 24 * 60 * 60 * 1000;
@@ -58,10 +58,10 @@ pub(crate) async fn run(
         }
         *lock(&core.certificate) = CertificateLife { days_left, trouble };
         let is_present = is_of(&identity, &core.peers.authority());
-        let pause = if is_present { CHECK_EVERY } else { ASK_AGAIN };
+        let pause = if is_present { CHECK_INTERVAL } else { AUTHORITY_POLL_INTERVAL };
         let replaced = async {
             while !is_present || is_of(&identity, &core.peers.authority()) {
-                tokio::time::sleep(ASK_AGAIN).await;
+                tokio::time::sleep(AUTHORITY_POLL_INTERVAL).await;
             }
         };
         let _earlier = tokio::time::timeout(pause, replaced).await;

@@ -10,7 +10,7 @@ use std::time::Duration;
 /// The log growth since the newest snapshot that triggers another one.
 pub(crate) const SNAPSHOT_LOG_BYTES: u64 = if cfg!(test) { 1 << 20 } else { 64 << 20 };
 /// The least time between two snapshots, and between two attempts to make one.
-pub(crate) const SNAPSHOT_PAUSE: Duration =
+pub(crate) const SNAPSHOT_INTERVAL_MIN: Duration =
     if cfg!(test) { Duration::from_millis(300) } else { Duration::from_secs(60) };
 /// The maximum size of the log that is kept for lagging members.
 pub(crate) const KEEP_BYTES_MAX: u64 = 512 << 20;
@@ -48,7 +48,7 @@ pub(crate) fn purge_upto(input: &PurgeInput) -> Option<u64> {
 /// A failed attempt leaves the bytes as they are, so there will be another. A restart counts as
 /// neither, so a node that restarts every minute still gets its snapshots.
 pub(crate) fn snapshot_due(bytes_after: u64, quiet: Option<Duration>) -> bool {
-    bytes_after >= SNAPSHOT_LOG_BYTES && quiet.is_none_or(|quiet| quiet >= SNAPSHOT_PAUSE)
+    bytes_after >= SNAPSHOT_LOG_BYTES && quiet.is_none_or(|quiet| quiet >= SNAPSHOT_INTERVAL_MIN)
 }
 
 /// Returns the last index of `(after, upto]` whose entry has a tick below `limit`, by bisection;
@@ -162,13 +162,13 @@ mod tests {
     #[test]
     fn a_snapshot_is_due_by_bytes_and_not_more_often_than_the_pause() {
         let (enough, little) = (SNAPSHOT_LOG_BYTES, SNAPSHOT_LOG_BYTES - 1);
-        let soon = SNAPSHOT_PAUSE.checked_sub(Duration::from_millis(1));
+        let soon = SNAPSHOT_INTERVAL_MIN.checked_sub(Duration::from_millis(1));
         for (what, bytes, quiet, expected) in [
             ("right after a start", enough, None, true),
             ("little log", little, None, false),
-            ("little log, long ago", little, Some(SNAPSHOT_PAUSE * 100), false),
+            ("little log, long ago", little, Some(SNAPSHOT_INTERVAL_MIN * 100), false),
             ("one was made or tried just now", enough, soon, false),
-            ("the pause is over", enough, Some(SNAPSHOT_PAUSE), true),
+            ("the pause is over", enough, Some(SNAPSHOT_INTERVAL_MIN), true),
         ] {
             assert_eq!(snapshot_due(bytes, quiet), expected, "{what}");
         }

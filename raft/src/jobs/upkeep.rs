@@ -16,10 +16,10 @@ use crate::peers::freshness::has_everywhere;
 use crate::store::log::LogStore;
 
 /// The interval between upkeep runs.
-const CHECK_EVERY: Duration =
+const CHECK_INTERVAL: Duration =
     if cfg!(test) { Duration::from_millis(100) } else { Duration::from_secs(2) };
 /// The interval between checks of the log's age, each of which reads about twenty entries.
-const CHECK_AGE_EVERY: Duration = Duration::from_secs(if cfg!(test) { 0 } else { 60 });
+const AGE_CHECK_INTERVAL: Duration = Duration::from_secs(if cfg!(test) { 0 } else { 60 });
 /// The maximum number of consecutive entries without a timestamp; each election adds one.
 const UNTIMED_ENTRIES_MAX: u64 = 64;
 
@@ -40,7 +40,7 @@ pub(crate) async fn run(core: Arc<Core>) {
     let newest = core.newest_snapshot();
     let mut state = UpkeepState { newest, quiet_since: None, aged: 0, aged_at: None };
     loop {
-        tokio::time::sleep_until(next_beat(CHECK_EVERY)).await;
+        tokio::time::sleep_until(next_beat(CHECK_INTERVAL)).await;
         core.peers.note_applied(core.applied());
         core.note_acknowledgements();
         core.record_gauges();
@@ -95,7 +95,7 @@ impl Core {
     /// more.
     async fn purge(&self, state: &mut UpkeepState) {
         let purged = self.log.purged().map_or(0, |id| id.index);
-        let looked = state.aged_at.is_some_and(|at| at.elapsed() < CHECK_AGE_EVERY);
+        let looked = state.aged_at.is_some_and(|at| at.elapsed() < AGE_CHECK_INTERVAL);
         if purged < state.newest && !looked {
             state.aged_at = Some(Instant::now());
             match self.aged_log(purged.max(state.aged), state.newest).await {

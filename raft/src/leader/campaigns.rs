@@ -14,7 +14,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use crate::core::Core;
 
 /// The interval between checks whether the leader is back, once this node may campaign.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A node's permission to campaign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         let again = async {
             match campaigns {
                 Campaigns::Always | Campaigns::Never => std::future::pending().await,
-                Campaigns::Now => tokio::time::sleep(LOOK_AGAIN).await,
+                Campaigns::Now => tokio::time::sleep(POLL_INTERVAL).await,
                 Campaigns::After(wait) => tokio::time::sleep(wait).await,
             }
         };

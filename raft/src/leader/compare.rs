@@ -23,13 +23,13 @@ use crate::transport::Lane;
 use crate::wire::{decode, encode};
 
 /// The interval between comparisons.
-const COMPARE_EVERY: Duration =
+const COMPARE_INTERVAL: Duration =
     if cfg!(test) { Duration::from_millis(200) } else { Duration::from_secs(60) };
 /// The timeout for a member's answer, including the member's own wait.
-const ANSWER_LIMIT: Duration = Duration::from_secs(5);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time that a member waits to apply the index. It has the entries, and learns from the next
 /// heartbeat that they are committed.
-const APPLY_LIMIT: Duration = Duration::from_secs(3);
+const APPLY_TIMEOUT: Duration = Duration::from_secs(3);
 /// A member that lags further behind is left for the next time. It would lower the common index to
 /// one for which the others no longer keep digests.
 const BEHIND_ENTRIES_MAX: u64 = 4_096;
@@ -75,7 +75,7 @@ fn common_index(own: u64, others: impl Iterator<Item = u64>) -> u64 {
 
 /// The state that the leader keeps between comparisons.
 #[derive(Debug, Default)]
-struct Compared {
+struct ComparisonState {
     /// The index at which digests are compared.
     index: u64,
     /// The digests that each member reported there, and in which of its boots.
@@ -87,11 +87,11 @@ struct Compared {
 
 /// Runs until the node stops.
 pub(crate) async fn run(core: Arc<Core>) {
-    let mut compared = Compared::default();
+    let mut compared = ComparisonState::default();
     loop {
-        tokio::time::sleep(COMPARE_EVERY).await;
+        tokio::time::sleep(COMPARE_INTERVAL).await;
         if !core.leads() {
-            compared = Compared::default();
+            compared = ComparisonState::default();
             core.show_difference(None);
             continue;
         }
@@ -103,7 +103,7 @@ pub(crate) async fn run(core: Arc<Core>) {
 
 impl Core {
     /// Compares the digests at a new index, and publishes the result.
-    async fn compare(self: &Arc<Self>, compared: &mut Compared) -> Result<(), Fault> {
+    async fn compare(self: &Arc<Self>, compared: &mut ComparisonState) -> Result<(), Fault> {
         let (own, rows) =
             self.state.view(|view| Ok((view.applied()?, nexus_domain::cluster::members(view)?)))?;
         let boots: BTreeMap<NodeId, u64> = rows.iter().map(|row| (row.id, row.boot)).collect();
@@ -115,7 +115,7 @@ impl Core {
         self.ask_for_digests(compared, &boots, &reach).await?;
         let shown = compared.shown.iter().map(|(node, (_, digests))| (*node, *digests)).collect();
         let verdict = judge(&shown);
-        let split = self.take_verdict(compared, &verdict, &reach).await;
+        let split = self.apply_verdict(compared, &verdict, &reach).await;
         self.show_difference(split.or_else(|| compared.difference()));
         Ok(())
     }
@@ -133,7 +133,7 @@ impl Core {
     /// Adds the digests of this node, and of those members that have not reported theirs.
     async fn ask_for_digests(
         &self,
-        compared: &mut Compared,
+        compared: &mut ComparisonState,
         boots: &BTreeMap<NodeId, u64>,
         reach: &BTreeMap<NodeId, u64>,
     ) -> Result<(), Fault> {
@@ -164,7 +164,7 @@ impl Core {
         majority: Option<Digests>,
     ) -> Option<Digests> {
         let call = encode(&Call::Digest { index, majority: majority.map(Into::into) });
-        let answer = self.transport.call(node, Lane::Rpc, call, ANSWER_LIMIT).await;
+        let answer = self.transport.call(node, Lane::Rpc, call, ANSWER_TIMEOUT).await;
         let answer =
             answer.map_err(|error| error.to_string()).and_then(|bytes| decode::<Answer>(&bytes));
         match answer {
@@ -178,9 +178,9 @@ impl Core {
     }
 
     /// Records and notifies the outliers. Returns the difference if there is no majority.
-    async fn take_verdict(
+    async fn apply_verdict(
         &self,
-        compared: &mut Compared,
+        compared: &mut ComparisonState,
         verdict: &Verdict,
         reach: &BTreeMap<NodeId, u64>,
     ) -> Option<Difference> {
@@ -217,7 +217,7 @@ impl Core {
         index: u64,
         majority: Option<WireDigests>,
     ) -> Answer {
-        self.wait_applied(index, APPLY_LIMIT).await;
+        self.wait_applied(index, APPLY_TIMEOUT).await;
         let kept = match self.state.view(|view| digest::kept(view, index)) {
             Ok(kept) => kept,
             Err(fault) => return Answer::Failed { text: fault.to_string(), again: true },
@@ -251,7 +251,7 @@ impl Core {
     }
 }
 
-impl Compared {
+impl ComparisonState {
     /// Moves on to a newer index, and forgets the digests of nodes that are no longer members, or
     /// have restarted since.
     fn renew(&mut self, index: u64, boots: &BTreeMap<NodeId, u64>) {
@@ -362,7 +362,7 @@ mod tests {
     fn what_was_compared_is_not_asked_for_again() {
         let boots = BTreeMap::from([(1, 4), (2, 9), (3, 5)]);
         let reach = BTreeMap::from([(2, 130), (3, 120)]);
-        let mut compared = Compared::default();
+        let mut compared = ComparisonState::default();
         compared.renew(128, &boots);
         assert_eq!(compared.to_ask(&reach), [2], "3 does not have that entry yet");
         compared.shown = BTreeMap::from([(1, (4, digests(7, 0))), (2, (9, digests(7, 0)))]);

@@ -13,9 +13,9 @@ use tokio::time::Instant;
 use crate::core::Core;
 
 /// The interval between checks whether a successor has caught up.
-const HEIR_PAUSE: Duration = Duration::from_millis(20);
+const SUCCESSOR_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The interval between checks whether the disk responds.
-const CHECK_EVERY: Duration = Duration::from_millis(500);
+const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Notices when the log's disk hangs, and then hands leadership over.
 ///
@@ -23,7 +23,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(500);
 /// node applies no entry that its own disk does not have, and so answers nobody.
 pub(crate) async fn watch_disk(core: Arc<Core>) {
     loop {
-        tokio::time::sleep_until(next_beat(CHECK_EVERY)).await;
+        tokio::time::sleep_until(next_beat(DISK_CHECK_INTERVAL)).await;
         let limit = core.profile().failover;
         let hangs = core.log.flusher().busy_for().is_some_and(|busy| busy >= limit);
         let changed =
@@ -55,11 +55,11 @@ impl Core {
 
     /// Gives the only vote, if this node has it, to a member that keeps up, so that the remaining
     /// machine can continue alone. Does nothing if there is no such member, or on timeout.
-    pub(crate) async fn pass_on_vote(&self, limit: Duration) {
+    pub(crate) async fn transfer_sole_vote(&self, limit: Duration) {
         let passing = async {
             // The lock excludes other membership changes.
             let _alone = self.membership.lock().await;
-            let Some(to) = self.heir(limit / 2).await else {
+            let Some(to) = self.find_successor(limit / 2).await else {
                 tracing::info!("membership: no other machine could take the vote");
                 return;
             };
@@ -80,7 +80,7 @@ impl Core {
     /// A member that has just reconnected gets a moment to catch up. It must first confirm that it
     /// stays online: a membership change that it does not store would leave two voters, and neither
     /// machine could continue alone.
-    async fn heir(&self, limit: Duration) -> Option<NodeId> {
+    async fn find_successor(&self, limit: Duration) -> Option<NodeId> {
         let members = self.state.view(|view| nexus_domain::cluster::members(view)).ok()?;
         let may_vote = members.iter().filter(|member| member.role != Role::Learner);
         let may_vote: Vec<NodeId> =
@@ -90,7 +90,7 @@ impl Core {
         let is_heard = |id: &NodeId| heard.get(id).is_some_and(|heard| *heard);
         let mut there: Vec<NodeId> = may_vote.iter().copied().filter(is_heard).collect();
         if there.is_empty() {
-            there = self.who_stays(&may_vote).await;
+            there = self.staying_members(&may_vote).await;
         }
         while !there.is_empty() && begun.elapsed() < limit {
             for node in there.iter().copied().filter(|node| self.lag(*node) == Some(0)) {
@@ -98,13 +98,13 @@ impl Core {
                     return Some(node);
                 }
             }
-            tokio::time::sleep(HEIR_PAUSE).await;
+            tokio::time::sleep(SUCCESSOR_POLL_INTERVAL).await;
         }
         None
     }
 
     /// Asks the nodes concurrently, and returns those that stay online.
-    async fn who_stays(&self, nodes: &[NodeId]) -> Vec<NodeId> {
+    async fn staying_members(&self, nodes: &[NodeId]) -> Vec<NodeId> {
         let asking = nodes.iter().map(async |node| self.stays(*node).await.then_some(*node));
         futures::future::join_all(asking).await.into_iter().flatten().collect()
     }

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::core::Core;
 
 /// The interval between checks whether the leader is heard again.
-const LOOK_AGAIN: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Runs until the node stops.
 pub(crate) async fn run(core: Arc<Core>) {
@@ -43,7 +43,7 @@ pub(crate) async fn run(core: Arc<Core>) {
             return;
         }
         tokio::select! {
-            () = sleep_until(until.unwrap_or_else(|| Instant::now() + LOOK_AGAIN)) => {}
+            () = sleep_until(until.unwrap_or_else(|| Instant::now() + POLL_INTERVAL)) => {}
             changed = raft.changed() => if changed.is_err() { return },
         }
     }

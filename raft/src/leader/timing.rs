@@ -14,10 +14,10 @@ use crate::calls::propose::Request;
 use crate::core::Core;
 
 /// The interval between evaluations.
-const JUDGE_EVERY: Duration =
+const EVALUATION_INTERVAL: Duration =
     if cfg!(test) { Duration::from_secs(1) } else { Duration::from_secs(60) };
 /// The percentage of late heartbeats from which a link is unstable.
-const RESTLESS_PERCENT: u32 = 5;
+const UNSTABLE_PERCENT: u32 = 5;
 /// The percentage of late heartbeats up to which a link is stable.
 const STEADY_PERCENT: u32 = 1;
 /// The number of consecutive stable evaluations needed to return to `wired`.
@@ -27,7 +27,7 @@ const STEADY_MIN: u32 = if cfg!(test) { 2 } else { 10 };
 fn fitting(now: Timing, late_percent: u32, steady: &mut u32) -> Timing {
     *steady = if late_percent <= STEADY_PERCENT { steady.saturating_add(1) } else { 0 };
     match now {
-        Timing::Wired if late_percent >= RESTLESS_PERCENT => Timing::Wifi,
+        Timing::Wired if late_percent >= UNSTABLE_PERCENT => Timing::Wifi,
         Timing::Wifi if *steady >= STEADY_MIN => Timing::Wired,
         // Only people choose `relaxed`.
         Timing::Wired | Timing::Wifi | Timing::Relaxed => now,
@@ -39,7 +39,7 @@ fn fitting(now: Timing, late_percent: u32, steady: &mut u32) -> Timing {
 pub(crate) async fn run(core: Arc<Core>) {
     let mut steady = 0;
     loop {
-        tokio::time::sleep(JUDGE_EVERY).await;
+        tokio::time::sleep(EVALUATION_INTERVAL).await;
         let mut followers = core.voters();
         followers.retain(|voter| *voter != core.node);
         let late = core.links.take(&followers).filter(|_| core.leads() && !core.timing.is_own());

@@ -50,7 +50,7 @@ use crate::wire::{decode, encode};
 /// The number of wrong secrets that invalidates an invite.
 const WRONG_SECRETS_MAX: u32 = 5;
 /// The timeout for forwarding a join to the leader and receiving its answer.
-pub(crate) const PASS_LIMIT: Duration = Duration::from_secs(12);
+pub(crate) const FORWARD_TIMEOUT: Duration = Duration::from_secs(12);
 
 impl Core {
     /// Answers a joining machine, as the leader or by asking it.
@@ -58,7 +58,7 @@ impl Core {
         if self.leads() {
             return self.admit_machine(request).await;
         }
-        match self.ask_leader(&Call::Admit(request), PASS_LIMIT).await {
+        match self.ask_leader(&Call::Admit(request), FORWARD_TIMEOUT).await {
             Ok(Answer::Joined(answer)) => answer,
             Ok(_) => JoinAnswer::Later("the leader sent an unexpected answer".to_owned()),
             Err(text) if self.leader().is_none() => {

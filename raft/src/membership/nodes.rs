@@ -32,7 +32,7 @@ const ASLEEP_WITHIN: Duration = Duration::from_secs(3);
 
 /// The leader's observations of a member.
 #[derive(Clone, Copy, Debug)]
-struct Seen {
+struct Observation {
     /// True if the member acknowledged within [`UP_WITHIN`].
     up: bool,
     /// True if this leader has ever heard the member. If such a member is not up, it has already
@@ -44,7 +44,7 @@ struct Seen {
     silence: Duration,
 }
 
-impl Seen {
+impl Observation {
     fn new(sighting: Sighting, silence: Option<Duration>) -> Self {
         let Sighting { up, heard, since, .. } = sighting;
         Self { up, heard, since: since.elapsed(), silence: silence.unwrap_or(Duration::MAX) }
@@ -52,7 +52,7 @@ impl Seen {
 }
 
 /// Returns the state to record for a member, if it differs from the recorded one.
-fn state_to_record(seen: Seen, noted: Option<NodeRecord>, tick: u64) -> Option<NodeState> {
+fn state_to_record(seen: Observation, noted: Option<NodeRecord>, tick: u64) -> Option<NodeState> {
     let state = noted.map_or(NodeState::Up, |noted| noted.state);
     let silent = !seen.up && (seen.heard || seen.since >= DOWN_AFTER);
     let noted_for = noted.map(|noted| Duration::from_millis(tick.saturating_sub(noted.since)));
@@ -77,7 +77,7 @@ pub(super) fn is_gone(said: Duration, silence: Option<Duration>) -> bool {
 /// Returns all states to record. Nothing is known about a member that has not been seen yet.
 fn changes(
     members: impl IntoIterator<Item = NodeId>,
-    seen: &BTreeMap<NodeId, Seen>,
+    seen: &BTreeMap<NodeId, Observation>,
     noted: &BTreeMap<NodeId, NodeRecord>,
     tick: u64,
 ) -> Vec<NodeChange> {
@@ -100,7 +100,8 @@ impl Core {
         let Ok((members, noted)) = known else { return };
         let noted = noted.into_iter().map(|noted| (noted.node, noted)).collect();
         let seen = lock(&self.sightings).clone().into_iter();
-        let seen = seen.map(|(node, it)| (node, Seen::new(it, self.silence_of(node)))).collect();
+        let seen =
+            seen.map(|(node, it)| (node, Observation::new(it, self.silence_of(node)))).collect();
         // A member that has never started is joining, and neither up nor down.
         let started = members.into_iter().filter(|member| member.boot > 0).map(|member| member.id);
         let changes = changes(started, &seen, &noted, tick);
@@ -147,9 +148,9 @@ mod tests {
     const ASLEEP: NodeState = NodeState::Asleep;
     const DOWN: NodeState = NodeState::Down;
 
-    fn seen(up: bool, heard: bool, millis: u64) -> Seen {
+    fn seen(up: bool, heard: bool, millis: u64) -> Observation {
         let silence = if up { Duration::ZERO } else { DOWN_AFTER };
-        Seen { up, heard, since: Duration::from_millis(millis), silence }
+        Observation { up, heard, since: Duration::from_millis(millis), silence }
     }
 
     #[test]

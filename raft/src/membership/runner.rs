@@ -19,24 +19,24 @@ use crate::calls::propose::Request;
 use crate::core::{Core, Sighting};
 
 /// The interval between planner runs while no member changes.
-const CHECK_EVERY: Duration = Duration::from_millis(500);
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The timeout of one change, after which the runner plans again.
-const CHANGE_LIMIT: Duration = Duration::from_secs(10);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A member that lags by at most this many entries is caught up.
 const CAUGHT_UP_ENTRIES: u64 = 64;
 /// The time that a machine invited without a role must be steady before it becomes a voter.
-const STEADY: Duration = Duration::from_secs(600);
+const PROMOTION_DELAY: Duration = Duration::from_secs(600);
 /// A member that acknowledged within this time is up.
 pub(super) const UP_WITHIN: Duration = Duration::from_secs(10);
 /// The pause after a failed change.
-const FAILED_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Runs until the node stops.
 pub(crate) async fn run(core: Arc<Core>) {
     let mut leads = false;
     let mut members = core.progress.members.subscribe();
     loop {
-        let _earlier = tokio::time::timeout_at(next_beat(CHECK_EVERY), members.changed()).await;
+        let _earlier = tokio::time::timeout_at(next_beat(CHECK_INTERVAL), members.changed()).await;
         let now_leads = core.leads();
         if now_leads != leads {
             leads = now_leads;
@@ -50,7 +50,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         core.note_voters().await;
         core.note_nodes().await;
         if core.take_next_step().await.is_err() {
-            tokio::time::sleep(FAILED_PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 }
@@ -62,7 +62,7 @@ impl Core {
     /// Plans the next step and takes it, if there is one.
     async fn take_next_step(&self) -> Result<(), Failed> {
         // The plan must take into account a removal that is being written.
-        let alone = tokio::time::timeout(CHANGE_LIMIT, self.membership.lock()).await;
+        let alone = tokio::time::timeout(CHANGE_TIMEOUT, self.membership.lock()).await;
         let Ok(_alone) = alone else {
             tracing::warn!("membership: a removal is still under way, looking again");
             return Ok(());
@@ -76,7 +76,7 @@ impl Core {
         };
         let Some(step) = plan(&view) else { return Ok(()) };
         tracing::info!(?step, "membership: next step");
-        match tokio::time::timeout(CHANGE_LIMIT, self.take_step(&step)).await {
+        match tokio::time::timeout(CHANGE_TIMEOUT, self.take_step(&step)).await {
             Ok(Ok(())) => tracing::info!(?step, "membership: done"),
             Ok(Err(text)) => {
                 tracing::warn!(?step, "membership: {text}");
@@ -170,7 +170,8 @@ impl Core {
                     role: row.role,
                     host: row.host,
                     caught_up: near && sighting.is_some(),
-                    steady: near && sighting.is_some_and(|it| it.since.elapsed() >= STEADY),
+                    steady: near
+                        && sighting.is_some_and(|it| it.since.elapsed() >= PROMOTION_DELAY),
                     asleep: sleeps(row.id),
                     portable: self.portables.has(row.id),
                 }
@@ -186,7 +187,7 @@ impl Core {
     }
 
     /// Checks that at least one of the new voters stays online to continue without this node.
-    async fn ask_whether_one_stays(&self, voters: &BTreeSet<NodeId>) -> Result<(), String> {
+    async fn check_a_voter_stays(&self, voters: &BTreeSet<NodeId>) -> Result<(), String> {
         for voter in voters {
             if self.stays(*voter).await {
                 return Ok(());
@@ -210,7 +211,7 @@ impl Core {
                 if let Step::SetVoters(voters) = step
                     && !voters.contains(&self.node)
                 {
-                    self.ask_whether_one_stays(voters).await?;
+                    self.check_a_voter_stays(voters).await?;
                 }
                 ChangeMembers::ReplaceAllVoters(voters.clone())
             }

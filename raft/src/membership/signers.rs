@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use nexus_domain::cluster::{ClusterInfo, Signers};
 use nexus_domain::command::{ClusterCommand, Role};
-use nexus_domain::{Actor, Command, NodeId, THIRD_VERSION};
+use nexus_domain::{Actor, Command, NodeId, VERSION_SIGNERS};
 use nexus_rt::{error_chain, lock, next_beat};
 use rustls::pki_types::CertificateDer;
 use tokio::time::timeout_at;
@@ -26,15 +26,15 @@ use crate::messages::{Answer, AuthorityKey, Call};
 /// The number of stationary machines that hold the key.
 const SIGNERS: usize = 3;
 /// The number of signers if portable machines are among them.
-const SIGNERS_AT_LEAST: usize = 2;
+const SIGNERS_MIN: usize = 2;
 /// The interval between checks for work while no member changes.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The delay before a failed step is retried.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The timeout for fetching the key from a signer.
-const KEY_LIMIT: Duration = Duration::from_secs(3);
+const KEY_FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 /// The staging folder for a new key, so that a crash leaves either the old key or the new one.
-const NEXT: &str = "authority.next";
+const NEXT_AUTHORITY_FOLDER: &str = "authority.next";
 
 /// Returns the authority whose key is in a folder, if any.
 ///
@@ -46,8 +46,8 @@ pub(crate) fn load_authority(data: &Path) -> Result<Option<Authority>, Authority
     }
     match Authority::load(data) {
         // The power went while key and certificate were being replaced.
-        Err(_mixed) if Authority::is_in(&data.join(NEXT)) => {
-            let next = Authority::load(&data.join(NEXT))?;
+        Err(_mixed) if Authority::is_in(&data.join(NEXT_AUTHORITY_FOLDER)) => {
+            let next = Authority::load(&data.join(NEXT_AUTHORITY_FOLDER))?;
             next.save(data)?;
             Ok(Some(next))
         }
@@ -61,10 +61,10 @@ pub(crate) async fn run(core: Arc<Core>, data: PathBuf) {
     loop {
         members.mark_unchanged();
         let pause = match core.keep_signers(&data).await {
-            Ok(()) => LOOK_EVERY,
+            Ok(()) => POLL_INTERVAL,
             Err(text) => {
                 tracing::debug!("signers: {text}");
-                AGAIN
+                RETRY_DELAY
             }
         };
         if matches!(timeout_at(next_beat(pause), members.changed()).await, Ok(Err(_))) {
@@ -88,7 +88,7 @@ fn next_signer(view: &View, signers: &Signers) -> Option<NodeId> {
             && !signers.appointed.contains(&member.id)
     });
     let next = ready.min_by_key(|member| (member.portable, member.id))?;
-    let wanted = if next.portable { SIGNERS_AT_LEAST } else { SIGNERS };
+    let wanted = if next.portable { SIGNERS_MIN } else { SIGNERS };
     (count < wanted).then_some(next.id)
 }
 
@@ -96,7 +96,7 @@ impl Core {
     /// Takes the next step towards enough signers that have the present authority's key.
     async fn keep_signers(&self, data: &Path) -> Result<(), String> {
         let Some((info, signers)) = self.signers()? else { return Ok(()) };
-        if info.state_version < THIRD_VERSION {
+        if info.state_version < VERSION_SIGNERS {
             return Ok(());
         }
         if self.leads() {
@@ -171,7 +171,7 @@ impl Core {
     ) -> Result<Authority, String> {
         let mut trouble = "nobody who has the key is known".to_owned();
         for node in signers.holders.iter().copied().filter(|node| *node != self.node) {
-            match self.ask(node, &Call::Key, KEY_LIMIT).await {
+            match self.ask(node, &Call::Key, KEY_FETCH_TIMEOUT).await {
                 Ok(Answer::Key(key)) => {
                     let certificate = CertificateDer::from(key.certificate);
                     let authority = Authority::from_parts(&key.key_pem, certificate);
@@ -225,7 +225,7 @@ impl Core {
             Some(next) => next,
             None => {
                 let next = Authority::generate(&info.cluster, now).map_err(text)?;
-                self.save_authority(next, data.join(NEXT)).await?
+                self.save_authority(next, data.join(NEXT_AUTHORITY_FOLDER)).await?
             }
         };
         let link = present.certify_successor(&next, &info.cluster, now).map_err(text)?;
@@ -238,7 +238,7 @@ impl Core {
 
     /// Returns the authority that this node has prepared to follow the present one.
     async fn next_authority(&self, data: &Path) -> Result<Option<Authority>, String> {
-        let folder = data.join(NEXT);
+        let folder = data.join(NEXT_AUTHORITY_FOLDER);
         let load = move || {
             let is_there = Authority::is_in(&folder);
             if is_there { Authority::load(&folder).map(Some) } else { Ok(None) }
@@ -263,13 +263,13 @@ impl Core {
 
     /// Signs with this authority from now on, also after the next start.
     async fn keep_authority(&self, authority: Authority, data: &Path) -> Result<(), String> {
-        let next = data.join(NEXT);
+        let next = data.join(NEXT_AUTHORITY_FOLDER);
         let authority = self.save_authority(authority, next.clone()).await?;
         let authority = self.save_authority(authority, data.to_owned()).await?;
         *lock(&self.authority) = Some(Arc::new(authority));
         let removed = self.jobs.blocking("remove old", move || std::fs::remove_dir_all(next)).await;
         if !matches!(removed, Ok(Ok(()))) {
-            tracing::debug!("signers: {NEXT} stays: {removed:?}");
+            tracing::debug!("signers: {NEXT_AUTHORITY_FOLDER} stays: {removed:?}");
         }
         Ok(())
     }

@@ -99,7 +99,7 @@ mod tests {
     use crate::types::{LogEntry, Vote, log_id};
 
     /// Longer than any test may take: what returns earlier did not wait.
-    const FOR_EVER: Duration = Duration::from_secs(600);
+    const FOREVER: Duration = Duration::from_secs(600);
     const LIMIT: Duration = Duration::from_secs(30);
 
     /// A request of the leader of `term`, after the first entry.
@@ -127,7 +127,7 @@ mod tests {
         for _ in 0..count {
             let next = match joined.next().now_or_never() {
                 Some(next) => next,
-                None if wait == FOR_EVER => break,
+                None if wait == FOREVER => break,
                 None => timeout(LIMIT, joined.next()).await.expect("no request in time"),
             };
             let request = next.expect("the stream is open");
@@ -139,36 +139,36 @@ mod tests {
     #[tokio::test]
     async fn entries_carry_the_notice_before_them() {
         let requests = vec![request(1, 1, 0..0), request(1, 1, 2..4)];
-        assert_eq!(sent(requests, FOR_EVER, false).await, [(1, 2)]);
+        assert_eq!(sent(requests, FOREVER, false).await, [(1, 2)]);
     }
 
     #[tokio::test]
     async fn a_newer_notice_stands_for_an_older_one() {
         let requests = vec![request(1, 1, 0..0), request(1, 2, 0..0), request(1, 3, 2..3)];
-        assert_eq!(sent(requests, FOR_EVER, false).await, [(3, 1)]);
+        assert_eq!(sent(requests, FOREVER, false).await, [(3, 1)]);
     }
 
     #[tokio::test]
     async fn a_notice_that_nothing_follows_is_sent_in_the_end() {
-        assert_eq!(sent(vec![request(1, 1, 0..0)], FOR_EVER, false).await, []);
+        assert_eq!(sent(vec![request(1, 1, 0..0)], FOREVER, false).await, []);
         assert_eq!(sent(vec![request(1, 1, 0..0)], NOTICE_WAIT, false).await, [(1, 0)]);
     }
 
     #[tokio::test]
     async fn a_notice_that_somebody_waits_for_is_sent_at_once() {
-        assert_eq!(sent(vec![request(1, 1, 0..0)], FOR_EVER, true).await, [(1, 0)]);
+        assert_eq!(sent(vec![request(1, 1, 0..0)], FOREVER, true).await, [(1, 0)]);
     }
 
     #[tokio::test]
     async fn what_another_leadership_says_stands_for_nothing() {
         let requests = vec![request(1, 1, 0..0), request(2, 1, 2..3)];
-        assert_eq!(sent(requests, FOR_EVER, false).await, [(1, 0), (1, 1)]);
+        assert_eq!(sent(requests, FOREVER, false).await, [(1, 0), (1, 1)]);
     }
 
     #[tokio::test]
     async fn the_end_of_the_stream_sends_what_waits() {
         let input = futures::stream::iter([request(1, 1, 0..0)]);
-        let mut joined = Coalesced { wait: FOR_EVER, ..Coalesced::new(input, Arc::default()) };
+        let mut joined = Coalesced { wait: FOREVER, ..Coalesced::new(input, Arc::default()) };
         assert!(joined.next().await.is_some());
         assert!(joined.next().await.is_none());
     }

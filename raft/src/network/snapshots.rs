@@ -18,14 +18,14 @@ use crate::wire::{decode, encode};
 /// The size of a chunk: even a slow link shows progress within a second.
 const CHUNK_BYTES: u64 = 512 << 10;
 /// The timeout for one chunk: 512 KiB on a link of half a megabit per second.
-pub(crate) const CHUNK_LIMIT: Duration = Duration::from_secs(10);
+pub(crate) const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for the receiver to check, open and install the snapshot.
-const INSTALL_LIMIT: Duration = Duration::from_secs(120);
+const INSTALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// The rate at which a snapshot is sent: it leaves room for entries and heartbeats on the same
 /// link.
 const BYTES_PER_SECOND: u64 = 64 << 20;
 /// Progress is logged at most this often.
-const PROGRESS_EVERY: Duration = Duration::from_secs(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A failure to send a snapshot.
 #[derive(Debug, thiserror::Error)]
@@ -55,7 +55,7 @@ pub(crate) async fn send(
 ) -> Result<Vote, SendError> {
     let manifest = snapshot.manifest();
     let offer = Call::Offer { vote: vote.into(), manifest: manifest.clone() };
-    let (id, missing) = match call(transport, to, &offer, CHUNK_LIMIT).await? {
+    let (id, missing) = match call(transport, to, &offer, CHUNK_TIMEOUT).await? {
         Answer::Want { id, missing } => (id, missing),
         Answer::Installed { vote } => return Ok(vote.into()),
         other => return Err(unexpected(&other)),
@@ -64,7 +64,7 @@ pub(crate) async fn send(
     for part in missing {
         send_file(transport, to, snapshot, &id, part, &mut progress).await?;
     }
-    match call(transport, to, &Call::Install { id, vote: vote.into() }, INSTALL_LIMIT).await? {
+    match call(transport, to, &Call::Install { id, vote: vote.into() }, INSTALL_TIMEOUT).await? {
         Answer::Installed { vote } => Ok(vote.into()),
         other => Err(unexpected(&other)),
     }
@@ -90,7 +90,7 @@ async fn send_file(
         let mut bytes = vec![0; usize::try_from(length).unwrap_or_default()];
         file.read_exact_at(&mut bytes, offset).map_err(read)?;
         let chunk = Call::Chunk { id: id.into(), file: part.file, offset, bytes: bytes.into() };
-        let answer = call(transport, to, &chunk, CHUNK_LIMIT).await?;
+        let answer = call(transport, to, &chunk, CHUNK_TIMEOUT).await?;
         if !matches!(answer, Answer::Written) {
             return Err(unexpected(&answer));
         }
@@ -146,7 +146,7 @@ impl Progress {
 
     async fn advance(&mut self, bytes: u64) {
         self.sent = self.sent.saturating_add(bytes);
-        if self.told.elapsed() >= PROGRESS_EVERY {
+        if self.told.elapsed() >= PROGRESS_INTERVAL {
             self.told = Instant::now();
             tracing::info!(to = self.to, sent = self.sent, of = self.total, "snapshot: sending");
         }

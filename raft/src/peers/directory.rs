@@ -30,7 +30,7 @@ pub(crate) const OLD_FOLDER: u32 = code::OWNER + 1;
 /// Addresses kept per node from discovery, other members and the user.
 const HINTS_MAX: usize = 8;
 /// The file in `local/` that records what peers have shown.
-const PEERS: &str = "peers";
+const PEERS_FILE: &str = "peers";
 
 /// This node's identity, which never changes while it runs.
 #[derive(Debug)]
@@ -100,7 +100,7 @@ impl PeerDirectory {
         local: Local,
         known: &[KnownMember],
     ) -> Self {
-        let mut tables = Tables { records: local.read(PEERS), ..Tables::default() };
+        let mut tables = Tables { records: local.read(PEERS_FILE), ..Tables::default() };
         for member in known {
             tables.members.insert(
                 member.node,
@@ -238,8 +238,8 @@ impl PeerDirectory {
             }
             tables.records.clone()
         };
-        if let Err(error) = self.local.write(PEERS, &peers) {
-            tracing::warn!("local/{PEERS}: cannot be written: {error}");
+        if let Err(error) = self.local.write(PEERS_FILE, &peers) {
+            tracing::warn!("local/{PEERS_FILE}: cannot be written: {error}");
         }
     }
 

@@ -40,7 +40,7 @@ const ECHOES_MAX: usize = 16;
 /// clock and the other.
 const SLEEP_MIN: Duration = Duration::from_millis(500);
 /// The file that records what was known at the last clean stop.
-const KNOWN: &str = "known";
+const FRESHNESS_FILE: &str = "known";
 
 /// The known freshness of the local state, and this node's freshness reports as leader.
 pub(crate) struct Freshness {
@@ -55,7 +55,7 @@ pub(crate) struct Freshness {
     failures: Mutex<Option<Failures>>,
     /// The last index that every member has, as last reported by the leader.
     everywhere: Mutex<Option<u64>>,
-    sleeps: Mutex<Sleeps>,
+    sleeps: Mutex<SleepTracker>,
     /// The freshness saved at the last shutdown.
     saved: OnceLock<SavedFact>,
 }
@@ -71,7 +71,7 @@ struct Failures {
 
 /// The time that this machine has slept while the node ran. The runtime's clock stops during sleep.
 #[derive(Debug, Default)]
-struct Sleeps {
+struct SleepTracker {
     /// The readings of both clocks at the last comparison.
     compared: Option<(TokioInstant, u64)>,
     /// The time at which a sleep was last detected, and the total duration of all sleeps.
@@ -149,7 +149,7 @@ impl Facts {
     }
 }
 
-impl Sleeps {
+impl SleepTracker {
     fn compare(&mut self, now: TokioInstant, boot_millis: u64) {
         let Some((then, millis)) = self.compared.replace((now, boot_millis)) else { return };
         let passed = Duration::from_millis(boot_millis.saturating_sub(millis));
@@ -163,7 +163,7 @@ impl Sleeps {
 
 /// Returns up to when a node had everything when it was last stopped cleanly, by the wall clock.
 pub(crate) fn known_at_stop(local: &Local) -> Option<u64> {
-    let saved: SavedFact = local.read(KNOWN);
+    let saved: SavedFact = local.read(FRESHNESS_FILE);
     (saved != SavedFact::default()).then_some(saved.wall_millis)
 }
 
@@ -194,7 +194,7 @@ impl Freshness {
     /// Restores the freshness saved at the last shutdown. After a crash there is none, since the
     /// file is used only once.
     pub(crate) fn restore(&self, local: &Local) {
-        let saved: SavedFact = local.take(KNOWN);
+        let saved: SavedFact = local.take(FRESHNESS_FILE);
         if saved != SavedFact::default() {
             let _set_once = self.saved.set(saved);
         }
@@ -205,8 +205,8 @@ impl Freshness {
         let Some(wall_millis) = self.as_of() else { return };
         // Read last: whatever is applied in the meantime only makes the fact count later.
         let index = self.progress.applied.borrow().index();
-        if let Err(error) = local.write(KNOWN, &SavedFact { index, wall_millis }) {
-            tracing::warn!("local/{KNOWN}: cannot be written: {error}");
+        if let Err(error) = local.write(FRESHNESS_FILE, &SavedFact { index, wall_millis }) {
+            tracing::warn!("local/{FRESHNESS_FILE}: cannot be written: {error}");
         }
     }
 

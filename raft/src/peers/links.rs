@@ -8,7 +8,7 @@ use nexus_domain::NodeId;
 use nexus_rt::lock;
 
 /// A heartbeat that takes longer than this is late: a quiet wired link is faster.
-const LATE: Duration = Duration::from_millis(100);
+const LATE_THRESHOLD: Duration = Duration::from_millis(100);
 /// Heartbeats that stay unanswered one after the other and still count as late; after more of them,
 /// the machine was away.
 const UNANSWERED_MAX: u32 = 6;
@@ -44,7 +44,7 @@ impl Links {
         };
         let lost = std::mem::take(&mut link.unanswered);
         let lost = if lost <= UNANSWERED_MAX { lost } else { 0 };
-        let late = u32::from(took > LATE).saturating_add(lost);
+        let late = u32::from(took > LATE_THRESHOLD).saturating_add(lost);
         link.answered = link.answered.saturating_add(1).saturating_add(lost);
         link.late = link.late.saturating_add(late);
     }
@@ -71,7 +71,7 @@ mod tests {
         let links = Links::default();
         for (node, late) in late {
             for nth in 0..100 {
-                let took = if nth < *late { LATE * 2 } else { LATE / 2 };
+                let took = if nth < *late { LATE_THRESHOLD * 2 } else { LATE_THRESHOLD / 2 };
                 links.note(*node, Some(took));
             }
         }
@@ -99,11 +99,11 @@ mod tests {
     fn who_was_away_is_not_late() {
         let links = links(&[(2, 0)]);
         (0..=UNANSWERED_MAX).for_each(|_| links.note(2, None));
-        links.note(2, Some(LATE / 2));
+        links.note(2, Some(LATE_THRESHOLD / 2));
         assert_eq!(links.take(&[2]), Some(0));
         let links = self::links(&[(2, 0)]);
         (0..UNANSWERED_MAX).for_each(|_| links.note(2, None));
-        links.note(2, Some(LATE / 2));
+        links.note(2, Some(LATE_THRESHOLD / 2));
         assert_eq!(links.take(&[2]), Some(5), "6 of 107");
     }
 }

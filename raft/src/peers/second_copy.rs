@@ -25,15 +25,15 @@ const HOLD_MAX: Duration = Duration::from_secs(1);
 /// A member may be silent for two heartbeats, and at least for this long.
 const SILENCE_MIN: Duration = Duration::from_millis(500);
 /// The interval between checks for silent members while an entry is held.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum lag, in entries, at which the leader starts to wait for a member.
 const BEHIND_MAX: u64 = 1_024;
 /// The time that an excluded member must answer steadily before it is included again.
-const STEADY: Duration = Duration::from_millis(if cfg!(test) { 300 } else { 10_000 });
+const READMISSION_DELAY: Duration = Duration::from_millis(if cfg!(test) { 300 } else { 10_000 });
 
 /// A member's status as a holder of the second copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum CopyStatus {
     /// The member has never kept up under this leader.
     New,
     /// The leader waits for the member.
@@ -44,7 +44,7 @@ enum Standing {
 
 /// A member's observed replication progress.
 #[derive(Clone, Copy, Debug)]
-struct Sign {
+struct MemberProgress {
     /// The last index on the member's disk.
     stored: u64,
     /// The last index of the log.
@@ -57,8 +57,8 @@ struct Sign {
     needs_snapshot: bool,
 }
 
-impl Standing {
-    fn after(self, sign: Sign, now: Instant) -> Self {
+impl CopyStatus {
+    fn after(self, sign: MemberProgress, now: Instant) -> Self {
         match self {
             Self::New if sign.answers && sign.is_near => Self::Counts,
             Self::New => Self::New,
@@ -67,7 +67,7 @@ impl Standing {
             Self::LeftOut(end, _) if !sign.answers => Self::LeftOut(end, now),
             // The entries that it has stored since then show that its disk works.
             Self::LeftOut(end, since)
-                if sign.is_near && sign.stored >= end && now - since >= STEADY =>
+                if sign.is_near && sign.stored >= end && now - since >= READMISSION_DELAY =>
             {
                 Self::Counts
             }
@@ -82,7 +82,7 @@ pub(crate) struct SecondCopy {
     /// The maximum silence of a member.
     silence: Duration,
     raft: RaftView,
-    members: Mutex<BTreeMap<NodeId, Standing>>,
+    members: Mutex<BTreeMap<NodeId, CopyStatus>>,
 }
 
 impl std::fmt::Debug for SecondCopy {
@@ -111,7 +111,7 @@ impl SecondCopy {
                 return self.leave_out(&counting, index);
             }
             // The sender is dropped only when Raft stops.
-            if let Ok(Err(_)) = timeout(LOOK_EVERY, metrics.changed()).await {
+            if let Ok(Err(_)) = timeout(POLL_INTERVAL, metrics.changed()).await {
                 return;
             }
         }
@@ -157,23 +157,23 @@ impl SecondCopy {
             let stored = matched.map_or(0, |id| id.index);
             let heard = metrics.heartbeat.as_ref().and_then(|all| *all.get(&node)?);
             let needs_snapshot = stored < purged;
-            let sign = Sign {
+            let sign = MemberProgress {
                 stored,
                 last,
                 answers: heard.is_some_and(|at| at.into_inner().elapsed() < self.silence),
                 is_near: !needs_snapshot && last.saturating_sub(stored) <= BEHIND_MAX,
                 needs_snapshot,
             };
-            let standing = members.entry(node).or_insert(Standing::New);
+            let standing = members.entry(node).or_insert(CopyStatus::New);
             let before = std::mem::replace(standing, standing.after(sign, Instant::now()));
             match (before, *standing) {
-                (Standing::Counts, Standing::LeftOut(..)) => left_out(node),
-                (Standing::LeftOut(..), Standing::Counts) => {
+                (CopyStatus::Counts, CopyStatus::LeftOut(..)) => left_out(node),
+                (CopyStatus::LeftOut(..), CopyStatus::Counts) => {
                     tracing::info!(node, "answers wait for its copy again");
                 }
-                (Standing::New | Standing::Counts | Standing::LeftOut(..), _) => {}
+                (CopyStatus::New | CopyStatus::Counts | CopyStatus::LeftOut(..), _) => {}
             }
-            if *standing == Standing::Counts {
+            if *standing == CopyStatus::Counts {
                 counting.push((node, sign.stored));
             }
         }
@@ -183,7 +183,7 @@ impl SecondCopy {
     fn leave_out(&self, counting: &[(NodeId, u64)], index: u64) {
         let mut members = lock(&self.members);
         for (node, _) in counting {
-            members.insert(*node, Standing::LeftOut(index, Instant::now()));
+            members.insert(*node, CopyStatus::LeftOut(index, Instant::now()));
             left_out(*node);
         }
     }
@@ -203,7 +203,7 @@ mod tests {
     #[test]
     fn who_keeps_up_counts_and_who_falls_silent_has_to_earn_it_again() {
         let begun = Instant::now();
-        let sign = |answers, is_near, needs_snapshot| Sign {
+        let sign = |answers, is_near, needs_snapshot| MemberProgress {
             stored: 7,
             last: 7,
             answers,
@@ -212,11 +212,11 @@ mod tests {
         };
         let (well, far) = (sign(true, true, false), sign(true, false, false));
         let (silent, lost) = (sign(false, true, false), sign(true, false, true));
-        let hangs = Sign { stored: 6, ..well };
-        let mut standing = Standing::New;
+        let hangs = MemberProgress { stored: 6, ..well };
+        let mut standing = CopyStatus::New;
         let mut step = |at: Duration, sign| {
             standing = standing.after(sign, begun + at);
-            standing == Standing::Counts
+            standing == CopyStatus::Counts
         };
         let moment = Duration::from_millis(1);
         for (what, at, sign, counts) in [
@@ -225,13 +225,13 @@ mod tests {
             ("a burst", moment, far, true),
             ("it is silent", moment, silent, false),
             ("it answers again", moment, well, false),
-            ("not for long enough", STEADY, well, false),
-            ("steadily, but its disk hangs", STEADY + moment, hangs, false),
-            ("steadily", STEADY + moment, well, true),
-            ("its log is gone", STEADY + moment, lost, false),
-            ("silent in between", 2 * STEADY, silent, false),
-            ("which counts from there", 2 * STEADY + 2 * moment, well, false),
-            ("at last", 3 * STEADY, well, true),
+            ("not for long enough", READMISSION_DELAY, well, false),
+            ("steadily, but its disk hangs", READMISSION_DELAY + moment, hangs, false),
+            ("steadily", READMISSION_DELAY + moment, well, true),
+            ("its log is gone", READMISSION_DELAY + moment, lost, false),
+            ("silent in between", 2 * READMISSION_DELAY, silent, false),
+            ("which counts from there", 2 * READMISSION_DELAY + 2 * moment, well, false),
+            ("at last", 3 * READMISSION_DELAY, well, true),
         ] {
             assert_eq!(step(at, sign), counts, "{what}");
         }

@@ -22,11 +22,11 @@ use crate::store::folder::sync_files;
 use crate::store::rocks::{Direct, io_error, scan};
 
 /// The block size of a tar archive. Headers and contents fill whole blocks.
-const BLOCK: u64 = 512;
+const TAR_BLOCK_BYTES: u64 = 512;
 /// The timeout for a snapshot, including the wait for an earlier backup that is still being read.
-const SNAPSHOT_LIMIT: Duration = Duration::from_secs(120);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
 /// The interval between snapshot requests, and between checks of the newest snapshot.
-const ASK_EVERY: Duration = Duration::from_secs(2);
+const TRIGGER_INTERVAL: Duration = Duration::from_secs(2);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// Bytes that are read at a time.
 const READ_BYTES: usize = 1 << 20;
@@ -49,7 +49,7 @@ pub enum BackupError {
     #[error(
         "no snapshot was made within {} s: another backup is still being read, or the disk is \
          full; the node's log says which",
-        SNAPSHOT_LIMIT.as_secs()
+        SNAPSHOT_TIMEOUT.as_secs()
     )]
     NoSnapshot,
     /// The file is not a backup.
@@ -94,9 +94,9 @@ impl Backup {
         let manifest = self.snapshot.manifest();
         let first = u64::try_from(manifest.to_bytes().len()).unwrap_or(u64::MAX);
         let contents = std::iter::once(first).chain(manifest.files.iter().map(|file| file.bytes));
-        let blocks = contents.map(|bytes| bytes.div_ceil(BLOCK).saturating_add(1));
+        let blocks = contents.map(|bytes| bytes.div_ceil(TAR_BLOCK_BYTES).saturating_add(1));
         // Two empty blocks end an archive.
-        blocks.fold(2, u64::saturating_add).saturating_mul(BLOCK)
+        blocks.fold(2, u64::saturating_add).saturating_mul(TAR_BLOCK_BYTES)
     }
 
     /// Writes it; this takes as long as its disk and the writer need.
@@ -145,13 +145,13 @@ impl Core {
             folder.filter(|folder| folder.manifest().index() >= index)
         };
         let begun = Instant::now();
-        while begun.elapsed() < SNAPSHOT_LIMIT {
+        while begun.elapsed() < SNAPSHOT_TIMEOUT {
             if let Some(folder) = newest() {
                 return Some(folder);
             }
             self.snapshot().await;
             let asked = Instant::now();
-            while asked.elapsed() < ASK_EVERY && newest().is_none() {
+            while asked.elapsed() < TRIGGER_INTERVAL && newest().is_none() {
                 tokio::time::sleep(LOOK_EVERY).await;
             }
         }
@@ -250,8 +250,10 @@ impl<R: Read> Unpacking<'_, R> {
             return Err(self.cut_short(MANIFEST));
         }
         Manifest::from_bytes(&bytes).map_err(|wrong| match wrong {
-            manifest::Wrong::TooNew(text) => BackupError::TooNew { path: self.path.into(), text },
-            manifest::Wrong::Damaged(text) => self.damaged(&format!("{MANIFEST} ({text})")),
+            manifest::ManifestError::TooNew(text) => {
+                BackupError::TooNew { path: self.path.into(), text }
+            }
+            manifest::ManifestError::Damaged(text) => self.damaged(&format!("{MANIFEST} ({text})")),
         })
     }
 

@@ -23,7 +23,7 @@ use crate::peers::freshness::known_at_stop;
 use crate::recovery::backup::{BackupError, unpack};
 use crate::snapshot::Snapshots;
 use crate::snapshot::build::copy_state;
-use crate::start::former::{FORMER, UNTOLD};
+use crate::start::former::{FORMER_FOLDER, MISSING_IDENTITY_EFFECT};
 use crate::start::open::{Founding, MEMBER, MemberFile, OpenError, member_of, save_member};
 use crate::store::StoreError;
 use crate::store::database_guard::wait_until_closed;
@@ -35,11 +35,11 @@ use crate::store::state::{Generation, StateStore, first_generation};
 use crate::types::{LogEntry, LogId, Membership, StoredMembership, Vote, log_id};
 
 /// The timeout for closing the databases.
-const CLOSE_LIMIT: Duration = Duration::from_secs(5);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The folder and machine on which a cluster is rebuilt.
 #[derive(Clone, Debug)]
-pub struct Beginning {
+pub struct RebuildTarget {
     /// An empty folder, which becomes that of the new cluster's only member.
     pub data: PathBuf,
     /// The member's name.
@@ -54,7 +54,7 @@ pub struct Beginning {
 
 /// A new cluster that continues with the state of an old one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refounded {
+pub struct Rebuilt {
     /// Its id.
     pub cluster: String,
     /// The id of the one before.
@@ -71,7 +71,7 @@ pub struct Refounded {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recovered {
     /// The new cluster.
-    pub cluster: Refounded,
+    pub cluster: Rebuilt,
     /// True if this machine was the only voter, so that no acknowledged write can be missing.
     pub is_complete: bool,
     /// The time up to which this machine is known to have every write, if it was stopped cleanly.
@@ -93,7 +93,7 @@ pub struct Unconfirmed {
 
 /// A summary of the cluster, read from a member's folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Survey {
+pub struct FolderSummary {
     /// The cluster's id.
     pub cluster: String,
     /// The name of this member.
@@ -108,7 +108,7 @@ pub struct Survey {
     pub complete_until: Option<u64>,
 }
 
-impl Survey {
+impl FolderSummary {
     /// Returns whether this member needs no other one.
     #[must_use]
     pub fn decides_alone(&self) -> bool {
@@ -124,7 +124,7 @@ impl Survey {
 
 /// A failure to rebuild a cluster.
 #[derive(Debug, thiserror::Error)]
-pub enum RefoundError {
+pub enum RebuildError {
     /// The backup cannot be used.
     #[error(transparent)]
     Backup(#[from] BackupError),
@@ -143,24 +143,24 @@ pub enum RefoundError {
 ///
 /// # Errors
 /// When the folder is not a member's, or cannot be read.
-pub async fn survey(data: &Path) -> Result<Survey, RefoundError> {
-    let found = look(data);
+pub async fn survey(data: &Path) -> Result<FolderSummary, RebuildError> {
+    let found = summarize(data);
     // The same process may open the folder next.
-    wait_until_closed(data, CLOSE_LIMIT).await;
+    wait_until_closed(data, CLOSE_TIMEOUT).await;
     found
 }
 
-fn look(data: &Path) -> Result<Survey, RefoundError> {
+fn summarize(data: &Path) -> Result<FolderSummary, RebuildError> {
     let member = member_at(data)?;
     let (log, state) = (LogStore::open(data, &cache())?, StateStore::open(data, &cache())?);
     let generation = state.current();
-    let unusable = |source| RefoundError::from(StoreError::io(data)(source));
-    let fault = |fault| RefoundError::from(StoreError::fault(generation.path(), &fault));
+    let unusable = |source| RebuildError::from(StoreError::io(data)(source));
+    let fault = |fault| RebuildError::from(StoreError::fault(generation.path(), &fault));
     let voters = voters(&log, &generation).map_err(unusable)?;
     let members = cluster::members(&*generation).map_err(fault)?;
     let name = members.iter().find(|row| row.id == member.node).map(|row| row.name.clone());
     let voting = members.iter().filter(|row| voters.contains(&row.id));
-    Ok(Survey {
+    Ok(FolderSummary {
         cluster: member.cluster,
         name: name.unwrap_or(member.name),
         voters: voting.map(|row| row.name.clone()).collect(),
@@ -186,8 +186,8 @@ fn voters(log: &LogStore, state: &Generation) -> io::Result<BTreeSet<NodeId>> {
 }
 
 /// Returns the folder's member file.
-fn member_at(data: &Path) -> Result<MemberFile, RefoundError> {
-    let nobody = || RefoundError::Refused(format!("{}: is no member's folder", data.display()));
+fn member_at(data: &Path) -> Result<MemberFile, RebuildError> {
+    let nobody = || RebuildError::Refused(format!("{}: is no member's folder", data.display()));
     member_of(data)?.ok_or_else(nobody)
 }
 
@@ -196,8 +196,8 @@ fn member_at(data: &Path) -> Result<MemberFile, RefoundError> {
 ///
 /// # Errors
 /// When disk I/O fails.
-pub fn move_in(made: &Path, data: &Path) -> Result<(), RefoundError> {
-    let unusable = |source| RefoundError::from(StoreError::io(made)(source));
+pub fn move_in(made: &Path, data: &Path) -> Result<(), RebuildError> {
+    let unusable = |source| RebuildError::from(StoreError::io(made)(source));
     for entry in fs::read_dir(made).map_err(unusable)? {
         let name = entry.map_err(unusable)?.file_name();
         if name != MEMBER {
@@ -212,17 +212,18 @@ pub fn move_in(made: &Path, data: &Path) -> Result<(), RefoundError> {
 /// Founds a cluster from a backup. `progress` receives the bytes read and the total.
 ///
 /// # Errors
-/// See [`RefoundError`]; the folder then holds whatever was made.
+/// See [`RebuildError`]; the folder then holds whatever was made.
 pub async fn restore(
-    beginning: &Beginning,
+    destination: &RebuildTarget,
     backup: &Path,
     progress: impl Fn(u64, u64) + Send + 'static,
-) -> Result<Refounded, RefoundError> {
-    let (path, to) = (backup.to_owned(), first_generation(&beginning.data));
-    let unpacked = beginning.jobs.blocking("unpack backup", move || unpack(&path, &to, &progress));
-    unpacked.await.map_err(|error| RefoundError::Refused(error.to_string()))??;
-    let state = StateStore::open(&beginning.data, &cache())?;
-    refound(beginning, state, "cluster.restore").await
+) -> Result<Rebuilt, RebuildError> {
+    let (path, to) = (backup.to_owned(), first_generation(&destination.data));
+    let unpacked =
+        destination.jobs.blocking("unpack backup", move || unpack(&path, &to, &progress));
+    unpacked.await.map_err(|error| RebuildError::Refused(error.to_string()))??;
+    let state = StateStore::open(&destination.data, &cache())?;
+    rebuild(destination, state, "cluster.restore").await
 }
 
 /// Founds a cluster from a member's folder, including its whole log. An unacknowledged entry may
@@ -231,39 +232,39 @@ pub async fn restore(
 /// With `drop_unconfirmed`, entries that this member does not know to be committed are left out.
 ///
 /// # Errors
-/// See [`RefoundError`]; the new folder then holds whatever was made.
+/// See [`RebuildError`]; the new folder then holds whatever was made.
 pub async fn recover(
-    beginning: &Beginning,
+    destination: &RebuildTarget,
     old: &Path,
     drop_unconfirmed: bool,
-) -> Result<Recovered, RefoundError> {
-    let unusable = |source| RefoundError::from(StoreError::io(old)(source));
+) -> Result<Recovered, RebuildError> {
+    let unusable = |source| RebuildError::from(StoreError::io(old)(source));
     let member = member_at(old)?;
     let mut log = LogStore::open(old, &cache())?;
     let (applied, voters) = {
         let state = StateStore::open(old, &cache())?;
         let generation = state.current();
-        copy_state(&generation, &first_generation(&beginning.data)).map_err(unusable)?;
+        copy_state(&generation, &first_generation(&destination.data)).map_err(unusable)?;
         let (applied, _membership) = generation.position().map_err(unusable)?;
         (applied, voters(&log, &generation).map_err(unusable)?)
     };
-    let state = StateStore::open(&beginning.data, &cache())?;
+    let state = StateStore::open(&destination.data, &cache())?;
     let committed = log.read_committed().await.map_err(unusable)?.max(applied);
     let last = if drop_unconfirmed { committed } else { log.last().max(committed) };
     let unconfirmed = replay(&mut log, &state, committed, last).await.map_err(unusable)?;
     drop(log);
     match NodeIdentity::load(old) {
         Ok(identity) => {
-            let former = beginning.data.join(FORMER);
+            let former = destination.data.join(FORMER_FOLDER);
             fs::create_dir_all(&former).map_err(unusable)?;
             identity.save(&former).map_err(OpenError::from)?;
         }
-        Err(error) => tracing::warn!("{UNTOLD}: {}", error_chain(&error)),
+        Err(error) => tracing::warn!("{MISSING_IDENTITY_EFFECT}: {}", error_chain(&error)),
     }
     Ok(Recovered {
         is_complete: voters == BTreeSet::from([member.node]),
         complete_until: known_at_stop(&Local::open(old)?),
-        cluster: refound(beginning, state, "cluster.recover").await?,
+        cluster: rebuild(destination, state, "cluster.recover").await?,
         unconfirmed,
     })
 }
@@ -303,17 +304,17 @@ fn describe(entry: &LogEntry) -> Option<Unconfirmed> {
 }
 
 /// Makes a state that of a new cluster, and the folder around it that of its only member.
-async fn refound(
-    beginning: &Beginning,
+async fn rebuild(
+    destination: &RebuildTarget,
     state: StateStore,
     action: &str,
-) -> Result<Refounded, RefoundError> {
-    let data = &beginning.data;
-    let unusable = |source| RefoundError::from(StoreError::io(data)(source));
+) -> Result<Rebuilt, RebuildError> {
+    let data = &destination.data;
+    let unusable = |source| RebuildError::from(StoreError::io(data)(source));
     let generation = state.current();
-    let fault = |fault| RefoundError::from(StoreError::fault(generation.path(), &fault));
+    let fault = |fault| RebuildError::from(StoreError::fault(generation.path(), &fault));
     let (applied, _members) = generation.position().map_err(unusable)?;
-    let nothing = || RefoundError::Refused("there is no state to go on with".to_owned());
+    let nothing = || RebuildError::Refused("there is no state to go on with".to_owned());
     let applied = applied.ok_or_else(nothing)?;
     let before = cluster::info(&*generation).map_err(fault)?.ok_or_else(nothing)?;
     let members = cluster::members(&*generation).map_err(fault)?;
@@ -322,19 +323,19 @@ async fn refound(
     // Ids are places in the log, so that none is ever used again in the whole line of clusters.
     let node = applied.index.saturating_add(1);
     let id = log_id(applied.leader_id.term.saturating_add(1), node, node);
-    let founding = Founding::new(node, beginning.wall_millis)?;
+    let founding = Founding::new(node, destination.wall_millis)?;
     let new = NewCluster {
         cluster: &founding.cluster,
         authority: founding.authority.certificate(),
         public_key: &founding.identity.key().public_key(),
-        name: &beginning.name,
-        host: &beginning.host,
-        at: beginning.wall_millis,
+        name: &destination.name,
+        host: &destination.host,
+        at: destination.wall_millis,
         action,
     };
     let mut overlay = Overlay::new(Direct(&generation));
-    let refounded = cluster::refound(&mut overlay, node, &new).map_err(fault)?;
-    refounded.map_err(|refusal| RefoundError::Refused(refusal.to_string()))?;
+    let rebuilt = cluster::rebuild(&mut overlay, node, &new).map_err(fault)?;
+    rebuilt.map_err(|refusal| RebuildError::Refused(refusal.to_string()))?;
     digest::seal(&mut overlay, node).map_err(fault)?;
     let alone =
         Membership::new(vec![BTreeSet::from([node])], BTreeMap::from([(node, EmptyNode::new())]))
@@ -344,25 +345,25 @@ async fn refound(
     drop(generation);
 
     begin_log(data, id).await?;
-    keep_snapshot(state, id, &beginning.jobs).await.map_err(unusable)?;
+    keep_snapshot(state, id, &destination.jobs).await.map_err(unusable)?;
     founding.save(data)?;
     let member = MemberFile {
         node,
         cluster: founding.cluster.clone(),
-        name: beginning.name.clone(),
+        name: destination.name.clone(),
         authority: founding.authority.certificate().to_vec(),
         known: Vec::new(),
         founder: false,
-        host: beginning.host.clone(),
+        host: destination.host.clone(),
     };
     save_member(data, &member)?;
     let members = members.into_iter().map(|member| member.name).collect();
     let index = applied.index;
-    Ok(Refounded { cluster: founding.cluster, before: before.cluster, members, index, at_millis })
+    Ok(Rebuilt { cluster: founding.cluster, before: before.cluster, members, index, at_millis })
 }
 
 /// Makes an empty log that begins after an entry.
-async fn begin_log(data: &Path, after: LogId) -> Result<(), RefoundError> {
+async fn begin_log(data: &Path, after: LogId) -> Result<(), RebuildError> {
     let unusable = |source| StoreError::io(data)(source);
     let mut log = LogStore::open(data, &cache())?;
     let vote = Vote::new(after.leader_id.term, after.leader_id.node_id);

@@ -27,12 +27,12 @@ const COPY_BYTES: usize = 1 << 20;
 #[derive(Debug)]
 pub(crate) struct Builder {
     snapshots: Arc<Snapshots>,
-    checkpoint: io::Result<Taken>,
+    checkpoint: io::Result<SnapshotSource>,
 }
 
 /// The source of a snapshot, as captured by the worker.
 #[derive(Debug)]
-enum Taken {
+enum SnapshotSource {
     /// A checkpoint that is still to be finished.
     Checkpoint(PathBuf, SnapshotMeta),
     /// No checkpoint could be taken: the rows are to be copied into the folder.
@@ -52,13 +52,13 @@ impl Snapshots {
         Builder { snapshots: self.clone(), checkpoint }
     }
 
-    fn take(&self, generation: Arc<Generation>) -> io::Result<Taken> {
+    fn take(&self, generation: Arc<Generation>) -> io::Result<SnapshotSource> {
         let (last_log_id, last_membership) = generation.position()?;
         let meta = SnapshotMeta { last_log_id, last_membership };
         if let Some(newest) = self.newest_folder()
             && newest.manifest().meta()? == meta
         {
-            return Ok(Taken::Newest(newest));
+            return Ok(SnapshotSource::Newest(newest));
         }
         let index = last_log_id.map_or(0, |id| id.index);
         let path = self.root.join(format!("s-{index:020}.new"));
@@ -72,10 +72,10 @@ impl Snapshots {
         if let Err(error) = checkpoint {
             // Some file systems (FAT, exFAT) have no hard links.
             tracing::debug!("snapshot: copied, since there can be no checkpoint: {error}");
-            return Ok(Taken::Rows(path, generation));
+            return Ok(SnapshotSource::Rows(path, generation));
         }
         failpoint("build.taken");
-        Ok(Taken::Checkpoint(path, meta))
+        Ok(SnapshotSource::Checkpoint(path, meta))
     }
 }
 
@@ -86,9 +86,11 @@ impl Builder {
             Err(io::Error::other("snapshot: was built before")),
         );
         let finish = move || match taken? {
-            Taken::Newest(folder) => Ok(folder),
-            Taken::Checkpoint(path, meta) => finish(&path, &meta),
-            Taken::Rows(path, generation) => finish(&path, &copy_rows(&generation, &path)?),
+            SnapshotSource::Newest(folder) => Ok(folder),
+            SnapshotSource::Checkpoint(path, meta) => finish(&path, &meta),
+            SnapshotSource::Rows(path, generation) => {
+                finish(&path, &copy_rows(&generation, &path)?)
+            }
         };
         let jobs = &self.snapshots.jobs;
         let folder = jobs.blocking("snapshot-build", finish).await.map_err(io::Error::other)??;

@@ -44,7 +44,7 @@ pub(crate) struct FileEntry {
 
 /// An unusable manifest.
 #[derive(Debug)]
-pub(crate) enum Wrong {
+pub(crate) enum ManifestError {
     /// A newer binary wrote the manifest.
     TooNew(String),
     /// The manifest is corrupt.
@@ -80,13 +80,13 @@ impl Manifest {
     ///
     /// # Errors
     /// When the manifest is damaged, or has a newer format.
-    pub(crate) fn from_bytes(bytes: &[u8]) -> Result<Self, Wrong> {
-        let manifest: Self = unseal(bytes).map_err(Wrong::Damaged)?;
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Result<Self, ManifestError> {
+        let manifest: Self = unseal(bytes).map_err(ManifestError::Damaged)?;
         let checked = manifest.check();
         if manifest.format > FORMAT {
-            return Err(Wrong::TooNew(checked.err().unwrap_or_default()));
+            return Err(ManifestError::TooNew(checked.err().unwrap_or_default()));
         }
-        checked.map_err(Wrong::Damaged).map(|()| manifest)
+        checked.map_err(ManifestError::Damaged).map(|()| manifest)
     }
 
     /// Reads a manifest from its file.

@@ -18,7 +18,7 @@ use crate::store::failpoint::failpoint;
 use crate::store::folder::{sync_files, sync_folder, write_file};
 
 /// The retention time of a partially received snapshot.
-const PARTIAL_KEPT: Duration = Duration::from_secs(24 * 3600);
+const PARTIAL_TTL: Duration = Duration::from_secs(24 * 3600);
 /// Bytes that must stay free on the disk next to a snapshot that is received.
 const DISK_RESERVE_BYTES: u64 = 64 << 20;
 
@@ -85,7 +85,7 @@ impl Receiver {
         write_file(&path.join(MANIFEST), &manifest.to_bytes())?;
         failpoint("receive.begun");
         if let Some(own) = own {
-            self.take_known(&manifest, own.path(), own.manifest(), &path);
+            self.link_known_files(&manifest, own.path(), own.manifest(), &path);
         }
         self.take_over(&manifest, &path)?;
         let missing = missing(&manifest, &path)?;
@@ -105,7 +105,7 @@ impl Receiver {
                 continue;
             }
             if let Ok(known) = Manifest::load(&other.join(MANIFEST)) {
-                self.take_known(manifest, &other, &known, path);
+                self.link_known_files(manifest, &other, &known, path);
             }
             fs::remove_dir_all(&other)?;
         }
@@ -113,7 +113,13 @@ impl Receiver {
     }
 
     /// Links files that another folder has completely; whatever fails is simply sent.
-    fn take_known(&self, manifest: &Manifest, folder: &Path, known: &Manifest, target: &Path) {
+    fn link_known_files(
+        &self,
+        manifest: &Manifest,
+        folder: &Path,
+        known: &Manifest,
+        target: &Path,
+    ) {
         let distrusted = lock(&self.distrusted);
         for file in &manifest.files {
             let same = known
@@ -295,7 +301,7 @@ pub(crate) fn sweep(root: &Path) -> io::Result<()> {
         let entry = entry?;
         let partial = entry.file_name().to_string_lossy().starts_with("r-");
         let age = entry.metadata()?.modified()?.elapsed().unwrap_or_default();
-        if partial && age > PARTIAL_KEPT {
+        if partial && age > PARTIAL_TTL {
             fs::remove_dir_all(entry.path())?;
         }
     }

@@ -24,7 +24,7 @@ use crate::transport::quic::{self, JoinError, StartError};
 use crate::wire::{decode, encode, seal, unseal};
 
 /// The timeout of one round of dialling for a join.
-const JOIN_LIMIT: Duration = Duration::from_secs(15);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The configuration with which a node starts.
 #[derive(Clone, Debug)]
@@ -416,7 +416,7 @@ async fn ask_to_join(
             addresses: config.advertised(config.bind),
         })
     };
-    let answered = quic::join(code, seeds, config.clock.clone(), request, JOIN_LIMIT).await;
+    let answered = quic::join(code, seeds, config.clock.clone(), request, JOIN_TIMEOUT).await;
     let bytes = answered.map_err(OpenError::Unreachable)?;
     let answer = decode::<JoinAnswer>(&bytes)
         .map_err(|text| OpenError::Later(format!("the answer cannot be read: {text}")))?;

@@ -16,7 +16,7 @@ use super::StoreError;
 static OPEN: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
 /// The interval between checks whether a database is closed.
-const CHECK_EVERY: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Waits until this process has no database of a data folder open, and returns whether that was in
 /// time. Only then may another process use the folder.
@@ -27,7 +27,7 @@ pub async fn wait_until_closed(data: &Path, limit: Duration) -> bool {
         if begun.elapsed() >= limit {
             return false;
         }
-        tokio::time::sleep(CHECK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     true
 }

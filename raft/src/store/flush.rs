@@ -27,7 +27,7 @@ use crate::types::{LogId, TypeConfig};
 
 /// The time that closing the store waits for a thread that is blocked on the disk. After that, the
 /// thread keeps the database, which cannot be reopened until the process ends.
-const END_LIMIT: Duration = Duration::from_millis(if cfg!(test) { 300 } else { 5_000 });
+const JOIN_TIMEOUT: Duration = Duration::from_millis(if cfg!(test) { 300 } else { 5_000 });
 
 /// A waiter for a flush.
 enum Waiter {
@@ -253,7 +253,7 @@ impl Drop for Flusher {
     fn drop(&mut self) {
         drop(lock(&self.order).jobs.take());
         for thread in self.threads.drain(..) {
-            if !thread.join(END_LIMIT) {
+            if !thread.join(JOIN_TIMEOUT) {
                 tracing::error!("log: the disk does not answer, the log stays open");
                 // The other thread ends after this one.
                 return;

@@ -23,7 +23,7 @@ use super::rocks::log_options;
 /// # Errors
 /// [`StoreError::Damaged`] when something at or below the mark is missing or unreadable.
 pub(super) fn open(path: &Path, mark: Mark, cache: &Cache) -> Result<DB, StoreError> {
-    let (copy, torn) = (beside(path, "recovered"), beside(path, "torn"));
+    let (copy, torn) = (sibling_path(path, "recovered"), sibling_path(path, "torn"));
     finish_swap(path, &copy, &torn).map_err(StoreError::io(path))?;
     let refused = match open_with(path, DBRecoveryMode::TolerateCorruptedTailRecords, cache) {
         Ok(db) => return check_mark(&db, path, mark).map(|_reaches| db),
@@ -100,7 +100,7 @@ fn database(path: &Path, error: rocksdb::Error) -> StoreError {
 }
 
 /// Returns a sibling path of the log, with a suffix after its name.
-fn beside(path: &Path, word: &str) -> PathBuf {
+fn sibling_path(path: &Path, word: &str) -> PathBuf {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".");
     name.push(word);

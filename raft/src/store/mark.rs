@@ -2,7 +2,7 @@
 //! (decision 22).
 //!
 //! It is written next to later groups, does not delay any answer, and trails the log by
-//! [`MARK_EVERY`] at most. When a damaged log has been opened as far as it can be read, the mark
+//! [`MARK_INTERVAL`] at most. When a damaged log has been opened as far as it can be read, the mark
 //! tells whether something acknowledged is missing. The mark may be behind the disk but never ahead
 //! of it: it is lowered before entries are removed.
 
@@ -26,7 +26,7 @@ use super::worker::Worker;
 ///
 /// Entries acknowledged within this time before a crash can be lost unnoticed if the disk also
 /// damages synced data. Tests write marks often, so that a kill interrupts a write.
-const MARK_EVERY: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 50 });
+const MARK_INTERVAL: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 50 });
 /// The size of the file: three numbers, within one sector.
 const MARK_BYTES: usize = 24;
 
@@ -133,7 +133,7 @@ impl MarkFile {
             // One mark covers all groups of this time. The wait ends early when the store is
             // closed. It does not wait for the waker: that would wake this thread for each group,
             // for nothing.
-            let _closed = closed.recv_timeout(MARK_EVERY);
+            let _closed = closed.recv_timeout(MARK_INTERVAL);
             self.write_newest();
         }
     }

@@ -32,7 +32,7 @@ pub(super) struct Milestones {
 
 /// The milestones that an append adds.
 #[derive(Debug)]
-pub(super) struct Added {
+pub(super) struct NewMilestones {
     rows: Vec<(u64, u64)>,
     total: u64,
 }
@@ -70,8 +70,8 @@ impl Milestones {
     }
 
     /// Adds the rows that become due with entries to the batch that writes these.
-    pub(super) fn put(&self, batch: &mut WriteBatch, entries: &[(u64, Vec<u8>)]) -> Added {
-        let mut added = Added { rows: Vec::new(), total: self.total };
+    pub(super) fn put(&self, batch: &mut WriteBatch, entries: &[(u64, Vec<u8>)]) -> NewMilestones {
+        let mut added = NewMilestones { rows: Vec::new(), total: self.total };
         for (index, value) in entries {
             let before = added.total;
             added.total = before.saturating_add(length(value));
@@ -84,7 +84,7 @@ impl Milestones {
     }
 
     /// Records the milestones that an append has written.
-    pub(super) fn add(&mut self, added: Added) {
+    pub(super) fn add(&mut self, added: NewMilestones) {
         self.total = added.total;
         self.rows.extend(added.rows);
     }

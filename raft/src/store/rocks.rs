@@ -49,7 +49,7 @@ fn common(cache: &Cache) -> Options {
 /// Write buffers of the log, used when its disk is slow. They hold more than all pending proposals.
 const LOG_BUFFERS: i32 = 16;
 /// More files than the log's first level ever has.
-const NEVER: i32 = 1 << 20;
+const FILES_UNLIMITED: i32 = 1 << 20;
 
 /// Options of `log/`: its write-ahead log stays in memory until the flush thread syncs it.
 ///
@@ -59,8 +59,8 @@ pub(crate) fn log_options(cache: &Cache, recovery: DBRecoveryMode) -> Options {
     let mut options = common(cache);
     options.set_manual_wal_flush(true);
     options.set_max_write_buffer_number(LOG_BUFFERS);
-    options.set_level_zero_slowdown_writes_trigger(NEVER);
-    options.set_level_zero_stop_writes_trigger(NEVER);
+    options.set_level_zero_slowdown_writes_trigger(FILES_UNLIMITED);
+    options.set_level_zero_stop_writes_trigger(FILES_UNLIMITED);
     options.set_soft_pending_compaction_bytes_limit(0);
     options.set_hard_pending_compaction_bytes_limit(0);
     options.set_wal_recovery_mode(recovery);

@@ -38,9 +38,9 @@ const POSITION_KEY: &[u8] = &[0x00, b'p'];
 /// The file that names the generation in use.
 const CURRENT: &str = "CURRENT";
 /// The maximum time that a query may read one view of the state.
-const QUERY_LIMIT: Duration = Duration::from_secs(5);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The number of the first generation in a new folder.
-const FIRST: u64 = 1;
+const FIRST_GENERATION: u64 = 1;
 
 /// The position up to which the log has been applied to the state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -179,7 +179,7 @@ fn name(number: u64) -> String {
 
 /// Returns the folder of the first generation in a data folder.
 pub(crate) fn first_generation(data: &Path) -> PathBuf {
-    data.join("state").join(name(FIRST))
+    data.join("state").join(name(FIRST_GENERATION))
 }
 
 fn number_of(name: &str) -> Option<u64> {
@@ -196,7 +196,7 @@ impl StateStore {
         fs::create_dir_all(&root).map_err(StoreError::io(&root))?;
         let file = root.join(CURRENT);
         let named = named_generation(&root, &file)?;
-        let number = named.unwrap_or(FIRST);
+        let number = named.unwrap_or(FIRST_GENERATION);
         let generation = Generation::open(&root, number, named.is_none(), cache)?;
         if named.is_none() {
             write_file(&file, name(number).as_bytes()).map_err(StoreError::io(&file))?;
@@ -271,7 +271,7 @@ impl StateStore {
         self.view_until(None, query)
     }
 
-    /// Runs a query that may take long, depending on the caller: after [`QUERY_LIMIT`] it reads
+    /// Runs a query that may take long, depending on the caller: after [`QUERY_TIMEOUT`] it reads
     /// nothing more (decision 13).
     ///
     /// # Errors
@@ -280,7 +280,7 @@ impl StateStore {
         &self,
         query: impl FnOnce(&View<'_>) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
-        self.view_until(Some(Instant::now() + QUERY_LIMIT), query)
+        self.view_until(Some(Instant::now() + QUERY_TIMEOUT), query)
     }
 
     fn view_until<T>(
@@ -314,7 +314,9 @@ fn named_generation(root: &Path, file: &Path) -> Result<Option<u64>, StoreError>
             for entry in fs::read_dir(root).map_err(StoreError::io(root))? {
                 let entry = entry.map_err(StoreError::io(root))?;
                 let found = entry.file_name();
-                if number_of(&found.to_string_lossy()).is_some_and(|number| number != FIRST) {
+                if number_of(&found.to_string_lossy())
+                    .is_some_and(|number| number != FIRST_GENERATION)
+                {
                     return damaged("is missing, and generations are there");
                 }
             }
@@ -353,7 +355,7 @@ impl std::fmt::Debug for View<'_> {
 impl View<'_> {
     fn check_time(&self, key: &[u8]) -> Result<(), Fault> {
         if self.until.is_some_and(|until| Instant::now() >= until) {
-            let text = format!("the query took longer than {} s", QUERY_LIMIT.as_secs());
+            let text = format!("the query took longer than {} s", QUERY_TIMEOUT.as_secs());
             return Err(Fault::at(key, text));
         }
         Ok(())
@@ -422,7 +424,7 @@ mod tests {
         };
         let value = Some(b"value".to_vec());
         assert_eq!(look(None), Ok((value.clone(), 1)));
-        assert_eq!(look(Some(Instant::now() + QUERY_LIMIT)), Ok((value, 1)));
+        assert_eq!(look(Some(Instant::now() + QUERY_TIMEOUT)), Ok((value, 1)));
         let late = look(Some(Instant::now())).unwrap_err();
         assert!(late.what.contains("longer than 5 s"), "{late}");
         let scanned = store.view_until(Some(Instant::now()), |view| {

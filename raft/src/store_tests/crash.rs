@@ -27,7 +27,7 @@ const SEED: u64 = 20_261_201;
 /// Entries of the whole log.
 const COUNT: usize = 420;
 /// The last index of the donor's snapshot.
-const DONOR: u64 = 300;
+const DONOR_LAST_INDEX: u64 = 300;
 /// The term of the donor's entries, above all earlier ones.
 const DONOR_TERM: u64 = 100;
 /// The term of what is written after the crash.
@@ -194,11 +194,11 @@ impl Life {
         assert_eq!(folder.verify().unwrap(), None);
         let meta = manifest.meta().unwrap();
         self.stores.machine.install_snapshot(&meta, folder).await.unwrap();
-        self.acks.say("installed", DONOR, DONOR_TERM);
-        self.next = DONOR + 1;
+        self.acks.say("installed", DONOR_LAST_INDEX, DONOR_TERM);
+        self.next = DONOR_LAST_INDEX + 1;
         self.term = DONOR_TERM;
         self.terms.resize(usize::try_from(self.next).unwrap(), DONOR_TERM);
-        self.purge(DONOR).await;
+        self.purge(DONOR_LAST_INDEX).await;
     }
 }
 
@@ -231,7 +231,7 @@ async fn live(task: &Task) {
         }
     }
     if task.truncation {
-        let beyond = DONOR + 5 - life.next;
+        let beyond = DONOR_LAST_INDEX + 5 - life.next;
         life.tail(beyond).await;
     }
     life.install(&task.donor).await;
@@ -278,7 +278,7 @@ fn dies(task: &Task) -> bool {
 
 /// The contents that the folder must have, according to the acknowledgements.
 #[derive(Debug, Default)]
-struct Demands {
+struct Expectations {
     /// Entries that must exist: index, term, and whether the script wrote them.
     entries: Vec<(u64, u64, bool)>,
     vote: u64,
@@ -286,7 +286,7 @@ struct Demands {
     purged: u64,
 }
 
-impl Demands {
+impl Expectations {
     fn read(path: &Path) -> Self {
         let mut demands = Self::default();
         for line in fs::read_to_string(path).unwrap_or_default().lines() {
@@ -318,7 +318,7 @@ impl World {
         let script = Script::new(SEED, COUNT);
         let folder = tempfile::tempdir().unwrap();
         let mut stores = Stores::open(folder.path()).unwrap();
-        let entries = script.range(DONOR_TERM, 0..DONOR + 1);
+        let entries = script.range(DONOR_TERM, 0..DONOR_LAST_INDEX + 1);
         stores.append(entries.clone()).await;
         stores.apply(entries).await;
         stores.build().await;
@@ -334,7 +334,7 @@ impl World {
         let task = self.task(folder.path(), point, count);
         let task = Task { older, truncation, ..task };
         let died = dies(&task);
-        self.compare(&task, &Demands::read(&task.acks)).await;
+        self.compare(&task, &Expectations::read(&task.acks)).await;
         died
     }
 
@@ -352,7 +352,7 @@ impl World {
         task
     }
 
-    async fn compare(&self, task: &Task, demands: &Demands) {
+    async fn compare(&self, task: &Task, demands: &Expectations) {
         let mut stores =
             Stores::open(&task.data).unwrap_or_else(|error| panic!("{task:?}: {error}"));
         let applied = stores.applied().map_or(0, |id| id.index);
@@ -365,7 +365,10 @@ impl World {
             "{task:?}: applied {applied}, log {purged}..={last}, snapshot {snapshot}, {demands:?}"
         );
         // The state is never ahead of the log, unless a snapshot took it there.
-        assert!(applied <= last || applied == DONOR && snapshot == DONOR, "{seen}");
+        assert!(
+            applied <= last || applied == DONOR_LAST_INDEX && snapshot == DONOR_LAST_INDEX,
+            "{seen}"
+        );
         assert!(applied >= demands.applied, "{seen}");
         assert!(purged <= demands.purged, "{seen}");
         assert!(snapshot <= applied, "{seen}");
@@ -373,7 +376,7 @@ impl World {
         let vote = stores.log.read_vote().await.unwrap();
         assert!(vote.map_or(0, |vote| vote.leader_id.term) >= demands.vote, "{seen}: {vote:?}");
         for (index, term, ours) in &demands.entries {
-            if *index <= purged || *index <= DONOR && applied >= DONOR {
+            if *index <= purged || *index <= DONOR_LAST_INDEX && applied >= DONOR_LAST_INDEX {
                 continue;
             }
             let found = stores.log.try_get_log_entries(*index..=*index).await.unwrap();
@@ -448,7 +451,7 @@ async fn a_kill_at_any_moment_loses_nothing_that_was_acknowledged() {
         tokio::time::sleep(until).await;
         child.kill().unwrap();
         child.wait().unwrap();
-        world.compare(&task, &Demands::read(&task.acks)).await;
+        world.compare(&task, &Expectations::read(&task.acks)).await;
     }
 }
 

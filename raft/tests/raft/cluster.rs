@@ -3,7 +3,7 @@
 use nexus_domain::Rejection;
 use nexus_raft::{MemberRole, ProposeError, Role};
 
-use crate::support::{LIMIT, Node, post, register, wait_for};
+use crate::support::{Node, TIMEOUT, post, register, wait_for};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_of_one_writes_reads_and_goes_on_after_a_restart() {
@@ -17,7 +17,7 @@ async fn a_cluster_of_one_writes_reads_and_goes_on_after_a_restart() {
         .unwrap();
     assert_eq!((fresh.value, fresh.stale), (1, None));
     let node = node.stop().await.start().await;
-    assert!(node.cluster.ready(LIMIT).await);
+    assert!(node.cluster.ready(TIMEOUT).await);
     assert_eq!(node.cluster.boot(), 2);
     assert_eq!(post(&node, "mcp-a", "second").await.unwrap(), 2);
 }
@@ -87,8 +87,8 @@ async fn three_machines_become_three_voters_and_outlive_their_leader() {
     assert_eq!(post(&two, "mcp-two", "after the crash").await.unwrap(), 3);
     let one = dead.start().await;
     let applied = two.cluster.local_status().applied;
-    assert!(one.cluster.wait_applied(applied, LIMIT).await, "{:?}", one.cluster.local_status());
-    assert!(three.cluster.wait_applied(applied, LIMIT).await);
+    assert!(one.cluster.wait_applied(applied, TIMEOUT).await, "{:?}", one.cluster.local_status());
+    assert!(three.cluster.wait_applied(applied, TIMEOUT).await);
     let content = |node: &Node| node.cluster.digests().unwrap().now.content;
     wait_for(
         "equal digests",
@@ -111,7 +111,7 @@ async fn a_machine_that_joins_after_the_log_was_purged_gets_a_snapshot() {
     wait_for("a purged log", purged, |purged| *purged > 1400).await;
     let two = Node::join("two", &one, Role::Learner).await;
     let applied = one.cluster.local_status().applied;
-    assert!(two.cluster.wait_applied(applied, LIMIT).await, "{:?}", two.cluster.local_status());
+    assert!(two.cluster.wait_applied(applied, TIMEOUT).await, "{:?}", two.cluster.local_status());
     let last = two
         .cluster
         .read_local(|view| nexus_domain::chat::last_id(view, &nexus_domain::command::Room::Global))
@@ -137,7 +137,7 @@ async fn without_a_quorum_writes_fail_certainly_and_reads_are_stale() {
     let (two, three) = (two.crash().await, three.crash().await);
     // If it was accepted just before the others were missed, a write may be unknown; soon it is a
     // plain no.
-    let deadline = tokio::time::Instant::now() + LIMIT;
+    let deadline = tokio::time::Instant::now() + TIMEOUT;
     loop {
         match post(&one, "mcp-a", "lost").await {
             Err(ProposeError::NoQuorum { missing, .. }) => {
@@ -164,7 +164,7 @@ async fn without_a_quorum_writes_fail_certainly_and_reads_are_stale() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_code_admits_one_machine_and_a_removed_machine_is_cut_off() {
     let one = Node::found("one").await;
-    let invitation = one.cluster.invite(Role::Learner, LIMIT).await.unwrap();
+    let invitation = one.cluster.invite(Role::Learner, TIMEOUT).await.unwrap();
     let text = invitation.code.encode();
     let code = || nexus_raft::InviteCode::parse(&text).unwrap();
     let two = Node::join_with("two", code(), &one).await.unwrap();
@@ -173,7 +173,7 @@ async fn a_code_admits_one_machine_and_a_removed_machine_is_cut_off() {
     assert!(matches!(refused, Err(nexus_raft::OpenError::Refused(_))), "{:?}", refused.err());
     // With a code of another cluster, no member is found that can be trusted.
     let other = Node::found("other").await;
-    let foreign = other.cluster.invite(Role::Learner, LIMIT).await.unwrap().code;
+    let foreign = other.cluster.invite(Role::Learner, TIMEOUT).await.unwrap().code;
     let unreached = Node::join_with("lost", foreign, &one).await;
     let unreached = matches!(unreached, Err(nexus_raft::OpenError::Unreachable(_)));
     assert!(unreached, "a foreign code was taken");

@@ -16,7 +16,7 @@ use tempfile::TempDir;
 use tokio::time::Instant;
 
 /// The timeout of every wait in these tests.
-pub(crate) const LIMIT: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A node with its folder and its jobs.
 #[derive(Debug)]
@@ -57,13 +57,13 @@ impl Node {
         let folder = Arc::new(tempfile::tempdir().unwrap());
         let config = config(folder.path(), name);
         let cluster = Cluster::open(config.clone(), Start::Found).await.unwrap();
-        assert!(cluster.ready(LIMIT).await, "{:?}", cluster.local_status());
+        assert!(cluster.ready(TIMEOUT).await, "{:?}", cluster.local_status());
         Self { cluster, config, folder }
     }
 
     /// Joins the cluster of another node.
     pub(crate) async fn join(name: &str, other: &Node, role: Role) -> Self {
-        let invitation = other.cluster.invite(role, LIMIT * 10).await.unwrap();
+        let invitation = other.cluster.invite(role, TIMEOUT * 10).await.unwrap();
         Self::join_with(name, invitation.code, other).await.unwrap()
     }
 
@@ -119,7 +119,7 @@ impl Stopped {
         let Self { mut config, folder } = self;
         config.jobs = Jobs::new();
         assert!(
-            nexus_raft::wait_until_closed(&config.data, LIMIT).await,
+            nexus_raft::wait_until_closed(&config.data, TIMEOUT).await,
             "the databases are still open"
         );
         let cluster = Cluster::open(config.clone(), Start::Resume).await?;
@@ -180,13 +180,13 @@ pub(crate) async fn wait_for<T: std::fmt::Debug>(
     mut look: impl FnMut() -> T,
     good: impl Fn(&T) -> bool,
 ) -> T {
-    let deadline = Instant::now() + LIMIT;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let seen = look();
         if good(&seen) {
             return seen;
         }
-        assert!(Instant::now() < deadline, "{what}: not within {LIMIT:?}; last seen: {seen:?}");
+        assert!(Instant::now() < deadline, "{what}: not within {TIMEOUT:?}; last seen: {seen:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

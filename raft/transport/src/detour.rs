@@ -57,7 +57,7 @@ use crate::identity::NodeIdentity;
 /// The number of members that are asked for a circuit at once.
 const ASKED_MAX: usize = 8;
 /// The time for which a relay that delivered nothing is skipped, as long as there are others.
-const FAILED_LASTS: Duration = Duration::from_secs(30);
+const FAILED_RELAY_TTL: Duration = Duration::from_secs(30);
 /// The initial pause between searches for a relay to an unreachable node. A sleeping machine needs
 /// no more searches: when it wakes, its own search ends the pause.
 const SEARCH_PAUSE_MIN: Duration = Duration::from_millis(500);
@@ -329,7 +329,7 @@ impl Shared {
         if has_one && !std::mem::take(&mut route.doubted) {
             return None;
         }
-        route.failed.retain(|_, at| at.elapsed() < FAILED_LASTS);
+        route.failed.retain(|_, at| at.elapsed() < FAILED_RELAY_TTL);
         let failed = |member: &NodeId| route.failed.contains_key(member);
         // Failed relays are asked only if there are no others, and no circuit to lose.
         if has_one || !members.iter().all(failed) {

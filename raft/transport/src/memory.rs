@@ -183,7 +183,7 @@ impl Net {
     }
 
     /// Draws the faults of one message: its arrival time, or its loss.
-    fn draw(&self, from: NodeId, to: NodeId) -> Fate {
+    fn draw(&self, from: NodeId, to: NodeId) -> MessageFaults {
         let mut state = self.lock();
         let is_cut = state.cuts.contains(&(from, to));
         let rule = state.rule;
@@ -192,7 +192,7 @@ impl Net {
         let delay = link.delay(&rule);
         let again = link.chance(rule.duplicate).then(|| link.delay(&rule));
         let lost = link.chance(rule.loss) || is_cut;
-        Fate { delay, again, lost }
+        MessageFaults { delay, again, lost }
     }
 
     fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
@@ -219,7 +219,7 @@ impl State {
 
 /// The faults that are applied to one message.
 #[derive(Debug, Clone, Copy)]
-struct Fate {
+struct MessageFaults {
     delay: Duration,
     /// The delay of a second arrival, if there is one.
     again: Option<Duration>,

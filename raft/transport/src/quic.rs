@@ -52,7 +52,7 @@ pub(crate) use self::stream::{QuicReceiver, QuicSender};
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// After this silence, a connection is over. Within it, a keep-alive without an answer is repeated
 /// several times.
-const IDLE_LIMIT: Duration = Duration::from_secs(5);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The most that a LAN usually takes. With the library's 333 ms, one lost packet costs a second.
 const INITIAL_RTT: Duration = Duration::from_millis(50);
 /// The maximum number of open streams per peer: all pending proposals of a node (4,096), with room
@@ -85,7 +85,7 @@ const ANSWER_DONE: u8 = 0;
 const ANSWER_REFUSED: u8 = 1;
 
 /// The time that closing waits for the peers to be notified.
-const CLOSE_LIMIT: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A failure to start the transport.
 #[derive(Debug, thiserror::Error)]
@@ -288,7 +288,7 @@ impl Transport for QuicTransport {
         endpoint.close(VarInt::from_u32(code), truncated(reason));
         self.shared.stop.cancel();
         async move {
-            if timeout(CLOSE_LIMIT, endpoint.wait_idle()).await.is_err() {
+            if timeout(CLOSE_TIMEOUT, endpoint.wait_idle()).await.is_err() {
                 tracing::debug!("not every peer was told that this node closes");
             }
         }
@@ -451,7 +451,7 @@ fn transport() -> TransportConfig {
     let mut config = TransportConfig::default();
     config
         .keep_alive_interval(Some(KEEP_ALIVE))
-        .max_idle_timeout(IdleTimeout::try_from(IDLE_LIMIT).ok())
+        .max_idle_timeout(IdleTimeout::try_from(IDLE_TIMEOUT).ok())
         .initial_rtt(INITIAL_RTT)
         .max_concurrent_bidi_streams(VarInt::from_u32(STREAMS_MAX))
         .max_concurrent_uni_streams(VarInt::from_u32(0))

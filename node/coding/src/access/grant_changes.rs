@@ -13,7 +13,7 @@ use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::{Access, Terms};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::agents::{AgentCommand, Who};
-use nexus_domain::{SEVENTH_VERSION, agents, limits, system};
+use nexus_domain::{VERSION_TEMPORARY_GRANTS, agents, limits, system};
 use nexus_node_core::errors;
 use nexus_rt::state_file::StateFile;
 use serde::{Deserialize, Serialize};
@@ -164,7 +164,7 @@ impl Grants {
     /// Returns whether the cluster's state version has expiries and bound grants in the log.
     pub(super) fn has_logged_expiry(&self) -> Result<bool, ApiError> {
         let version = self.context.cluster.read_local(|view| system::state_version(view));
-        Ok(version.map_err(errors::read_failed)? >= SEVENTH_VERSION)
+        Ok(version.map_err(errors::read_failed)? >= VERSION_TEMPORARY_GRANTS)
     }
 
     /// Brings the log in line with the local expiries; a failure is retried by the next call.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use nexus_domain::command::presence::Report;
 use nexus_domain::command::{Client, ConversationCommand, MeetingCommand, Status};
 use nexus_domain::conversations::{self, CallerRow, caller_row};
-use nexus_domain::{Actor, Command, Fault, SECOND_VERSION, limits, mail, system};
+use nexus_domain::{Actor, Command, Fault, VERSION_REVISIONS, limits, mail, system};
 use nexus_raft::{ProposeError, Request, View};
 use nexus_rt::{Backoff, Jobs};
 use tokio_util::sync::CancellationToken;
@@ -232,7 +232,7 @@ impl Presence {
                 (is_stale, liveness.is_uncalled(id))
             };
             let mut pending = pending.clone();
-            pending.runs_anew &= is_uncalled && system::state_version(view)? >= SECOND_VERSION;
+            pending.runs_anew &= is_uncalled && system::state_version(view)? >= VERSION_REVISIONS;
             let has_unconfirmed_mail = mail::handed(view, id)?.is_some();
             let reports = pending.to_reports(&row, is_stale, has_unconfirmed_mail);
             Ok(if reports.is_empty() { Step::Nothing } else { Step::Report(reports) })

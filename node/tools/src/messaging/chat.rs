@@ -15,7 +15,9 @@ use nexus_contract::{ApiError, ErrorCode, ReadMarks, Violation};
 use nexus_domain::command::{self, ChatCommand};
 use nexus_domain::conversations::{self, caller_row};
 use nexus_domain::reply::IdRange;
-use nexus_domain::{Command, Fault, MeetingCommand, Reply, SECOND_VERSION, chat, meetings, system};
+use nexus_domain::{
+    Command, Fault, MeetingCommand, Reply, VERSION_REVISIONS, chat, meetings, system,
+};
 use nexus_node_core::caller::Caller;
 use nexus_node_core::outbox::{Address, Post, QueuedMessage};
 use nexus_node_core::{Call, Context, ToolOutput, ToolResult, errors, write_marks};
@@ -214,7 +216,7 @@ impl ReadSource {
         };
         let own = context.read(|view| {
             // Before, everybody reads the chat and speaks in the default meeting.
-            let is_new = system::state_version(view)? >= SECOND_VERSION;
+            let is_new = system::state_version(view)? >= VERSION_REVISIONS;
             if is_new { meetings::own_meeting(view, &caller.id) } else { Ok(None) }
         });
         let own = own.await?.value;

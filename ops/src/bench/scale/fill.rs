@@ -10,9 +10,9 @@ use super::Amounts;
 use crate::bench::whole::{Caller, Who, body};
 
 /// Calls that are under way at a time: enough that each flush of the log has many of them.
-const AT_ONCE: usize = 64;
+const CONCURRENCY: usize = 64;
 /// The number of calls between progress messages.
-const SAY_EVERY: u64 = 25_000;
+const PROGRESS_STEP: u64 = 25_000;
 /// Bytes of a message.
 const MESSAGE_BYTES: usize = 256;
 /// Characters of a project's description and of a task's metadata.
@@ -235,13 +235,14 @@ impl Filling<'_> {
         call: impl Fn(u64) -> (String, &'static str, Value),
     ) -> anyhow::Result<Vec<Value>> {
         let begun = Instant::now();
-        let mut running = iter((0..amount).map(|number| self.one(call(number)))).buffered(AT_ONCE);
+        let mut running =
+            iter((0..amount).map(|number| self.one(call(number)))).buffered(CONCURRENCY);
         let mut results = Vec::new();
         let mut done: u64 = 0;
         while let Some(result) = running.next().await {
             results.push(result.with_context(|| what.to_owned())?);
             done = done.saturating_add(1);
-            if done.is_multiple_of(SAY_EVERY) || done == amount {
+            if done.is_multiple_of(PROGRESS_STEP) || done == amount {
                 (self.say)(&format!("{done} {what} in {:.1} s", begun.elapsed().as_secs_f64()));
             }
         }

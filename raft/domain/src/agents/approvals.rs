@@ -97,14 +97,14 @@ pub fn approval(state: &impl Read, node: NodeId, id: &str) -> Result<Option<Appr
 }
 
 /// The fields of a new approval request.
-pub(super) struct Wanted<'a> {
+pub(super) struct NewApproval<'a> {
     pub(super) id: &'a str,
     pub(super) agent: &'a str,
     pub(super) session: &'a str,
     pub(super) tool: &'a str,
 }
 
-impl Wanted<'_> {
+impl NewApproval<'_> {
     fn is(&self, known: &Approval) -> bool {
         (self.agent, self.session, self.tool) == (&known.agent, &known.session, &known.tool)
     }
@@ -112,9 +112,9 @@ impl Wanted<'_> {
 
 pub(super) fn ask(
     context: &mut Context<'_, impl Store>,
-    wanted: &Wanted<'_>,
+    wanted: &NewApproval<'_>,
 ) -> Result<Reply, Stop> {
-    let Wanted { id, agent, session, tool } = *wanted;
+    let NewApproval { id, agent, session, tool } = *wanted;
     for (field, name) in [("id", id), ("agent", agent), ("session", session), ("tool", tool)] {
         check_name(field, name)?;
     }

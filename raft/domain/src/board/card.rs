@@ -126,7 +126,7 @@ impl Card {
     }
 
     /// Moves a task without a worker to the stage that its dependencies allow.
-    pub(super) fn line_up(&mut self, context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
+    pub(super) fn enqueue(&mut self, context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
         self.enter(Stage::Ready, context.now.tick);
         for needed in self.work.needs.clone() {
             match stage_of(context.state, needed)? {
@@ -146,7 +146,7 @@ impl Card {
 
     /// Queues the task, and begins it immediately if it is ready and has an owner.
     pub(super) fn launch(&mut self, context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
-        self.line_up(context)?;
+        self.enqueue(context)?;
         let may_begin = self.work.stage == Stage::Ready && self.work.started.is_none();
         match self.work.owner.clone().filter(|_| may_begin) {
             Some(owner) if !is_resting(context.state, &owner)? => self.give(context, &owner),
@@ -161,7 +161,7 @@ impl Card {
         why: &str,
     ) -> Result<(), Fault> {
         self.set_aside(context, why)?;
-        notifications::troubled(context, self, why)
+        notifications::notify_escalated(context, self, why)
     }
 
     /// Does the same without a notification.
@@ -189,22 +189,22 @@ impl Card {
         promises::settle(context, &mut self)?;
         self.write(context)?;
         if self.task.status.is_finished() != self.work.stage.status().is_finished() {
-            self.line_up_dependents(context)?;
+            self.enqueue_dependents(context)?;
         }
         Ok(Reply::Moved { stage: self.work.stage, epoch: self.work.epoch })
     }
 
-    fn line_up_dependents(&self, context: &mut Context<'_, impl Store>) -> Result<(), Stop> {
+    fn enqueue_dependents(&self, context: &mut Context<'_, impl Store>) -> Result<(), Stop> {
         let mut letters_left = 0..team::ALERTED_MAX;
         for id in dependents(context.state, self.task.id)? {
             let mut other = Self { by: chat::CLUSTER.into(), ..Self::load(context, id)? };
             if matches!(other.work.stage, Stage::Waiting | Stage::Ready) {
-                other.line_up(context)?;
+                other.enqueue(context)?;
                 other.write(context)?;
                 if let Some(why) = &other.work.trouble
                     && letters_left.next().is_some()
                 {
-                    notifications::troubled(context, &other, why)?;
+                    notifications::notify_escalated(context, &other, why)?;
                 }
             }
         }
@@ -237,9 +237,9 @@ impl Card {
         tasks::save(context, Some(&self.task), &after)?;
         match (self.task.work.as_ref().map(|work| work.stage), self.work.stage) {
             (before, now) if before == Some(now) => Ok(()),
-            (Some(Stage::InProgress), _) => scheduler::look_again(context),
+            (Some(Stage::InProgress), _) => scheduler::schedule_assignment(context),
             // No candidate has become free, so older tasks need no rescan.
-            (_, Stage::Ready) => scheduler::look_from(context, self.task.id),
+            (_, Stage::Ready) => scheduler::schedule_assignment_from(context, self.task.id),
             _ => Ok(()),
         }
     }
@@ -255,7 +255,8 @@ pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
     let Some(work) = &task.work else { return Vec::new() };
     let mut keys = Vec::from([tables::STAGES.key((work.stage.number(), task.id))]);
     keys.extend(
-        scheduler::is_pressing(work).then(|| tables::STAGES.key((scheduler::PRESSING, task.id))),
+        scheduler::has_priority(work)
+            .then(|| tables::STAGES.key((scheduler::PRIORITY_STAGE, task.id))),
     );
     keys.extend(work.workers().iter().map(|worker| tables::AT_WORK.key((worker, task.id))));
     keys.extend(work.needs.iter().map(|needed| tables::DEPENDENTS.key((*needed, task.id))));

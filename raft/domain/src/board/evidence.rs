@@ -6,24 +6,24 @@ use alloc::string::String;
 use crate::command::board::Evidence;
 use crate::limits::team;
 use crate::rejection::Rejection;
-use crate::{SEVENTH_VERSION, texts};
+use crate::{VERSION_TEMPORARY_GRANTS, texts};
 
 /// The words that make up a bare acknowledgement.
-const NODS: &str = "a ack all complete completed do done finished good got i is it later n none \
-                    now ok okay on soon sure task tbd thanks the todo understood will wip working \
-                    yes";
+const FILLER_WORDS: &str = "a ack all complete completed do done finished good got i is it later n \
+                            none now ok okay on soon sure task tbd thanks the todo understood \
+                            will wip working yes";
 /// The openings of a text that only announces work.
-const INTENTIONS: [&str; 7] =
+const INTENTION_PREFIXES: [&str; 7] =
     ["will ", "i will ", "i'll ", "i’ll ", "we will ", "i am going to ", "i'm going to "];
 
 /// Chinese words of a mere acknowledgement, simplified and traditional.
-const CHINESE_NODS: &str = "好 的 了 吧 嗯 是 行 我 已 已经 已經 都 全部 收到 明白 了解 瞭解 知道 可以 \
-                            没问题 沒問題 谢谢 謝謝 任务 任務 完成 完毕 完畢 做 完 搞定 处理 處理 正在 \
-                            进行 進行 中 马上 馬上 稍后 稍後 稍等 请 請 待定 无 無";
+const CHINESE_FILLER_WORDS: &str = "好 的 了 吧 嗯 是 行 我 已 已经 已經 都 全部 收到 明白 了解 瞭解 知道 可以 \
+                                    没问题 沒問題 谢谢 謝謝 任务 任務 完成 完毕 完畢 做 完 搞定 处理 處理 正在 \
+                                    进行 進行 中 马上 馬上 稍后 稍後 稍等 请 請 待定 无 無";
 /// Chinese phrases that announce work. `我将` alone also introduces the object of a finished action.
-const CHINESE_INTENTIONS: &str = "我会 我會 我们会 我們會 我将会 我將會 我将要 我將要 我将尽快 我將盡快 \
-                                  我马上 我馬上 我这就 我這就 我现在就 我現在就 我稍后 我稍後 我来 我來 \
-                                  我打算 马上去 馬上去 马上开始 馬上開始 这就去 這就去";
+const CHINESE_INTENTION_PREFIXES: &str = "我会 我會 我们会 我們會 我将会 我將會 我将要 我將要 我将尽快 我將盡快 \
+                                          我马上 我馬上 我这就 我這就 我现在就 我現在就 我稍后 我稍後 我来 我來 \
+                                          我打算 马上去 馬上去 马上开始 馬上開始 这就去 這就去";
 
 /// Checks its size.
 pub(super) fn check(evidence: &Evidence) -> Result<(), Rejection> {
@@ -46,22 +46,22 @@ pub(super) fn check(evidence: &Evidence) -> Result<(), Rejection> {
 pub(super) fn shows_something(evidence: &Evidence, version: u32) -> bool {
     let parts = evidence.files.iter().chain([&evidence.diff, &evidence.output]);
     let is_empty = |line: &str| {
-        is_empty_talk(line) || (version >= SEVENTH_VERSION && is_empty_chinese_talk(line))
+        is_filler(line) || (version >= VERSION_TEMPORARY_GRANTS && is_chinese_filler(line))
     };
     parts.flat_map(|part| part.lines()).any(|line| !is_empty(line))
 }
 
 /// Strips Chinese acknowledgements from the start of a line, until an intention or other text.
-fn is_empty_chinese_talk(line: &str) -> bool {
+fn is_chinese_filler(line: &str) -> bool {
     let is_punctuation = |letter| {
         matches!(letter, '\u{3000}'..='\u{3003}' | '！' | '，' | '：' | '；' | '～' | '…' | '—')
     };
     let mut rest = line;
     while !rest.is_empty() {
-        if CHINESE_INTENTIONS.split(' ').any(|phrase| rest.starts_with(phrase)) {
+        if CHINESE_INTENTION_PREFIXES.split(' ').any(|phrase| rest.starts_with(phrase)) {
             return true;
         }
-        let after_nod = CHINESE_NODS.split(' ').filter_map(|nod| rest.strip_prefix(nod));
+        let after_nod = CHINESE_FILLER_WORDS.split(' ').filter_map(|nod| rest.strip_prefix(nod));
         let shorter = after_nod.min_by_key(|after| after.len());
         if let Some(shorter) = shorter.or_else(|| rest.strip_prefix(is_punctuation)) {
             rest = shorter;
@@ -71,7 +71,7 @@ fn is_empty_chinese_talk(line: &str) -> bool {
         let is_chinese =
             |letter| is_punctuation(letter) || matches!(letter, '\u{4e00}'..='\u{9fff}');
         let (other, after) = rest.split_at(rest.find(is_chinese).unwrap_or(rest.len()));
-        if other.is_empty() || !is_empty_talk(other) {
+        if other.is_empty() || !is_filler(other) {
             return false;
         }
         rest = after;
@@ -79,24 +79,26 @@ fn is_empty_chinese_talk(line: &str) -> bool {
     true
 }
 
-fn is_empty_talk(text: &str) -> bool {
+fn is_filler(text: &str) -> bool {
     let text: String = text.trim().to_ascii_lowercase();
     let is_emoji =
         |letter| matches!(letter, '\u{2600}'..='\u{27bf}' | '\u{fe0f}' | '\u{1f300}'..='\u{1faff}');
     let is_gap =
         |letter: char| is_emoji(letter) || texts::is_blank(letter) || letter.is_ascii_punctuation();
     let is_nod = |words: &str| {
-        words.split(is_gap).all(|word| word.is_empty() || NODS.split(' ').any(|nod| nod == word))
+        words
+            .split(is_gap)
+            .all(|word| word.is_empty() || FILLER_WORDS.split(' ').any(|nod| nod == word))
     };
     let is_intention =
         |begins: &&str| text.split_once(begins).is_some_and(|(before, _)| is_nod(before));
-    is_nod(&text) || INTENTIONS.iter().any(is_intention)
+    is_nod(&text) || INTENTION_PREFIXES.iter().any(is_intention)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::SIXTH_VERSION;
+    use crate::VERSION_PERMISSIONS;
 
     fn shows(output: &str, version: u32) -> bool {
         shows_something(&Evidence { output: output.into(), ..Evidence::default() }, version)
@@ -110,13 +112,13 @@ mod tests {
             "OK, 我會處理",
             "没问题，正在处理中…",
         ] {
-            assert!(!shows(talk, SEVENTH_VERSION), "{talk}");
-            assert!(shows(talk, SIXTH_VERSION), "older nodes accept it: {talk}");
+            assert!(!shows(talk, VERSION_TEMPORARY_GRANTS), "{talk}");
+            assert!(shows(talk, VERSION_PERMISSIONS), "older nodes accept it: {talk}");
         }
         for result in
             ["已完成：12 个测试全部通过", "我将超时改为 30 秒", "好的，总和是 42", "41，我会再查"]
         {
-            assert!(shows(result, SEVENTH_VERSION), "{result}");
+            assert!(shows(result, VERSION_TEMPORARY_GRANTS), "{result}");
         }
     }
 }

@@ -50,7 +50,7 @@ pub(super) fn release(
     }
     card.work.former = card.work.workers();
     (card.work.owner, card.work.started) = (None, None);
-    card.line_up(context)
+    card.enqueue(context)
 }
 
 /// Returns a message if the task has exceeded its token budget.
@@ -74,7 +74,7 @@ pub(crate) fn expire(
         let why = "the lease has ended without progress";
         tally::count(context.state, "leases_ended")?;
         card.score(context.state, false)?;
-        notifications::taken_away(context, &card, why)?;
+        notifications::notify_unassigned(context, &card, why)?;
         release(context, &mut card, why)?;
     } else if card.work.stage == Stage::Review {
         review::ask_people(context, &mut card, "its approver has not answered")?;
@@ -96,13 +96,13 @@ pub(super) fn saw(
     let mut card = Card::load(context, task)?;
     check_epoch(&card, epoch)?;
     card.must_be(&[Stage::InProgress], "nobody works on it")?;
-    check_witness(context, &card, what)?;
+    check_observer(context, &card, what)?;
     card.work.latest_tokens = card.work.latest_tokens.max(tokens);
     match what {
         Sighting::Cost => {}
         Sighting::Progress => match over_limit(&card.work) {
             Some(why) => {
-                notifications::taken_away(context, &card, &why)?;
+                notifications::notify_unassigned(context, &card, &why)?;
                 card.escalate(context, &why)?;
             }
             None => renew(&mut card, context.now.tick),
@@ -137,7 +137,7 @@ pub(super) fn saw(
 }
 
 /// Checks that a node is in a position to make the observation.
-fn check_witness(
+fn check_observer(
     context: &Context<'_, impl Store>,
     card: &Card,
     what: &Sighting,

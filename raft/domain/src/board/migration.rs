@@ -58,5 +58,5 @@ pub(crate) fn follow_session(
         card.enter(Stage::Ready, context.now.tick);
     }
     card.save(context)?;
-    Ok(scheduler::look_again(context)?)
+    Ok(scheduler::schedule_assignment(context)?)
 }

@@ -73,7 +73,7 @@ pub(super) fn assigned(context: &mut Context<'_, impl Store>, card: &Card) -> Re
 }
 
 /// Tells a working owner to stop. An owner that has already stopped is not woken.
-pub(super) fn taken_away(
+pub(super) fn notify_unassigned(
     context: &mut Context<'_, impl Store>,
     card: &Card,
     why: &str,
@@ -85,7 +85,7 @@ pub(super) fn taken_away(
     mail::tell(context, to, &Subject::Task(card.task.id), &text, false)
 }
 
-pub(super) fn handed_in(
+pub(super) fn notify_submitted(
     context: &mut Context<'_, impl Store>,
     card: &Card,
     said: &str,
@@ -117,7 +117,7 @@ pub(super) fn accepted(context: &mut Context<'_, impl Store>, card: &Card) -> Re
 
 /// Tells the task's author that it needs a person's attention. The web UI shows this to every
 /// person.
-pub(super) fn troubled(
+pub(super) fn notify_escalated(
     context: &mut Context<'_, impl Store>,
     card: &Card,
     why: &str,

@@ -13,7 +13,7 @@ use crate::limits::{TASK_TITLE_CHARS_MAX, team};
 use crate::rejection::{Rejection, Thing};
 use crate::reply::Reply;
 use crate::store::{Read, Store};
-use crate::tasks::{self, Wanted};
+use crate::tasks::{self, NewTask};
 use crate::{people, tables, texts};
 
 pub(super) fn create(context: &mut Context<'_, impl Store>, plan: &Plan) -> Result<Reply, Stop> {
@@ -37,7 +37,7 @@ pub(super) fn create(context: &mut Context<'_, impl Store>, plan: &Plan) -> Resu
     if !(1_000..=team::ASSIGNMENT_TICKS_MAX).contains(&work.lease_ticks) {
         return Err(Rejection::invalid("lease", "must be from a second to a day").into());
     }
-    let wanted = Wanted {
+    let wanted = NewTask {
         source_meeting: plan.room.as_deref(),
         metadata: plan.metadata.as_ref(),
         ttl: None,

@@ -143,8 +143,8 @@ fn nag(
     let mut others = String::new();
     if !waiting.is_empty() {
         others = format!(" Tasks that wait for it: {}.", waiting.join(", "));
-        let next = context.now.at.saturating_add(team::NAG_MILLIS);
-        promise.alarm_at = (promise.nags < team::NAGS_MAX).then_some(next);
+        let next = context.now.at.saturating_add(team::PROMISE_REMINDER_MILLIS);
+        promise.alarm_at = (promise.nags < team::PROMISE_REMINDERS_MAX).then_some(next);
     }
     let text = format!(
         "{}: your promise for {} is broken.{others}",

@@ -47,7 +47,7 @@ pub(super) fn hand_in(
     if card.work.reviewer.as_ref().is_some_and(|id| !people::is_person(id)) {
         card.wait(context.now.tick);
     }
-    Ok(notifications::handed_in(context, card, text, evidence)?)
+    Ok(notifications::notify_submitted(context, card, text, evidence)?)
 }
 
 /// Opens the review to any person.
@@ -58,11 +58,11 @@ pub(super) fn ask_people(
 ) -> Result<(), Fault> {
     card.enter(Stage::Review, context.now.tick);
     card.work.trouble = Some(why.into());
-    notifications::troubled(context, card, why)
+    notifications::notify_escalated(context, card, why)
 }
 
 /// Checks that the caller may review the task: a person or its reviewer, and never its owner.
-fn check_judge(card: &Card) -> Result<(), Rejection> {
+fn check_reviewer(card: &Card) -> Result<(), Rejection> {
     card.must_be(&[Stage::Review], "only what was handed in can be accepted or returned")?;
     if card.work.owner.as_ref() == Some(&card.by) {
         return Err(Rejection::forbidden("caller: has done this task; somebody else judges it"));
@@ -82,7 +82,7 @@ pub(super) fn accept(
     card: &mut Card,
     why: &str,
 ) -> Result<(), Stop> {
-    check_judge(card)?;
+    check_reviewer(card)?;
     if why.is_empty() && !card.is_by_person() {
         return Err(Rejection::invalid("text", "must say why the criteria are met").into());
     }
@@ -118,7 +118,7 @@ pub(super) fn send_back(
     card: &mut Card,
     why: &str,
 ) -> Result<(), Stop> {
-    check_judge(card)?;
+    check_reviewer(card)?;
     if why.is_empty() {
         return Err(Rejection::invalid("text", "must say what is missing").into());
     }

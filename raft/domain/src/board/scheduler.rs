@@ -23,15 +23,15 @@ use crate::entry::NodeId;
 use crate::limits::team;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
-use crate::{FIFTH_VERSION, cluster, people, tables, tally};
+use crate::{VERSION_TEAMS, cluster, people, tables, tally};
 
 /// The folder in which machines keep the worktrees of tasks. An agent that works there was started
 /// for one task, and gets no other.
 pub const WORKTREES: &str = "task-worktrees";
 
-/// The pseudo-stage under which the stage index lists the tasks for which [`is_pressing`] holds.
+/// The pseudo-stage under which the stage index lists the tasks for which [`has_priority`] holds.
 /// While all candidates are busy, only these tasks are scanned, however many are ready.
-pub(super) const PRESSING: u8 = u8::MAX;
+pub(super) const PRIORITY_STAGE: u8 = u8::MAX;
 
 /// Returns whether a path leads through a folder with the name of a project; any does if that is
 /// empty.
@@ -41,13 +41,16 @@ pub fn is_in_project(path: &str, project: &str) -> bool {
 }
 
 /// Schedules a scheduler run, if any task is ready.
-pub(crate) fn look_again(context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
-    look_from(context, 0)
+pub(crate) fn schedule_assignment(context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
+    schedule_assignment_from(context, 0)
 }
 
 /// Does the same from one task on.
-pub(super) fn look_from(context: &mut Context<'_, impl Store>, first: u64) -> Result<(), Fault> {
-    if context.version < FIFTH_VERSION
+pub(super) fn schedule_assignment_from(
+    context: &mut Context<'_, impl Store>,
+    first: u64,
+) -> Result<(), Fault> {
+    if context.version < VERSION_TEAMS
         || next(context.state, Stage::Ready.number(), first)?.is_none()
     {
         return Ok(());
@@ -63,7 +66,7 @@ pub(super) fn look_from(context: &mut Context<'_, impl Store>, first: u64) -> Re
 }
 
 /// Returns whether a task is ready, and already has an owner or a started agent, or was given up.
-pub(super) fn is_pressing(work: &Work) -> bool {
+pub(super) fn has_priority(work: &Work) -> bool {
     let is_placed = work.owner.is_some() || work.started.is_some();
     work.stage == Stage::Ready && (is_placed || !work.former.is_empty())
 }
@@ -101,7 +104,7 @@ pub(crate) fn note_status(
     after: &CallerRow,
 ) -> Result<(), Fault> {
     let is_new = !is_idle(before) || (before.home, &before.cwd) != (after.home, &after.cwd);
-    if is_idle(after) && is_new { look_again(context) } else { Ok(()) }
+    if is_idle(after) && is_new { schedule_assignment(context) } else { Ok(()) }
 }
 
 /// Returns the timer that assigns tasks from this one on. It is due immediately.
@@ -127,14 +130,17 @@ fn is_idle(row: &CallerRow) -> bool {
 }
 
 /// Assigns a batch of tasks, oldest first, and sets the timer again if more are ready.
-pub(crate) fn hand_out(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop> {
-    let mut hands = Hands::load(context.state)?;
+pub(crate) fn assign_ready(
+    context: &mut Context<'_, impl Store>,
+    due: &Due,
+) -> Result<Reply, Stop> {
+    let mut hands = Candidates::load(context.state)?;
     let (mut first, mut handed) = (due.generation, 0_usize);
     for looked in 0..=team::WALK_MAX {
-        let among = if hands.is_any_free() { Stage::Ready.number() } else { PRESSING };
+        let among = if hands.is_any_free() { Stage::Ready.number() } else { PRIORITY_STAGE };
         let Some(id) = next(context.state, among, first)? else { break };
-        if looked >= team::WALK_MAX || handed >= team::HANDED_MAX {
-            look_from(context, id)?;
+        if looked >= team::WALK_MAX || handed >= team::ASSIGNED_MAX {
+            schedule_assignment_from(context, id)?;
             break;
         }
         first = id.saturating_add(1);
@@ -158,19 +164,19 @@ pub(crate) fn hand_out(context: &mut Context<'_, impl Store>, due: &Due) -> Resu
         }
         card.save(context)?;
         handed = handed.saturating_add(1);
-        hands = Hands::load(context.state)?;
+        hands = Candidates::load(context.state)?;
     }
     Ok(Reply::fired(handed))
 }
 
 /// The candidates for a task, each with its number of tasks in progress.
-struct Hands {
+struct Candidates {
     /// The best first.
     conversations: Vec<(CallerRow, usize)>,
     machines: Vec<(NodeId, Workshop, usize)>,
 }
 
-impl Hands {
+impl Candidates {
     fn load(state: &impl Read) -> Result<Self, Fault> {
         let workshops = workshops(state)?;
         let is_open = |node| {

@@ -109,7 +109,7 @@ fn confirm(context: &mut Context<'_, impl Store>, card: &mut Card, text: &str) -
     if card.work.stage == Stage::Unconfirmed {
         card.launch(context)?;
     }
-    Ok(scheduler::look_again(context)?)
+    Ok(scheduler::schedule_assignment(context)?)
 }
 
 fn claim(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), Stop> {
@@ -150,7 +150,7 @@ fn assign(
         return Err(Rejection::invalid("max_tokens", format!("{why}; give a higher one")).into());
     }
     if owner != card.work.owner {
-        notifications::taken_away(context, card, "it was given to somebody else")?;
+        notifications::notify_unassigned(context, card, "it was given to somebody else")?;
     }
     if card.is_by_person() {
         (card.work.returns, card.work.is_vouched) = (0, true);
@@ -163,7 +163,7 @@ fn assign(
     }
     (card.work.owner, card.work.started) = (owner, None);
     card.launch(context)?;
-    Ok(scheduler::look_again(context)?)
+    Ok(scheduler::schedule_assignment(context)?)
 }
 
 fn cancel(context: &mut Context<'_, impl Store>, card: &mut Card, why: &str) -> Result<(), Stop> {
@@ -175,7 +175,7 @@ fn cancel(context: &mut Context<'_, impl Store>, card: &mut Card, why: &str) -> 
         let rule = "must say why it is cancelled, in at least 10 characters";
         return Err(Rejection::invalid("text", rule).into());
     }
-    notifications::taken_away(context, card, &format!("it was cancelled: {why}"))?;
+    notifications::notify_unassigned(context, card, &format!("it was cancelled: {why}"))?;
     if card.task.status == TaskStatus::Running {
         card.score(context.state, false)?;
     }

@@ -109,7 +109,7 @@ pub(crate) fn forget_member(
     node: NodeId,
 ) -> Result<(), Fault> {
     WORKSHOPS.discard(context.state, node)?;
-    scheduler::look_again(context)
+    scheduler::schedule_assignment(context)
 }
 
 fn own(context: &Context<'_, impl Store>) -> Result<Workshop, Fault> {
@@ -123,6 +123,6 @@ fn save(context: &mut Context<'_, impl Store>, workshop: &Workshop) -> Result<Re
         WORKSHOPS.put(context.state, context.node, workshop)?;
     }
     context.events.push(Event::Team);
-    scheduler::look_again(context)?;
+    scheduler::schedule_assignment(context)?;
     Ok(Reply::Done)
 }

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use sha2::block_api::compress256;
 
 /// The initial hash value (FIPS 180-4, 5.3.3).
-const START: [u32; 8] = [
+const INITIAL_HASH: [u32; 8] = [
     0x6a09_e667,
     0xbb67_ae85,
     0x3c6e_f372,
@@ -22,7 +22,7 @@ const START: [u32; 8] = [
 
 /// Returns the state before the first byte.
 pub(super) fn start() -> [u8; 32] {
-    to_bytes(START)
+    to_bytes(INITIAL_HASH)
 }
 
 /// Adds a chunk of whole blocks.

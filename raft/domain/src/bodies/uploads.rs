@@ -121,7 +121,7 @@ pub fn upload(state: &impl Read, number: u64) -> Result<Option<Upload>, Fault> {
 
 /// The fields of a new upload.
 #[derive(Debug)]
-pub(crate) struct Beginning<'a> {
+pub(crate) struct NewUpload<'a> {
     /// The destination, already validated.
     pub(crate) target: UploadFor,
     /// All its bytes.
@@ -132,9 +132,9 @@ pub(crate) struct Beginning<'a> {
 
 pub(crate) fn begin(
     context: &mut Context<'_, impl Store>,
-    wanted: Beginning<'_>,
+    wanted: NewUpload<'_>,
 ) -> Result<Reply, Stop> {
-    let Beginning { target, size, sha256 } = wanted;
+    let NewUpload { target, size, sha256 } = wanted;
     let text = target == UploadFor::Text;
     let (size_max, shown) = if text {
         (limits::TEXT_BYTES_MAX, "1 MiB; a longer text belongs in a project's asset")

@@ -3,7 +3,7 @@
 use super::*;
 use crate::command::{Client, ClusterCommand};
 use crate::{
-    Actor, Answered, Command, Entry, FIFTH_VERSION, MemoryStore, Proposal, RequestId, Stamp, apply,
+    Actor, Answered, Command, Entry, MemoryStore, Proposal, RequestId, Stamp, VERSION_TEAMS, apply,
     invariants,
 };
 
@@ -24,7 +24,7 @@ impl Log {
             host: String::new(),
         };
         log.run("", Command::Cluster(found)).unwrap();
-        tables::VERSION.put(&mut log.state, (), &FIFTH_VERSION).unwrap();
+        tables::VERSION.put(&mut log.state, (), &VERSION_TEAMS).unwrap();
         for id in ["bus:a", "bus:b"] {
             log.arrive(id).unwrap();
             log.open(id, "team").unwrap();

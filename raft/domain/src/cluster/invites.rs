@@ -118,7 +118,7 @@ pub fn invite(state: &impl Read, id: &str) -> Result<Option<Invite>, Fault> {
 }
 
 /// The fields of a new invite.
-pub(super) struct Wanted<'a> {
+pub(super) struct NewInvite<'a> {
     pub(super) id: &'a str,
     pub(super) secret_hash: &'a [u8],
     pub(super) role: Role,
@@ -127,9 +127,9 @@ pub(super) struct Wanted<'a> {
 
 pub(super) fn open(
     context: &mut Context<'_, impl Store>,
-    wanted: &Wanted<'_>,
+    wanted: &NewInvite<'_>,
 ) -> Result<Reply, Stop> {
-    let Wanted { id, secret_hash, role, ttl } = *wanted;
+    let NewInvite { id, secret_hash, role, ttl } = *wanted;
     let short = (1..=limits::INVITE_ID_BYTES_MAX).contains(&id.len());
     if !short || !id.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
         let rule = "must have 1 to 32 characters of A-Z a-z 0-9";

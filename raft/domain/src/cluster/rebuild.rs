@@ -45,7 +45,7 @@ pub struct NewCluster<'a> {
 ///
 /// # Errors
 /// A fault if the state cannot be read or written.
-pub fn refound(
+pub fn rebuild(
     store: &mut impl Store,
     node: NodeId,
     new: &NewCluster<'_>,
@@ -83,7 +83,7 @@ fn replace_members(
     names::check("cluster", new.cluster, limits::MEMBER_NAME_CHARS_MAX)?;
     let machine = Machine { public_key: new.public_key, name: new.name, host: new.host };
     machine.check()?;
-    crate::alarms::wind(context)?;
+    crate::alarms::arm_timer(context)?;
     let old = members(context.state)?;
     for member in &old {
         removal::forget(context, member.id)?;
@@ -122,7 +122,7 @@ mod tests {
         action: "cluster.restore",
     };
 
-    /// Refounds the cluster in any state that a log leads to: all that must hold still does, and
+    /// Rebuilds the cluster in any state that a log leads to: all that must hold still does, and
     /// nothing that people put in is gone.
     #[test]
     fn any_state_can_go_on_as_a_new_cluster() {
@@ -134,7 +134,7 @@ mod tests {
             }
             let node = log.last().unwrap().index + 1;
             let mut overlay = Overlay::new(&store);
-            refound(&mut overlay, node, &NEW).unwrap().unwrap();
+            rebuild(&mut overlay, node, &NEW).unwrap().unwrap();
             digest::seal(&mut overlay, node).unwrap();
             let changes = overlay.into_changes();
             for key in [tables::MESSAGES.all(), tables::DOCUMENTS.all(), tables::TEXTS.all()] {
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn a_state_without_a_cluster_is_none_to_go_on_with() {
-        let refused = refound(&mut MemoryStore::default(), 2, &NEW).unwrap().unwrap_err();
+        let refused = rebuild(&mut MemoryStore::default(), 2, &NEW).unwrap().unwrap_err();
         assert!(format!("{refused}").contains("is that of no cluster"), "{refused}");
     }
 }

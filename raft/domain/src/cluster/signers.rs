@@ -18,7 +18,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
-use crate::{THIRD_VERSION, events, limits, tables};
+use crate::{VERSION_SIGNERS, events, limits, tables};
 
 /// The signers of the cluster, and its former authorities.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -129,7 +129,7 @@ pub(super) fn replace(
 
 /// Notes that a removed node is no signer any more, but knows the key.
 pub(super) fn forget(context: &mut Context<'_, impl Store>, node: NodeId) -> Result<(), Fault> {
-    if context.version < THIRD_VERSION {
+    if context.version < VERSION_SIGNERS {
         return Ok(());
     }
     let mut signers = signers(context.state)?;

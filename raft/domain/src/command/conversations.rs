@@ -133,7 +133,7 @@ impl ConversationCommand {
 
     /// Returns whether the command uses features of state version 2: a resumed run, or a client
     /// without hooks.
-    pub(super) fn needs_second_version(&self) -> bool {
+    pub(super) fn needs_revisions_version(&self) -> bool {
         match self {
             Self::Register { client, .. } => *client == Client::Other,
             Self::Report { reports } => reports.iter().any(|report| report.runs_anew.is_some()),

@@ -77,7 +77,7 @@ pub(crate) fn remove_inactive(
     };
     let tick = context.now.tick;
     let found = inactive(context.state, walk.last.as_ref(), tick)?;
-    let more = found.len() >= limits::CLOSED_LOOKED_MAX;
+    let more = found.len() >= limits::CLOSED_SCANNED_MAX;
     let (mut changed, mut rows, mut done): (usize, usize, bool) = (0, 0, !more);
     let reminders = reminders::list(context.state)?;
     for (active, id) in found {
@@ -118,7 +118,7 @@ fn inactive(
             continue;
         }
         let silent = tick.saturating_sub(key.0) >= limits::CLOSED_TICKS;
-        if !silent || found.len() >= limits::CLOSED_LOOKED_MAX {
+        if !silent || found.len() >= limits::CLOSED_SCANNED_MAX {
             break;
         }
         found.push(key);

@@ -176,7 +176,7 @@ fn set(context: &mut Context<'_, impl Store>, change: NodeChange) -> Result<(), 
     match now {
         NodeState::Up => {
             mail::arm_unread_timer(context, node)?;
-            board::look_again(context)?;
+            board::schedule_assignment(context)?;
         }
         NodeState::Down => turns::begin_node_down(context, node)?,
         NodeState::Asleep => {}

@@ -135,7 +135,7 @@ pub(crate) fn end_turns_of_node(
     }
     let mut ended = Vec::new();
     let mut is_done = false;
-    for _ in 0..limits::DOWN_LOOKED_MAX {
+    for _ in 0..limits::DOWN_SCANNED_MAX {
         let Some(id) = watched(context.state, &walk.after)? else {
             is_done = true;
             break;

@@ -64,7 +64,7 @@ fn broken_rules(work: &Work) -> impl Iterator<Item = &'static str> {
         Standing::Asked | Standing::Confirmed => {
             !is_finished && (promise.alarm_at.is_some() || work.stage == Stage::Review)
         }
-        Standing::Broken => promise.nags <= team::NAGS_MAX,
+        Standing::Broken => promise.nags <= team::PROMISE_REMINDERS_MAX,
         Standing::Kept | Standing::Void => promise.alarm_at.is_none(),
     });
     let needs_person = work.started.is_some() || (work.is_risky && work.epoch > 0);

@@ -79,7 +79,7 @@ const _: () = assert!(
 // two index rows, two for a step, and its timer.
 const _: () = {
     let (letter, card, dependent) = (10, 14, 7);
-    assert!(team::HANDED_MAX * (card + 2 * letter) + 12 <= FIRE_ROWS_MAX);
+    assert!(team::ASSIGNED_MAX * (card + 2 * letter) + 12 <= FIRE_ROWS_MAX);
     assert!(team::ALERTED_MAX * letter + 12 <= FIRE_ROWS_MAX);
     assert!(team::DEPENDENTS_MAX * dependent + team::ALERTED_MAX * letter + 60 <= COMMAND_ROWS_MAX);
     assert!(team::NEEDS_MAX * 2 + card + 3 * letter + 60 <= COMMAND_ROWS_MAX);

@@ -37,7 +37,7 @@ pub const DEPENDENTS_MAX: usize = 100;
 /// Tasks that one entry scans, to detect a cycle or to assign them.
 pub const WALK_MAX: usize = 1_000;
 /// Tasks that one entry assigns; the next entry continues.
-pub const HANDED_MAX: usize = 7;
+pub const ASSIGNED_MAX: usize = 7;
 /// People that one entry notifies of an escalation. The others see it in the web UI.
 pub const ALERTED_MAX: usize = 24;
 /// Tasks that one caller may claim, and agents that one machine runs, at a time.
@@ -57,9 +57,9 @@ pub const REASON_CHARS_MIN: usize = 10;
 /// The retention of finished board tasks and of decisions.
 pub const KEPT_TICKS: u64 = 90 * 24 * 60 * MINUTE_TICKS;
 /// The interval between reminders that others are waiting for a broken promise.
-pub const NAG_MILLIS: u64 = 45 * MINUTE_TICKS;
+pub const PROMISE_REMINDER_MILLIS: u64 = 45 * MINUTE_TICKS;
 /// The maximum number of such reminders.
-pub const NAGS_MAX: u32 = 3;
+pub const PROMISE_REMINDERS_MAX: u32 = 3;
 /// The furthest that a date may lie ahead. A later date is assumed to be a mistake.
 pub const AHEAD_MILLIS_MAX: u64 = 10 * 366 * 24 * 60 * MINUTE_TICKS;
 /// Options of one decision.

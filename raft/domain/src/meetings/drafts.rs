@@ -40,7 +40,7 @@ use crate::event::Event;
 use crate::rejection::{Rejection, Thing};
 use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
-use crate::{SECOND_VERSION, limits, rooms, tables, texts};
+use crate::{VERSION_REVISIONS, limits, rooms, tables, texts};
 
 /// Posts a message to the caller's own meeting, or to the global chat if it has joined none. State
 /// version 1 uses the default meeting, regardless of its members.
@@ -49,7 +49,7 @@ pub(super) fn post(
     text: &str,
     category: Category,
 ) -> Result<Reply, Stop> {
-    let meeting = if context.version >= SECOND_VERSION {
+    let meeting = if context.version >= VERSION_REVISIONS {
         super::own_meeting(context.state, &context.caller()?.id)?
     } else {
         super::default_meeting(context.state)?

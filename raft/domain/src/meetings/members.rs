@@ -23,7 +23,7 @@ use crate::store::{Direction, Fault, Read, Store};
 use crate::{board, chat, limits, tables};
 
 /// A conversation's requested participation settings.
-pub(super) struct Part {
+pub(super) struct Participation {
     pub(super) mode: Mode,
     pub(super) approver: Approver,
     pub(super) since: Since,
@@ -32,7 +32,7 @@ pub(super) struct Part {
 pub(super) fn join(
     context: &mut Context<'_, impl Store>,
     id: &str,
-    part: &Part,
+    part: &Participation,
 ) -> Result<Reply, Stop> {
     let mut meeting = active(context.state, id)?;
     let last = chat::last_id(context.state, &meeting.room())?;
@@ -69,7 +69,7 @@ pub(super) fn join(
         add(context.state, id, &member)?;
         let detail = format!("{}, {}", word(part.mode), needed(part.approver));
         lifecycle::record(context, "meeting.join", &meeting, Some(detail))?;
-        board::look_again(context)?;
+        board::schedule_assignment(context)?;
     } else if before.as_ref() != Some(&member) {
         add(context.state, id, &member)?;
         context.events.push(Event::Meeting { id: id.to_string() });

@@ -15,7 +15,7 @@ use crate::rejection::{Rejection, Thing};
 use crate::reply::Reply;
 use crate::revisions::{self, Written};
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{SECOND_VERSION, conversations, events, limits, tables};
+use crate::{VERSION_REVISIONS, conversations, events, limits, tables};
 
 /// An asset.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -220,7 +220,7 @@ pub(super) fn target(
 
 /// Returns the name that a file is given, if this state version notes it.
 fn noted<'a>(context: &Context<'_, impl Store>, given: &'a str) -> Option<&'a str> {
-    (context.version >= SECOND_VERSION).then_some(given)
+    (context.version >= VERSION_REVISIONS).then_some(given)
 }
 
 pub(super) fn put(
@@ -337,7 +337,7 @@ pub(super) fn delete(
     let name = &check_name(given)?;
     let mut head = existing(context.state, project)?;
     let found = tables::ASSETS.get(context.state, (head.number, name))?;
-    let is_meant = |asset: &Asset| context.version < SECOND_VERSION || asset.is_called(given);
+    let is_meant = |asset: &Asset| context.version < VERSION_REVISIONS || asset.is_called(given);
     let Some(asset) = found.filter(is_meant) else {
         return Err(Rejection::not_found(Thing::Asset, name).into());
     };

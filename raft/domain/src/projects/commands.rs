@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 
 use super::{Head, ProjectTotals, assets, check_id, manifest, references};
-use crate::bodies::{self, Beginning, Body, UploadFor};
+use crate::bodies::{self, Body, NewUpload, UploadFor};
 use crate::command::ProjectCommand;
 use crate::command::projects::{Content, Manifest, Patch, UploadTarget};
 use crate::context::{Context, Stop};
@@ -14,14 +14,14 @@ use crate::rejection::{Rejection, Thing};
 use crate::reply::Reply;
 use crate::revisions::{self, Written};
 use crate::store::{Fault, Read, Store};
-use crate::{EIGHTH_VERSION, SECOND_VERSION, conversations, events, limits, tables};
+use crate::{VERSION_ASSET_NAMES, VERSION_REVISIONS, conversations, events, limits, tables};
 
 /// Runs a command that does not say which revision it expects to replace.
 pub(crate) fn run_unconditional(
     context: &mut Context<'_, impl Store>,
     command: &ProjectCommand,
 ) -> Result<Reply, Stop> {
-    if context.version >= EIGHTH_VERSION {
+    if context.version >= VERSION_ASSET_NAMES {
         let collision = if let ProjectCommand::PutAsset { project, name, .. } = command {
             assets::name_collision(context.state, project, name)?
         } else if let ProjectCommand::CommitAsset { upload } = command {
@@ -52,7 +52,7 @@ pub(crate) fn run(
                 UploadTarget::Text => UploadFor::Text,
                 UploadTarget::Asset { project, name } => assets::target(context, project, name)?,
             };
-            let wanted = Beginning { target, size: *size, sha256 };
+            let wanted = NewUpload { target, size: *size, sha256 };
             bodies::begin(context, wanted)
         }
         ProjectCommand::UploadChunk { upload, place, bytes } => {
@@ -144,7 +144,7 @@ fn write(
     head.updated_by = by.into();
     let created_at = before.map_or(context.now.at, |before| before.details.created_at);
     let mut details = manifest::details(manifest, docs, created_at);
-    if context.version >= SECOND_VERSION {
+    if context.version >= VERSION_REVISIONS {
         let before = before.map(|before| before.written().at);
         details.written_at = Some(revisions::time(context, before));
         details.written_by = Some(by.into());

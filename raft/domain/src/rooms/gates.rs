@@ -19,7 +19,7 @@ use crate::limits::team;
 use crate::rejection::Rejection;
 use crate::reply::{IdRange, Reply};
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{FIFTH_VERSION, conversations, events, meetings, people, tables, tally};
+use crate::{VERSION_TEAMS, conversations, events, meetings, people, tables, tally};
 
 /// The reason why a message is held, in the order of the checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -215,7 +215,7 @@ pub(crate) fn pass(
     id: u64,
     text: &str,
 ) -> Result<Option<Reply>, Stop> {
-    if context.version < FIFTH_VERSION {
+    if context.version < VERSION_TEAMS {
         return Ok(None);
     }
     let (from, key, now) = (&context.caller()?.id, room_key(room), context.now);

@@ -11,7 +11,7 @@ use crate::context::{Context, Stop};
 use crate::limits::team;
 use crate::mail::{self, Subject};
 use crate::store::{Fault, Read, Store};
-use crate::{FIFTH_VERSION, names, people, tables, texts};
+use crate::{VERSION_TEAMS, names, people, tables, texts};
 
 /// Notifies the callers that a message mentions.
 pub(crate) fn tell(
@@ -20,7 +20,7 @@ pub(crate) fn tell(
     id: u64,
     text: &str,
 ) -> Result<(), Stop> {
-    if context.version < FIFTH_VERSION {
+    if context.version < VERSION_TEAMS {
         return Ok(());
     }
     let from = &context.caller()?.id;

@@ -21,7 +21,7 @@ pub(crate) fn run(
 ) -> Result<Reply, Stop> {
     match command {
         TaskCommand::Create { source_meeting, metadata, ttl, title, text } => {
-            let wanted = Wanted {
+            let wanted = NewTask {
                 source_meeting: source_meeting.as_deref(),
                 metadata: metadata.as_ref(),
                 ttl: *ttl,
@@ -37,7 +37,7 @@ pub(crate) fn run(
 }
 
 /// The fields of a new task.
-pub(crate) struct Wanted<'a> {
+pub(crate) struct NewTask<'a> {
     pub(crate) source_meeting: Option<&'a str>,
     pub(crate) metadata: Option<&'a Metadata>,
     pub(crate) ttl: Option<u64>,
@@ -88,7 +88,7 @@ fn check_meeting(state: &impl Read, meeting: Option<&str>) -> Result<(), Stop> {
 /// Creates a pending task.
 pub(crate) fn new(
     context: &mut Context<'_, impl Store>,
-    wanted: &Wanted<'_>,
+    wanted: &NewTask<'_>,
 ) -> Result<Task, Stop> {
     check_words(wanted.title, wanted.text)?;
     wanted.metadata.map_or(Ok(()), check_metadata)?;

@@ -11,7 +11,7 @@ use super::{Shared, silent_for};
 use crate::{NodeId, Transport as _};
 
 /// The interval at which the direct route is probed during a detour.
-const PROBE_EVERY: Duration = Duration::from_secs(1);
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// A detour that nobody has used for this long is given up.
 const UNUSED_MAX: Duration = Duration::from_secs(600);
 
@@ -118,7 +118,7 @@ impl Watch {
             }
         };
         // Either way, it is time to probe.
-        let _lost = timeout(PROBE_EVERY, lost).await;
+        let _lost = timeout(PROBE_INTERVAL, lost).await;
     }
 
     /// Returns whether there is a circuit that is not in doubt.

@@ -23,14 +23,14 @@ const CERTIFICATE_FILE: &str = "authority.crt";
 /// The longest cluster id, so that names and messages stay short.
 const CLUSTER_BYTES_MAX: usize = 64;
 /// Certificates of nodes last a year, and are renewed after half of it.
-const NODE_LIFE: Duration = Duration::from_secs(365 * 24 * 3600);
+const NODE_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
 /// The authority outlives any cluster; it is replaced by rotation, not by expiry.
-const AUTHORITY_LIFE: Duration = Duration::from_secs(50 * 365 * 24 * 3600);
+const AUTHORITY_LIFETIME: Duration = Duration::from_secs(50 * 365 * 24 * 3600);
 /// Certificates are valid from a day earlier, because the clocks of two machines differ.
-const NODE_EARLY: Duration = Duration::from_secs(24 * 3600);
+const NODE_BACKDATE: Duration = Duration::from_secs(24 * 3600);
 /// The authority is valid from earlier than any certificate that it may issue right after its
 /// creation.
-const AUTHORITY_EARLY: Duration = Duration::from_secs(2 * 24 * 3600);
+const AUTHORITY_BACKDATE: Duration = Duration::from_secs(2 * 24 * 3600);
 
 /// A failed operation of the authority.
 #[derive(Debug, thiserror::Error)]
@@ -198,7 +198,7 @@ impl Authority {
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         params.use_authority_key_identifier_extension = true;
         params.serial_number = Some(serial()?);
-        set_life(&mut params, wall_millis, NODE_EARLY, NODE_LIFE);
+        set_life(&mut params, wall_millis, NODE_BACKDATE, NODE_LIFETIME);
         let certificate =
             params.signed_by(&public, &self.issuer).map_err(make("the certificate"))?;
         Ok(certificate.der().clone())
@@ -235,7 +235,7 @@ fn params(cluster: &str, wall_millis: u64) -> Result<CertificateParams, Authorit
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     params.serial_number = Some(serial()?);
-    set_life(&mut params, wall_millis, AUTHORITY_EARLY, AUTHORITY_LIFE);
+    set_life(&mut params, wall_millis, AUTHORITY_BACKDATE, AUTHORITY_LIFETIME);
     Ok(params)
 }
 

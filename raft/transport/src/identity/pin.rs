@@ -12,7 +12,7 @@ use super::invite::base32;
 
 /// The time after expiry during which a certificate still opens connections, so that a machine that
 /// slept through its renewal can request a new one. Membership still decides admission.
-const LATE_MAX: Duration = Duration::from_secs(90 * 24 * 3600);
+const GRACE_PERIOD: Duration = Duration::from_secs(90 * 24 * 3600);
 
 /// The scheme of the URI in a node's certificate.
 const SCHEME: &str = "nexus://";
@@ -120,7 +120,7 @@ pub(super) fn node_uri(cluster: &str, node: u64) -> String {
 /// node. Otherwise, one issued while a clock was a month ahead would lock the node out for a month.
 pub(crate) fn lenient_time(subject: &Subject, now: UnixTime) -> UnixTime {
     let seconds = now.as_secs();
-    let late = subject.not_after.saturating_add(LATE_MAX.as_secs());
+    let late = subject.not_after.saturating_add(GRACE_PERIOD.as_secs());
     if subject.not_before > subject.not_after || seconds > late {
         return now;
     }

@@ -30,7 +30,7 @@ const CONNECTIONS_MAX: usize = 1280;
 /// The maximum number of open connections whose peer is not authenticated yet.
 const HANDSHAKES_MAX: usize = 128;
 /// With more pending handshakes than this, a source must first prove that it owns its address.
-const HANDSHAKES_TRUSTING: usize = 32;
+const UNVALIDATED_HANDSHAKES_MAX: usize = 32;
 /// The maximum number of concurrent joins.
 const JOINS_MAX: usize = 16;
 /// The maximum number of connections per node and lane: the attempts of a race, and one whose end
@@ -39,28 +39,28 @@ const CONNECTIONS_OF_LANE_MAX: usize = 4;
 
 /// The interval between checks for members that changed their address without making a call. Their
 /// connections migrate to the new address, but ours still point to the old one.
-const MOVES_EVERY: Duration = Duration::from_secs(1);
+const ADDRESS_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The timeout for the TLS handshake and the hello together.
-const HANDSHAKE_LIMIT: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for receiving a request, and for sending an answer.
-const TRANSFER_LIMIT: Duration = Duration::from_secs(30);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for a whole join, which the leader must commit.
-const JOIN_LIMIT: Duration = Duration::from_secs(60);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time that the side that has finished waits for the other side to close.
 const LINGER: Duration = Duration::from_secs(3);
 
 /// Accepted connections of members, by node and lane, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Inbound {
-    connections: BTreeMap<(NodeId, Lane), Vec<Arrived>>,
+    connections: BTreeMap<(NodeId, Lane), Vec<InboundConnection>>,
     /// Each member's address after its last move.
     moved_to: BTreeMap<NodeId, SocketAddr>,
 }
 
 /// A connection, and the address from which its peer sends, as far as that was noticed.
 #[derive(Debug)]
-struct Arrived {
+struct InboundConnection {
     connection: Connection,
     from: SocketAddr,
 }
@@ -80,7 +80,7 @@ impl Inbound {
     /// Adds a connection, and closes the oldest one if there are too many.
     fn add(&mut self, key: (NodeId, Lane), connection: &Connection, from: SocketAddr) {
         let list = self.connections.entry(key).or_default();
-        list.push(Arrived { connection: connection.clone(), from });
+        list.push(InboundConnection { connection: connection.clone(), from });
         if list.len() > CONNECTIONS_OF_LANE_MAX {
             let oldest = list.remove(0).connection;
             close(&oldest, code::SUPERSEDED, "newer connections took its place");
@@ -145,7 +145,9 @@ impl Acceptor {
                 biased;
                 () = acceptor.shared.stop.cancelled() => break,
                 Some(()) = ends.recv() => open = open.saturating_sub(1),
-                () = sleep_until(next_beat(MOVES_EVERY)), if open > 0 => acceptor.follow_moves(),
+                () = sleep_until(next_beat(ADDRESS_POLL_INTERVAL)), if open > 0 => {
+                    acceptor.follow_moves();
+                }
                 incoming = acceptor.shared.endpoint.accept() => {
                     let Some(incoming) = incoming else { break };
                     if acceptor.take(incoming, open, &ended) {
@@ -185,7 +187,7 @@ impl Acceptor {
             return false;
         };
         let waiting = HANDSHAKES_MAX - self.handshakes.available_permits();
-        if waiting > HANDSHAKES_TRUSTING && !incoming.remote_address_validated() {
+        if waiting > UNVALIDATED_HANDSHAKES_MAX && !incoming.remote_address_validated() {
             // This fails only for a source that is validated already.
             incoming.retry().ok();
             return false;
@@ -206,7 +208,7 @@ impl Acceptor {
         from: SocketAddr,
         permit: OwnedSemaphorePermit,
     ) {
-        let handshake = timeout(HANDSHAKE_LIMIT, incoming.into_future());
+        let handshake = timeout(HANDSHAKE_TIMEOUT, incoming.into_future());
         let connection = match handshake.await {
             Ok(Ok(connection)) => connection,
             Ok(Err(error)) => {
@@ -239,7 +241,7 @@ impl Acceptor {
         from: SocketAddr,
         permit: OwnedSemaphorePermit,
     ) {
-        let greeted = match timeout(HANDSHAKE_LIMIT, self.greet(&connection, from)).await {
+        let greeted = match timeout(HANDSHAKE_TIMEOUT, self.greet(&connection, from)).await {
             Ok(greeted) => greeted,
             Err(_elapsed) => Err(Refusal::new(code::MALFORMED, "no hello came in time")),
         };
@@ -411,7 +413,7 @@ impl Acceptor {
         let served = tokio::select! {
             biased;
             () = self.shared.stop.cancelled() => return,
-            served = timeout(JOIN_LIMIT, exchange) => served,
+            served = timeout(JOIN_TIMEOUT, exchange) => served,
         };
         match served {
             Ok(Ok(())) => {
@@ -470,7 +472,7 @@ fn protocol(connection: &Connection) -> Option<Vec<u8>> {
 async fn in_time<T>(
     exchange: impl Future<Output = Result<T, StreamError>>,
 ) -> Result<T, StreamError> {
-    match timeout(TRANSFER_LIMIT, exchange).await {
+    match timeout(TRANSFER_TIMEOUT, exchange).await {
         Ok(result) => result,
         Err(_elapsed) => Err(StreamError::Broken("the other side fell silent".to_owned())),
     }

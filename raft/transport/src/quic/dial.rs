@@ -19,7 +19,7 @@ use crate::identity::Subject;
 use crate::{CallError, Hello, Lane, NodeId, Refusal, code, hello};
 
 /// The timeout for a whole dial: a few round trips on slow Wi-Fi, with losses.
-const DIAL_LIMIT: Duration = Duration::from_secs(2);
+const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The next address is tried this long after the one before, if that has not answered; sooner when
 /// there are so many that the last ones would have no time left.
 const STAGGER: Duration = Duration::from_millis(150);
@@ -28,7 +28,7 @@ const STAGGER: Duration = Duration::from_millis(150);
 /// sooner.
 const ROUND_PAUSE: Duration = Duration::from_millis(600);
 /// The interval between checks for newly known addresses.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const ADDRESS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The transport errors that stand for TLS alerts.
 const CRYPTO_ERRORS: std::ops::Range<u64> = 0x100..0x200;
@@ -107,7 +107,8 @@ pub(super) async fn dial(
     if addresses().is_empty() {
         return Err(DialError::Failed("no address of it is known".to_owned()));
     }
-    let result = race(addresses, DIAL_LIMIT, |address| attempt(shared, node, lane, address)).await;
+    let result =
+        race(addresses, DIAL_TIMEOUT, |address| attempt(shared, node, lane, address)).await;
     match result {
         Ok((link, address)) => {
             shared.directory.reached(node, address);
@@ -177,7 +178,7 @@ where
                     again = (again + 1) % tried.len().max(1);
                 }
             }
-            () = tokio::time::sleep(LOOK_EVERY), if new.is_none() => {}
+            () = tokio::time::sleep(ADDRESS_POLL_INTERVAL), if new.is_none() => {}
         }
     }
 }
@@ -298,7 +299,7 @@ mod tests {
             Ok::<(), ()>(())
         };
         let known = || addresses.clone();
-        assert_eq!(race(known, DIAL_LIMIT, attempt).await, Ok(((), last)));
+        assert_eq!(race(known, DIAL_TIMEOUT, attempt).await, Ok(((), last)));
     }
 
     #[tokio::test]
@@ -315,6 +316,6 @@ mod tests {
                 Ok::<(), ()>(())
             }
         };
-        assert_eq!(race(known, DIAL_LIMIT, attempt).await, Ok(((), new)));
+        assert_eq!(race(known, DIAL_TIMEOUT, attempt).await, Ok(((), new)));
     }
 }

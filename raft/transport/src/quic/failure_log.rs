@@ -25,7 +25,7 @@ pub(super) struct FailureLog {
 }
 
 /// Adds a text to those that have been logged, and returns whether it is new.
-fn is_news(logged: &mut BTreeSet<String>, text: &str) -> bool {
+fn is_new(logged: &mut BTreeSet<String>, text: &str) -> bool {
     if logged.contains(text) {
         return false;
     }
@@ -43,9 +43,9 @@ impl FailureLog {
             DialError::Failed(text) => (text.clone(), false),
         };
         let mut dials = lock(&self.dials);
-        let is_news = is_news(dials.entry((node, lane)).or_default(), &text);
+        let is_new = is_new(dials.entry((node, lane)).or_default(), &text);
         drop(dials);
-        match (is_news, refused) {
+        match (is_new, refused) {
             (false, _) => tracing::debug!(node, %lane, "node still cannot be reached: {text}"),
             (true, true) => tracing::warn!(node, %lane, "connection refused: {text}"),
             (true, false) => tracing::info!(node, %lane, "node cannot be reached: {text}"),
@@ -64,9 +64,9 @@ impl FailureLog {
             sources.clear();
         }
         let text = refusal.to_string();
-        let is_news = is_news(sources.entry(from).or_default(), &text);
+        let is_new = is_new(sources.entry(from).or_default(), &text);
         drop(sources);
-        if is_news {
+        if is_new {
             tracing::warn!(%from, node, "connection from a peer refused: {text}");
         } else {
             tracing::debug!(%from, node, "connection refused again: {text}");
@@ -81,11 +81,11 @@ mod tests {
     #[test]
     fn texts_that_take_turns_are_news_once() {
         let mut logged = BTreeSet::new();
-        let news = |text: &str| is_news(&mut logged, text);
+        let news = |text: &str| is_new(&mut logged, text);
         let said: Vec<bool> = ["a", "b", "a", "b", "a"].map(news).to_vec();
         assert_eq!(said, [true, true, false, false, false]);
         for number in 0..TEXTS_MAX {
-            is_news(&mut logged, &format!("text {number}"));
+            is_new(&mut logged, &format!("text {number}"));
         }
         assert!(logged.len() <= TEXTS_MAX);
     }

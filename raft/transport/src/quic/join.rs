@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::dial::{DialError, race, refusal_of};
 use super::stream::{QuicReceiver, QuicSender};
 use super::tls::{Foreign, SERVER_NAME, joining_client};
-use super::{CLOSE_LIMIT, StartError, close, describe, member_transport, socket};
+use super::{CLOSE_TIMEOUT, StartError, close, describe, member_transport, socket};
 use crate::frame::{check_length, pieces};
 use crate::identity::{Fingerprint, InviteCode};
 use crate::{ChannelBinding, JOIN_BYTES_MAX, Refusal, StreamError, code};
@@ -118,7 +118,7 @@ pub async fn join(
     let result = result.await;
     endpoint.close(quinn::VarInt::from_u32(code::DONE), b"done");
     // Tells the member; it does not matter whether that succeeds.
-    timeout(CLOSE_LIMIT, endpoint.wait_idle()).await.ok();
+    timeout(CLOSE_TIMEOUT, endpoint.wait_idle()).await.ok();
     result
 }
 

@@ -11,9 +11,9 @@ use super::socket::{bind, canonical};
 use super::{Shared, StartError};
 
 /// The timeout for releasing the old socket. Connections hold it until they have migrated.
-const RELEASE_LIMIT: Duration = Duration::from_secs(2);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause between two attempts to bind.
-const RELEASE_PAUSE: Duration = Duration::from_millis(10);
+const BIND_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// Ends all connections, moves the endpoint to `address`, and returns the bound address.
 pub(super) async fn rebind(shared: &Shared, address: SocketAddr) -> Result<SocketAddr, StartError> {
@@ -22,7 +22,7 @@ pub(super) async fn rebind(shared: &Shared, address: SocketAddr) -> Result<Socke
     let before = endpoint.local_addr().map(canonical).map_err(failed)?;
     // Peers do not follow a server that moves, so they are told, over the old socket.
     shared.disconnect(|_| true, "this node listens on another address now");
-    sleep(RELEASE_PAUSE).await;
+    sleep(BIND_RETRY_DELAY).await;
     if address.port() != before.port() {
         endpoint.rebind(bind(address).map_err(failed)?).map_err(failed)?;
     } else {
@@ -48,13 +48,13 @@ fn park(endpoint: &Endpoint) -> io::Result<()> {
 
 /// Binds an address that the socket just released may still hold.
 async fn take(endpoint: &Endpoint, address: SocketAddr) -> io::Result<()> {
-    let deadline = Instant::now() + RELEASE_LIMIT;
+    let deadline = Instant::now() + RELEASE_TIMEOUT;
     loop {
         match bind(address) {
             Ok(socket) => return endpoint.rebind(socket),
             Err(error) if error.kind() != io::ErrorKind::AddrInUse => return Err(error),
             Err(error) if Instant::now() > deadline => return Err(error),
-            Err(_still_held) => sleep(RELEASE_PAUSE).await,
+            Err(_still_held) => sleep(BIND_RETRY_DELAY).await,
         }
     }
 }

@@ -34,7 +34,7 @@ pub(super) const ALPN_JOIN: &[u8] = b"nexus-join/1";
 pub(super) const SERVER_NAME: &str = "nexus";
 
 /// The prefix and suffix that rustls adds to our own error messages.
-const WRAPPED: (&str, &str) = ("OtherError(", "))");
+const RUSTLS_ERROR_WRAPPER: (&str, &str) = ("OtherError(", "))");
 
 /// The inputs for building the members' TLS configurations.
 #[derive(Clone)]
@@ -159,7 +159,7 @@ pub(super) fn server_name(cluster: &str) -> &str {
 
 /// Returns the text of an error without rustls's wrapper.
 pub(super) fn plain_text(text: &str) -> String {
-    let (before, after) = WRAPPED;
+    let (before, after) = RUSTLS_ERROR_WRAPPER;
     let inner = text.split_once(before).and_then(|(_, rest)| rest.strip_suffix(after));
     inner.unwrap_or(text).to_owned()
 }

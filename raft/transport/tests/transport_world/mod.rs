@@ -44,7 +44,7 @@ pub(crate) const ECHO_STREAM: u8 = 1;
 pub(crate) const COUNT: u8 = 2;
 
 /// The timeout of every wait in this suite.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Creates a request.
 pub(crate) fn say(what: u8, rest: &[u8]) -> Bytes {
@@ -60,7 +60,7 @@ where
     E: Debug,
     F: Future<Output = Result<T, E>>,
 {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         match attempt().await {
             Ok(done) => return done,
@@ -402,7 +402,7 @@ impl Node {
         request: Bytes,
         limit: Duration,
     ) -> Result<Bytes, CallError> {
-        let outer = limit + PATIENCE;
+        let outer = limit + TIMEOUT;
         let call = self.transport.call(to, lane, request, limit);
         timeout(outer, call).await.expect("a call ends at its limit")
     }

@@ -17,14 +17,14 @@ use crate::command::{
     PrincipleCommand, ReminderCommand, Room, RoomCommand,
 };
 use crate::entry::{Actor, NodeId, Proposal};
-use crate::{FIFTH_VERSION, conversations, decisions, system, tables, tasks};
+use crate::{VERSION_TEAMS, conversations, decisions, system, tables, tasks};
 
 const PERSON: &str = "person:0";
 
 impl Sequence {
     /// Makes about every third proposal, once the state version allows it.
     pub(super) fn teamwork(&mut self) -> Option<(NodeId, Proposal)> {
-        if system::state_version(&self.state).ok()? < FIFTH_VERSION || !self.random.chance(32) {
+        if system::state_version(&self.state).ok()? < VERSION_TEAMS || !self.random.chance(32) {
             return None;
         }
         let mut by = self.teammate();
