@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn mdns_speaks_on_real_interfaces_only() {
+    fn mdns_uses_only_real_interfaces() {
         let wanted = BTreeSet::from(["enp2s0".to_owned(), "wlp3s0".to_owned()]);
         assert_eq!(lan_names(&desk()), wanted);
         assert!(lan_names(&[own("tun0", "10.9.0.2", 24)]).is_empty());
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn this_machine_has_a_list() {
+    fn local_interfaces_can_be_listed() {
         let all = list().unwrap();
         assert!(all.iter().any(|own| own.medium == Medium::Loopback), "{all:?}");
     }

@@ -238,7 +238,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_right_form_is_read() {
+    fn valid_seeds_parse() {
         for (text, shown) in [
             ("desk", "desk:5689"),
             ("Desk.Local:6000", "desk.local:6000"),
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn every_wrong_form_says_what_is_right() {
+    fn invalid_seeds_name_the_expected_form() {
         for text in [
             "",
             "  ",

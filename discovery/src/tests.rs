@@ -76,7 +76,7 @@ async fn withdrawing_says_goodbye_and_an_invite_can_be_withdrawn() {
 }
 
 #[tokio::test]
-async fn nothing_is_seen_or_resolved_before_somebody_looks() {
+async fn nothing_is_browsed_or_resolved_before_a_search() {
     let desk = Desk::new();
     let _node = desk.start(Some(announcement(1, 1, &["abc123"])), &[]);
     let silent = desk.start(None, &["10.0.0.9:1", "[fe80::1%nowhere0]:1"]);
@@ -97,7 +97,7 @@ async fn nothing_is_seen_or_resolved_before_somebody_looks() {
 }
 
 #[tokio::test]
-async fn find_returns_at_once_or_at_the_end_of_its_time() {
+async fn find_returns_immediately_or_on_timeout() {
     let desk = Desk::new();
     let joiner = desk.start(None, &[]);
     assert!(joiner.find(inviter(), QUIET_PERIOD).await.is_empty());
@@ -106,7 +106,7 @@ async fn find_returns_at_once_or_at_the_end_of_its_time() {
 }
 
 #[tokio::test]
-async fn a_place_with_ever_new_addresses_is_not_returned_forever() {
+async fn search_limits_addresses_per_target() {
     let desk = Desk::new();
     let node = desk.start(None, &[]);
     let joiner = desk.start(None, &[]);

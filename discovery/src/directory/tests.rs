@@ -49,7 +49,7 @@ fn the_lan_comes_first_and_loopback_and_containers_last() {
 }
 
 #[test]
-fn an_announcement_ends_by_goodbye_by_time_and_by_doubt() {
+fn announcement_ends_on_goodbye_expiry_or_network_change() {
     let mut directory = desk();
     let found = |directory: &Directory, now| directory.addresses(cluster(), 2, now).len();
     directory.add_announcement("a", record(2, &[]), &[at("192.168.1.2:1")], NOW);
@@ -103,7 +103,7 @@ fn a_cluster_is_found_by_every_node_that_is_announced() {
 }
 
 #[test]
-fn a_flood_of_strangers_does_not_push_out_what_is_looked_for() {
+fn announcement_flood_does_not_evict_search_targets() {
     let mut directory = desk();
     let hint = Hint::Invite("aaaa11".parse().unwrap());
     directory.want(hint.clone());
@@ -124,7 +124,7 @@ fn a_flood_of_strangers_does_not_push_out_what_is_looked_for() {
 
 proptest! {
     #[test]
-    fn bounds_hold_whatever_is_announced(
+    fn directory_stays_bounded_for_any_announcements(
         steps in proptest::collection::vec(
             (0_u64..200, 0_u64..100, proptest::collection::vec(any::<[u8; 5]>(), 0..20)),
             0..300,

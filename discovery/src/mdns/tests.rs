@@ -113,7 +113,7 @@ async fn a_daemon_that_dies_is_replaced() {
 }
 
 #[tokio::test]
-async fn nobody_asks_and_no_daemon_is_made() {
+async fn no_daemon_starts_until_requested() {
     let (jobs, port) = (Jobs::new(), free_port());
     let discovery = start(port, &jobs);
     let mut status = discovery.status_changes();

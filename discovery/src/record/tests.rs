@@ -26,7 +26,7 @@ fn size(properties: &[(&'static str, String)]) -> usize {
 }
 
 #[test]
-fn a_record_reads_as_it_was_written() {
+fn record_round_trips() {
     let record = sample();
     let properties = record.encode();
     let read = Record::decode(properties.iter().map(|(k, v)| (*k, Some(v.as_bytes())))).unwrap();
@@ -45,7 +45,7 @@ fn the_bytes_of_version_1_do_not_change() {
 }
 
 #[test]
-fn another_version_is_told_from_rubbish() {
+fn other_version_is_distinguished_from_malformed_record() {
     let newer = decode(&[("v", b"2"), ("cid", b"not hexadecimal"), ("new", b"x")]);
     assert_eq!(newer, Err(RecordError::OtherVersion("2".to_owned())));
     assert_eq!(decode(&[]), Err(RecordError::Missing("v")));
@@ -53,7 +53,7 @@ fn another_version_is_told_from_rubbish() {
 }
 
 #[test]
-fn what_is_unknown_is_ignored_and_the_first_of_two_counts() {
+fn unknown_properties_are_ignored_and_first_duplicate_wins() {
     let record = decode(&[
         ("V", b"1"),
         ("cid", b"0badcafe"),
@@ -102,7 +102,7 @@ fn malformed_values_name_their_property() {
 }
 
 #[test]
-fn too_much_is_refused_before_it_is_read() {
+fn oversized_record_is_rejected_before_parsing() {
     let long = vec![b'x'; FOREIGN_BYTES_MAX];
     assert_eq!(decode(&[("v", b"1"), ("x", &long)]), Err(RecordError::TooLarge));
     let many: Vec<(&str, &[u8])> = vec![("x", b""); PROPERTIES_MAX + 1];

@@ -289,7 +289,7 @@ mod tests {
     use super::{FileReport, RESIDENT_BYTES_MAX, Stretch, noise};
 
     #[test]
-    fn a_chat_that_stalls_or_a_node_that_grows_is_told() {
+    fn stalled_chat_and_memory_growth_are_reported() {
         let stretch = |p50_micros, p99_micros, resident| Stretch {
             p50_micros,
             p99_micros,
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_is_as_long_as_wanted_and_does_not_repeat() {
+    fn generated_file_has_requested_size_and_does_not_repeat() {
         let bytes = noise(20_001);
         assert_eq!(bytes.len(), 20_001);
         assert_ne!(bytes.slice(0..8), bytes.slice(8..16));

@@ -46,7 +46,7 @@ mod tests {
     use super::Latency;
 
     #[test]
-    fn counts_travel_without_changing_percentiles() {
+    fn exported_counts_preserve_percentiles() {
         let mut latency = Latency::new();
         (1..=1000).for_each(|micros| latency.add(micros, 1));
         let mut copy = Latency::new();

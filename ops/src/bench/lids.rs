@@ -333,7 +333,7 @@ mod tests {
     use super::{IdleUse, LidReport, Spread};
 
     #[test]
-    fn every_missed_target_is_told() {
+    fn every_missed_target_is_reported() {
         let spread = |p50_micros, p99_micros| Spread { p50_micros, p99_micros };
         let good = LidReport {
             kills: 9,

@@ -409,7 +409,7 @@ mod tests {
     use super::{IdleReport, Spread, WakeReport};
 
     #[test]
-    fn every_missed_target_is_told() {
+    fn every_missed_target_is_reported() {
         let spread = |p50_micros, p99_micros| Spread { p50_micros, p99_micros };
         let good = WakeReport {
             empty: spread(600, 900),

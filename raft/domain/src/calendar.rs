@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_are_the_calendars() {
+    fn dates_match_the_calendar() {
         // Seconds and dates as printed by `date -u`.
         for (seconds, expected) in [
             (0, "19700101000000"),

@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_is_wanted_after_a_stop_of_seconds() {
+    fn clock_step_is_needed_after_a_stall_of_seconds() {
         let last = Clock { tick: 500, at: 1_000_000 };
         assert_eq!(needs_step(last, 1_002_000), None);
         assert_eq!(needs_step(last, 1_002_001), Some(1_002_001));

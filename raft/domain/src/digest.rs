@@ -237,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_added_and_taken_away_leaves_nothing() {
+    fn adding_and_removing_a_row_cancels_out() {
         let mut sum = Sum::default();
         let rows: [(&[u8], &[u8]); 3] = [(b"a", b"1"), (b"b", b""), (b"", b"b")];
         for (key, value) in rows {
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn the_border_between_key_and_value_counts() {
+    fn key_value_boundary_affects_the_digest() {
         assert_ne!(row(b"ab", b"c").0, row(b"a", b"bc").0);
     }
 }

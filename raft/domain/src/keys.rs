@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_keep_their_order_and_come_back() {
+    fn text_keys_preserve_order_and_round_trip() {
         let mut texts =
             ["", "a", "a\0", "a\0\0", "a\0b", "a\u{1}", "aa", "ab", "b", "é", "\0", "\u{10ffff}"];
         texts.sort_unstable();
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_keys_are_none() {
+    fn damaged_keys_do_not_decode() {
         assert_eq!(u64::read(&mut [0, 1].as_slice()), None);
         assert_eq!(String::read(&mut b"abc".as_slice()), None);
         assert_eq!(String::read(&mut [b'a', 0, 7].as_slice()), None);

@@ -426,7 +426,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_words_of_a_refusal_are_not_compared_between_nodes() {
+    fn refusal_text_is_excluded_from_digests() {
         let value = |call: u8, outcome| codec::encode_value(&Record { hash: [call; 16], outcome });
         let refused = |what: &str| Outcome::Refused(Rejection::conflict(what));
         let key = tables::NODE_RECORDS.key((1, 2, 3));

@@ -80,7 +80,7 @@ fn is_full(outcome: &Result<Reply, Rejection>, word: &str) -> bool {
 }
 
 #[test]
-fn an_inbox_takes_so_many_messages() {
+fn inbox_message_count_is_limited() {
     let mut state = cluster();
     send(&mut state, 5).unwrap();
     let mut inbox = tables::INBOXES.get(&state, "claude:b").unwrap().unwrap();
@@ -98,7 +98,7 @@ fn an_inbox_takes_so_many_messages() {
 }
 
 #[test]
-fn an_inbox_takes_so_many_bytes() {
+fn inbox_size_is_limited() {
     let mut state = cluster();
     send(&mut state, 5).unwrap();
     send(&mut state, 6).unwrap();
@@ -120,7 +120,7 @@ fn an_inbox_takes_so_many_bytes() {
 }
 
 #[test]
-fn the_cluster_keeps_so_many_messages_and_bytes() {
+fn total_mail_count_and_size_are_limited() {
     let mut state = cluster();
     for (index, kept, bytes, fits) in [
         (5, limits::MAIL_KEPT_MAX, 0, false),
@@ -137,7 +137,7 @@ fn the_cluster_keeps_so_many_messages_and_bytes() {
 }
 
 #[test]
-fn a_meeting_has_so_many_readers() {
+fn meeting_reader_count_is_limited() {
     let mut state = cluster();
     let start = Command::Meeting(MeetingCommand::Start { topic: "plan".into() });
     let Ok(Reply::Meeting { id }) = run(&mut state, 5, "claude:a", start) else { panic!() };
@@ -165,7 +165,7 @@ fn a_meeting_has_so_many_readers() {
 }
 
 #[test]
-fn the_last_number_of_a_message_is_no_panic() {
+fn maximum_message_number_does_not_panic() {
     let mut state = cluster();
     let inbox = Inbox { last: u64::MAX, gone: u64::MAX, ..Inbox::default() };
     tables::INBOXES.put(&mut state, "claude:b", &inbox).unwrap();
@@ -173,7 +173,7 @@ fn the_last_number_of_a_message_is_no_panic() {
 }
 
 #[test]
-fn the_cluster_keeps_so_many_tasks() {
+fn task_count_is_limited() {
     let mut state = cluster();
     let create = || {
         Command::Task(TaskCommand::Create {
@@ -197,7 +197,7 @@ fn the_cluster_keeps_so_many_tasks() {
 /// All families report in the same way that they are full. This covers the limits that a counter
 /// keeps; scripts fill up the others.
 #[test]
-fn whatever_the_cluster_keeps_is_full_in_one_way() {
+fn all_storage_limits_give_the_same_refusal() {
     let mut state = cluster();
     let manifest = Manifest { id: "web_shop".into(), name: "shop".into(), ..Manifest::default() };
     let docs = || Content::Inline("x".into());

@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn those_who_stay_must_be_a_majority_that_answers() {
+    fn remaining_voters_must_form_a_responsive_majority() {
         let silent = |nodes: &[NodeId]| Some(Obstacle::Silent(nodes.to_vec()));
         let unsettled = Some(Obstacle::Unsettled);
         for (what, situation, node, expected) in [

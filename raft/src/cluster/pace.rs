@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_away_holds_nobody_up() {
+    fn offline_member_does_not_throttle_writers() {
         let mut status = Status {
             applied: 100,
             members: vec![

@@ -15,7 +15,7 @@ const HOUR: Duration = Duration::from_secs(3_600);
 const HALF_AN_HOUR_MILLIS: u64 = 1_800_000;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_whose_clock_is_set_wrong_takes_nobody_along() {
+async fn wrong_leader_clock_does_not_step_cluster_time() {
     let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let (own, others) = (Arc::new(ShiftedClock::default()), Arc::new(ShiftedClock::default()));
     let one = Node::found(&folders[0], own.clone()).await;

@@ -34,7 +34,7 @@ fn fatal(node: &Node) -> Option<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_odd_one_of_three_is_named_and_stops() {
+async fn diverged_member_is_reported_and_stops() {
     let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let one = Node::found(&folders[0], Arc::new(SystemClock)).await;
     let two = Node::join(&folders[1], "two", &one, Role::Voter).await;
@@ -69,7 +69,7 @@ async fn the_odd_one_of_three_is_named_and_stops() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_is_the_odd_one_stops_itself() {
+async fn diverged_leader_stops_itself() {
     let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let one = Node::found(&folders[0], Arc::new(SystemClock)).await;
     let two = Node::join(&folders[1], "two", &one, Role::Voter).await;
@@ -112,7 +112,7 @@ async fn without_a_majority_both_are_named_and_nobody_stops() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_claim_that_meets_no_difference_stops_nobody() {
+async fn false_divergence_claim_stops_no_node() {
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let one = Node::found(&folders[0], Arc::new(SystemClock)).await;
     let two = Node::join(&folders[1], "two", &one, Role::Learner).await;

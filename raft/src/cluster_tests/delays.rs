@@ -30,7 +30,7 @@ async fn an_idle_cluster_on_slow_links_keeps_its_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_on_restless_links_waits_longer_for_its_leader() {
+async fn unstable_links_lengthen_the_election_timeout() {
     let (world, two, three) = World::of_three_with(None).await;
     let nodes = [&world.one, &two, &three];
     let all_follow = async |timing: Timing| {

@@ -281,7 +281,7 @@ async fn a_relay_cannot_pose_as_another_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_relay_carries_only_so_much() {
+async fn relayed_circuits_are_limited() {
     // One alone decides: with three voters, the two that reach each other would replace it.
     let world = World::found().await;
     let two = world.join("two", Role::Learner).await;

@@ -35,7 +35,7 @@ async fn a_leader_whose_disk_hangs_hands_over_and_every_write_is_answered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_write_that_met_a_failing_disk_may_be_done_and_names_its_request() {
+async fn write_on_failing_disk_has_unknown_outcome_and_names_its_request() {
     let World { one, net: _net, .. } = World::found().await;
     one.register("mcp-one").await.unwrap();
     one.core.log.flusher().set_fault(DiskFault::Fails);

@@ -9,7 +9,7 @@ use super::{Node, wait_for};
 use crate::{MemberState, Role};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_says_goodbye_is_not_shown_as_up_until_it_has_been_silent_for_long() {
+async fn member_is_not_shown_as_up_after_goodbye() {
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let one = Node::found(&folders[0], Arc::new(SystemClock)).await;
     let two = Node::join(&folders[1], "two", &one, Role::Learner).await;

@@ -19,7 +19,7 @@ fn up(status: &Status) -> Vec<NodeId> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_quorum_all_that_is_said_names_who_is_missing() {
+async fn errors_without_quorum_name_the_missing_members() {
     let (world, two, three) = World::of_three().await;
     world.one.register("mcp-one").await.unwrap();
     assert_eq!(up(&three.core.status().await).len(), 3);
@@ -65,7 +65,7 @@ async fn a_node_that_becomes_leader_while_it_looks_for_one_does_not_call_itself(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refusal_is_of_another_member_and_is_forgotten_when_it_is_not_renewed() {
+async fn refusal_comes_from_another_member_and_expires() {
     let World { one, net: _net, .. } = World::found().await;
     let itself = one.core.ask(one.id(), &Call::Ping, super::TIMEOUT).await;
     assert!(matches!(itself, Err(CallError::Unreachable { .. })), "{itself:?}");

@@ -8,7 +8,7 @@ use super::{Node, config, wait_for};
 use crate::{Config, Role, Start};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_laptop_gives_its_vote_to_the_machine_that_stays() {
+async fn laptop_gives_its_vote_to_a_stationary_machine() {
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let laptop =
         Config { portable: true, ..config(folders[0].path(), "lap", Arc::new(SystemClock)) };

@@ -74,7 +74,7 @@ async fn assert_resumes(folder: &TempDir, made: &Rebuilt, count: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_goes_on_as_a_new_cluster() {
+async fn backup_restores_as_a_new_cluster() {
     let folders = [(); 4].map(|()| tempfile::tempdir().unwrap());
     let node = Node::found(&folders[0], Arc::new(SystemClock)).await;
     node.register("mcp-a").await;
@@ -92,7 +92,7 @@ async fn a_backup_goes_on_as_a_new_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_backup_says_so() {
+async fn damaged_backup_is_reported() {
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let node = Node::found(&folders[0], Arc::new(SystemClock)).await;
     node.register("mcp-a").await;
@@ -124,7 +124,7 @@ async fn a_damaged_backup_says_so() {
 
 /// Two machines of which the one with the vote is lost: the other one has all that was answered.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_machine_that_is_left_has_everything_that_was_answered() {
+async fn recovery_keeps_all_acknowledged_writes() {
     let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let one = Node::found(&folders[0], Arc::new(SystemClock)).await;
     one.register("mcp-a").await;
@@ -152,7 +152,7 @@ async fn the_machine_that_is_left_has_everything_that_was_answered() {
 
 /// The vote was being handed over when the machine that should get it was lost.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_vote_that_was_handed_over_half_way_is_no_dead_end() {
+async fn recovery_works_after_interrupted_vote_transfer() {
     let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let one = Node::found(&folders[0], Arc::new(SystemClock)).await;
     one.register("mcp-a").await;
@@ -176,7 +176,7 @@ async fn a_vote_that_was_handed_over_half_way_is_no_dead_end() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_key_keeps_nobody_from_the_data() {
+async fn recovery_works_with_a_damaged_key() {
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let one = Node::found(&folders[0], Arc::new(SystemClock)).await;
     one.register("mcp-a").await;

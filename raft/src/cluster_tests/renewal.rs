@@ -49,7 +49,7 @@ async fn nodes_outlive_their_first_certificates() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_finds_no_signer_says_so() {
+async fn failed_renewal_without_signer_is_reported() {
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let clock = Arc::new(ShiftedClock::default());
     let one = Node::found(&folders[0], clock.clone()).await;

@@ -9,7 +9,7 @@ fn enough() -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_that_was_put_off_is_made_when_it_can_be() {
+async fn postponed_snapshot_is_taken_later() {
     let folder = tempfile::tempdir().unwrap();
     let node = Node::found(&folder, Arc::new(SystemClock)).await;
     node.register("mcp-a").await;
@@ -30,7 +30,7 @@ async fn a_snapshot_that_was_put_off_is_made_when_it_can_be() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn short_lives_add_up_to_a_snapshot() {
+async fn log_growth_across_restarts_triggers_a_snapshot() {
     let folder = tempfile::tempdir().unwrap();
     let mut node = Node::found(&folder, Arc::new(SystemClock)).await;
     node.register("mcp-a").await;
@@ -86,7 +86,7 @@ async fn a_member_that_sleeps_for_over_a_week_does_not_hold_the_log() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_log_for_a_sleeper_outlives_leaders_and_restarts() {
+async fn log_for_sleeping_member_survives_leader_changes_and_restarts() {
     let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let one = Node::found(&folders[0], clock.clone()).await;

@@ -12,7 +12,7 @@ use crate::Role;
 use crate::store::failpoint::DiskFault;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_answer_means_two_disks_while_two_machines_are_up() {
+async fn acknowledged_write_is_on_two_disks_while_two_machines_are_up() {
     let world = World::found().await;
     let one = &world.one;
     one.register("mcp-one").await.unwrap();
@@ -42,7 +42,7 @@ async fn an_answer_means_two_disks_while_two_machines_are_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_whose_disk_hangs_holds_nobody_up_for_long() {
+async fn hanging_member_disk_delays_writes_only_briefly() {
     let world = World::found().await;
     let one = &world.one;
     one.register("mcp-one").await.unwrap();
@@ -61,7 +61,7 @@ async fn a_member_whose_disk_hangs_holds_nobody_up_for_long() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_leaves_last_keeps_the_vote() {
+async fn last_member_to_leave_keeps_the_vote() {
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let one = Node::found(&folders[0], Arc::new(SystemClock)).await;
     let two = Node::join(&folders[1], "two", &one, Role::Voter).await;
@@ -72,7 +72,7 @@ async fn who_leaves_last_keeps_the_vote() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_two_machines_the_one_that_stays_has_the_vote() {
+async fn remaining_machine_of_two_gets_the_vote() {
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let mut here = Node::found(&folders[0], Arc::new(SystemClock)).await;
     here.register("mcp-a").await;

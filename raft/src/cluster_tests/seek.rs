@@ -70,7 +70,7 @@ impl Place {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_whose_addresses_changed_find_each_other_through_a_third() {
+async fn members_with_new_addresses_reconnect_through_a_third() {
     let voter = open(tempfile::tempdir().unwrap(), "voter", Start::Found).await;
     assert!(voter.cluster.ready(TIMEOUT).await);
     let one = voter.join("one").await;

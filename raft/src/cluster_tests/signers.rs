@@ -51,7 +51,7 @@ async fn intruder(folder: &TempDir, stolen: &Authority, member: &Node) -> Node {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_first_machine_may_go_and_its_key_opens_nothing_any_more() {
+async fn removing_the_first_machine_invalidates_its_authority_key() {
     let folders = [(); 7].map(|()| tempfile::tempdir().unwrap());
     let one = Node::found(&folders[0], Arc::new(SystemClock)).await;
     let two = Node::join(&folders[1], "two", &one, Role::Voter).await;

@@ -16,7 +16,7 @@ async fn propose(node: &Node, command: Command) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_is_too_old_is_told_what_to_upgrade_to() {
+async fn outdated_node_names_the_required_version() {
     let folder = tempfile::tempdir().unwrap();
     let node = Node::found(&folder, Arc::new(SystemClock)).await;
     // The leader first raises the version by itself to what this program supports.
@@ -41,7 +41,7 @@ async fn a_node_that_is_too_old_is_told_what_to_upgrade_to() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_state_of_a_newer_program_is_refused() {
+async fn state_of_a_newer_binary_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let node = Node::found(&folder, Arc::new(SystemClock)).await;
     // The state version, a single row: the newer program has raised it.

@@ -92,7 +92,7 @@ mod tests {
     };
 
     #[test]
-    fn log_is_kept_for_those_who_need_it_and_within_its_bounds() {
+    fn log_is_kept_for_lagging_members_within_bounds() {
         let cases: &[(&str, PurgeInput, Option<u64>)] = &[
             ("all have it: up to the snapshot", LEADER, Some(9_000)),
             (

@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn the_odd_one_out_is_who_has_no_majority() {
+    fn outliers_are_members_outside_the_majority() {
         let odd = |majority: u8, odd: &[NodeId]| Verdict::Outliers {
             majority: digests(majority, 0),
             outliers: odd.iter().copied().collect(),
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn the_common_index_is_one_that_all_in_reach_have() {
+    fn common_index_is_applied_by_all_reachable_members() {
         for (own, others, expected) in [
             (63, vec![], 0),
             (64, vec![], 64),
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_compared_is_not_asked_for_again() {
+    fn compared_index_is_not_requested_again() {
         let boots = BTreeMap::from([(1, 4), (2, 9), (3, 5)]);
         let reach = BTreeMap::from([(2, 130), (3, 120)]);
         let mut compared = ComparisonState::default();

@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_restless_minute_is_enough_and_the_way_back_is_slow() {
+    fn timing_switches_to_wifi_quickly_and_back_slowly() {
         let mut steady = 0;
         assert_eq!(fitting(Timing::Wired, 4, &mut steady), Timing::Wired);
         assert_eq!(fitting(Timing::Wired, 5, &mut steady), Timing::Wifi);

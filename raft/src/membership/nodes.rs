@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_stopped_is_never_up_in_between() {
+    fn stopped_member_never_flaps_to_up() {
         for said in (0..200).map(|tenths| Duration::from_millis(tenths * 100)) {
             for last_word in [0, 10, 900, 3_000].map(Duration::from_millis) {
                 let silence = said.saturating_sub(last_word);

@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn three_machines_that_stay_hold_the_key_or_two_if_there_are_laptops() {
+    fn signers_are_three_stationary_machines_or_two_with_laptops() {
         let next = |appointed: &[NodeId], members: Vec<Member>| {
             let view = View { leader: 1, members, ..View::default() };
             next_signer(&view, &Signers { appointed: appointed.to_vec(), ..Signers::default() })

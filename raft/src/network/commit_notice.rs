@@ -143,30 +143,30 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_newer_notice_stands_for_an_older_one() {
+    async fn newer_notice_supersedes_older_one() {
         let requests = vec![request(1, 1, 0..0), request(1, 2, 0..0), request(1, 3, 2..3)];
         assert_eq!(sent(requests, FOREVER, false).await, [(3, 1)]);
     }
 
     #[tokio::test]
-    async fn a_notice_that_nothing_follows_is_sent_in_the_end() {
+    async fn lone_notice_is_sent_eventually() {
         assert_eq!(sent(vec![request(1, 1, 0..0)], FOREVER, false).await, []);
         assert_eq!(sent(vec![request(1, 1, 0..0)], NOTICE_WAIT, false).await, [(1, 0)]);
     }
 
     #[tokio::test]
-    async fn a_notice_that_somebody_waits_for_is_sent_at_once() {
+    async fn awaited_notice_is_sent_immediately() {
         assert_eq!(sent(vec![request(1, 1, 0..0)], FOREVER, true).await, [(1, 0)]);
     }
 
     #[tokio::test]
-    async fn what_another_leadership_says_stands_for_nothing() {
+    async fn request_of_another_leadership_supersedes_no_notice() {
         let requests = vec![request(1, 1, 0..0), request(2, 1, 2..3)];
         assert_eq!(sent(requests, FOREVER, false).await, [(1, 0), (1, 1)]);
     }
 
     #[tokio::test]
-    async fn the_end_of_the_stream_sends_what_waits() {
+    async fn end_of_stream_flushes_pending_notice() {
         let input = futures::stream::iter([request(1, 1, 0..0)]);
         let mut joined = Coalesced { wait: FOREVER, ..Coalesced::new(input, Arc::default()) };
         assert!(joined.next().await.is_some());

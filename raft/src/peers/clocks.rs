@@ -71,7 +71,7 @@ mod tests {
     const MINUTE_MILLIS: u64 = 60_000;
 
     #[test]
-    fn a_clock_that_is_set_here_no_longer_agrees_with_what_was_seen_before() {
+    fn changed_local_clock_disagrees_with_earlier_readings() {
         let own = Arc::new(ManualClock::new(WALL));
         let clocks = Clocks::new(own.clone());
         assert!(!clocks.agrees(2, u64::MAX), "nothing is known of it");

@@ -463,7 +463,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn where_a_member_answered_is_remembered_over_a_start() {
+    async fn reached_address_survives_a_restart() {
         let folder = tempfile::tempdir().unwrap();
         let (recorded, there) = ("10.0.0.2:5689", "10.0.0.7:5689");
         let directory = open(folder.path());
@@ -481,7 +481,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn forged_announcements_push_out_nothing_that_the_cluster_knows() {
+    async fn forged_announcements_evict_no_known_address() {
         let folder = tempfile::tempdir().unwrap();
         let directory = open(folder.path());
         let (recorded, worked) = ("10.0.0.2:5689", "10.0.0.7:5689");
@@ -495,7 +495,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_seed_may_be_any_member_and_is_told_of_none() {
+    async fn seed_is_tried_for_any_member_but_never_reported() {
         let folder = tempfile::tempdir().unwrap();
         let directory = open(folder.path());
         let seed: SocketAddr = "10.0.0.9:5689".parse().unwrap();
@@ -509,7 +509,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_join_told_stays_until_the_own_admission_is_applied() {
+    async fn members_from_join_are_kept_until_own_admission_is_applied() {
         let folder = tempfile::tempdir().unwrap();
         let directory = open(folder.path());
         let of_state = |nodes: &[NodeId]| -> BTreeMap<NodeId, Entry> {

@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_away_is_not_late() {
+    fn offline_time_does_not_count_as_late() {
         let links = links(&[(2, 0)]);
         (0..=UNANSWERED_MAX).for_each(|_| links.note(2, None));
         links.note(2, Some(LATE_THRESHOLD / 2));

@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn who_was_away_is_back_once() {
+    async fn reconnected_member_is_reported_once() {
         let returns = Returns::default();
         returns.note_heard(2);
         assert!(returns.next().now_or_never().is_none(), "it was never away");

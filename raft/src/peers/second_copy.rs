@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_keeps_up_counts_and_who_falls_silent_has_to_earn_it_again() {
+    fn silent_member_is_excluded_until_steady_again() {
         let begun = Instant::now();
         let sign = |answers, is_near, needs_snapshot| MemberProgress {
             stored: 7,

@@ -412,7 +412,7 @@ mod tests {
     use crate::store::rocks;
 
     #[test]
-    fn a_query_reads_nothing_more_when_its_time_is_over() {
+    fn query_stops_reading_after_its_timeout() {
         let folder = tempfile::tempdir().unwrap();
         let store = StateStore::open(folder.path(), &rocks::cache()).unwrap();
         store.current().put(b"key", b"value").unwrap();

@@ -110,7 +110,7 @@ const TORN: &[Damage] = &[
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_torn_tail_is_dropped_and_nothing_that_was_on_disk() {
+async fn torn_tail_is_dropped_but_synced_entries_are_kept() {
     let whole = write_log(ENTRIES).await;
     for (name, how) in TORN {
         let copy = tempfile::tempdir().unwrap();
@@ -179,7 +179,7 @@ async fn a_vote_that_was_on_disk_is_not_forgotten() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_swap_cut_short_is_ended_and_a_lost_log_is_noticed() {
+async fn interrupted_swap_is_finished_and_lost_log_is_detected() {
     let whole = write_log(ENTRIES).await;
     // Killed between the two renames.
     let copy = tempfile::tempdir().unwrap();
@@ -313,7 +313,7 @@ async fn a_lost_state_is_never_created_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_mark_never_says_more_than_the_log() {
+async fn mark_is_never_ahead_of_the_log() {
     let data = tempfile::tempdir().unwrap();
     let path = data.path().join("log.mark");
     let mut stores = Stores::open(data.path()).unwrap();
@@ -346,7 +346,7 @@ async fn the_mark_never_says_more_than_the_log() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_missing_entry_is_never_read_over() {
+async fn missing_entry_is_never_skipped() {
     let data = write_log(ENTRIES).await;
     let options = rocks::log_options(&rocks::cache(), rocksdb::DBRecoveryMode::PointInTime);
     let raw = rocksdb::DB::open(&options, data.path().join("log")).unwrap();

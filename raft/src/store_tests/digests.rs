@@ -49,7 +49,7 @@ async fn transfer(from: &Stores, to: &mut Stores) -> LogId {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn batch_borders_snapshots_and_restarts_do_not_show() {
+async fn batch_boundaries_snapshots_and_restarts_do_not_affect_digests() {
     for seed in [1, 77, 4242] {
         let script = Script::new(seed, COUNT);
         let end = script.last() + 1;

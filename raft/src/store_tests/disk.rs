@@ -70,7 +70,7 @@ async fn many_snapshots_leave_at_most_two_folders() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_that_fails_is_put_off() {
+async fn failed_snapshot_is_postponed() {
     let (data, script) = (tempfile::tempdir().unwrap(), Script::new(5, 200));
     let mut stores = Stores::open(data.path()).unwrap();
     let root = stores.state.root().to_owned();
@@ -92,7 +92,7 @@ fn refuse_links(root: &Path, index: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn where_there_are_no_links_a_snapshot_is_copied() {
+async fn snapshot_is_copied_without_hard_links() {
     let (data, script) = (tempfile::tempdir().unwrap(), Script::new(6, 900));
     let mut stores = Stores::open(data.path()).unwrap();
     write(&mut stores, &script, 0..800).await;
@@ -407,7 +407,7 @@ async fn a_purged_log_shrinks_on_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_of_a_newer_program_is_noticed_before_it_is_installed() {
+async fn snapshot_of_a_newer_binary_is_detected_before_install() {
     let (data, script) = (tempfile::tempdir().unwrap(), Script::new(21, 200));
     let mut stores = Stores::open(data.path()).unwrap();
     write(&mut stores, &script, 0..100).await;
@@ -421,7 +421,7 @@ async fn a_snapshot_of_a_newer_program_is_noticed_before_it_is_installed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_open_is_not_opened_again_and_not_touched() {
+async fn open_database_is_not_reopened_or_modified() {
     let data = tempfile::tempdir().unwrap();
     let stores = Stores::open(data.path()).unwrap();
     let logs = |path: &Path| names(path, "LOG");

@@ -11,7 +11,7 @@ use crate::store::{StoreError, database_guard, rocks};
 use crate::types::log_id;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_what_is_on_the_disk_is_told_to_others() {
+async fn only_flushed_entries_are_reported_to_peers() {
     let data = tempfile::tempdir().unwrap();
     let mut stores = Stores::open(data.path()).unwrap();
     let log = stores.log.clone();
@@ -31,7 +31,7 @@ async fn only_what_is_on_the_disk_is_told_to_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_log_is_let_go_of_though_its_disk_hangs_and_nobody_else_opens_it() {
+async fn log_on_hanging_disk_can_be_dropped_but_not_reopened() {
     let data = tempfile::tempdir().unwrap();
     let log = LogStore::open(data.path(), &rocks::cache()).unwrap();
     log.flusher().set_fault(DiskFault::Hangs);

@@ -201,7 +201,7 @@ impl Trial {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_log_is_what_a_map_says() {
+async fn log_store_matches_its_model() {
     for seed in 0..6 {
         let mut trial = Trial::new(seed);
         for _ in 0..250 {

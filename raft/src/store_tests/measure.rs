@@ -53,7 +53,7 @@ async fn closed_loop(data: &std::path::Path, writers: usize) -> (f64, u128, u128
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "measures, by hand"]
-async fn what_the_mark_costs() {
+async fn measure_mark_cost() {
     let folder = tempfile::tempdir_in(".").unwrap();
     for writers in [1, 64] {
         // In turns, so that whatever else the disk does affects both.
@@ -80,7 +80,7 @@ async fn what_the_mark_costs() {
 
 #[test]
 #[ignore = "measures, by hand"]
-fn what_a_flush_costs() {
+fn measure_flush_cost() {
     let folder = tempfile::tempdir_in(".").unwrap();
     let options =
         rocks::log_options(&rocks::cache(), rocksdb::DBRecoveryMode::TolerateCorruptedTailRecords);

@@ -6,7 +6,7 @@ use nexus_raft::{MemberRole, ProposeError, Role};
 use crate::support::{Node, TIMEOUT, post, register, wait_for};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_of_one_writes_reads_and_goes_on_after_a_restart() {
+async fn single_node_writes_reads_and_resumes_after_restart() {
     let node = Node::found("one").await;
     register(&node, "mcp-a").await.unwrap();
     assert_eq!(post(&node, "mcp-a", "first").await.unwrap(), 1);
@@ -23,7 +23,7 @@ async fn a_cluster_of_one_writes_reads_and_goes_on_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_bytes_of_the_log_are_told_before_a_table_is_written() {
+async fn log_size_is_reported_before_a_table_is_written() {
     let node = Node::found("one").await;
     register(&node, "mcp-a").await.unwrap();
     let before = node.cluster.storage().log_bytes;
@@ -190,7 +190,7 @@ async fn a_code_admits_one_machine_and_a_removed_machine_is_cut_off() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_removed_machine_hears_that_it_was_removed_and_what_to_do() {
+async fn removed_machine_is_told_the_reason_and_the_fix() {
     let one = Node::found("one").await;
     let two = Node::join("two", &one, Role::Learner).await;
     let three = Node::join("three", &one, Role::Learner).await;

@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wanted_is_held_against_the_right_number() {
+    fn targets_are_compared_with_the_right_measurement() {
         for (target, near, full, holds) in [
             (Target::Ratio(1.5), 100, 150, true),
             (Target::Ratio(1.5), 100, 151, false),

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn chunks_give_the_hash_of_the_whole() {
+    fn chunked_hash_equals_whole_hash() {
         for length in (0..200).chain([640, 64 * 1024, 64 * 1024 + 55, 64 * 1024 + 56]) {
             let mut bytes = vec![0; length];
             for (byte, number) in bytes.iter_mut().zip(0u64..) {

@@ -84,7 +84,7 @@ fn texts_have_their_quota() {
 }
 
 #[test]
-fn the_cluster_has_so_many_assets() {
+fn asset_count_is_limited() {
     let mut store = cluster();
     let asset = |name: &str| {
         let (project, name, bytes) = ("web_a".into(), name.into(), vec![1]);
@@ -102,7 +102,7 @@ fn the_cluster_has_so_many_assets() {
 }
 
 #[test]
-fn a_chunk_that_is_gone_is_told_from_one_that_is_damaged() {
+fn deleted_chunk_is_distinguished_from_damaged_chunk() {
     let mut store = cluster();
     let body = Body { number: 1, size: 10 };
     assert_eq!(read(&store, body, 3, 4).unwrap().unwrap(), b"3456");

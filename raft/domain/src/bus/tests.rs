@@ -109,7 +109,7 @@ fn agents_and_their_rooms_are_bounded_and_an_eviction_makes_room() {
 }
 
 #[test]
-fn only_the_newest_envelopes_are_kept_and_known_again() {
+fn only_newest_envelopes_are_kept_and_deduplicated() {
     let mut log = Log::new();
     for id in (1..=4_100).chain([3_973, 4_100]) {
         assert_eq!(log.send(id, line(Room::Global)), Ok(Reply::Posted { id }));
@@ -124,7 +124,7 @@ fn only_the_newest_envelopes_are_kept_and_known_again() {
 }
 
 #[test]
-fn an_acknowledgement_goes_neither_back_nor_beyond_the_end() {
+fn acknowledgement_is_monotonic_and_bounded() {
     let (mut log, room) = (Log::new(), Room::Meeting("team".into()));
     for (id, deed) in (0..).zip([letter(), letter(), line(room.clone())]) {
         log.send(id, deed).unwrap();

@@ -125,7 +125,7 @@ mod tests {
     /// Rebuilds the cluster in any state that a log leads to: all that must hold still does, and
     /// nothing that people put in is gone.
     #[test]
-    fn any_state_can_go_on_as_a_new_cluster() {
+    fn any_state_can_be_rebuilt_as_a_new_cluster() {
         for seed in 0..12 {
             let log = entries(seed, 600);
             let mut store = MemoryStore::default();
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_without_a_cluster_is_none_to_go_on_with() {
+    fn state_without_a_cluster_cannot_be_rebuilt() {
         let refused = rebuild(&mut MemoryStore::default(), 2, &NEW).unwrap().unwrap_err();
         assert!(format!("{refused}").contains("is that of no cluster"), "{refused}");
     }

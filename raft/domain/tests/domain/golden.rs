@@ -295,7 +295,7 @@ fn answers_keep_their_bytes(file: &str, replies: &[Reply], refusals: &[Rejection
 
 /// Records of answers outlive the program that wrote them.
 #[test]
-fn answers_of_older_programs_are_read() {
+fn answers_of_older_binaries_decode() {
     let missing = codec::decode_value::<Rejection>(b"", b"\x01\x82\x07\x81\x61x").unwrap();
     assert_eq!(missing, Rejection::NotFound { id: "x".into(), thing: None });
     let joined = codec::decode_value::<Reply>(b"", b"\x01\x82\x0e\x83\x01\x01\xf5").unwrap();

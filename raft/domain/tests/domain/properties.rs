@@ -213,7 +213,7 @@ fn no_task_is_overlooked() {
 }
 
 #[test]
-fn sequences_do_something() {
+fn generated_sequences_are_not_trivial() {
     let mut kinds = std::collections::BTreeMap::<(&str, &str), u32>::new();
     for seed in SEEDS {
         let entries = testing::entries(seed, 6_000);
@@ -237,7 +237,7 @@ fn sequences_do_something() {
 }
 
 #[test]
-fn timers_find_something_to_do() {
+fn generated_timers_have_effects() {
     let mut fired = std::collections::BTreeSet::new();
     for seed in SEEDS {
         let entries = testing::entries(seed, 6_000);
@@ -269,7 +269,7 @@ proptest! {
     }
 
     #[test]
-    fn batch_borders_do_not_show(seed: u64, first: u64, second: u64) {
+    fn batch_boundaries_do_not_affect_the_state(seed: u64, first: u64, second: u64) {
         let entries = testing::entries(seed, 400);
         let (one, answers) = run(&entries, first);
         let (other, others) = run(&entries, second);
@@ -319,7 +319,7 @@ proptest! {
     }
 
     #[test]
-    fn anything_from_a_teammate_is_answered(
+    fn arbitrary_team_commands_are_answered(
         seed: u64, commands in proptest::collection::vec(common::team::command(), 60),
     ) {
         // The logs of odd seeds begin with the newest state version.
@@ -342,7 +342,7 @@ proptest! {
     }
 
     #[test]
-    fn anything_at_all_is_answered(
+    fn arbitrary_commands_are_answered(
         seed: u64, hostile in proptest::collection::vec(common::entry(), 1..60),
     ) {
         let mut store = MemoryStore::default();
@@ -361,7 +361,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn bytes_come_back(mut entry in common::entry()) {
+    fn encoding_round_trips(mut entry in common::entry()) {
         entry.proposal.version = 0;
         let unsaid = codec::decode_proposal(&codec::encode_proposal(&entry.proposal));
         prop_assert!(unsaid.is_err(), "a command that does not say what it needs is no proposal");

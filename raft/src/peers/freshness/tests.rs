@@ -97,7 +97,7 @@ fn the_latest_round_or_report_counts() {
 }
 
 #[test]
-fn a_state_that_lags_for_long_goes_on_learning() {
+fn freshness_advances_while_the_state_lags() {
     let follower = follower();
     let moment = follower.freshness.clock_reading();
     let words = u64::try_from(WAITING_MAX).unwrap() * 3;
@@ -112,7 +112,7 @@ fn a_state_that_lags_for_long_goes_on_learning() {
 }
 
 #[test]
-fn a_leader_tells_by_the_last_acknowledgement_before_the_quorums() {
+fn leader_reports_relative_to_last_acknowledgement_before_quorum() {
     let follower = follower();
     let leader = &follower.freshness;
     let said = |millis| ClockReading { boot: 3, millis };
@@ -138,7 +138,7 @@ fn a_leader_tells_by_the_last_acknowledgement_before_the_quorums() {
 }
 
 #[test]
-fn failures_are_forgotten_once_a_quorum_was_at_work_after_them() {
+fn failures_are_cleared_by_a_later_quorum() {
     let follower = follower();
     let freshness = &follower.freshness;
     follower.apply(5);
@@ -155,7 +155,7 @@ fn failures_are_forgotten_once_a_quorum_was_at_work_after_them() {
 }
 
 #[test]
-fn time_asleep_counts_although_the_runtimes_clock_stands_still() {
+fn sleep_time_counts_although_the_runtime_clock_pauses() {
     const HOUR: Duration = Duration::from_secs(3_600);
     let follower = follower();
     follower.freshness.clock_reading();
@@ -171,7 +171,7 @@ fn time_asleep_counts_although_the_runtimes_clock_stands_still() {
 }
 
 #[test]
-fn what_was_known_at_a_stop_is_taken_up_once() {
+fn saved_freshness_is_restored_only_once() {
     let folder = tempfile::tempdir().unwrap();
     let local = Local::open(folder.path()).unwrap();
     let stopped = follower();

@@ -265,7 +265,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_stands_for_one_node() {
+    fn synthetic_address_maps_to_one_node() {
         for node in [1, 2, 0xffff, 0x1_0000, 0x1234_5678_9abc_def0, NodeId::MAX] {
             assert_eq!(node_at(address(node)), Some(node));
         }
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_newest_circuit_carries_and_the_oldest_of_too_many_ends() {
+    async fn newest_circuit_is_used_and_oldest_is_evicted() {
         let circuits = Arc::new(Circuits::new(1));
         let mut places: Vec<CircuitEnd> = (10..15).map(|by| circuits.add(2, by, true)).collect();
         assert_eq!(circuits.newest(2).map(|(_, by)| by), Some(14));

@@ -20,7 +20,7 @@ fn decode(bytes: &[u8], size: usize, limit: usize) -> Result<Vec<Bytes>, StreamE
 }
 
 #[test]
-fn frames_come_back_whatever_the_pieces() {
+fn frames_round_trip_for_any_chunking() {
     let lengths = [0, 1, 7, 8, 9, 2047, 2048, 2049, 100_000];
     let frames: Vec<Bytes> = lengths
         .iter()

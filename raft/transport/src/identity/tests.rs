@@ -107,7 +107,7 @@ fn only_plain_cluster_ids_and_real_keys_are_certified() {
 }
 
 #[test]
-fn a_proof_holds_for_its_key_and_its_connection() {
+fn join_proof_is_bound_to_key_and_connection() {
     let key = NodeKey::generate().unwrap();
     let proof = key.prove_join(&[7; 32]).unwrap();
     let public = key.public_key();
@@ -164,7 +164,7 @@ fn a_code_reads_back_and_hides_its_secret() {
 }
 
 #[test]
-fn a_wrong_code_says_what_is_wrong_and_never_its_secret() {
+fn invalid_code_error_names_the_problem_but_not_the_secret() {
     let code = InviteCode::generate(InviteRole::Voter, authority().fingerprint()).unwrap();
     let text = code.encode();
     let parts: Vec<&str> = text.split('.').collect();

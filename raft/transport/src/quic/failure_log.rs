@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_that_take_turns_are_news_once() {
+    fn alternating_messages_are_logged_once() {
         let mut logged = BTreeSet::new();
         let news = |text: &str| is_new(&mut logged, text);
         let said: Vec<bool> = ["a", "b", "a", "b", "a"].map(news).to_vec();

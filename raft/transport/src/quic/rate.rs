@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tries_are_free_then_slow_then_refused_then_forgotten() {
+    fn attempts_are_allowed_then_delayed_then_refused_then_reset() {
         let mut rate = JoinRate::default();
         let from = IpAddr::from([192, 0, 2, 1]);
         let other = IpAddr::from([192, 0, 2, 2]);

@@ -12,7 +12,7 @@ async fn two() -> (World, MemoryNet, transport_world::Node, transport_world::Nod
 }
 
 #[tokio::test]
-async fn loss_times_calls_out_and_some_pass() {
+async fn packet_loss_times_out_some_calls() {
     let (_world, net, one, two) = two().await;
     one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
     net.set_rule(LinkRule { loss: 0.3, ..LinkRule::default() });
@@ -131,7 +131,7 @@ async fn no_dial_outlives_a_cut() {
 }
 
 #[tokio::test]
-async fn a_cut_under_a_call_leaves_it_unknown() {
+async fn cut_during_a_call_leaves_its_outcome_unknown() {
     let (_world, net, one, two) = two().await;
     one.call(2, Lane::Rpc, say(ECHO, b""), LIMIT).await.unwrap();
     let transport = one.transport.clone();

@@ -26,7 +26,7 @@ async fn another_node_at_the_address_is_not_called() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_sign_of_life_finds_room_beside_all_calls_that_may_wait() {
+async fn ping_has_a_stream_beside_all_pending_calls() {
     let world = World::quic();
     let one = world.start(1).await;
     let two = world.start(2).await;
@@ -245,7 +245,7 @@ async fn a_join_to_another_cluster_sends_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_join_passes_over_strangers_and_dead_addresses() {
+async fn join_skips_foreign_nodes_and_dead_addresses() {
     let world = World::quic();
     let one = world.start(1).await;
     let foreign = world.foreign("other").start(1).await;
@@ -270,7 +270,7 @@ async fn a_join_passes_over_strangers_and_dead_addresses() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn garbage_on_the_port_disturbs_nobody() {
+async fn garbage_on_the_port_is_ignored() {
     let world = World::quic();
     let one = world.start(1).await;
     let two = world.start(2).await;
@@ -366,7 +366,7 @@ async fn first_call_past_a_silent_address() -> Duration {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stopping_node_says_so_and_calls_fail() {
+async fn stopping_node_notifies_peers_and_calls_fail() {
     let world = World::quic();
     let one = world.start(1).await;
     let two = world.start(2).await;
@@ -384,7 +384,7 @@ async fn a_stopping_node_says_so_and_calls_fail() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_clock_that_is_behind_or_a_little_ahead_keeps_nobody_out() {
+async fn clock_skew_does_not_reject_certificates() {
     let world = World::quic();
     let one = world.start(1).await;
     let address = one.transport.local_address().unwrap();
@@ -470,7 +470,7 @@ async fn a_dead_peer_is_noticed_by_silence() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_crowd_of_strangers_leaves_room_for_members() {
+async fn unauthenticated_connections_leave_room_for_members() {
     let world = World::quic();
     let one = world.start(1).await;
     let two = world.start(2).await;

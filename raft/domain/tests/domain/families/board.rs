@@ -84,14 +84,14 @@ fn board_cost(count: usize) -> Vec<Cost> {
 }
 
 #[test]
-fn the_board_costs_the_same_among_many() {
+fn board_cost_is_independent_of_task_count() {
     let (few, many) = (board_cost(100), board_cost(10_000));
     assert_eq!(few, many);
     assert!(few.iter().all(|cost| cost.read < 80 && cost.changed < 40), "{few:?}");
 }
 
 #[test]
-fn tasks_that_fit_nobody_are_looked_through_in_steps_and_not_for_each_new_one() {
+fn unassignable_tasks_are_scanned_in_steps_and_not_per_new_task() {
     let mut cluster = filled(2_500, "bank");
     let costs = with_handing(&mut cluster, "", listen());
     assert_eq!(costs.len(), 4);

@@ -103,7 +103,7 @@ proptest! {
     })]
 
     #[test]
-    fn what_did_not_arrive_comes_again(seed: u64) {
+    fn unconfirmed_messages_are_redelivered(seed: u64) {
         let mut desk = Desk::new();
         let mut random = Random::new(seed);
         for _ in 0..120 {

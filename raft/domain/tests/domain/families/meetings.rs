@@ -172,7 +172,7 @@ fn the_fullest_meeting_changes_few_rows_at_once() {
 }
 
 #[test]
-fn a_meeting_with_all_its_messages_still_comes_to_its_end() {
+fn meeting_at_its_message_limit_can_still_end() {
     let mut cluster = Cluster::new();
     for id in ["codex:a", "codex:b"] {
         cluster.register(id, Client::Codex, 1);
@@ -236,7 +236,7 @@ fn involved(cluster: &Cluster, id: &str) -> usize {
 }
 
 #[test]
-fn what_meetings_may_tell_somebody_is_bounded() {
+fn pending_meeting_news_is_bounded() {
     let mut cluster = Cluster::new();
     cluster.register("claude:a", Client::Claude, 1);
     cluster.register("mcp-1", Client::Instance, 1);

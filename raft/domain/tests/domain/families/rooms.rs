@@ -31,7 +31,7 @@ fn cap_in_floats(rounds: &[u32]) -> f64 {
 }
 
 #[test]
-fn the_cap_is_what_floats_would_give() {
+fn integer_cap_matches_floating_point_formula() {
     for seed in 0..20_000 {
         let mut random = Random::new(seed);
         let (most, count) =
@@ -93,7 +93,7 @@ fn fifty_agents_that_answer_everything_stay_within_the_cap() {
 }
 
 #[test]
-fn a_message_reaches_exactly_those_whom_it_names() {
+fn mentions_notify_exactly_the_named_callers() {
     let names = ["ada", "ada.b", "ada@shop", "ada@shop#2", "a_d-a"];
     let mut cluster = Cluster::of_team();
     for name in names {

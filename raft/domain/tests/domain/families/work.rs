@@ -61,7 +61,7 @@ fn tasks_cost(count: u64) -> Vec<Cost> {
 }
 
 #[test]
-fn tasks_cost_the_same_among_many() {
+fn task_cost_is_independent_of_task_count() {
     let (few, many) = (tasks_cost(100), tasks_cost(10_000));
     assert_eq!(few, many);
     assert!(few.iter().all(|cost| cost.read < 60 && cost.changed < 20), "{few:?}");
@@ -106,7 +106,7 @@ fn mail_costs_the_same_in_a_full_inbox() {
 }
 
 #[test]
-fn peers_cost_what_is_there_however_many_only_looked_in() {
+fn peer_list_cost_ignores_transient_callers() {
     let cost = |instances: u64| {
         let mut cluster = Cluster::new();
         cluster.step = 1;
@@ -126,7 +126,7 @@ fn peers_cost_what_is_there_however_many_only_looked_in() {
 }
 
 #[test]
-fn offline_peers_cost_what_was_there_lately() {
+fn offline_peer_list_cost_depends_on_recent_callers() {
     let since = 1_700_000_000_000 + 10_000;
     let cost = |days_ago: u64, instances: u64| {
         let mut cluster = Cluster::new();
@@ -158,7 +158,7 @@ fn offline_peers_cost_what_was_there_lately() {
 }
 
 #[test]
-fn peers_beyond_those_that_are_sorted_come_from_the_index_of_activity() {
+fn peers_beyond_the_sort_limit_come_from_the_activity_index() {
     let mut cluster = Cluster::new();
     cluster.step = 1;
     for number in 0..=limits::PEERS_SCAN_MAX {
