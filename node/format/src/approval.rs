@@ -9,7 +9,8 @@ use serde_json::Value;
 pub const UNAVAILABLE: &str = "The details are too large or unavailable, so this request \
                                       can only be approved in the agent's own terminal.";
 /// Fields that come first, in this order.
-const FIRST: [&str; 6] = ["command", "cwd", "file_path", "path", "old_string", "new_string"];
+const LEADING_FIELDS: [&str; 6] =
+    ["command", "cwd", "file_path", "path", "old_string", "new_string"];
 
 /// Returns the name and text of each field.
 pub fn fields(input: &Value) -> Vec<(String, String)> {
@@ -24,7 +25,7 @@ fn collect(name: &str, value: &Value, all: &mut Vec<(String, String)>) {
         Value::Object(fields) if !fields.is_empty() => {
             let mut fields: Vec<_> = fields.iter().collect();
             fields.sort_by_key(|(key, _)| {
-                FIRST.iter().position(|it| it == key).unwrap_or(FIRST.len())
+                LEADING_FIELDS.iter().position(|it| it == key).unwrap_or(LEADING_FIELDS.len())
             });
             for (key, value) in fields {
                 collect(&below(key), value, all);

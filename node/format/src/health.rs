@@ -1,10 +1,10 @@
-//! How the cluster is, in one sentence, and which machines may go now.
+//! A one-sentence summary of the cluster's health, and which machines can go offline.
 
 use nexus_contract::http::{ClusterView, MemberState, MemberView, Role};
 
 use crate::join_names;
 
-/// Returns how the cluster is, and whether anything can be written.
+/// Returns the cluster's health, with a sentence that says whether writes are possible.
 pub fn verdict(view: &ClusterView) -> (Mood, String) {
     let voters = |up: bool| {
         let of = view.members.iter().filter(move |member| {
@@ -43,7 +43,7 @@ pub fn verdict(view: &ClusterView) -> (Mood, String) {
     (Mood::Good, text)
 }
 
-/// Returns whether nothing but a leader is missing.
+/// Returns whether the view is stale although a quorum is up, so an election should fix it.
 pub fn may_pass(view: &ClusterView) -> bool {
     let is_up =
         |member: &&MemberView| member.role == Role::Voter && member.state == MemberState::Up;
@@ -55,11 +55,11 @@ fn names<'a>(members: impl Iterator<Item = &'a MemberView>) -> Vec<&'a str> {
     members.map(|member| member.name.as_str()).collect()
 }
 
-/// Says which machines may go now without stopping the writes of the others; `None` if there is one
-/// alone, or if even those that are there are too few.
+/// Describes which machines can go offline without blocking writes. Returns `None` if the cluster
+/// has one machine, or already lacks a quorum.
 ///
-/// With notice means `nexus down`, or a sleep that the system announces: the only vote is then
-/// given to a machine that stays.
+/// "With notice" means `nexus down` or a sleep that the system announces: the sole vote then moves
+/// to a machine that stays online.
 pub fn who_may_go(view: &ClusterView) -> Option<String> {
     let up = |role: Role| {
         let up = view.members.iter().filter(|member| member.state == MemberState::Up);
@@ -93,14 +93,14 @@ pub fn who_may_go(view: &ClusterView) -> Option<String> {
     })
 }
 
-/// How good news are.
+/// The health of the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mood {
-    /// Nothing has to be done.
+    /// Healthy.
     Good,
-    /// It works, and could be better.
+    /// Working, but degraded.
     Fair,
-    /// It does not work.
+    /// Not working.
     Bad,
 }
 
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn it_says_how_it_is_and_who_may_go() {
+    fn summary_names_machines_that_can_go_offline() {
         use MemberState::{Asleep, Down, Up};
         use Role::{Learner, Voter};
         let (desk, lap, bx) = (("desk", Voter, Up), ("lap", Voter, Up), ("box", Voter, Up));
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_blocked_names_whom_to_wake() {
+    fn blocked_cluster_names_machines_to_wake() {
         use MemberState::{Asleep, Down, Up};
         use Role::Voter;
         let (desk, lap, bx) = (("desk", Voter, Up), ("lap", Voter, Up), ("box", Voter, Up));

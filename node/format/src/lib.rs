@@ -1,4 +1,4 @@
-//! Text and times for people, shared by the CLI, the web UI and the tools.
+//! Formatting of text and times, shared by the CLI, the web UI and the tools.
 
 pub mod approval;
 pub mod health;

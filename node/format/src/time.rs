@@ -6,7 +6,7 @@ pub fn text(millis: u64) -> String {
     format!("{:.3}", stamp.unwrap_or(jiff::Timestamp::MAX))
 }
 
-/// Returns the milliseconds of a time in seconds, as the records of coding agents have it.
+/// Converts a time in seconds, as coding agents record it, to milliseconds.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
@@ -23,8 +23,8 @@ pub fn millis(text: &str) -> Option<u64> {
     u64::try_from(stamp.as_millisecond()).ok()
 }
 
-/// Returns the time up to which a stale answer is known to be complete. If there is none, it says
-/// so, with the time of the node's last entry.
+/// Formats the time up to which a stale read is known to be complete. If that time is unknown, says
+/// so and gives the time of the node's last log entry.
 pub fn as_of(known: Option<u64>, last_entry: Option<u64>) -> String {
     if let Some(millis) = known {
         return text(millis);
@@ -38,7 +38,7 @@ pub fn file_timestamp(millis: u64) -> String {
     text(millis).chars().filter(|letter| !matches!(letter, ':' | '.' | '-')).collect()
 }
 
-/// Writes a time in the user's time zone.
+/// Formats a time in the user's time zone.
 pub fn local_time(millis: u64) -> String {
     let stamp = i64::try_from(millis).ok().and_then(|m| jiff::Timestamp::from_millisecond(m).ok());
     match stamp {
@@ -47,7 +47,7 @@ pub fn local_time(millis: u64) -> String {
     }
 }
 
-/// Says how old a stale answer is: `as_of` is a time, or says why none is known.
+/// Describes the age of a stale read. `as_of` is a timestamp, or the reason why there is none.
 pub fn knew(as_of: Option<&str>) -> String {
     let Some(as_of) = as_of else {
         return "this is the last that this node knew, and its age is not known".to_owned();
@@ -59,7 +59,7 @@ pub fn knew(as_of: Option<&str>) -> String {
     }
 }
 
-/// Writes the times in a sentence of the node in the user's time zone.
+/// Converts all timestamps in a text to the user's time zone.
 pub fn local_times(text: &str) -> String {
     let words = text.split(' ').map(|word| {
         let bare = word.trim_end_matches([',', ';', '.', ':', ')']);
@@ -69,7 +69,7 @@ pub fn local_times(text: &str) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// Writes a time that the node gave in UTC in the user's time zone; anything else as it is.
+/// Converts a UTC timestamp to the user's time zone. Other text is returned unchanged.
 pub fn local_text(utc: &str) -> String {
     utc.parse::<jiff::Timestamp>().map_or_else(|_words| utc.to_owned(), local)
 }
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stale_answer_has_a_time_or_says_why_not() {
+    fn stale_read_has_a_time_or_a_reason() {
         assert_eq!(as_of(Some(7), Some(9)), "1970-01-01T00:00:00.007Z");
         let words = "not known since this node's start; its last entry is of ";
         assert_eq!(as_of(None, Some(9)), format!("{words}1970-01-01T00:00:00.009Z"));
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_is_read() {
+    fn timestamps_round_trip() {
         for number in [0, 1, 1_764_561_600_007] {
             assert_eq!(millis(&text(number)), Some(number));
         }

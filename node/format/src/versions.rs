@@ -1,8 +1,8 @@
-//! Versions of the program, as members tell them.
+//! Comparison of the nexus versions that members report.
 
 use semver::Version;
 
-/// Returns whether one version is newer than another. What is no version is older than any.
+/// Returns whether one version is newer than another. An invalid version counts as the oldest.
 pub fn is_newer(one: &str, than: &str) -> bool {
     let parsed = |text: &str| Version::parse(text.trim()).ok();
     parsed(one) > parsed(than)

@@ -1,21 +1,21 @@
-//! Moments and lengths of time, as people and models write them.
+//! Parsing of times and durations in the forms that people and models write.
 
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::TimeZone;
 use jiff::{Span, SpanRelativeTo, Timestamp};
 use nexus_domain::command::board::When;
 
-/// Words before a time that say nothing.
+/// Prepositions that are ignored in a time.
 pub const FILLERS: [&str; 3] = ["in", "at", "on"];
 
-/// Returns whether a text is a moment.
+/// Returns whether a text is a valid time or duration.
 pub fn is_moment(text: &str) -> bool {
     moment(text, 0, TimeZone::UTC).is_some()
 }
 
 /// Parses a duration such as `20m` into milliseconds.
 pub fn millis(text: &str) -> Option<u64> {
-    // With colons, it would be read as hours and minutes from now.
+    // With colons, a time of day would be parsed as a duration.
     let span: Span = text.parse().ok().filter(|_| !text.contains(':'))?;
     span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?.as_millis().try_into().ok()
 }
@@ -34,7 +34,7 @@ pub fn moment(given: &str, now: u64, zone: TimeZone) -> Option<When> {
     Some(When { millis: at.as_millisecond().try_into().ok()?, is_from_now: false })
 }
 
-/// Returns when a time of day comes next, or on the day that stands before or after it.
+/// Returns the next occurrence of a time of day, which a day may precede or follow.
 fn next(text: &str, now: DateTime) -> Option<DateTime> {
     let (first, last) = (text.split_once(' '), text.rsplit_once(' '));
     let mut readings =
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn moments_are_read_as_people_mean_them() {
+    fn parses_times_and_durations() {
         for (given, meant) in [
             ("20m", "30T10:20"),
             (" In 1 Hour 5 minutes\r\n", "30T11:05"),
@@ -106,7 +106,7 @@ mod tests {
         #![proptest_config(Config { rng_seed: RngSeed::Fixed(13), ..Config::default() })]
 
         #[test]
-        fn what_was_shown_is_read_again(millis in 0_u64..1 << 44) {
+        fn formatted_times_round_trip(millis in 0_u64..1 << 44) {
             let shown = time::text(millis);
             assert_eq!(read(&shown), Some(shown));
         }
