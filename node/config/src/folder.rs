@@ -1,4 +1,4 @@
-//! The data folder: where it is, and the small files in it that do not belong to the log.
+//! The data folder: its location, its lock, and the small files that are not part of the log.
 
 use std::fs::{File, OpenOptions};
 use std::io::{ErrorKind, Read as _, Seek as _, Write as _};
@@ -11,12 +11,12 @@ use serde::{Deserialize, Serialize};
 
 /// The file that a running node holds locked.
 const LOCK_FILE: &str = "lock";
-/// The folder in which a new cluster is made from another, until it is whole.
+/// The folder in which a restore or recovery builds the new cluster.
 pub const REFOUNDING: &str = "refounding";
-/// Bytes of the token: too many to guess.
+/// The number of random bytes in the token.
 const TOKEN_BYTES: usize = 32;
 
-/// Why the data folder cannot be used.
+/// An error in using the data folder.
 #[derive(Debug, thiserror::Error)]
 pub enum FolderError {
     /// The platform has no data folder.
@@ -48,7 +48,7 @@ pub enum FolderError {
     Token(PathBuf),
 }
 
-/// Says what to do about a disk error, if there is something that the user can do.
+/// Returns advice on a disk error, or an empty string if the user cannot fix it.
 pub(super) fn advice(error: &std::io::Error) -> &'static str {
     let kind = error.kind();
     if kind == ErrorKind::StorageFull || kind == ErrorKind::QuotaExceeded {
@@ -64,21 +64,21 @@ pub(super) fn advice(error: &std::io::Error) -> &'static str {
     }
 }
 
-/// Returns what makes a disk error one of this file or folder; `verb` says what was tried, such as
+/// Returns a function that adds the path to an I/O error. `verb` names the operation, such as
 /// `written`.
 pub fn failed(path: &Path, verb: &'static str) -> impl FnOnce(std::io::Error) -> FolderError {
     move |source| FolderError::File { path: path.to_owned(), verb, source }
 }
 
-/// Who holds a data folder; the holder writes this into the lock file.
+/// The process that holds a data folder, as recorded in the lock file.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Holder {
-    /// Its process id.
+    /// The process id.
     pub pid: u32,
-    /// Since when, in milliseconds since 1970.
+    /// The time the lock was taken, in milliseconds since 1970.
     pub since: u64,
-    /// Where it serves, once it does.
+    /// The node's HTTP address, once it is listening.
     #[serde(default)]
     pub http: Option<String>,
 }
@@ -104,7 +104,7 @@ impl std::fmt::Display for Holder {
 pub struct Folder(PathBuf);
 
 impl Folder {
-    /// Returns the folder given, or the platform's.
+    /// Returns the given folder, or the platform's default.
     ///
     /// # Errors
     /// If no folder is given and the platform has no data folder.
@@ -121,7 +121,7 @@ impl Folder {
         &self.0
     }
 
-    /// Returns where the settings are.
+    /// Returns the path of `settings.json`.
     pub fn settings(&self) -> PathBuf {
         self.0.join("settings.json")
     }
@@ -130,7 +130,7 @@ impl Folder {
         self.0.join(ENDPOINT_FILE)
     }
 
-    /// Makes the folder, for this user alone.
+    /// Creates the folder, accessible only to this user.
     ///
     /// # Errors
     /// If the folder cannot be created.
@@ -145,7 +145,7 @@ impl Folder {
         builder.create(&self.0).map_err(failed(&self.0, "created"))
     }
 
-    /// Takes the folder for this process, or says who has it.
+    /// Locks the folder for this process.
     ///
     /// # Errors
     /// If another process holds the lock, or the lock file cannot be written.
@@ -175,12 +175,12 @@ impl Folder {
         }
     }
 
-    /// Returns who holds the folder now, if anybody does. Creates nothing.
+    /// Returns the process that holds the lock, if any. Creates no files.
     pub fn holder(&self) -> Option<Holder> {
         let mut file = OpenOptions::new().read(true).open(self.0.join(LOCK_FILE)).ok()?;
         match file.try_lock_shared() {
             Err(std::fs::TryLockError::WouldBlock) => Some(read_holder(&mut file)),
-            // The lock ends with the file, which is closed here.
+            // Closing the file releases the shared lock.
             Ok(()) | Err(std::fs::TryLockError::Error(_)) => None,
         }
     }
@@ -191,7 +191,7 @@ impl Folder {
         serde_json::from_slice(&text).ok()
     }
 
-    /// Says where this node serves.
+    /// Writes the endpoint file, which tells clients this node's address.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -202,7 +202,7 @@ impl Folder {
         write_whole(&path, &text, 0o644)
     }
 
-    /// Removes the file that says where this node serves; if it is gone already, that is fine.
+    /// Removes the endpoint file, if it exists.
     pub fn remove_endpoint(&self) {
         let path = self.endpoint();
         match std::fs::remove_file(&path) {
@@ -213,7 +213,7 @@ impl Folder {
         }
     }
 
-    /// Returns this machine's token; the first start makes it.
+    /// Returns this machine's token, creating it on first use.
     ///
     /// # Errors
     /// If the token file cannot be read or created, or is damaged.
@@ -237,8 +237,8 @@ impl Folder {
         }
     }
 
-    /// Moves the folder aside, unchanged, and begins a new one with the same settings and token.
-    /// Returns where the old one is. `verb` says why, in its name.
+    /// Renames the folder, and creates a new one with the same settings and token. Returns the old
+    /// folder's new path, whose name includes `verb`.
     ///
     /// # Errors
     /// If the folder cannot be renamed.
@@ -260,8 +260,7 @@ impl Folder {
         Ok(aside)
     }
 
-    /// Puts back what [`Self::set_aside`] moved, and removes the folder that it began in its place,
-    /// which holds only copies.
+    /// Undoes [`Self::set_aside`], and removes the replacement folder, which holds only copies.
     ///
     /// # Errors
     /// If the folder cannot be renamed.
@@ -277,7 +276,7 @@ impl Folder {
         for file in ["settings.json", TOKEN_FILE, LOCK_FILE] {
             std::fs::remove_file(refused.join(file)).ok();
         }
-        // If there is anything else in it, somebody put it there: then the folder stays.
+        // Any other file was added by the user, so the folder is kept in that case.
         if let Err(error) = std::fs::remove_dir(&refused) {
             tracing::warn!(path = %refused.display(), %error, "folder cannot be removed");
         }
@@ -285,7 +284,7 @@ impl Folder {
     }
 }
 
-/// A lock on the folder, which is free again when this is dropped or the process ends.
+/// A lock on the folder, released when it is dropped or the process exits.
 #[derive(Debug)]
 pub struct Lock {
     file: File,
@@ -294,7 +293,7 @@ pub struct Lock {
 }
 
 impl Lock {
-    /// Tells others where this node serves.
+    /// Records the node's HTTP address in the lock file.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -303,7 +302,7 @@ impl Lock {
         self.write()
     }
 
-    /// Tells others that this node stops: its port is free before its folder is.
+    /// Removes the HTTP address from the lock file: a stopping node frees its port first.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -330,11 +329,11 @@ fn read_holder(file: &mut File) -> Holder {
     let mut text = Vec::new();
     let read = file.take(4096).read_to_end(&mut text).ok();
     let holder = read.and_then(|_| serde_json::from_slice(&text).ok());
-    // The holder may be a process that never wrote who it is.
+    // The holder may not have written its details.
     holder.unwrap_or(Holder { pid: 0, since: 0, http: None })
 }
 
-/// Replaces a file as a whole: readers see either the old or the new one, even after a crash.
+/// Replaces a file atomically: readers see the old or the new contents, even after a crash.
 ///
 /// # Errors
 /// If the file cannot be written.
@@ -345,8 +344,8 @@ pub fn write_whole(path: &Path, bytes: &[u8], mode: u32) -> Result<(), FolderErr
 /// The folder of the daily backups, in the data folder.
 pub const BACKUPS: &str = "backups";
 
-/// Returns the name of a backup: when it was made (UTC), and for a daily one, up to which entry it
-/// reaches.
+/// Returns the file name of a backup: its creation time (UTC) and, for a daily backup, the last
+/// applied log index.
 pub fn backup_name(wall_millis: u64, applied: Option<u64>) -> String {
     let millis = i64::try_from(wall_millis).unwrap_or(i64::MAX);
     let at = jiff::Timestamp::from_millisecond(millis).unwrap_or(jiff::Timestamp::MAX);

@@ -26,19 +26,18 @@ use nexus_vendors::{Homes, VendorRef};
 pub use settings::Settings;
 pub use settings::SettingsError;
 
-/// Where HTTP is served unless the user says otherwise.
+/// The default HTTP address.
 pub(crate) const HTTP_DEFAULT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 5688);
-/// The cluster's UDP port unless the user says otherwise.
+/// The default UDP port of the cluster.
 pub(crate) const CLUSTER_PORT: u16 = nexus_discovery::seeds::DEFAULT_PORT;
-/// Calls per second and caller, as clients of n2n-nexus know it.
+/// The default number of calls per second for each caller, as in n2n-nexus.
 const RATE_DEFAULT: u32 = 20;
-/// Calls at once, as clients of n2n-nexus know it.
+/// The default burst of calls for each caller, as in n2n-nexus.
 const BURST_DEFAULT: u32 = 60;
-/// How many minutes a meeting is quiet before its approvers are reminded, as users of n2n-nexus
-/// know it.
+/// The default minutes of silence before a meeting's approvers are reminded, as in n2n-nexus.
 const REMINDER_DEFAULT: u32 = 10;
 
-/// How many daily backups are kept.
+/// The default number of daily backups to keep.
 const BACKUPS_DEFAULT: u32 = 7;
 
 /// What `nexus up` takes on its command line.
@@ -73,14 +72,14 @@ pub struct Flags {
     pub discard: bool,
 }
 
-/// Where the cluster's port is bound, and what of that is told to others.
+/// The address that the cluster's port is bound to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Place {
-    /// Loopback: nobody has been invited yet, so nobody needs to reach this node.
+    /// Loopback: no machine has been invited yet.
     Silent,
-    /// Every interface: an invite or a join opened the LAN.
+    /// All interfaces: an invite or a join has opened the LAN.
     Lan,
-    /// As the user gave it, loopback too.
+    /// An address that the user gave, which may be loopback.
     Given(SocketAddr),
 }
 
@@ -88,15 +87,15 @@ impl Place {
     /// Returns the address to bind.
     pub fn bind(self) -> SocketAddr {
         match self {
-            // Nobody is told about this port, so any will do; and the well-known one stays free for
-            // the LAN, which opens before loopback closes.
+            // This port is not advertised, so any will do. The default port stays free for the LAN
+            // socket, which is opened before the loopback socket is closed.
             Self::Silent => SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 0),
             Self::Lan => SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), CLUSTER_PORT),
             Self::Given(address) => address,
         }
     }
 
-    /// Returns whether this node may be heard on the LAN.
+    /// Returns whether this node is reachable from the LAN.
     pub fn is_open(self) -> bool {
         match self {
             Self::Silent => false,
@@ -106,7 +105,7 @@ impl Place {
     }
 }
 
-/// An address from the settings that others are told; without a port, the bound one is meant.
+/// An address from the settings to advertise to other machines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Advertised {
     /// The address.
@@ -115,7 +114,7 @@ pub struct Advertised {
     pub port: Option<u16>,
 }
 
-/// A seed, and where the user wrote it.
+/// A seed address, with the flag or setting that it came from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GivenSeed {
     /// The address or name.
@@ -124,22 +123,22 @@ pub struct GivenSeed {
     pub field: String,
 }
 
-/// Whether loopback calls need the token.
+/// The authentication policy for loopback calls.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum LocalTrust {
-    /// Every call brings it.
+    /// Every call needs the token.
     #[default]
     Token,
-    /// Tool calls from this machine come without, as clients of n2n-nexus make them.
+    /// Tool calls from this machine need no token, for clients of n2n-nexus.
     Open,
 }
 
-/// How the registry of 0xAgent is served.
+/// The settings of the listener for 0xAgent's registry.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Bus {
-    /// Where.
+    /// The address to listen on.
     pub address: SocketAddr,
-    /// What every request has to bring; only on loopback there may be none.
+    /// The token that every request must carry. Optional only on loopback.
     pub token: Option<String>,
 }
 
@@ -150,16 +149,16 @@ impl std::fmt::Debug for Bus {
     }
 }
 
-/// What the settings say about the coding agents of this machine.
+/// The settings for the coding agents of this machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AgentRules {
-    /// What others may do with them, besides what the log says; names are in lower case.
+    /// Permissions in addition to those in the log, by lower-case grantee name.
     pub rights: Vec<(String, Terms)>,
-    /// Whether a person is asked before a conversation here has an agent do something, or stop.
+    /// Requires a person's confirmation before a local agent starts or stops a run.
     pub confirms_orders: bool,
-    /// How long a run may take.
+    /// The maximum duration of a run.
     pub(crate) run_limit: Option<Duration>,
-    /// How long it may be silent.
+    /// The longest time that a run may produce no output.
     pub(crate) silence_limit: Option<Duration>,
 }
 
@@ -172,72 +171,71 @@ impl AgentRules {
     }
 }
 
-/// Everything that a node is started with.
+/// The complete configuration of a node.
 #[derive(Debug, Clone)]
 pub struct Config {
     /// The data folder.
     pub folder: Folder,
-    /// The name to ask for.
+    /// The node name to request.
     pub name: String,
-    /// Whether the user gave it: then a member with another name asks for it too.
+    /// Set if the user gave the name. An existing member is then renamed.
     pub name_given: bool,
-    /// What tells this machine from others.
+    /// The unique id of this machine.
     pub host: String,
-    /// Where to serve HTTP.
+    /// The HTTP listen address.
     pub http: SocketAddr,
-    /// Where to bind the cluster's port.
+    /// The address of the cluster's port.
     pub place: Place,
-    /// Addresses to tell others, instead of those found.
+    /// Addresses to advertise instead of the detected ones.
     pub advertise: Vec<Advertised>,
-    /// Names, besides addresses, under which HTTP may be called.
+    /// Additional host names to accept in HTTP requests.
     pub allowed_hosts: Vec<String>,
-    /// Whether loopback calls need the token.
+    /// The authentication policy for loopback calls.
     pub local_trust: LocalTrust,
     /// The cluster that this folder is expected to belong to.
     pub expected: Option<String>,
-    /// Whether multicast DNS may be used at all.
+    /// Enables multicast DNS.
     pub mdns: bool,
-    /// Whether it was turned off on the command line.
+    /// Set if `--no-mdns` was given.
     pub no_mdns: bool,
     /// The timing profile, if one is set.
     pub timing: Option<Timing>,
-    /// Calls per second and caller; 0 means no limit.
+    /// Calls per second for each caller; 0 means no limit.
     pub rate_limit: u32,
-    /// Calls at once and caller.
+    /// The burst of calls for each caller.
     pub rate_burst: u32,
-    /// How many minutes a meeting must be quiet before those who have not taken a stance on a draft
-    /// that was published here are reminded; 0: never.
+    /// Minutes of silence in a meeting before approvers are reminded of a draft that was posted on
+    /// this node; 0 disables reminders.
     pub stance_reminder_minutes: u32,
-    /// How many turns nexus may begin in a conversation between two inputs of its user; 0 means no
-    /// limit.
+    /// The maximum number of turns that nexus may start between two user prompts; 0 means no limit.
     pub max_auto_turns: u32,
-    /// How many daily backups are kept; 0 for none.
+    /// The number of daily backups to keep; 0 disables them.
     pub backups: u32,
-    /// Whether this machine is carried about, and so sleeps at any time.
+    /// Set for a portable machine, which may sleep at any time.
     pub portable: bool,
-    /// Whether machines that sleep keep their votes rather than leave one to decide alone.
+    /// Makes sleeping machines keep their votes, so that one machine never decides alone.
     pub keeps_votes: bool,
-    /// Whether messages wait on this machine while no majority answers.
+    /// Queues messages on this machine while there is no quorum.
     pub outbox: bool,
     /// The tools of `/mcp`.
     pub tools: ToolSet,
     /// The registry of 0xAgent, if it is served.
     pub bus: Option<Bus>,
-    /// What holds for coding agents.
+    /// The settings for coding agents.
     pub agents: AgentRules,
-    /// Where members may be.
+    /// Addresses at which to look for members.
     pub seeds: Vec<GivenSeed>,
     /// The invite code to join with.
     pub join: Option<nexus_transport::identity::InviteCode>,
-    /// Whether to make a new cluster even if another one is expected.
+    /// Creates a new cluster even if the settings expect another one.
     pub new: bool,
-    /// Whether to leave the present cluster for the code's.
+    /// Leaves the current cluster to join that of the invite code.
     pub discard: bool,
-    /// What the user should know before the node starts.
+    /// Warnings to show before the node starts.
     pub warnings: Vec<String>,
 }
 
-/// Why a node cannot be started with what was given.
+/// An error in a node's configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// The settings are invalid, or cannot be saved.
@@ -249,7 +247,7 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
-    /// Returns whether the command line is wrong, and not a file.
+    /// Returns whether the error is in the command line rather than in a file.
     pub fn is_usage(&self) -> bool {
         match self {
             Self::Code(_) => true,
@@ -259,7 +257,7 @@ impl ConfigError {
 }
 
 impl Config {
-    /// Reads and checks everything; opens nothing.
+    /// Reads and validates the flags and settings. Opens no database or port.
     ///
     /// # Errors
     /// If the settings or the invite code are invalid.
@@ -320,7 +318,7 @@ impl Config {
     }
 }
 
-/// Returns whether a name may have this letter.
+/// Returns whether a character is allowed in a name.
 fn is_of_name(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || "._@#-".contains(letter)
 }
@@ -328,7 +326,7 @@ fn is_of_name(letter: char) -> bool {
 /// Checks a node's name.
 ///
 /// # Errors
-/// What is right.
+/// A message that says which names are valid.
 pub fn check_name(name: &str) -> Result<(), String> {
     let length = u32::try_from(name.chars().count()).unwrap_or(u32::MAX);
     if name.chars().all(is_of_name) && (1..=limits::NAME_CHARS_MAX).contains(&length) {
@@ -341,7 +339,7 @@ pub fn check_name(name: &str) -> Result<(), String> {
 /// Checks an address for the cluster's port.
 ///
 /// # Errors
-/// What is right.
+/// A message that says which addresses are valid.
 pub(crate) fn check_cluster(address: SocketAddr) -> Result<(), String> {
     if address.ip().is_multicast() {
         return Err("it is a multicast address: give an address of this machine, or 0.0.0.0 or \
@@ -376,7 +374,7 @@ pub fn instance_given() -> Option<String> {
     environment("NEXUS_INSTANCE_ID")
 }
 
-/// Returns the folders in which a shell looks for programs (`PATH`).
+/// Returns the search path for executables (`PATH`).
 pub fn search_path() -> std::ffi::OsString {
     std::env::var_os("PATH").unwrap_or_default()
 }
@@ -388,14 +386,14 @@ pub fn client_folder(vendor: VendorRef) -> Option<PathBuf> {
 
 /// Returns the folders of the coding agents.
 pub fn agent_homes() -> Homes {
-    // Without a home, nothing of them is found.
+    // Without a home folder, the default folders are not found.
     Homes::find(&home().unwrap_or_default(), |name| std::env::var_os(name))
 }
 
 /// Returns the user's home folder (`HOME`).
 ///
-/// The system knows one for each account too. But where the variable is missing, that may be
-/// somebody else's, and settings would be changed that nobody meant.
+/// There is no fallback to the account database: if the variable is unset, that could be another
+/// user's home, whose settings would then be changed by accident.
 ///
 /// # Errors
 /// If the user has no home folder.
@@ -413,21 +411,21 @@ pub fn config_home() -> Result<PathBuf, FolderError> {
     given.filter(|given| given.is_absolute()).map_or_else(|| Ok(home()?.join(".config")), Ok)
 }
 
-/// Returns the account of whoever typed the command, also behind `sudo`.
+/// Returns the account of the user who ran the command, also under `sudo`.
 pub fn account() -> String {
     let account = environment("SUDO_USER").unwrap_or_else(os_user);
     account.strip_prefix(UNNAMED).and_then(account_of).unwrap_or(account)
 }
 
-/// How an account is called of which the environment tells no name; its number follows.
+/// The prefix of the placeholder for an unknown user name. The user id follows.
 const UNNAMED: &str = "uid-";
 
-/// Accounts that say nothing of who uses them.
+/// Generic account names, which do not identify a person.
 const COMMON_ACCOUNTS: [&str; 8] =
     ["root", "admin", "administrator", "user", "ubuntu", "debian", "ec2-user", "pi"];
 
-/// Returns the name of whoever types this, for the others: that of the account, with the machine's
-/// where many are called so.
+/// Returns the user's name in the cluster: the account name, with the host name appended if the
+/// account name is generic.
 pub fn person() -> String {
     let plain = |letter| if is_of_name(letter) { letter } else { '-' };
     let account: String = account().to_lowercase().chars().map(plain).collect();
@@ -440,19 +438,19 @@ pub fn person() -> String {
     name.chars().take(most).collect()
 }
 
-/// Returns whether a browser could show anything here.
+/// Returns whether a display is available for a browser.
 pub fn has_display() -> bool {
     let shown = ["DISPLAY", "WAYLAND_DISPLAY"].into_iter().any(|name| environment(name).is_some());
     shown || !cfg!(all(unix, not(target_os = "macos")))
 }
 
-/// Returns what to log (`NEXUS_LOG`), if the environment says so.
+/// Returns the log filter (`NEXUS_LOG`), if it is set.
 pub fn log_filter() -> Option<String> {
     environment("NEXUS_LOG")
 }
 
-/// Returns whether a variable is set and has nothing in it. Shells and service files cannot always
-/// leave a variable out, so that is the same as an unset one.
+/// Returns whether a variable is set but blank. That counts as unset, because shells and service
+/// files cannot always omit a variable.
 pub fn is_blank(key: &std::ffi::OsStr) -> bool {
     std::env::var_os(key).is_some_and(|value| value.as_encoded_bytes().trim_ascii().is_empty())
 }
@@ -463,7 +461,7 @@ pub fn os_user() -> String {
     named.unwrap_or_else(|| format!("{UNNAMED}{}", rustix::process::getuid().as_raw()))
 }
 
-/// Returns the name of an account by its number, if this machine keeps it in the usual file.
+/// Looks up an account name by user id in `/etc/passwd`.
 fn account_of(id: &str) -> Option<String> {
     let accounts = std::fs::read_to_string("/etc/passwd").ok()?;
     let mut lines = accounts.lines().map(|line| line.split(':').collect::<Vec<_>>());

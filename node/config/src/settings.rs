@@ -1,9 +1,9 @@
-//! `settings.json`: what the user set, and the two lines that nexus writes itself.
+//! Reading and editing `settings.json`.
 //!
-//! Every key is checked by name, so that a typo is an error that shows the right spelling, never a
-//! default that is silently kept. The folder may have been that of n2n-nexus: its `host` and `port`
-//! are taken over into `http`, and what has no meaning here is ignored with a warning. A value may
-//! have another form if it can mean only one thing: `"30"`, `30.0`, `"True"`, `" CORE "`.
+//! Unknown keys are errors that suggest the right spelling, so a typo never silently keeps a
+//! default. If the file comes from n2n-nexus, `host` and `port` become `http`, and keys without
+//! meaning here are ignored with a warning. Unambiguous variants of a value are accepted: `"30"`,
+//! `30.0`, `"True"`, `" CORE "`.
 
 mod agents;
 mod file;
@@ -59,18 +59,17 @@ const KEYS: &[&str] = &[
     "runSilenceMinutes",
 ];
 
-/// Keys of n2n-nexus that mean nothing here. The others have a meaning, or are [`HOST`] and
-/// [`PORT`].
-const FORMER: &[&str] = &["discoveryPort", "retentionDays", "meetingRetentionDays"];
+/// Keys of n2n-nexus that nexus ignores.
+const IGNORED_KEYS: &[&str] = &["discoveryPort", "retentionDays", "meetingRetentionDays"];
 /// Keys for which n2n-nexus accepts more values than nexus does. Each has a safe default.
-const SHARED: &[&str] =
+const LENIENT_KEYS: &[&str] =
     &[HOST, "allowedHosts", "rateLimit", "rateBurst", "maxAutoTurns", "stanceReminderMinutes"];
-/// Where n2n-nexus served: an address without a port, or `localhost`.
+/// The listen address of n2n-nexus: an address without a port, or `localhost`.
 const HOST: &str = "host";
-/// The port on which n2n-nexus served.
+/// The listen port of n2n-nexus.
 const PORT: &str = "port";
 
-/// Why the settings cannot be used.
+/// An error in reading or writing the settings.
 #[derive(Debug, thiserror::Error)]
 pub enum SettingsError {
     /// The file cannot be read.
@@ -151,11 +150,11 @@ pub struct Settings {
     pub stance_reminder_minutes: Option<u32>,
     /// The maximum number of consecutive turns that messages may start.
     pub max_auto_turns: Option<u32>,
-    /// How many daily backups are kept.
+    /// The number of daily backups to keep.
     pub backups: Option<u32>,
-    /// Whether messages wait on this machine while no majority answers.
+    /// Queues messages on this machine while there is no quorum.
     pub outbox: bool,
-    /// Whether this machine is carried about.
+    /// Marks this machine as portable.
     pub portable: Option<bool>,
     /// Sleeping machines keep their votes, so that one machine never decides alone.
     pub keeps_votes: bool,
@@ -167,18 +166,18 @@ pub struct Settings {
     pub seeds: Vec<GivenSeed>,
     /// The rules for coding agents.
     pub agents: AgentRules,
-    /// What the user should know about them.
+    /// Warnings about the settings.
     pub warnings: Vec<String>,
 }
 
 impl Settings {
-    /// Reads the file; if there is none, that is the same as an empty one.
+    /// Reads the file. A missing file counts as empty.
     ///
     /// # Errors
     /// If the file cannot be read, or has an unknown key or an invalid value.
     pub fn read(path: &Path) -> Result<Self, SettingsError> {
         let object = parse_object(path, &read_bytes(path)?)?;
-        let is_inherited = FORMER.iter().any(|key| object.contains_key(*key))
+        let is_inherited = IGNORED_KEYS.iter().any(|key| object.contains_key(*key))
             || path.with_file_name(predecessor::DATABASE).exists();
         if is_inherited { Self::inherited(path, object) } else { Self::of(path, &object) }
     }
@@ -205,7 +204,7 @@ impl Settings {
             };
             let SettingsError::Wrong { key, .. } = &error else { return Err(error) };
             let key = key.split('[').next().unwrap_or(key);
-            if !SHARED.contains(&key) || object.remove(key).is_none() {
+            if !LENIENT_KEYS.contains(&key) || object.remove(key).is_none() {
                 return Err(error);
             }
             warnings.push(format!("{error}; using the default for {key}"));
@@ -256,7 +255,7 @@ impl Settings {
         })
     }
 
-    /// Writes keys into the file and leaves the others as they are.
+    /// Sets keys in the file, or removes those that are null. Other keys are unchanged.
     ///
     /// # Errors
     /// If the file cannot be read, parsed or written.
@@ -298,7 +297,7 @@ fn parse_object(path: &Path, bytes: &[u8]) -> Result<Map<String, Value>, Setting
 }
 
 fn is_known(key: &str) -> bool {
-    KEYS.contains(&key) || FORMER.contains(&key) || key == HOST || key == PORT
+    KEYS.contains(&key) || IGNORED_KEYS.contains(&key) || key == HOST || key == PORT
 }
 
 /// Returns a string value as a keyword: trimmed and in lower case.
@@ -324,7 +323,7 @@ fn describe_unknown(key: &str) -> String {
     format!("{key:?} is not a setting: {advice}")
 }
 
-/// Looks up keys, and says what is wrong with them.
+/// Typed access to the keys of the file.
 struct Keys<'a> {
     path: &'a Path,
     object: &'a Map<String, Value>,
@@ -339,7 +338,7 @@ impl Keys<'_> {
         self.against(key, value, format!("give {right}"))
     }
 
-    /// Says what is wrong with a key; `right` says what would be right, and why.
+    /// Returns the error for an invalid value. `right` describes the valid values.
     fn against(&self, key: &str, value: &Value, right: impl Into<String>) -> SettingsError {
         let is = value.to_string().chars().take(80).collect();
         SettingsError::Wrong {
@@ -350,7 +349,7 @@ impl Keys<'_> {
         }
     }
 
-    /// Reads where to serve HTTP: `http`, or what n2n-nexus has for it.
+    /// Reads the HTTP address: `http`, or else `host` and `port` of n2n-nexus.
     fn http(&self) -> Result<Option<SocketAddr>, SettingsError> {
         let given = self.parsed("http", "\"ADDRESS:PORT\", such as \"127.0.0.1:5688\"")?;
         if given.is_some() || (self.get(HOST).is_none() && self.get(PORT).is_none()) {
@@ -375,10 +374,10 @@ impl Keys<'_> {
         Ok(Some(SocketAddr::new(ip, port)))
     }
 
-    /// Returns what has no effect, in one sentence.
+    /// Returns a warning about keys that have no effect.
     fn warning(&self) -> Option<String> {
         let mut idle: Vec<&str> =
-            FORMER.iter().copied().filter(|key| self.get(key).is_some()).collect();
+            IGNORED_KEYS.iter().copied().filter(|key| self.get(key).is_some()).collect();
         if self.get("http").is_some() {
             idle.extend([HOST, PORT].into_iter().filter(|key| self.get(key).is_some()));
         }
@@ -431,8 +430,7 @@ impl Keys<'_> {
         Ok(Some(id))
     }
 
-    /// Reads the names under which HTTP may be called: plain ones, since each is let in exactly as
-    /// it is written.
+    /// Reads the allowed host names. They are matched exactly, so wildcards and ports are refused.
     fn allowed_hosts(&self) -> Result<Vec<String>, SettingsError> {
         const RIGHT: &str = "a list of host names without a port, such as [\"desk.lan\"]";
         let hosts = self.texts("allowedHosts", RIGHT)?;

@@ -1,4 +1,4 @@
-//! Settings, flags and the data folder.
+//! Tests of settings, flags and the data folder.
 
 use std::path::Path;
 
@@ -18,7 +18,7 @@ fn refused(settings: &str) -> String {
 }
 
 #[test]
-fn without_anything_a_node_is_silent_on_loopback() {
+fn default_config_binds_loopback() {
     let place = tempfile::tempdir().unwrap();
     let folder = Folder::find(Some(&place.path().join("new"))).unwrap();
     let config = Config::load(folder, Flags::default()).unwrap();
@@ -68,7 +68,7 @@ fn every_setting_is_read_and_flags_win() {
 }
 
 #[test]
-fn the_settings_of_n2n_nexus_are_taken_over() {
+fn n2n_nexus_settings_are_imported() {
     for (settings, http, idle) in [
         (r#"{"host": "0.0.0.0", "port": 7000}"#, "0.0.0.0:7000", ""),
         (r#"{"host": "localhost"}"#, "127.0.0.1:5688", ""),
@@ -88,7 +88,7 @@ fn the_settings_of_n2n_nexus_are_taken_over() {
 }
 
 #[test]
-fn the_database_of_n2n_nexus_is_named() {
+fn n2n_nexus_database_causes_a_warning() {
     let (place, folder) = folder("{}");
     std::fs::write(place.path().join("nexus.db"), "").unwrap();
     let config = Config::load(folder, Flags::default()).unwrap();
@@ -108,7 +108,7 @@ fn an_opened_lan_stays_open() {
 }
 
 #[test]
-fn a_wrong_setting_is_named_with_what_is_right() {
+fn invalid_setting_error_names_valid_values() {
     for (settings, right) in [
         (r#"{"htp": "127.0.0.1:1"}"#, "did you mean \"http\"?"),
         (r#"{"rate_limit": 1}"#, "did you mean \"rateLimit\"?"),
@@ -163,7 +163,7 @@ fn a_wrong_setting_is_named_with_what_is_right() {
 }
 
 #[test]
-fn a_code_that_is_none_is_refused_before_anything() {
+fn malformed_invite_code_is_rejected() {
     let (_place, folder) = folder("{}");
     let flags = Flags { join: Some("nexus1.voter.abc".to_owned()), ..Flags::default() };
     let error = Config::load(folder, flags).unwrap_err();
@@ -176,7 +176,7 @@ fn a_code_that_is_none_is_refused_before_anything() {
 }
 
 #[test]
-fn written_settings_keep_what_others_wrote() {
+fn changing_settings_keeps_other_keys() {
     let (_place, folder) = folder(r#"{"http": "127.0.0.1:1", "clusterId": "old"}"#);
     let path = folder.settings();
     let changes = [("lan", true.into()), ("clusterId", "new".into())];
@@ -189,7 +189,7 @@ fn written_settings_keep_what_others_wrote() {
 }
 
 #[test]
-fn one_node_holds_a_folder_and_says_so() {
+fn folder_lock_is_exclusive_and_names_its_holder() {
     let (_place, folder) = folder("{}");
     assert!(folder.holder().is_none());
     let mut lock = folder.lock(1_700_000_000_000).unwrap();
@@ -205,7 +205,7 @@ fn one_node_holds_a_folder_and_says_so() {
 }
 
 #[test]
-fn the_token_is_made_once_and_for_this_user_alone() {
+fn token_is_created_once_and_private() {
     let (_place, folder) = folder("{}");
     let token = folder.token().unwrap();
     assert_eq!(token.len(), 64);
@@ -220,7 +220,7 @@ fn the_token_is_made_once_and_for_this_user_alone() {
 }
 
 #[test]
-fn a_folder_set_aside_is_whole_and_leaves_settings_and_token() {
+fn set_aside_keeps_data_and_copies_settings_and_token() {
     let place = tempfile::tempdir().unwrap();
     let folder = Folder::find(Some(&place.path().join("data"))).unwrap();
     folder.make().unwrap();
@@ -235,7 +235,7 @@ fn a_folder_set_aside_is_whole_and_leaves_settings_and_token() {
 }
 
 #[test]
-fn what_cannot_be_written_says_why() {
+fn write_error_includes_its_cause() {
     let place = tempfile::tempdir().unwrap();
     let file = place.path().join("file");
     std::fs::write(&file, "").unwrap();
@@ -247,7 +247,7 @@ fn what_cannot_be_written_says_why() {
 }
 
 #[test]
-fn a_code_is_found_in_what_was_copied_along() {
+fn invite_code_is_extracted_from_pasted_text() {
     let code = "nexus1.voter.ab.cd.ef";
     for text in [
         code.to_owned(),
@@ -257,7 +257,7 @@ fn a_code_is_found_in_what_was_copied_along() {
     ] {
         assert_eq!(value::code(&text), code, "{text}");
     }
-    // What is wrapped or wrong is for the one who reads it.
+    // Wrapped or invalid codes are left to the parser.
     for text in ["nex us1.voter.ab.cd.ef", "nexus2.voter", "", "\u{e9}\u{e9}"] {
         let rest = value::code(text);
         assert!(text.starts_with(rest), "{text}: {rest}");
@@ -265,7 +265,7 @@ fn a_code_is_found_in_what_was_copied_along() {
 }
 
 #[test]
-fn the_rules_for_agents_are_read_or_refused_with_the_remedy() {
+fn agent_settings_are_validated() {
     let text = r#"{"runMinutes": 20, "runSilenceMinutes": 3, "confirmOrders": true,
         "agentRights": [{"who": "Laptop", "rights": ["send"], "folders": ["/not/yet"]}]}"#;
     let (_place, given) = folder(text);
@@ -289,7 +289,7 @@ fn the_rules_for_agents_are_read_or_refused_with_the_remedy() {
 }
 
 #[test]
-fn lengths_of_time_are_read_or_refused() {
+fn durations_are_validated() {
     for (text, right) in [("90s", 90), ("15m", 900), ("1h", 3_600), ("7d", 604_800)] {
         assert_eq!(value::seconds(text), Ok(right));
     }

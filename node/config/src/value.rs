@@ -1,7 +1,6 @@
-//! What flags accept: each reader says what would be right, and names no types.
+//! Parsers for flag values. Their errors describe the valid values without naming Rust types.
 //!
-//! What is refused here ends with the exit code of a wrong command line, before anything is asked
-//! or opened.
+//! An invalid value is a usage error, reported before anything is requested or opened.
 
 use std::net::SocketAddr;
 
@@ -11,7 +10,7 @@ use nexus_contract::catalog::ToolSet;
 use nexus_contract::ids;
 use nexus_contract::validate::Violation;
 
-/// Reads a whole number from 0 up.
+/// Parses a non-negative integer.
 ///
 /// # Errors
 /// A message that says which values are valid.
@@ -19,7 +18,7 @@ pub fn whole(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_not_one| "give a whole number, 0 or more".to_owned())
 }
 
-/// Reads a whole number from 0 up, as a count.
+/// Parses a non-negative count.
 ///
 /// # Errors
 /// A message that says which values are valid.
@@ -32,14 +31,14 @@ pub fn count(text: &str) -> Result<usize, String> {
 /// # Errors
 /// A message that says which values are valid.
 pub fn seconds(text: &str) -> Result<u64, String> {
-    const RIGHT: &str = "give a number followed by s, m, h or d, such as 1h";
-    let unit = text.chars().last().ok_or(RIGHT)?;
+    const EXPECTED: &str = "give a number followed by s, m, h or d, such as 1h";
+    let unit = text.chars().last().ok_or(EXPECTED)?;
     let factor = match unit {
         's' => 1,
         'm' => 60,
         'h' => 3_600,
         'd' => 86_400,
-        _ => return Err(RIGHT.to_owned()),
+        _ => return Err(EXPECTED.to_owned()),
     };
     let number = text.strip_suffix(unit).and_then(|number| number.parse::<u64>().ok());
     match number.and_then(|number| number.checked_mul(factor)).filter(|seconds| *seconds > 0) {
@@ -47,7 +46,7 @@ pub fn seconds(text: &str) -> Result<u64, String> {
             Err("give 30d or less".to_owned())
         }
         Some(seconds) => Ok(seconds),
-        None => Err(RIGHT.to_owned()),
+        None => Err(EXPECTED.to_owned()),
     }
 }
 
@@ -83,7 +82,7 @@ pub fn node_name(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-/// Reads a person's name, which is the same in any letter case.
+/// Parses a person's name, ignoring case.
 ///
 /// # Errors
 /// A message that says which values are valid.
@@ -118,7 +117,7 @@ pub fn request(text: &str) -> Result<String, String> {
     checked(text, ids::check_request)
 }
 
-/// Reads what names a member.
+/// Parses a member's name or id.
 ///
 /// # Errors
 /// A message that says which values are valid.
@@ -129,7 +128,7 @@ pub fn member(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-/// Reads a node's address; an empty one is the same as none, and so is what has the node found.
+/// Parses a node's address. A blank value or `discover` becomes an empty string, meaning unset.
 ///
 /// # Errors
 /// A message that says which values are valid.
@@ -150,12 +149,12 @@ fn checked(
     Ok(id.to_owned())
 }
 
-/// Returns an invite code without what people copy along with it: brackets, quotes, the end of a
-/// sentence, or the command in which it stood.
+/// Strips text that is often copied with an invite code: brackets, quotes, punctuation, or the
+/// surrounding command.
 pub(crate) fn code(text: &str) -> &str {
-    const BEGIN: &str = "nexus1.";
+    const PREFIX: &str = "nexus1.";
     let starts = |at: &usize| {
-        text.get(*at..at + BEGIN.len()).is_some_and(|found| found.eq_ignore_ascii_case(BEGIN))
+        text.get(*at..at + PREFIX.len()).is_some_and(|found| found.eq_ignore_ascii_case(PREFIX))
     };
     let begin = (0..text.len()).find(starts).unwrap_or(0);
     let code = text.get(begin..).unwrap_or(text);

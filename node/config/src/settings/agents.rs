@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::{Keys, SettingsError};
 use crate::AgentRules;
 
-/// How many minutes a run may be given: a week.
+/// The longest run limit: one week.
 const MINUTES_MAX: u32 = 10_080;
 
 impl Keys<'_> {
@@ -40,7 +40,7 @@ impl Keys<'_> {
     }
 }
 
-/// Reads whom an entry names, and what they may do.
+/// Parses an `agentRights` entry into the grantee and the permissions.
 fn rights(entry: &Value) -> Result<(String, Terms), String> {
     let request = RightsRequest::read(entry.clone());
     let request = request.map_err(|what| what.replace("body is invalid: ", ""))?;
@@ -51,7 +51,7 @@ fn rights(entry: &Value) -> Result<(String, Terms), String> {
         return Err("give who and rights, and besides only agents and folders".to_owned());
     }
     if terms.has(Access::Steer) {
-        // Its answers to agents are checked by every node, and those read the log.
+        // Every node checks answers to approvals, and other nodes see only the log.
         return Err("steer is given by `nexus agents allow`: give read, send, stop, full".into());
     }
     for folder in &mut terms.folders {
@@ -59,7 +59,7 @@ fn rights(entry: &Value) -> Result<(String, Terms), String> {
         if !path.is_absolute() || path.components().any(|part| part == Component::ParentDir) {
             return Err(format!("give {folder:?} as a whole path, without .."));
         }
-        // One that is not there yet holds nothing until it is.
+        // A folder that does not exist yet is kept as written.
         if let Ok(real) = path.canonicalize() {
             *folder = real.display().to_string();
         }

@@ -1,4 +1,4 @@
-//! Settings as people type them, and as n2n-nexus writes them.
+//! Tests of settings as people type them and as n2n-nexus writes them.
 
 use proptest::prelude::*;
 use proptest::sample::select;
