@@ -1,10 +1,10 @@
-//! Works out who makes a call.
+//! Identifies the caller of a tool.
 //!
-//! What a call says about itself is only a claim. Codex's client names the conversation with each
-//! call. Claude Code names only a use of a tool: its conversation is known if a hook on this
-//! machine reported that use within the last five minutes. Any other call counts as its instance's,
-//! unless that instance had a conversation a moment ago. That only matters for talk: other calls
-//! are signed by the instance in any case. Between machines, the node's certificate decides.
+//! A call's identity is only a claim. Codex sends the conversation with each call. Claude Code
+//! sends only a tool use id, which identifies the conversation if a hook on this machine reported
+//! it. Any other call is attributed to its instance, unless that instance recently had a
+//! conversation. That exception matters only for messaging: other tools accept the instance.
+//! Between machines, the node's certificate is the identity.
 
 use std::net::IpAddr;
 
@@ -22,15 +22,15 @@ use nexus_domain::{Fault, NodeId, Read, limits};
 use crate::Context;
 use crate::presence::Presence;
 
-/// How many characters a rate limit key may have: as many as the longest valid id.
+/// The maximum length of a rate limit key: that of the longest valid id.
 const RATE_LIMIT_KEY_CHARS_MAX: usize = 200;
 
-/// A caller that is known: a conversation or an instance.
+/// An identified caller: a conversation or an instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Caller {
     /// `claude:…`, `codex:…`, or an instance's id.
     pub id: String,
-    /// The program that it runs in.
+    /// The client that the caller runs in.
     pub client: Client,
     /// A number that identifies the calling process, if the call names one.
     pub incarnation: Option<u64>,
@@ -53,20 +53,20 @@ impl Caller {
     }
 }
 
-/// What is known about who makes a call.
+/// The result of identifying a caller.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CallerState {
     /// A conversation or instance.
     Known(Caller),
-    /// The call names no known conversation, but this instance, which had one a moment ago.
-    /// Treating it as the instance would give it another place in the messages.
+    /// The call has no known conversation, but its instance recently had one. Treating the caller
+    /// as the instance would use the wrong read cursor.
     LostSession(Caller),
-    /// The call names nobody.
+    /// The call has no identity.
     Anonymous,
 }
 
 impl CallerState {
-    /// Returns the caller for a tool that does the same whoever calls it.
+    /// Accepts a lost session as its instance, for tools that behave the same for every caller.
     pub fn for_work(self) -> Self {
         match self {
             Self::LostSession(instance) => Self::Known(instance),
@@ -75,7 +75,7 @@ impl CallerState {
     }
 }
 
-/// Gives a call that names no instance the one that stands for its address.
+/// Gives a call without an instance id one that is derived from its address.
 pub fn sign(call: &mut ToolCall, from: IpAddr) {
     if call.instance_id.is_none() {
         let id = nexus_adapter::caller::http_instance_id(from, call.client_name.as_deref());
@@ -83,10 +83,10 @@ pub fn sign(call: &mut ToolCall, from: IpAddr) {
     }
 }
 
-/// Returns who makes a call.
+/// Identifies the caller.
 ///
 /// # Errors
-/// Names the field with an invalid id, and what would be right.
+/// If an id is invalid. The error names the field.
 pub fn resolve(
     call: &ToolCall,
     node: NodeId,
@@ -126,9 +126,8 @@ pub fn resolve(
         (None, Some(mut instance)) => {
             instance.incarnation =
                 instance.incarnation.or_else(|| conversations.run_id(&instance.id));
-            // Clients that share an address share an instance, and some of them may never have a
-            // conversation. There, only a use of a tool that no hook reported shows that this
-            // caller should have one.
+            // Clients at one address share an instance, and some may never have a conversation. For
+            // them, only an unreported tool use shows that a conversation is missing.
             let expects_conversation = call.caller.is_some() || !is_shared_by_address(call);
             if expects_conversation && conversations.was_identified(&instance.id) {
                 CallerState::LostSession(instance)
@@ -140,8 +139,9 @@ pub fn resolve(
     })
 }
 
-/// Returns the conversation that Claude Code says it runs, for a call whose use of a tool no hook
-/// reported. What hooks told of that process is newer than what its servers were started with.
+/// Returns the conversation that Claude Code itself names, for a tool use that no hook reported.
+/// Hook reports about the process take precedence, because an MCP server's session id is from its
+/// start.
 fn named_by_client(call: &ToolCall, conversations: &impl KnownConversations) -> Option<String> {
     let told = call.client_process.as_deref().and_then(|process| conversations.run_by(process));
     told.or_else(|| {
@@ -151,7 +151,7 @@ fn named_by_client(call: &ToolCall, conversations: &impl KnownConversations) -> 
     })
 }
 
-/// Returns whether a call's instance stands for all clients of an address that chose no id.
+/// Returns whether the call's instance id is shared by all clients at its address.
 fn is_shared_by_address(call: &ToolCall) -> bool {
     let id = call.instance_id.as_deref().unwrap_or_default();
     !call.instance_given && nexus_adapter::caller::is_derived_from_address(id)
@@ -180,29 +180,28 @@ pub fn instance(call: &ToolCall, node: NodeId) -> Result<Option<Caller>, Violati
     Ok(Some(Caller::new(call, id, Client::Instance)))
 }
 
-/// Returns a working directory if it is short enough for the log and has no control characters,
-/// else an empty string. It only serves to make a name, and callers can do little about where they
-/// run.
+/// Returns the working directory, or an empty string if it is too long for the log or has control
+/// characters. It is only used to derive a name, so a bad one is not an error.
 pub fn displayable_cwd(given: Option<String>) -> String {
     let fits = |cwd: &String| cwd.len() <= limits::CWD_BYTES_MAX && !cwd.contains(char::is_control);
     given.filter(fits).unwrap_or_default()
 }
 
-/// What hooks and earlier calls have told about conversations that a call does not name itself.
+/// Facts from hooks and earlier calls, used to identify a call that names no conversation.
 pub trait KnownConversations {
-    /// Returns the conversation that a use of a tool belongs to.
+    /// Returns the conversation that a tool use belongs to.
     fn conversation_of(&self, tool_use: &str, process: Option<&str>) -> Option<String>;
-    /// Returns the conversation that a process of a client runs now.
+    /// Returns the conversation that a client process is running.
     fn run_by(&self, process: &str) -> Option<String>;
-    /// Returns the conversation that a session of a client speaks for.
+    /// Returns the conversation that a client session is mapped to.
     fn speaks_for(&self, session: &str) -> String;
-    /// Notes that a call of an instance's came from a conversation.
+    /// Records that an instance made a call from a conversation.
     fn note_identified(&self, instance: &str);
     /// Returns whether an instance had a conversation within the last 30 minutes.
     fn was_identified(&self, instance: &str) -> bool;
     /// Returns the id of a conversation's current run, if a hook reported its start.
     fn run_id(&self, id: &str) -> Option<u64>;
-    /// Returns whether the log knows conversations of programs without hooks.
+    /// Returns whether the state version supports conversations of clients without hooks.
     fn has_other_programs(&self) -> bool;
 }
 
@@ -276,9 +275,8 @@ fn other_conversation(named: &str) -> Result<String, Violation> {
     }
 }
 
-/// Returns the key under which a call is rate limited: its conversation, else its instance, else
-/// its address, which all callers share that name nobody. Instance ids have no colon, so the kinds
-/// cannot collide.
+/// Returns the rate limit key of a call: its conversation, else its instance, else its address,
+/// which anonymous callers share. Instance ids have no colon, so the kinds cannot collide.
 pub fn rate_limit_key(
     call: &ToolCall,
     from: IpAddr,
@@ -296,8 +294,8 @@ pub fn rate_limit_key(
     name.chars().take(RATE_LIMIT_KEY_CHARS_MAX).collect()
 }
 
-/// Hashes the id of a process with FNV-1a: the same id must give the same number in every version,
-/// and nobody gains from a collision.
+/// Hashes a process id with FNV-1a. The result must be stable across versions, and need not resist
+/// collisions.
 fn process_number(process: &str) -> u64 {
     process.bytes().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
@@ -309,7 +307,7 @@ pub fn person_caller(person: &str) -> Caller {
     Caller { id: person.to_owned(), client: Client::Other, incarnation: None, cwd: String::new() }
 }
 
-/// Returns somebody with their present name.
+/// Returns an id together with its current name.
 ///
 /// # Errors
 /// If the local state cannot be read.
@@ -326,7 +324,7 @@ pub fn display_name(context: &Context, id: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Knows the conversation of one use of a tool, and instances that had a conversation.
+    /// A fake with one bound tool use, which records the instances that had a conversation.
     #[derive(Debug, Default)]
     struct FakeConversations(std::cell::RefCell<Vec<String>>);
 
@@ -388,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn conversations_go_before_instances() {
+    fn conversation_takes_precedence_over_instance() {
         let session = |id: &str| (id.to_owned(), Identity::Session);
         let instance = |id: &str| (id.to_owned(), Identity::Instance);
         let with = |caller| call(Some("mcp-a"), false, caller);
@@ -413,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_without_hooks_names_its_conversations_and_no_others() {
+    fn hookless_client_cannot_impersonate_other_clients() {
         let named = |id: &str| ToolCall {
             conversation: Some(id.to_owned()),
             ..call(Some("mcp-a"), false, None)
@@ -428,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn an_instance_that_had_a_conversation_is_not_taken_for_itself() {
+    fn instance_with_recent_conversation_is_a_lost_session() {
         let with = |caller| call(Some("mcp-lost"), false, caller);
         for unnamed in [with(None), with(claude("toolu_2"))] {
             let state = resolve(&unnamed, 7, &FakeConversations::default()).unwrap();
@@ -437,7 +435,7 @@ mod tests {
             assert_eq!(signer.id, "mcp-lost-n7");
         }
         assert_eq!(known(&with(claude("toolu_1"))).0, "claude:c-1");
-        // Only a call whose use of a tool was reported marks its instance.
+        // Only a call with a reported tool use marks its instance.
         let memory = FakeConversations::default();
         for caller in [claude("toolu_1"), codex("s-1"), claude("toolu_2"), None] {
             resolve(&call(Some("mcp-a"), false, caller), 7, &memory).unwrap();
@@ -454,7 +452,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_of_nobody_is_signed_by_where_it_came_from() {
+    fn anonymous_call_gets_an_instance_from_its_address() {
         let signed = |mut call: ToolCall, from: &str| {
             sign(&mut call, from.parse().unwrap());
             known(&call).0
@@ -466,7 +464,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_stands_for_a_process_that_is_not_named() {
+    fn run_id_replaces_a_missing_process_id() {
         let incarnation = |call: &ToolCall| match resolve(call, 7, &FakeConversations::default()) {
             Ok(CallerState::Known(caller)) => caller.incarnation,
             other => panic!("{other:?}"),
@@ -478,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn everybody_has_a_bucket_of_its_own() {
+    fn each_caller_has_its_own_rate_limit_key() {
         let from = "::ffff:10.0.0.9".parse().unwrap();
         let of = |instance, caller| {
             rate_limit_key(&call(instance, true, caller), from, &FakeConversations::default())
@@ -493,7 +491,7 @@ mod tests {
     }
 
     #[test]
-    fn only_made_instance_ids_get_the_node() {
+    fn only_generated_instance_ids_include_the_node() {
         let id = |instance, given| known(&call(Some(instance), given, None)).0;
         assert_eq!(id("mcp-a", false), "mcp-a-n7");
         assert_eq!(id("mcp-a", true), "mcp-a");
@@ -501,7 +499,7 @@ mod tests {
     }
 
     #[test]
-    fn no_instance_speaks_as_a_conversation() {
+    fn instance_cannot_use_a_conversation_id() {
         let refused = |call: &ToolCall| resolve(call, 7, &FakeConversations::default()).is_err();
         for wrong in ["codex:s", "claude:s", "", "a b", "a/b", "ä", &"x".repeat(201)] {
             assert!(refused(&call(Some(wrong), true, None)), "{wrong}");
@@ -515,7 +513,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_speaks_as_the_cluster() {
+    fn caller_cannot_use_the_cluster_id() {
         for given in [true, false] {
             let error =
                 resolve(&call(Some(CLUSTER), given, None), 7, &FakeConversations::default());
@@ -526,7 +524,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_that_cannot_be_shown_is_left_out() {
+    fn undisplayable_cwd_is_dropped() {
         let of = |given: &str| displayable_cwd(Some(given.to_owned()));
         assert_eq!(of("/home/ü/a b"), "/home/ü/a b");
         for bad in ["/tmp/\u{1b}[31mred\u{7}", "/a\nb", "/a\0", "/\u{9b}31m", &"x".repeat(9_999)] {
@@ -536,7 +534,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_has_one_number_for_ever() {
+    fn process_hash_is_stable() {
         assert_eq!(process_number(""), 0xcbf2_9ce4_8422_2325);
         assert_eq!(process_number("a"), 0xaf63_dc4c_8601_ec8c);
         assert_ne!(process_number("a"), process_number("b"));

@@ -1,7 +1,7 @@
 //! Reads and writes on behalf of a caller.
 //!
-//! A write goes to the log under the caller's request id, and is answered once it is committed. A
-//! read is linearizable, or is marked as stale.
+//! A write goes to the log under the caller's request id, and returns once it is committed. A read
+//! is linearizable, or is marked as stale.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ pub struct Context {
     pub data: Arc<Path>,
     /// The status of this machine's agents.
     pub presence: Arc<Presence>,
-    /// The messages that wait for a quorum.
+    /// The messages that are queued until there is a quorum.
     pub outbox: Outbox,
     /// Recent writes and processes of each caller.
     pub recent: Arc<RecentCallers>,
@@ -47,7 +47,7 @@ pub struct Context {
     pub reminder_minutes: u32,
 }
 
-/// One call of a tool: who makes it, and under which request id.
+/// One tool call, with its caller and request id.
 #[derive(Debug, Clone)]
 pub struct Call<'a> {
     /// The tool's name.
@@ -56,11 +56,11 @@ pub struct Call<'a> {
     pub caller: CallerState,
     /// The caller's request id.
     pub request_id: Option<&'a str>,
-    /// Whether to make the call without the id if no more ids are kept for this caller.
+    /// Allows the call to proceed without the id if the caller has reached the request id limit.
     pub id_is_optional: bool,
-    /// How many bytes the answer may have, if it is for a model.
+    /// The maximum size of the result, if it is for a model.
     pub bytes_max: Option<usize>,
-    /// The tick of the cluster after which nothing must be written any more.
+    /// The cluster tick after which the write must not take effect.
     pub last_tick: u64,
 }
 
@@ -77,8 +77,8 @@ impl Call<'_> {
         }
     }
 
-    /// Returns how many messages a call for `count` of them may take, the largest number first. For
-    /// a model, it is as many as fit.
+    /// Returns the candidate limits for reading `count` messages, largest first. A model may get
+    /// fewer, so that the result fits.
     pub fn take_limits(&self, count: u32) -> impl Iterator<Item = u32> + use<> {
         let least = if self.bytes_max.is_some() { 1 } else { count };
         (least..=count).rev()
@@ -110,27 +110,26 @@ impl Call<'_> {
     }
 }
 
-/// The error for a caller that had a conversation a moment ago. Taken for its instance, it would
-/// have another place in the messages and sign as somebody else.
+/// The error for a caller that recently had a conversation. Treating it as its instance would use
+/// the wrong read cursor and sender.
 const SESSION_LOST: &str = "This call carries no agent session, though this client had one within \
                             the last 30 minutes: its hook did not report the call in time; call \
                             again";
 
-/// How often a caller that also calls through other nodes is brought back to this one.
-/// [`REHOME_LIMIT`] usually ends this earlier; the count only matters when refusals come quickly.
+/// The maximum number of attempts to move a caller's home back to this node. [`REHOME_TIMEOUT`]
+/// usually ends them first, unless the rejections come quickly.
 const REHOME_ATTEMPTS_MAX: u32 = 32;
-/// How long that may take: half of what a write may take, since the last try needs time of its own.
-const REHOME_LIMIT: Duration = Duration::from_secs(5);
-/// The pause before a caller is brought back: about as long as two entries take, so that another
-/// node's call gets done in the meantime.
-const REHOME_PAUSE: Duration = Duration::from_millis(10);
-/// The longest such pause: a dozen or so calls of other nodes get done in it.
-const REHOME_PAUSE_MAX: Duration = Duration::from_millis(300);
+/// The timeout for those attempts: half the write timeout, which leaves time for the last one.
+const REHOME_TIMEOUT: Duration = Duration::from_secs(5);
+/// The first delay between attempts: about two log entries, so another node's call can finish.
+const REHOME_DELAY: Duration = Duration::from_millis(10);
+/// The longest delay between attempts, enough for about a dozen calls on other nodes.
+const REHOME_DELAY_MAX: Duration = Duration::from_millis(300);
 
-/// How long a conversation that nobody knows may take to become known: as long as a few entries.
-const NEWCOMER_LIMIT: Duration = Duration::from_millis(300);
-/// How often to look for it.
-const NEWCOMER_PAUSE: Duration = Duration::from_millis(10);
+/// The time to wait for an unknown conversation to be registered: a few log entries.
+const REGISTRATION_TIMEOUT: Duration = Duration::from_millis(300);
+/// The poll interval during that wait.
+const REGISTRATION_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The output of a tool, as a JSON object.
 pub type ToolOutput = Map<String, Value>;
@@ -173,7 +172,7 @@ impl Context {
         outcome.map_err(|error| WriteError::new(call.tool, error))
     }
 
-    /// Does the same as [`Self::propose`], under any request id, and returns the log's own error.
+    /// Like [`Self::propose`], but with the given request id, and returns the log's own error.
     ///
     /// # Errors
     /// If the caller is unknown or cannot be registered.
@@ -191,13 +190,12 @@ impl Context {
             self.cluster.propose_until(request, call.last_tick)
         };
         let mut outcome = propose().await;
-        // The caller's home moved to another node after it was checked, so nothing was done: bring
-        // the caller back within the same call. A caller that uses several nodes at once moves with
-        // each call, so the nodes pause to let each other finish, and the command is proposed right
-        // behind the registration.
-        let (since, mut pause) = (Instant::now(), Backoff::new(REHOME_PAUSE, REHOME_PAUSE_MAX));
+        // The caller's home moved to another node after the check, so nothing was written: move it
+        // back and retry. A caller that uses several nodes at once moves with each call, so the
+        // nodes back off, and the command is proposed directly after the registration.
+        let (since, mut pause) = (Instant::now(), Backoff::new(REHOME_DELAY, REHOME_DELAY_MAX));
         for _ in 0..REHOME_ATTEMPTS_MAX {
-            if !is_homed_elsewhere(&outcome) || since.elapsed() >= REHOME_LIMIT {
+            if !is_homed_elsewhere(&outcome) || since.elapsed() >= REHOME_TIMEOUT {
                 break;
             }
             tokio::time::sleep(pause.next()).await;
@@ -213,20 +211,21 @@ impl Context {
         Ok(outcome)
     }
 
-    /// Waits a moment for a conversation to become known. Its hook is answered before the log has
-    /// it, and whoever learns of it there may write to it at once.
+    /// Waits briefly for a conversation to be registered. Its hook returns before the log has it,
+    /// so a message may be addressed to it that early.
     pub async fn await_newcomer(&self, id: &str) {
         let is_known = || self.cluster.read_local(|view| Ok(caller_row(view, id)?.is_some()));
         let arrival = async {
             while matches!(is_known(), Ok(false)) {
-                tokio::time::sleep(NEWCOMER_PAUSE).await;
+                tokio::time::sleep(REGISTRATION_POLL_INTERVAL).await;
             }
         };
-        // If it does not come, the log says so.
-        tokio::time::timeout(NEWCOMER_LIMIT, arrival).await.ok();
+        // After a timeout, the state machine reports the unknown recipient.
+        tokio::time::timeout(REGISTRATION_TIMEOUT, arrival).await.ok();
     }
 
-    /// Registers the caller, unless the local state has it at home here with the same process.
+    /// Registers the caller, unless the local state has this node as its home, with the same
+    /// process.
     ///
     /// # Errors
     /// If the log refuses the command, or no quorum answers.
@@ -241,9 +240,9 @@ impl Context {
             .map_err(errors::read_failed)?;
         let is_here = known.is_some_and(|known| {
             let same_process = caller.incarnation.is_none_or(|incarnation| {
-                // Clients in one folder share an instance id, so each of their processes registers
-                // once, not each time they take turns. A conversation has one process at a time,
-                // and what an earlier process was given may not have arrived in this one.
+                // Clients in one folder share an instance id, so each process registers once, not
+                // each time they alternate. A conversation has one process at a time, and a new
+                // process may have missed messages that were delivered to the previous one.
                 let shares = caller.client == Client::Instance;
                 known.incarnation == incarnation
                     || (shares && self.recent.has_process(&caller.id, incarnation))
@@ -277,11 +276,11 @@ impl Context {
         Ok(())
     }
 
-    /// Gives a person who has just registered their own name, unless somebody else has it.
+    /// Gives a newly registered person their own name, unless it is taken.
     pub(crate) async fn name_person(&self, caller: &Caller, registered: &Reply) {
         let Some(own) = caller.id.strip_prefix(PERSON) else { return };
         let Reply::Registered { name, .. } = registered else { return };
-        // Any other name was chosen.
+        // Any other name was set explicitly.
         if !name.starts_with(PERSON.trim_end_matches(':')) {
             return;
         }
@@ -294,8 +293,8 @@ impl Context {
         }
     }
 
-    /// Returns whether the log already has an answer to this very call. A repeated read of unread
-    /// messages then returns them again, though they are no longer unread.
+    /// Returns whether the log has already answered this request id. A retried read then returns
+    /// the same messages, although they are no longer unread.
     ///
     /// # Errors
     /// If the local state cannot be read.
@@ -311,8 +310,8 @@ impl Context {
         requests::is_answered(view, &actor, self.cluster.node(), &id)
     }
 
-    /// Returns which of these commands the call made the first time, if it is repeated. How many
-    /// messages it takes depends on what is unread, and the log knows a call by its command.
+    /// Returns which of `commands` a retried call proposed the first time. The number of messages
+    /// to take depends on the state, and a retry must propose the same command.
     ///
     /// # Errors
     /// If the local state cannot be read.
@@ -340,8 +339,8 @@ impl Context {
         self.cluster.read(query).await.map_err(errors::read_failed)
     }
 
-    /// Runs a query on a state that includes a write, so that callers always see their own writes.
-    /// If this node does not get the write in time, the query runs on the state that it has.
+    /// Runs a query on a state that includes a write, so that callers see their own writes. If this
+    /// node does not apply the write in time, the query runs on its current state.
     ///
     /// # Errors
     /// If the local state cannot be read.
@@ -361,13 +360,13 @@ impl Context {
             return Ok(complete(fresh.value));
         }
         let mut marks = self.marks(call, &fresh);
-        // The answer itself says what was written; only the rest of it is as old as the marks say.
+        // The result reflects the write; only the rest of it is stale.
         marks.missing_your_write = None;
         marks.applied_here = Some(false);
         Ok(AfterWrite { value: fresh.value, includes_write: false, marks })
     }
 
-    /// Answers a call that may write something first: with what a state says that has the write.
+    /// Proposes `command`, if any, then runs `query` on a state that includes it.
     ///
     /// # Errors
     /// Any error of the write or of the query.
@@ -391,7 +390,7 @@ impl Context {
         after.marks.stamp(&after.value?)
     }
 
-    /// Returns the marks that tell a reader how old an answer is.
+    /// Returns the staleness marks for a read.
     pub fn marks<T>(&self, call: &Call<'_>, fresh: &Fresh<T>) -> ReadMarks {
         let Some(stale) = &fresh.stale else { return ReadMarks::default() };
         let as_of = as_of(&self.cluster, stale.as_of);
@@ -406,7 +405,7 @@ impl Context {
     }
 }
 
-/// Returns whether a write was refused because its caller is at home on another node.
+/// Returns whether a write was refused because the caller's home is another node.
 pub(crate) fn is_homed_elsewhere(outcome: &Result<Committed, ProposeError>) -> bool {
     matches!(outcome, Err(ProposeError::Rejected(Rejection::NotHere { .. })))
 }
@@ -416,9 +415,9 @@ pub(crate) fn is_homed_elsewhere(outcome: &Result<Committed, ProposeError>) -> b
 pub struct AfterWrite<T> {
     /// The query's result.
     pub value: T,
-    /// Whether the state that was read includes the write.
+    /// Set if the state that was read includes the write.
     pub includes_write: bool,
-    /// How old the value is.
+    /// The staleness of the value.
     pub marks: ReadMarks,
 }
 
@@ -427,14 +426,14 @@ pub fn write_marks(committed: &Committed) -> ReadMarks {
     ReadMarks { applied_here: (!committed.applied_here).then_some(false), ..ReadMarks::default() }
 }
 
-/// Returns the time up to which a stale answer is known to be complete, or says why there is none.
+/// Formats the time up to which a stale read is complete, or the reason why that is unknown.
 pub fn as_of(cluster: &Cluster, known: Option<u64>) -> String {
     let last = || cluster.read_local(|view| nexus_domain::clock::clock(view)).ok();
     let last_entry = known.is_none().then(last).flatten().map(|clock| clock.at);
     time::as_of(known, last_entry)
 }
 
-/// Adds what the caller should know about its arguments to the note of an answer.
+/// Appends a note about the call's arguments to the result's `note`.
 pub fn with_note(mut result: Map<String, Value>, note: Option<String>) -> Map<String, Value> {
     if let Some(note) = note {
         let own = result.get("note").and_then(Value::as_str);

@@ -9,8 +9,8 @@ use nexus_domain::Rejection;
 use nexus_domain::rejection::Thing;
 use nexus_raft::{ProposeError, ReadError};
 
-/// A write that failed: the error as its caller sees it, and the refusal of the state machine, from
-/// which a tool tells what exactly is wrong.
+/// A failed write: the error for the caller, and the state machine's rejection, which lets a tool
+/// give a more precise error.
 #[derive(Debug)]
 pub struct WriteError {
     /// The error for the caller.
@@ -20,7 +20,7 @@ pub struct WriteError {
 }
 
 impl WriteError {
-    /// Makes it from the log's own error.
+    /// Converts an error of the log.
     pub fn new(tool: &str, error: ProposeError) -> Self {
         let rejection = match &error {
             ProposeError::Rejected(rejection) => Some(rejection.clone()),
@@ -40,7 +40,7 @@ impl WriteError {
         self.error.code
     }
 
-    /// Returns what does not exist, if that is what is wrong.
+    /// Returns the kind of object that was not found, if that is the error.
     pub fn missing(&self) -> Option<Thing> {
         let Some(Rejection::NotFound { thing, .. }) = &self.rejection else { return None };
         *thing
@@ -124,8 +124,8 @@ pub fn with_caller_request_id(error: ProposeError, id: Option<&str>) -> ProposeE
     }
 }
 
-/// Does the same as [`write_failed`], for an administrative command, which takes no request id. If
-/// its outcome is unknown, `how_to_check` says how to find out.
+/// Like [`write_failed`], for an administrative command, which takes no request id. `how_to_check`
+/// is the hint for an unknown outcome.
 pub fn admin_write_failed(name: &str, error: ProposeError, how_to_check: &str) -> ApiError {
     let ProposeError::Unknown { missing, .. } = error else {
         return write_failed(name, error);
@@ -187,7 +187,7 @@ pub fn explain_not_found(
     if error.code == ErrorCode::NotFound { not_found(field, what, hint) } else { error }
 }
 
-/// Returns the error for something of a team that does not exist, with where to find what does.
+/// Returns the `not_found` error for a kind of object, with its usual field and remedy.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the tools of a team name nothing else")]
 pub fn missing(thing: Thing, id: impl std::fmt::Display) -> ApiError {
     let (field, kind, listing) = match thing {
@@ -204,7 +204,7 @@ pub fn missing(thing: Thing, id: impl std::fmt::Display) -> ApiError {
     not_found(field, &format!("{kind} {id}"), listing)
 }
 
-/// Replaces the log's word that something does not exist by that of [`missing`].
+/// Replaces the state machine's `not_found` error with that of [`missing`].
 pub(crate) fn explain_missing(failed: WriteError) -> ApiError {
     match failed.rejection {
         Some(Rejection::NotFound { id, thing: Some(thing) }) => missing(thing, id),
@@ -212,8 +212,8 @@ pub(crate) fn explain_missing(failed: WriteError) -> ApiError {
     }
 }
 
-/// Returns the error for something that is not in the state that was read. A stale state may lack
-/// what is new, so it cannot show that something does not exist.
+/// Returns the error for an object that a read did not find. A stale read may lack new objects, so
+/// it cannot prove that one does not exist.
 pub fn not_found_as_of(
     marks: &ReadMarks,
     field: &str,
@@ -238,9 +238,8 @@ pub fn messages_not_visible(request_id: Option<&str>) -> ApiError {
     done_but_not_visible(text, request_id)
 }
 
-/// Returns the error for a call that is done but whose result this node cannot show yet; `text`
-/// says so. The same call under the same request id shows it later, so the code is the one that
-/// says to repeat the call.
+/// Returns the error for a committed call whose result this node cannot read yet. A retry with the
+/// same request id returns the result, so the error code asks for a retry.
 pub fn done_but_not_visible(text: &str, request_id: Option<&str>) -> ApiError {
     let error = ApiError::new(ErrorCode::UnknownOutcome, text).with_retry_after(1);
     match request_id {
@@ -263,7 +262,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_verb_without_request_ids_says_where_to_look() {
+    fn admin_error_says_how_to_check_the_outcome() {
         let unknown = ProposeError::Unknown { request: "r-1".into(), missing: None };
         let error = admin_write_failed("node remove", unknown, "look at `nexus status`");
         assert_eq!((error.code, &error.request_id), (ErrorCode::UnknownOutcome, &None));
@@ -274,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_up_to_date_says_that_something_is_not_there() {
+    fn stale_read_does_not_report_not_found() {
         let look = |marks: &ReadMarks| not_found_as_of(marks, "taskId", "task 7", Listing::Tasks);
         let error = look(&ReadMarks::default());
         assert_eq!(error.code, ErrorCode::NotFound);
@@ -322,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn the_two_unsure_ends_are_told_apart() {
+    fn no_quorum_differs_from_unknown_outcome() {
         let retry_after = Duration::from_millis(1_500);
         let missing = "desk sleeps".to_owned();
         let error = write_failed("t", ProposeError::NoQuorum { missing, retry_after });

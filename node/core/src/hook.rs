@@ -1,40 +1,33 @@
-//! Hooks: what each event of a client says about its conversation, and what it is answered.
+//! Parses the hook events of clients, and records their effect on presence.
 //!
-//! Nothing here waits: reports for the log are queued in [`Presence`], and `Delivery` works out
-//! from the local state what is new.
+//! Nothing here blocks: reports for the log are queued in [`Presence`], and `Delivery` finds new
+//! messages in the local state.
 //!
-//! # The way of a hook
+//! # The path of a hook event
 //!
-//! 1. The client runs `nexus-hook` or `nexus hook`, which are the same
-//!    (`adapter/src/hook/program.rs`, without runtime or log) → `adapter/src/hook.rs`
-//!    `Hook::event`: reads the event and what the client says elsewhere (`hook/event.rs`), and
-//!    posts both (`hook/http.rs`).
-//! 2. `POST /api/hook` → `node/http/src/hook.rs` `receive`: body, bucket (hooks have their own), and
-//!    `node/core/src/hook.rs` `parse`, which reads whose event it is. `handle` there binds a use of a
-//!    tool (`Presence::bind`), asks `node/tools/src/messaging/delivery.rs` `Delivery::react` what the event leads
-//!    to, and passes it to `node/core/src/presence.rs` `record_event`, which queues the report
-//!    (`presence/queue.rs`). Nothing waits.
-//! 3. `react` works out what is new (`delivery/news.rs` `News::load`, from the state beyond what
-//!    was told), notes it as told (`delivery/marks.rs`) and writes the text (`delivery/text.rs`).
-//!    The hook prints it. At the end of a turn it is either the reason why the turn goes on, or the
-//!    answer says what to wait for.
-//! 4. A waiting program asks `POST /api/wait` (`adapter/src/hook/wait.rs`) → `delivery/waits.rs`
-//!    `wait`, which holds the request until there is something to tell. `Delivery::run` wakes it:
-//!    on every hint of applied entries that may concern it, it looks at the state again.
-//! 5. The job `presence` (`presence/write.rs` `run`) wakes up. `save_loop` saves the file in
-//!    `local/`. `write_loop` compares what is waiting with the state (`write`, `step`): there is
-//!    nothing to say, the conversation is not known here (`register`), or there is a `Report`. All
-//!    reports go into one proposal of the node. Then each of the two pauses for a second.
-//! 6. `raft/domain/src/conversations/reports.rs` `report` sets status and title, moves marks of the
-//!    inbox, and notes whose turn ended (`turns.rs`); due entries then tell whoever waited for
-//!    that.
-//! 7. Every half minute, `expire_silent` marks those as offline that were silent for 30 minutes,
-//!    unless a program waits for their news (`presence/liveness.rs`).
+//! 1. The client runs `nexus-hook` or the equivalent `nexus hook` (`adapter/src/hook.rs`), which
+//!    reads the event and posts it to the node.
+//! 2. `POST /api/hook` (`node/http/src/hook.rs`) applies the hooks' own rate limit and calls
+//!    [`parse`]. [`handle`] binds the tool use (`Presence::bind`), asks `Delivery::react`
+//!    (`node/tools/src/messaging/delivery.rs`) for the response, and queues a report with
+//!    `Presence::record_event`.
+//! 3. `react` loads the unannounced messages (`delivery/news.rs`), marks them as announced
+//!    (`delivery/marks.rs`) and formats them (`delivery/text.rs`). The hook prints the text. At the
+//!    end of a turn, the response either continues the turn or tells the hook to wait.
+//! 4. A waiter long-polls `POST /api/wait` (`delivery/waits.rs`). `Delivery::run` wakes it whenever
+//!    an applied entry may concern it, and it then reads the state again.
+//! 5. The `presence` job (`presence/write.rs`) saves pending reports in `local/`, registers unknown
+//!    conversations, and proposes the reports that change the state as one entry. It writes at most
+//!    once a second.
+//! 6. `raft/domain/src/conversations/reports.rs` applies a report: it sets the status and title,
+//!    moves the inbox marks, and records ended turns for the agents that wait for them.
+//! 7. Every 30 seconds, `expire_silent` marks conversations as offline after 30 minutes of silence,
+//!    unless they have a waiter (`presence/liveness.rs`).
 //!
-//! The call whose use of a tool was bound may come by any way, with `caller` in its body or `_meta`
-//! next to it. `node/core/src/caller.rs` `resolve` asks `Presence::conversation_of` whose it is. If it is
-//! bound to nobody, it is its instance's; but if that instance had a conversation within the last
-//! 30 minutes, it is `CallerState::LostSession`, and is refused where it matters who calls.
+//! The tool call itself may arrive over any transport, with `caller` in its body or in `_meta`.
+//! `caller::resolve` looks up its conversation with `Presence::conversation_of`. An unbound call
+//! belongs to its instance. If that instance had a conversation in the last 30 minutes, the call is
+//! `CallerState::LostSession`, which tools that depend on the caller refuse.
 
 use nexus_contract::agents::AgentKind;
 use nexus_contract::approvals::QUESTION_TOOL;
@@ -53,10 +46,10 @@ use crate::presence::{Activity, HookEvent, Presence};
 
 /// The prefix of tools that are not built into the client.
 const MCP_PREFIX: &str = "mcp__";
-/// The source of a start that is only a compaction: the turn goes on.
+/// The `source` of a start event after a compaction, which does not end the turn.
 const COMPACT: &str = "compact";
-/// The sources of a start that brings back what was said before.
-const CONTINUES: [&str; 2] = ["resume", "fork"];
+/// The `source` values of a start event that restores earlier history.
+const RESUME_SOURCES: [&str; 2] = ["resume", "fork"];
 
 /// The kind of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,11 +62,11 @@ pub enum Kind {
     BeforeTool,
     /// A tool has run.
     AfterTool,
-    /// All tools have run that were used at once, whether they failed or not.
+    /// A batch of parallel tool calls has finished, successfully or not.
     AfterTools,
     /// The turn is about to end.
     Stop,
-    /// The turn has ended otherwise: by its user, or by an error.
+    /// The turn was ended by the user or by an error.
     Interrupted,
     /// The conversation ends.
     End,
@@ -81,7 +74,7 @@ pub enum Kind {
     Other,
 }
 
-/// An event of a conversation, checked.
+/// A validated hook event.
 #[derive(Debug)]
 pub struct ParsedHook {
     /// The conversation's id.
@@ -94,7 +87,7 @@ pub struct ParsedHook {
 }
 
 impl ParsedHook {
-    /// Returns the event's name: never one that a caller made up.
+    /// Returns the event's name from a fixed set, never text from the caller.
     pub fn name(&self) -> &'static str {
         self.name
     }
@@ -129,50 +122,49 @@ impl ParsedHook {
         self.input.process.as_deref()
     }
 
-    /// Returns the program's own id for the conversation.
+    /// Returns the client's own session id.
     pub fn session(&self) -> &str {
         &self.input.session_id
     }
 
-    /// Returns whether it is about this use of a tool. The answers to a question are part of its
-    /// input afterwards; but there is only one at a time.
+    /// Returns whether the event is about this tool use. The input hash is ignored for a question:
+    /// the answers are added to its input, and only one is open at a time.
     pub fn is_use_of(&self, tool: &str, input_hash: &str) -> bool {
         self.input.tool_name.as_deref() == Some(tool)
             && (tool == QUESTION_TOOL
                 || self.input.tool_input_hash.as_deref().is_none_or(|hash| hash == input_hash))
     }
 
-    /// Returns the file in which the program says what it is doing.
+    /// Returns the path of the file in which the client records its status.
     pub fn status_file(&self) -> Option<&str> {
         self.input.status_file.as_deref()
     }
 
-    /// Returns whether a program wrote the prompt, if the hook can tell.
+    /// Returns whether the prompt was generated automatically, if the hook can tell.
     pub fn automatic(&self) -> Option<bool> {
         self.input.automatic
     }
 
-    /// Returns whether nobody sits in front of the client, which must then be able to end.
+    /// Returns whether the client runs unattended, and so must be allowed to exit.
     pub fn is_unattended(&self) -> bool {
         self.input.unattended == Some(true)
     }
 
-    /// Returns whether the event happened in an agent that it started itself: the conversation
-    /// itself may do something else.
+    /// Returns whether the event comes from a subagent, which says nothing about the status of the
+    /// conversation itself.
     pub fn is_of_inner_agent(&self) -> bool {
         self.input.agent_id.is_some()
     }
 
-    /// Returns whether the conversation's model has read what was said before.
+    /// Returns whether the conversation was resumed or forked with its history.
     pub fn continues(&self) -> bool {
-        self.input.source.as_deref().is_some_and(|source| CONTINUES.contains(&source))
+        self.input.source.as_deref().is_some_and(|source| RESUME_SOURCES.contains(&source))
     }
 
-    /// Returns what the event says about the conversation's activity, if this version knows the
-    /// event.
+    /// Returns the activity that the event implies, or `None` for an unknown event.
     fn activity(&self) -> Option<Activity> {
         match self.kind {
-            // It may come after the end, so it is not even a sign of life.
+            // An unknown event may arrive after the end, so it does not count as activity.
             Kind::Other => None,
             Kind::End if !self.is_of_inner_agent() => Some(Activity::Ended),
             _ if self.is_of_inner_agent() => Some(Activity::Seen),
@@ -186,13 +178,13 @@ impl ParsedHook {
         }
     }
 
-    /// Returns the conversation that goes on in this one, by the id of the session that had it.
+    /// Returns the conversation id of the earlier session that this one continues.
     fn continued_conversation(&self) -> Option<String> {
         let earlier = self.input.continued_session.as_deref().filter(|_| self.starts_run())?;
         caller::conversation_id("input.continued_session", self.agent(), earlier).ok()
     }
 
-    /// Returns whether a client starts to run the conversation, for the first time or again.
+    /// Returns whether the client starts or resumes the conversation.
     pub fn starts_run(&self) -> bool {
         self.kind == Kind::Start && self.input.source.as_deref() != Some(COMPACT)
     }
@@ -210,7 +202,7 @@ impl ParsedHook {
 /// Parses and checks an event.
 ///
 /// # Errors
-/// Names the invalid field, and what would be right.
+/// If a field is invalid. The error names the field.
 pub fn parse(call: &HookCall) -> Result<ParsedHook, ApiError> {
     let HookCall { client, input } = call;
     let bad = |what: nexus_contract::Violation| {
@@ -316,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn events_say_what_their_conversation_does() {
+    fn events_map_to_activities() {
         let (idle, working) = (Activity::Status(Status::Idle), Activity::Status(Status::Working));
         for (name, source, word, begins) in [
             (SESSION_START, None, Some(idle), true),
@@ -340,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_call_that_may_come_here_is_bound() {
+    fn only_mcp_tool_uses_are_bound() {
         let named = |client, event: &str, name: Option<&str>| {
             let name = name.map(str::to_owned);
             read(client, event, |input| input.tool_name.clone_from(&name))
@@ -349,7 +341,7 @@ mod tests {
         for (client, event, name, binds) in [
             (claude, PRE_TOOL_USE, None, true),
             (claude, PRE_TOOL_USE, Some("mcp__n2n-nexus__send"), true),
-            // Whatever name its user gave the server.
+            // The user may give the server any name.
             (claude, PRE_TOOL_USE, Some("mcp__team__send"), true),
             (claude, PRE_TOOL_USE, Some("Bash"), false),
             (claude, POST_TOOL_USE, Some("mcp__n2n-nexus__send"), false),
@@ -376,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn what_names_nobody_is_refused_by_field() {
+    fn invalid_id_error_names_the_field() {
         for (session_id, tool_use_id, begins) in [
             ("", "t", "body is invalid: input.session_id: is empty; give 1 to 200"),
             ("a/b", "t", "body is invalid: input.session_id: contains '/'; give"),

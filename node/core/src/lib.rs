@@ -1,4 +1,4 @@
-//! The base of a node's handlers: who calls, and how a call reads and writes the log.
+//! The foundation of a node's handlers: caller identity, and reads and writes of the log.
 //!
 //! Start with [`Context`], which every handler receives, and [`Call`]. [`presence`] and [`outbox`]
 //! hold the local state that has not reached the log yet.

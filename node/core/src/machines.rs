@@ -21,7 +21,7 @@ impl Machines {
         Self { names, states }
     }
 
-    /// Loads them from the state: what the leader noted, which is the same on every node.
+    /// Loads the names and states that the leader recorded, which are the same on every node.
     ///
     /// # Errors
     /// If the local state cannot be read.
@@ -32,8 +32,7 @@ impl Machines {
         Ok(Self::new(names, noted.map(|noted| (noted.node, noted.state)).collect()))
     }
 
-    /// Adds what this node sees for itself: without a majority, nobody can note that a member is
-    /// down.
+    /// Marks members that this node sees as down. Without a quorum, the log cannot record that.
     pub fn mark_down(&mut self, members: &[MemberStatus]) {
         for member in members.iter().filter(|member| member.state == MemberState::Down) {
             let state = self.states.entry(member.id).or_default();
@@ -48,13 +47,12 @@ impl Machines {
         self.names.get(&node).cloned().unwrap_or_else(|| format!("node {node}"))
     }
 
-    /// Returns the status of a conversation. If its machine is away, so is the conversation,
-    /// without an entry for each.
+    /// Returns the status of a conversation, taking into account whether its machine is online.
     pub fn status(&self, row: &CallerRow) -> Status {
         self.status_of(row.status, row.home)
     }
 
-    /// Does the same with the status that the conversation reported, and its home.
+    /// Like [`Self::status`], given the reported status and the home node.
     pub fn status_of(&self, own: command::Status, home: NodeId) -> Status {
         let own = match own {
             command::Status::Working => Status::Working,

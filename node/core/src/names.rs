@@ -1,8 +1,8 @@
-//! Names that people type, and by which something is found later.
+//! Unicode normalization of names that are used for lookup.
 //!
-//! A letter with a mark, like é, has two forms in Unicode that look the same: keyboards compose it,
-//! and macOS takes it apart in file names. A name is stored and compared in the composed form
-//! (NFC), whatever it was typed on. What was stored in another form before is found by either.
+//! An accented letter such as é has two Unicode forms that look the same: keyboards compose it, and
+//! macOS decomposes it in file names. Names are stored and compared in the composed form (NFC).
+//! Lookups also find names that earlier versions stored in another form.
 
 use unicode_normalization::UnicodeNormalization as _;
 

@@ -1,8 +1,8 @@
-//! The outbox: messages that wait on this machine until a majority of the voters answers again.
+//! The outbox: messages that are queued on this machine while there is no quorum.
 //!
-//! Each is a file of its own in `local/outbox/`, on the disk before its sender is told that it is
-//! queued. It is sent under the request id that it was given first, so that it arrives once
-//! (decision 107). How it ended is kept for a while, for receipts and for its sender.
+//! Each message is a file in `local/outbox/`, written before the sender is told that it is queued.
+//! It is sent under its original request id, so it arrives exactly once (decision 107). The outcome
+//! is kept for a while, for receipts and for the sender.
 
 mod message;
 
@@ -23,22 +23,22 @@ use tokio::sync::watch;
 
 /// The folder's name, in `local/`.
 const FOLDER: &str = "outbox";
-/// How many messages may wait. Beyond that, the sender gets the error that it would have got
+/// The maximum number of queued messages. Beyond it, the sender gets the error that it would get
 /// without an outbox.
 const WAITING_MAX: usize = 1_000;
-/// How many bytes the texts of those that wait may have together.
+/// The maximum total size of the queued texts.
 const WAITING_BYTES_MAX: usize = 16 << 20;
-/// How long a message may wait.
+/// The time after which a queued message expires.
 pub const WAIT_MILLIS_MAX: u64 = 24 * 3600 * 1000;
-/// How long it is kept that a message was sent: as long as its request id may be repeated.
+/// The retention of a sent message: as long as its request id may be retried.
 const SENT_KEPT_MILLIS: u64 = WAIT_MILLIS_MAX;
-/// How long a message is kept that was not sent: its sender may be away over a weekend.
+/// The retention of an unsent message: its sender may be away over a weekend.
 const UNSENT_KEPT_MILLIS: u64 = 7 * WAIT_MILLIS_MAX;
 
-/// How many are kept that have ended, whenever that was: those of several long outages.
+/// The maximum number of finished messages to keep, enough for several long outages.
 const ENDED_MAX: usize = if cfg!(test) { 4 } else { 10_000 };
 
-/// Why a message is not queued.
+/// An error in queuing a message.
 #[derive(Debug, thiserror::Error)]
 pub enum OutboxError {
     /// The outbox is full.
@@ -52,7 +52,7 @@ pub enum OutboxError {
     Stopping(#[from] nexus_rt::JobError),
 }
 
-/// The messages that wait on this machine. Clones share them.
+/// The queued messages of this machine. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Outbox {
     jobs: Jobs,
@@ -62,19 +62,19 @@ pub struct Outbox {
 #[derive(Debug)]
 struct Shared {
     folder: PathBuf,
-    /// Whether new messages may be queued.
+    /// Set if the outbox accepts new messages.
     is_on: bool,
-    /// Whether messages wait and nobody answers.
+    /// Set while messages are queued and there is no quorum.
     is_cut_off: AtomicBool,
-    /// By their numbers, and so in the order in which they were queued.
+    /// The messages by number, which is the order in which they were queued.
     messages: Mutex<BTreeMap<u64, QueuedMessage>>,
-    /// One change of a file at a time.
+    /// Serializes file writes.
     writing: Mutex<()>,
     changed: watch::Sender<()>,
 }
 
 impl Outbox {
-    /// Opens that of a data folder. A file that cannot be read is reported, and stays.
+    /// Opens the outbox of a data folder. An unreadable file is reported and kept.
     pub fn open(data: &Path, jobs: Jobs, is_on: bool) -> Self {
         let folder = folder(data);
         let messages = read_all(&folder);
@@ -94,12 +94,12 @@ impl Outbox {
         self.shared.is_on
     }
 
-    /// Returns whether messages wait because nobody answered a moment ago.
+    /// Returns whether messages are queued and the last check found no quorum.
     pub fn is_cut_off(&self) -> bool {
         self.shared.is_cut_off.load(Ordering::Relaxed)
     }
 
-    /// Notes whether somebody answers.
+    /// Records whether the quorum is unreachable.
     pub fn set_cut_off(&self, is_cut_off: bool) {
         if self.shared.is_cut_off.swap(is_cut_off, Ordering::Relaxed) != is_cut_off {
             self.shared.changed.send_replace(());
@@ -112,34 +112,34 @@ impl Outbox {
         self.shared.changed.subscribe()
     }
 
-    /// Queues a message. It is on the disk once this returns.
+    /// Queues a message, which is on disk when this returns.
     ///
     /// # Errors
-    /// When too many wait, or the disk refuses.
+    /// If the outbox is full, or the file cannot be written.
     pub async fn add(&self, message: QueuedMessage) -> Result<QueuedMessage, OutboxError> {
         let shared = Arc::clone(&self.shared);
-        // A job, so that no message is on the disk alone because its sender gave up.
+        // Runs as a job, so that cancelling the call cannot leave a message only on disk.
         self.jobs.blocking("queue message", move || shared.add(message)).await?
     }
 
-    /// Notes that a message may have been sent from now on.
+    /// Records that a message is about to be proposed.
     ///
     /// # Errors
-    /// When the disk refuses; it must not be sent then.
+    /// If the file cannot be written. The message must not be sent then.
     pub async fn set_tried(&self, number: u64) -> Result<(), OutboxError> {
         self.change(number, |message| message.was_tried = true).await
     }
 
-    /// Notes the id that this node has made for a message.
+    /// Records the request id that this node generated for a message.
     ///
     /// # Errors
-    /// When the disk refuses; it must not be sent then.
+    /// If the file cannot be written. The message must not be sent then.
     pub async fn set_own_id(&self, number: u64, id: OwnId) -> Result<(), OutboxError> {
         self.change(number, |message| message.own_id = Some(id)).await
     }
 
-    /// Notes how a message has ended. If the disk refuses that, it is sent again after a restart,
-    /// and the log knows it by its request id.
+    /// Records the outcome of a message. If that cannot be saved, the message is sent again after a
+    /// restart, and the log deduplicates it by its request id.
     pub async fn end(&self, number: u64, end: End, at: u64) {
         let change = move |message: &mut QueuedMessage| message.end(end, at);
         if let Err(error) = self.change(number, change).await {
@@ -161,8 +161,8 @@ impl Outbox {
         self.lock().values().filter(|message| message.waits()).cloned().collect()
     }
 
-    /// Returns the numbers of messages that were never tried and waited for too long, by this
-    /// machine's clock or by that of the cluster.
+    /// Returns the numbers of messages that expired without being tried, by this machine's clock or
+    /// by the cluster's.
     pub fn untried_and_late(&self, now: u64, tick: u64) -> Vec<u64> {
         let messages = self.lock();
         let untried = messages.values().filter(|message| message.waits() && !message.was_tried);
@@ -172,7 +172,7 @@ impl Outbox {
         late.map(|message| message.number).collect()
     }
 
-    /// Returns how many messages wait, and since when the first does.
+    /// Returns the number of queued messages, and the time the oldest was queued.
     pub fn waiting_since(&self) -> Option<(usize, u64)> {
         let messages = self.lock();
         let mut waiting = messages.values().filter(|message| message.waits());
@@ -180,7 +180,7 @@ impl Outbox {
         Some((waiting.count().saturating_add(1), first))
     }
 
-    /// Returns whether messages of a sender wait.
+    /// Returns whether a sender has queued messages.
     pub fn has_waiting(&self, sender: &str) -> bool {
         self.lock().values().any(|message| message.waits() && message.from.id == sender)
     }
@@ -199,7 +199,8 @@ impl Outbox {
         self.lock().values().find(is_it).cloned()
     }
 
-    /// Returns the messages that were not sent, once: their sender is told now.
+    /// Returns a sender's failed messages that it has not been notified of, and marks them as
+    /// notified.
     pub fn take_untold(&self, sender: &str) -> Vec<QueuedMessage> {
         let mut untold = Vec::new();
         for message in self.lock().values_mut() {
@@ -210,7 +211,7 @@ impl Outbox {
         }
         for message in &untold {
             let (shared, number) = (Arc::clone(&self.shared), message.number);
-            // Nobody waits for the disk. If it refuses, the sender is told again after a restart.
+            // The write is not awaited. If it fails, the sender is notified again after a restart.
             drop(self.jobs.blocking("told of queued message", move || {
                 shared.change(number, |message| message.was_told = true)
             }));
@@ -234,7 +235,7 @@ impl Shared {
             if waiting().count() >= WAITING_MAX || bytes >= WAITING_BYTES_MAX {
                 return Err(OutboxError::Full);
             }
-            // A time, so that no number comes back after its message was forgotten.
+            // Based on the time, so that a number is not reused after its message is removed.
             let last = messages.last_key_value().map_or(0, |(number, _)| *number);
             message.queued_at.max(last.saturating_add(1))
         };
@@ -265,7 +266,7 @@ impl Shared {
         write_whole(&path, text.as_bytes(), 0o600)
     }
 
-    /// Forgets messages that ended long ago, and the oldest of too many.
+    /// Removes finished messages that are past their retention or over the limit.
     fn forget(&self, now: u64) {
         let mut gone = Vec::new();
         let mut messages = lock(&self.messages);
@@ -297,20 +298,20 @@ impl Shared {
     }
 }
 
-/// Returns where the messages of a data folder are.
+/// Returns the path of the outbox in a data folder.
 pub fn folder(data: &Path) -> PathBuf {
     data.join("local").join(FOLDER)
 }
 
-/// Returns the messages in a data folder that no node uses.
+/// Reads the outbox of a data folder that no node is using.
 pub fn left_in(data: &Path) -> Vec<QueuedMessage> {
     read_all(&folder(data)).into_values().collect()
 }
 
-/// Takes the messages of one data folder over into another, whose node then sends them.
+/// Copies the outbox to another data folder, whose node then sends the messages.
 ///
 /// # Errors
-/// When a file cannot be copied.
+/// If a file cannot be copied.
 pub fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
     let (from, to) = (folder(from), folder(to));
     let files = match std::fs::read_dir(&from) {
@@ -332,7 +333,7 @@ fn read_all(folder: &Path) -> BTreeMap<u64, QueuedMessage> {
     let mut messages = BTreeMap::new();
     for path in files.filter_map(|file| file.ok().map(|file| file.path())) {
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        // Anything else was being written when the machine went down, and nobody was answered.
+        // Other files are interrupted writes, which were never acknowledged.
         let Some(number) = name.strip_suffix(".json").and_then(|number| number.parse().ok()) else {
             continue;
         };

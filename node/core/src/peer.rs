@@ -11,7 +11,7 @@ use serde::Serialize;
 /// versions recognize it by these words: they are part of the protocol and must not change.
 pub const UNKNOWN_REQUEST: &str = "cannot answer that";
 
-/// Asks a member.
+/// Sends a request to a member, and returns the response.
 ///
 /// # Errors
 /// If the member does not answer, or does not know the request.

@@ -1,12 +1,10 @@
-//! What this node knows about the conversations on its machine, and what it reports about them to
-//! the log.
+//! Presence: the status of this machine's conversations, and its reporting to the log.
 //!
-//! Hooks and tool calls show that a conversation is there and what it does. A hook may take only
-//! milliseconds, so nothing here waits for the log (decision 57): reports wait in a queue, and
-//! [`Presence::run`] writes them, at most one entry a second, leaving out what the state already
-//! says. A conversation that is silent for 30 minutes counts as gone, by this machine's clock,
-//! which keeps running while the machine sleeps. Only this node knows which use of a tool belongs
-//! to which conversation (decision 57).
+//! Hooks and tool calls show that a conversation is active. A hook may take only milliseconds, so
+//! nothing here waits for the log (decision 57): reports are queued, and [`Presence::run`] writes
+//! at most one entry a second, skipping reports that change nothing. A conversation is offline
+//! after 30 minutes of silence, by a clock that keeps running while the machine sleeps. The mapping
+//! of tool uses to conversations stays on this node.
 
 mod bindings;
 mod file;
@@ -38,11 +36,10 @@ use tokio::sync::Notify;
 pub use told::Marks;
 use told::ToldQueue;
 
-/// How many processes of clients are remembered. Beyond that, one is dropped, until its next
-/// prompt.
+/// The maximum number of tracked client processes. An evicted one returns with its next prompt.
 const PROCESSES_MAX: usize = 4_096;
 
-/// What this node knows about its conversations.
+/// The status of this node's conversations.
 #[derive(Debug)]
 pub struct Presence {
     cluster: Cluster,
@@ -51,9 +48,9 @@ pub struct Presence {
     inner: Mutex<Inner>,
     /// Signals that reports were added.
     reports_added: Notify,
-    /// Signals that a conversation was heard from that others do not know yet.
+    /// Signals activity of a conversation that is not registered yet.
     newcomer: Notify,
-    /// Signals that something is not in the file yet.
+    /// Signals unsaved changes.
     unsaved: Notify,
     /// Signals that a binding or a preview must be saved without the usual pause.
     save_now: Notify,
@@ -65,7 +62,7 @@ struct Inner {
     told: ToldQueue,
     liveness: Liveness,
     bindings: Bindings,
-    /// Which conversation each process of a client runs now.
+    /// The current conversation of each client process.
     processes: BTreeMap<String, String>,
     sessions: Sessions,
     past: Past,
@@ -98,14 +95,14 @@ pub struct HookEvent {
     pub cwd: String,
     /// The title that its client shows; empty if unknown.
     pub title: String,
-    /// What the event says about the conversation's activity.
+    /// The activity that the event implies.
     pub activity: Activity,
-    /// Whether the client starts to run the conversation, for the first time or again.
+    /// Set if the client starts or resumes the conversation.
     pub starts_run: bool,
 }
 
 impl Presence {
-    /// Creates it with what was saved in the data folder.
+    /// Loads the state that was saved in the data folder.
     pub fn open(cluster: Cluster, clock: Arc<dyn Clock>, data: &Path) -> Self {
         let file = PresenceFile::at(data);
         let saved = file.read();
@@ -138,7 +135,7 @@ impl Presence {
     pub fn record_event(&self, event: HookEvent) {
         let HookEvent { id, client, cwd, title, activity, starts_run } = event;
         let now = self.clock.boot_millis();
-        // If the state cannot be read, whatever needs it more will report that.
+        // A read error is ignored here; other readers of the state report it.
         let look =
             |view: &View<'_>| Ok((mail::handed(view, &id)?, caller_row(view, &id)?.is_some()));
         let (unconfirmed, is_known) = self.cluster.read_local(look).unwrap_or((None, true));
@@ -148,8 +145,7 @@ impl Presence {
         if starts_run {
             inner.liveness.start_run(&id, u64::from_le_bytes(nexus_rt::unique_bytes()));
         }
-        // The end of a conversation does not show that its messages have arrived: they may be why
-        // it ended.
+        // An end event does not confirm delivery: the messages may have caused the end.
         let confirmed = unconfirmed.filter(|handed| {
             activity != Activity::Ended && inner.liveness.confirms_delivery(&id, handed.incarnation)
         });
@@ -162,7 +158,7 @@ impl Presence {
             cwd,
             title,
             arrived,
-            // No process has called yet for one that nobody knows.
+            // An unregistered conversation has no earlier process.
             runs_anew: starts_run && is_known,
             ..PendingReport::new(activity)
         };
@@ -175,8 +171,8 @@ impl Presence {
         self.unsaved.notify_one();
     }
 
-    /// Records what a conversation does, as something else than its hooks shows it. One that has
-    /// ended does not come back because nobody waits for it any more.
+    /// Records a status that does not come from a hook. An ended conversation is not revived as
+    /// idle when its waiter exits.
     pub fn record_status(&self, id: &str, status: Status) {
         let now = self.clock.boot_millis();
         let awaited = self.awaited_status(id);
@@ -190,14 +186,14 @@ impl Presence {
         self.reports_added.notify_one();
     }
 
-    /// Returns a conversation's status in the state, if somebody waits for the end of its turn.
+    /// Returns a conversation's status in the state, if the end of its turn is awaited.
     fn awaited_status(&self, id: &str) -> Option<Status> {
         let look =
             |view: &View<'_>| if is_awaited(view, id)? { caller_row(view, id) } else { Ok(None) };
         self.cluster.read_local(look).ok().flatten().map(|row| row.status)
     }
 
-    /// Records that the program of a conversation has gone without a word.
+    /// Records that a conversation's client exited without an end event.
     pub fn record_gone(&self, id: &str) {
         let row = self.cluster.read_local(|view| caller_row(view, id)).ok().flatten();
         self.lock().liveness.forget(id);
@@ -217,13 +213,13 @@ impl Presence {
         self.reports_added.notify_one();
     }
 
-    /// Records whether a program waits for the news of a conversation, which is there as long.
+    /// Records whether a conversation has a waiter, which keeps it online.
     pub fn record_wait(&self, id: &str, is_waited_for: bool) {
         let now = self.clock.boot_millis();
         self.lock().liveness.note_wait(id, is_waited_for, now);
     }
 
-    /// Records up to where a conversation was told what is new.
+    /// Records how far messages have been announced to a conversation.
     pub fn record_told(&self, id: &str, marks: Marks) {
         let Marks { mail, notices, meetings } = marks;
         let report = PendingReport {
@@ -251,7 +247,7 @@ impl Presence {
         self.save_now.notify_one();
     }
 
-    /// Notes which conversation a process of a client runs now, and returns the one before it.
+    /// Records the current conversation of a client process, and returns the previous one.
     pub fn note_process(&self, process: &str, id: &str) -> Option<String> {
         let mut inner = self.lock();
         if inner.processes.get(process).is_some_and(|known| known == id) {
@@ -266,24 +262,24 @@ impl Presence {
         before
     }
 
-    /// Returns the conversation that a session of a client speaks for, by the id that it would have
-    /// itself.
+    /// Returns the conversation that a client session is mapped to. `session` has the form of a
+    /// conversation id.
     pub fn speaks_for(&self, session: &str) -> String {
         self.lock().sessions.conversation(session).to_owned()
     }
 
-    /// Returns the same for every time.
+    /// Returns the conversations that a session has been mapped to over time.
     pub fn spoken_for(&self, session: &str) -> Spoken {
         let inner = self.lock();
         inner.past.of(&inner.sessions, session)
     }
 
-    /// Returns the session that speaks for a conversation.
+    /// Returns the session that is mapped to a conversation.
     pub fn session_of(&self, conversation: &str) -> String {
         self.lock().sessions.session(conversation).to_owned()
     }
 
-    /// Has a session speak for a conversation, whoever did so far.
+    /// Maps a session to a conversation, in place of its current session.
     pub fn assign(&self, session: &str, conversation: &str) {
         let earlier = self.session_of(conversation);
         if earlier != session {
@@ -292,7 +288,7 @@ impl Presence {
         }
     }
 
-    /// Has a new session go on with the conversation of an earlier one, whose end may be told
+    /// Lets a new session continue the conversation of an earlier one, whose end event may arrive
     /// later.
     pub fn go_on(&self, session: &str, earlier: &str) {
         let known = self.cluster.read_local(|view| caller_row(view, session));
@@ -305,7 +301,7 @@ impl Presence {
         }
     }
 
-    /// Returns the conversation that a process of a client runs now, if its hooks told so.
+    /// Returns the current conversation of a client process, if a hook reported it.
     pub fn run_by(&self, process: &str) -> Option<String> {
         self.lock().processes.get(process).cloned()
     }
@@ -316,7 +312,7 @@ impl Presence {
         self.lock().bindings.finish(tool_use, process, now);
     }
 
-    /// Binds a use of a tool, by a process of a client, to a conversation.
+    /// Binds a tool use of a client process to a conversation.
     pub fn bind(&self, tool_use: &str, process: Option<&str>, id: &str) {
         let now = self.clock.boot_millis();
         self.lock().bindings.bind(tool_use, process, id, now);
@@ -324,13 +320,13 @@ impl Presence {
         self.save_now.notify_one();
     }
 
-    /// Returns the conversation that a use of a tool belongs to.
+    /// Returns the conversation that a tool use belongs to.
     pub fn conversation_of(&self, tool_use: &str, process: Option<&str>) -> Option<String> {
         let now = self.clock.boot_millis();
         self.lock().bindings.conversation_of(tool_use, process, now).map(str::to_owned)
     }
 
-    /// Returns whether the log knows conversations of programs without hooks.
+    /// Returns whether the state version supports conversations of clients without hooks.
     pub(crate) fn has_other_programs(&self) -> bool {
         let version = self.cluster.read_local(|view| system::state_version(view));
         version.is_ok_and(|version| version >= VERSION_REVISIONS)
@@ -347,7 +343,7 @@ impl Presence {
         self.lock().queue.cwd(id).to_owned()
     }
 
-    /// Notes that a call of an instance's came from a conversation.
+    /// Records that an instance made a call from a conversation.
     pub(crate) fn note_identified(&self, instance: &str) {
         let now = self.clock.boot_millis();
         self.lock().bindings.note_identified(instance, now);
@@ -360,7 +356,8 @@ impl Presence {
         self.lock().bindings.was_identified(instance, now)
     }
 
-    /// Returns whether a conversation or instance is watched: it was heard from, and has not ended.
+    /// Returns whether a conversation or instance is watched: it has been active, and has not
+    /// ended.
     pub fn is_watched(&self, id: &str) -> bool {
         self.lock().liveness.is_watched(id)
     }
@@ -372,7 +369,7 @@ impl Presence {
         let mut inner = self.lock();
         if !inner.liveness.touch_if_watched(id, now) {
             drop(inner);
-            // If it ended while its call was running, that call does not show that it is there.
+            // A call that was running when the conversation ended does not revive it.
             if was_watched || !self.is_home_here(id) {
                 return;
             }
@@ -380,8 +377,7 @@ impl Presence {
             inner.liveness.touch(id, now);
         }
         inner.liveness.note_call(id, incarnation);
-        // A call that writes shows the state that the caller is there; one that only reads does
-        // not.
+        // A write updates the caller's activity in the state; a read does not.
         if inner.liveness.should_report_call(id, now) {
             inner.queue.add(id, PendingReport::new(Activity::Seen));
             drop(inner);
@@ -389,8 +385,8 @@ impl Presence {
         }
     }
 
-    /// Records that the latest result did not reach a conversation or instance. Like a process that
-    /// has just started, it is offered again what may not have arrived.
+    /// Records that the latest result did not reach a conversation or instance. As for a new
+    /// process, unconfirmed messages are then delivered again.
     pub fn record_undelivered(&self, id: &str) {
         let now = self.clock.boot_millis();
         let mut inner = self.lock();
@@ -398,8 +394,7 @@ impl Presence {
         inner.liveness.start_run(id, u64::from_le_bytes(nexus_rt::unique_bytes()));
     }
 
-    /// Returns whether a conversation or instance is known and at home here, according to the local
-    /// state.
+    /// Returns whether the local state has this node as the home of a conversation or instance.
     fn is_home_here(&self, id: &str) -> bool {
         let row = self.cluster.read_local(|view| caller_row(view, id)).ok().flatten();
         row.is_some_and(|row| row.home == self.cluster.node())
@@ -412,7 +407,7 @@ impl Presence {
         for id in silent {
             let row = self.cluster.read_local(|view| caller_row(view, &id)).ok().flatten();
             let mut inner = self.lock();
-            // It may have been heard from since, and silence must not hide that.
+            // The conversation may have been active since the scan.
             if !inner.liveness.is_silent(&id, now) {
                 continue;
             }

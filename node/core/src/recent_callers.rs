@@ -1,20 +1,20 @@
-//! What the node remembers about its callers between calls. A restart loses it, which does no harm.
+//! In-memory records of recent callers. Losing them in a restart is harmless.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard};
 
-/// How many callers are remembered. Beyond that, the one that has been quiet longest is forgotten.
+/// The maximum number of callers. The least recently used one is evicted.
 const CALLERS_MAX: usize = 4_096;
-/// How many processes of one caller are remembered.
+/// The maximum number of processes for each caller.
 const PROCESSES_MAX: usize = 16;
 
-/// What is known about the most recent callers.
+/// The last write and the registered processes of recent callers.
 #[derive(Debug, Default)]
 pub struct RecentCallers(Mutex<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
-    /// How many updates there were: the clock of `last_used`.
+    /// The number of updates, used as the clock of `last_used`.
     updates: u64,
     callers: BTreeMap<String, CallerRecord>,
 }
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn the_quietest_are_forgotten_first() {
+    fn least_recently_used_caller_is_evicted() {
         let recent = RecentCallers::default();
         for number in 0..CALLERS_MAX {
             recent.note_write(&number.to_string(), 1);

@@ -1,58 +1,58 @@
-//! A message that waits, and its file.
+//! A queued message and its file format.
 
 use nexus_contract::chat::Category;
 use serde::{Deserialize, Serialize};
 
-/// What comes before the number in the id that a sender gets.
+/// The prefix of the id that the sender gets.
 const ID_PREFIX: &str = "queued-";
 
-/// A message that was to be sent while no majority answered.
+/// A message that was queued because there was no quorum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct QueuedMessage {
     /// Its place in the outbox, and the name of its file.
     #[serde(skip)]
     pub number: u64,
-    /// Who sends it.
+    /// The sender.
     pub from: Sender,
-    /// The id under which it was first to be sent, and is at last.
+    /// The request id of the original call, used for every attempt.
     pub request_id: String,
-    /// What it says, and to whom.
+    /// The content and the address.
     pub post: Post,
-    /// To whom exactly, as far as this node knew when it was queued: names may change hands.
+    /// The recipient as resolved when the message was queued, since names can be reassigned.
     pub to: Address,
-    /// When it was queued, milliseconds since 1970.
+    /// The time it was queued, in milliseconds since 1970.
     pub queued_at: u64,
     /// The tick of the cluster after which it must not be sent.
     pub last_tick: u64,
-    /// Whether it may have been sent, without an answer.
+    /// Set once it has been proposed, so it may already be in the log.
     #[serde(default)]
     pub was_tried: bool,
-    /// Set while it is sent under an id that this node makes, because the sender's are used up.
+    /// Set while it is sent under a generated id, because the sender reached its request id limit.
     #[serde(default)]
     pub own_id: Option<OwnId>,
-    /// How it ended; `None` while it waits.
+    /// The outcome; `None` while it is queued.
     #[serde(default)]
     pub end: Option<End>,
-    /// When it ended, milliseconds since 1970.
+    /// The time of the outcome, in milliseconds since 1970.
     #[serde(default)]
     pub ended_at: u64,
-    /// Whether its sender was told that it was not sent.
+    /// Set once the sender was notified of the failure.
     #[serde(default)]
     pub was_told: bool,
 }
 
-/// An id that a node made. It is good until that node is started again.
+/// A request id that a node generated, valid until that node restarts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OwnId {
-    /// What the node drew when it was started: boots are counted anew in a recovered folder.
+    /// The node's random value for this start. A boot count would repeat in a recovered folder.
     pub nonce: u64,
-    /// The id, if nobody knows what became of the message that had it.
+    /// The id of an attempt whose outcome is unknown.
     pub open: Option<String>,
 }
 
-/// Who sends a message.
+/// The sender of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Sender {
@@ -62,21 +62,21 @@ pub struct Sender {
     pub cwd: String,
 }
 
-/// What a message says.
+/// The content and options of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Post {
-    /// To whom, as its sender said it.
+    /// The address as the sender gave it.
     pub to: Address,
     /// The text; empty once it was sent.
     pub text: String,
-    /// In a chat: its kind.
+    /// The category, for a chat message.
     pub category: Option<Category>,
-    /// To a conversation: whether the sender wants an answer.
+    /// Set if the sender of a direct message wants a reply.
     pub expects_reply: bool,
-    /// To a conversation: whether it may be woken for this.
+    /// Set if a direct message may wake its recipient.
     pub wake: bool,
-    /// To a conversation: whether the sender wants to know when its turn ends.
+    /// Set if the sender of a direct message wants to know when the recipient's turn ends.
     pub notify_when_idle: bool,
 }
 
@@ -87,7 +87,7 @@ impl Post {
     }
 }
 
-/// Where a message goes.
+/// The destination of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Address {
@@ -95,28 +95,28 @@ pub enum Address {
     Conversation(String),
     /// To the sender of this message.
     Answer(u64),
-    /// To the chat of all.
+    /// To the global chat.
     Global,
     /// To a meeting.
     Meeting(String),
-    /// To where the sender speaks if it names nothing.
+    /// To the sender's default room.
     Default,
 }
 
-/// How a message ended.
+/// The outcome of a queued message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum End {
-    /// It was sent, and is this message now.
+    /// The message was sent.
     Sent {
         /// Its number in the log.
         message: u64,
     },
-    /// It waited for too long.
+    /// The message expired.
     Expired,
     /// The cluster refused it.
     Refused {
-        /// Why.
+        /// The reason.
         why: String,
     },
 }
@@ -127,12 +127,12 @@ impl QueuedMessage {
         format!("{ID_PREFIX}{}", self.number)
     }
 
-    /// Returns whether it still waits.
+    /// Returns whether the message is still queued.
     pub fn waits(&self) -> bool {
         self.end.is_none()
     }
 
-    /// Returns whether its sender has yet to learn that it was not sent.
+    /// Returns whether the message failed and its sender has not been notified.
     pub(super) fn is_untold(&self) -> bool {
         !self.was_told && matches!(self.end, Some(End::Expired | End::Refused { .. }))
     }

@@ -25,7 +25,7 @@ fn open(data: &Path) -> Outbox {
 }
 
 #[tokio::test]
-async fn what_waits_outlives_the_node_and_keeps_its_order() {
+async fn queued_messages_survive_a_restart_in_order() {
     let data = tempfile::tempdir().unwrap();
     let outbox = open(data.path());
     assert_eq!(outbox.waiting_since(), None);
@@ -44,7 +44,7 @@ async fn what_waits_outlives_the_node_and_keeps_its_order() {
 }
 
 #[tokio::test]
-async fn how_it_ended_is_told_once_and_kept_for_a_while() {
+async fn outcome_is_reported_once_and_retained() {
     let data = tempfile::tempdir().unwrap();
     let outbox = open(data.path());
     let add = async |id: &str| outbox.add(message("codex:a", id, 100)).await.unwrap().number;
@@ -68,7 +68,7 @@ async fn how_it_ended_is_told_once_and_kept_for_a_while() {
 }
 
 #[tokio::test]
-async fn what_was_tried_is_not_late_by_itself() {
+async fn tried_message_does_not_expire_locally() {
     let data = tempfile::tempdir().unwrap();
     let outbox = open(data.path());
     let first = outbox.add(message("codex:a", "r-1", 100)).await.unwrap().number;
@@ -81,7 +81,7 @@ async fn what_was_tried_is_not_late_by_itself() {
 }
 
 #[tokio::test]
-async fn of_many_that_have_ended_the_oldest_go_first() {
+async fn oldest_finished_messages_are_evicted() {
     let data = tempfile::tempdir().unwrap();
     let outbox = open(data.path());
     for number in 0..=ENDED_MAX {
@@ -96,7 +96,7 @@ async fn of_many_that_have_ended_the_oldest_go_first() {
 }
 
 #[tokio::test]
-async fn it_has_a_bound_and_a_damaged_file_stays() {
+async fn outbox_is_bounded_and_keeps_damaged_files() {
     let data = tempfile::tempdir().unwrap();
     let outbox = open(data.path());
     let long = |at| {
@@ -115,7 +115,7 @@ async fn it_has_a_bound_and_a_damaged_file_stays() {
 }
 
 #[tokio::test]
-async fn a_recovered_folder_takes_them_over() {
+async fn outbox_is_copied_to_a_recovered_folder() {
     let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     copy(old.path(), new.path()).unwrap();
     assert_eq!(std::fs::read_dir(new.path()).unwrap().count(), 0, "there was nothing");
@@ -126,7 +126,7 @@ async fn a_recovered_folder_takes_them_over() {
 
 /// The file of a message as the first version with an outbox wrote it.
 #[test]
-fn a_file_of_the_first_outbox_is_read_for_ever() {
+fn reads_the_first_file_format() {
     let text = include_str!("../../golden/outbox-1.json");
     let message = QueuedMessage { number: 7, ..serde_json::from_str(text).unwrap() };
     assert_eq!((message.id(), message.waits()), ("queued-7".to_owned(), true));

@@ -1,42 +1,39 @@
-//! Which use of a tool belongs to which conversation, and which instances recently had one.
+//! Maps tool uses to conversations, and tracks the instances that recently had a conversation.
 //!
-//! Claude Code names the use of a tool with each call, and its hook reports that use and its
-//! conversation just before. If an instance had a conversation a moment ago and its call has none,
-//! the hook was probably late, and the call does not belong to the instance itself (n2n-nexus
-//! §2.2).
+//! Claude Code sends a tool use id with each call, and its hook reports that id and the
+//! conversation just before. If an instance recently had a conversation and its call has none, the
+//! hook was probably late, so the call must not be attributed to the instance.
 
 use std::collections::{BTreeMap, VecDeque};
 
-/// How long a use of a tool stays bound while the tool has not run: its user may have gone to lunch
-/// before giving permission.
+/// The lifetime of a binding before the tool runs. A permission prompt may stay open for hours.
 const BOUND_MILLIS: u64 = 24 * 60 * 60 * 1_000;
-/// How long it stays bound once the tool has run: as long as anybody may send the call again.
+/// The lifetime of a binding after the tool has run, which covers retries of the call.
 const DONE_MILLIS: u64 = 5 * 60 * 1_000;
-/// How long an instance without a conversation counts as one that lost it.
+/// The time for which an instance is expected to have a conversation again.
 const LOST_MILLIS: u64 = 30 * 60 * 1_000;
-/// How many uses of tools are kept: enough for an hour of fifty busy conversations. Beyond that,
-/// the oldest is dropped.
+/// The maximum number of bindings: an hour of fifty busy conversations. The oldest is evicted.
 const BINDINGS_MAX: usize = 16_384;
-/// How many instances are kept. Beyond that, the oldest is dropped.
+/// The maximum number of instances. The oldest is evicted.
 const INSTANCES_MAX: usize = 4_096;
 
-/// A use of a tool: its id, and the process that gave it. Some models number their uses from zero,
-/// so two processes may give the same id. The process is empty if the hook did not tell it.
+/// A tool use id and its process, which is empty if unknown. Some models number their tool uses
+/// from zero, so ids can repeat across processes.
 type Use = (String, String);
 
-/// The binding of one use of a tool.
+/// The binding of one tool use.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Binding {
     /// The conversation.
     id: String,
-    /// When its hook reported it.
+    /// The time of the hook's report, or of the tool's completion.
     at: u64,
-    /// Whether the tool has run.
+    /// Set once the tool has run.
     is_done: bool,
 }
 
 impl Binding {
-    /// A time in the future is from before the machine was rebooted.
+    /// Returns whether the binding has expired. A time in the future is from before a reboot.
     fn is_over(&self, now: u64) -> bool {
         let most = if self.is_done { DONE_MILLIS } else { BOUND_MILLIS };
         now.checked_sub(self.at).is_none_or(|age| age >= most)
@@ -53,7 +50,7 @@ pub(super) struct Bindings {
 }
 
 impl Bindings {
-    /// Binds a use of a tool to a conversation. The newest binding counts.
+    /// Binds a tool use to a conversation, replacing any earlier binding.
     pub(super) fn bind(&mut self, tool_use: &str, process: Option<&str>, id: &str, now: u64) {
         while let Some(oldest) = self.order.front() {
             let over = self.bound.get(oldest).is_none_or(|bound| bound.is_over(now));
@@ -79,8 +76,8 @@ impl Bindings {
         }
     }
 
-    /// Returns the conversation that a use of a tool belongs to. `process` is the one that runs the
-    /// caller's client, if the call tells it.
+    /// Returns the conversation that a tool use belongs to. `process` is the caller's client
+    /// process, if the call names it.
     pub(super) fn conversation_of(
         &self,
         tool_use: &str,
@@ -94,7 +91,7 @@ impl Bindings {
         alive.max_by_key(|(_, bound)| bound.at).map(|(_, bound)| bound.id.as_str())
     }
 
-    /// Notes that a call of an instance's came from a conversation.
+    /// Records that an instance made a call from a conversation.
     pub(super) fn note_identified(&mut self, instance: &str, now: u64) {
         if self.identified.len() >= INSTANCES_MAX && !self.identified.contains_key(instance) {
             let oldest = self.identified.iter().min_by_key(|(_, at)| **at);
@@ -143,7 +140,7 @@ impl Bindings {
     }
 }
 
-/// What is saved for a restart.
+/// The bindings as they are saved for a restart.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(super) struct SavedBindings {
     /// Uses with their conversation and time, as earlier versions saved them.
@@ -155,7 +152,7 @@ pub(super) struct SavedBindings {
     identified: Vec<(String, u64)>,
 }
 
-/// A use of a tool that is saved.
+/// A saved binding.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct SavedUse {
@@ -171,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_use_of_a_tool_is_bound_for_a_day_or_five_minutes_after_it() {
+    fn binding_lasts_a_day_or_five_minutes_after_use() {
         let mut bindings = Bindings::default();
         assert_eq!(bindings.conversation_of("t-1", None, 0), None);
         bindings.bind("t-1", None, "claude:a", 1_000);
@@ -192,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_id_of_two_processes_is_two_uses() {
+    fn bindings_are_separate_for_each_process() {
         let mut bindings = Bindings::default();
         bindings.bind("call_0", Some("p/1/1"), "claude:a", 1);
         bindings.bind("call_0", Some("p/2/1"), "claude:b", 2);
@@ -202,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn uses_are_bounded_and_old_ones_go() {
+    fn oldest_bindings_are_evicted() {
         let mut bindings = Bindings::default();
         for number in 0..=BINDINGS_MAX {
             bindings.bind(&number.to_string(), None, "claude:a", 0);
@@ -215,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn an_instance_has_lost_its_conversation_for_thirty_minutes() {
+    fn instance_expects_a_conversation_for_thirty_minutes() {
         let mut bindings = Bindings::default();
         assert!(!bindings.was_identified("mcp-a", 0));
         bindings.note_identified("mcp-a", 5);
@@ -229,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_over_a_restart_is_the_newest() {
+    fn newest_bindings_are_saved() {
         let mut bindings = Bindings::default();
         for number in 0..5 {
             bindings.bind(&number.to_string(), None, "claude:a", number);
@@ -244,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_earlier_version_saved_is_read() {
+    fn reads_the_earlier_saved_format() {
         let saved = r#"{"bound": [["toolu_1", "claude:a", 7]], "identified": [["mcp-a", 7]]}"#;
         let bindings = Bindings::restore(serde_json::from_str(saved).unwrap());
         assert_eq!(bindings.conversation_of("toolu_1", Some("p/1/1"), 8), Some("claude:a"));

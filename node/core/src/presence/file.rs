@@ -1,8 +1,8 @@
-//! The file that keeps what a restart must not lose: pending reports, and which uses of tools are
-//! bound. It belongs to this machine alone, so it is in `local/` (decision 13).
+//! The file that keeps pending reports and tool use bindings across a restart. It is specific to
+//! this machine, so it is in `local/` (decision 13).
 //!
-//! The file is replaced as a whole, and not synced: whatever a power cut takes with it is at worst
-//! reported late or asked for again, and a hook must not wait for a disk.
+//! The file is replaced atomically but not synced, because a hook must not wait for the disk. After
+//! a power loss, a report is at worst late, or a call has to be retried.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -21,7 +21,7 @@ use crate::caller;
 
 /// The file's name.
 const FILE: &str = "presence.json";
-/// How many uses of tools are saved. After a restart, only those matter whose calls are under way.
+/// The maximum number of saved bindings. Only calls in progress need theirs after a restart.
 pub(super) const BINDINGS_SAVED_MAX: usize = 256;
 
 /// The contents of the file.
@@ -30,15 +30,15 @@ pub(super) const BINDINGS_SAVED_MAX: usize = 256;
 pub(super) struct SavedState {
     /// The pending reports, in their order.
     pub(super) waiting: Vec<SavedReport>,
-    /// Uses of tools, and instances.
+    /// The tool use bindings, and the instances that had a conversation.
     pub(super) bindings: SavedBindings,
-    /// Which conversation each process of a client runs.
+    /// The current conversation of each client process.
     #[serde(default)]
     pub(super) processes: BTreeMap<String, String>,
-    /// Which conversation a session speaks for, if that is not its own.
+    /// Sessions that are mapped to a conversation other than their own.
     #[serde(default)]
     pub(super) sessions: BTreeMap<String, String>,
-    /// Which ones they have spoken for before.
+    /// The earlier mappings of sessions.
     #[serde(default)]
     pub(super) past: Past,
     /// Messages that were returned without a quorum.
@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_waits_comes_back_after_a_restart() {
+    fn pending_reports_survive_a_restart() {
         let folder = tempfile::tempdir().unwrap();
         let file = PresenceFile::at(folder.path());
         assert_eq!(file.read(), SavedState::default(), "there is no file");

@@ -1,32 +1,30 @@
-//! When this node last heard from each of its conversations, by a clock that keeps running while
-//! the machine sleeps.
+//! The last activity of each local conversation, by a clock that keeps running while the machine
+//! sleeps.
 
 use std::collections::BTreeMap;
 
 use nexus_domain::limits;
 
-/// A conversation that is silent for this long counts as gone (n2n-nexus §4.3), since clients do
-/// not always report its end.
+/// The silence after which a conversation is offline. Clients do not always report an end.
 pub(super) const SILENT_MILLIS: u64 = 30 * 60 * 1_000;
-/// How old the last activity in the log may be while a conversation is active.
+/// The maximum age of an active conversation's last activity in the log.
 const REPORT_EVERY_MILLIS: u64 = limits::TOUCH_TICKS;
-/// How many conversations are watched: as many as the state can have. Beyond that, the quietest one
-/// is no longer watched until it is heard from again.
+/// The maximum number of watched conversations, the same as in the state. Beyond it, the least
+/// recently active one is dropped.
 const WATCHED_MAX: usize = 100_000;
 
 #[derive(Clone, Copy, Debug)]
 struct Entry {
-    /// When it was last heard from.
+    /// The time of its last activity.
     last_heard: u64,
-    /// Whether a program waits for its news right now: then it is there, even after a night in
-    /// which the machine slept.
+    /// Set while it has a waiter, which keeps it online even after the machine has slept.
     is_waited_for: bool,
     /// The tick of its last activity in the state, and when this node first saw that tick there.
     recorded: Option<(u64, u64)>,
-    /// When a call of its was last queued to be reported.
+    /// The time at which a report of one of its calls was last queued.
     reported_call: Option<u64>,
-    /// The process that made the latest call since the client started this run. Events of the same
-    /// run show that what this process was given has arrived.
+    /// The process that made the latest call in this run. Later events of the run confirm the
+    /// messages that were delivered to this process.
     caller: Option<u64>,
     /// The id of the latest run that a hook reported. It replaces the process if calls do not name
     /// one.
@@ -82,7 +80,7 @@ impl Liveness {
         })
     }
 
-    /// Notes whether a program waits for the news of a conversation, if that is watched.
+    /// Records whether a watched conversation has a waiter.
     pub(super) fn note_wait(&mut self, id: &str, is_waited_for: bool, now: u64) {
         if let Some(entry) = self.0.get_mut(id) {
             entry.last_heard = now;
@@ -95,8 +93,8 @@ impl Liveness {
         self.0.contains_key(id)
     }
 
-    /// Notes that a client starts to run a conversation, for the first time or again. No other run
-    /// has the same id. What an earlier run was given may not have arrived.
+    /// Records that a client starts or resumes a conversation, under a unique run id. Messages that
+    /// were delivered to an earlier run may have been lost.
     pub(super) fn start_run(&mut self, id: &str, run: u64) {
         if let Some(entry) = self.0.get_mut(id) {
             entry.caller = None;
@@ -109,7 +107,7 @@ impl Liveness {
         self.0.get(id).and_then(|entry| entry.run)
     }
 
-    /// Returns whether a client runs a conversation whose process has not called since it began to.
+    /// Returns whether the current run of a conversation has not made a call yet.
     pub(super) fn is_uncalled(&self, id: &str) -> bool {
         self.0.get(id).is_some_and(|entry| entry.run.is_some() && entry.caller.is_none())
     }
@@ -121,8 +119,7 @@ impl Liveness {
         }
     }
 
-    /// Returns whether an event of a conversation shows that what this process was given has
-    /// arrived.
+    /// Returns whether an event of a conversation confirms the messages delivered to this process.
     pub(super) fn confirms_delivery(&self, id: &str, incarnation: u64) -> bool {
         self.0.get(id).is_some_and(|entry| entry.caller == Some(incarnation))
     }
@@ -175,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn silence_is_counted_from_the_last_word() {
+    fn silence_counts_from_the_last_activity() {
         let mut liveness = Liveness::default();
         liveness.touch("a", 0);
         liveness.touch("b", 1);
@@ -195,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_is_waited_for_is_there_after_a_night() {
+    fn waiter_keeps_a_conversation_online() {
         let mut liveness = Liveness::default();
         liveness.note_wait("a", true, 0);
         assert!(!liveness.is_watched("a"), "it has ended");
@@ -231,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn events_show_that_something_arrived_in_the_run_that_was_handed_it() {
+    fn events_confirm_delivery_only_in_the_same_run() {
         let mut liveness = Liveness::default();
         liveness.note_call("a", 7);
         assert!(!liveness.confirms_delivery("a", 7), "it is not watched");
@@ -248,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn beyond_the_bound_the_quietest_is_watched_no_more() {
+    fn least_active_conversation_is_evicted() {
         let mut liveness = Liveness::default();
         for number in 0..WATCHED_MAX {
             liveness.touch(&number.to_string(), u64::try_from(number).unwrap());

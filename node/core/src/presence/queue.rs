@@ -1,5 +1,4 @@
-//! What is still to be reported to the log about conversations. Newer facts replace older ones
-//! until they are written.
+//! The queue of pending presence reports. A newer report is merged into an unwritten older one.
 
 use std::collections::BTreeMap;
 
@@ -8,24 +7,24 @@ use nexus_domain::command::{Client, Status};
 use nexus_domain::conversations::CallerRow;
 use nexus_domain::limits;
 
-/// How many conversations may have a pending report. One machine never has that many. Beyond that,
-/// new ones are dropped, and their next event reports the same again.
+/// The maximum number of pending reports, far more than a machine needs. A dropped report is
+/// repeated by the conversation's next event.
 const PENDING_MAX: usize = 4_096;
 /// The most reports that [`PendingReport::to_reports`] returns.
 pub(super) const REPORTS_PER_CONVERSATION_MAX: usize = 3;
 
-/// What is known about the activity of a conversation.
+/// The reported activity of a conversation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Activity {
-    /// It was told something; that says nothing about what it does.
+    /// Messages were announced to it, which implies no status.
     Told,
-    /// It is there; what it does is not known.
+    /// It is active, with an unknown status.
     Seen,
     /// It has this status.
     Status(Status),
     /// Its client reported its end.
     Ended,
-    /// It has been silent for so long that it counts as gone, unless it was active after this tick.
+    /// It has timed out, unless it was active after this tick.
     Silent {
         /// The tick of its last activity that the log knows of.
         since: u64,
@@ -33,7 +32,7 @@ pub enum Activity {
 }
 
 impl Activity {
-    /// Returns what is known once this follows `before`.
+    /// Merges this activity with the one before it.
     fn after(self, before: Self) -> Self {
         match (before, self) {
             (Self::Status(status), Self::Seen) => Self::Status(status),
@@ -43,12 +42,12 @@ impl Activity {
     }
 }
 
-/// What is to be reported about one conversation.
+/// The pending report about one conversation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PendingReport {
-    /// What it does.
+    /// Its activity.
     pub(crate) activity: Activity,
-    /// The program that it runs in, if a hook said so. Only then can it be registered here.
+    /// Its client, if a hook reported it. Required for registration.
     pub(crate) client: Option<Client>,
     /// Its working directory; empty if unknown.
     pub(crate) cwd: String,
@@ -60,18 +59,18 @@ pub(crate) struct PendingReport {
     pub(crate) announced: u64,
     /// The number up to which notices were shown to it; 0 if unknown.
     pub(crate) noticed: u64,
-    /// Whether the client has started to run it again, in a process that has not called yet.
+    /// Set if the client resumed it in a process that has not made a call yet.
     pub(crate) runs_anew: bool,
-    /// The queue's revision when a turn ended that somebody waits for. That end is written even if
-    /// later facts replace the status.
+    /// The queue's revision when an awaited turn ended. That end is written even if a later report
+    /// replaces the status.
     pub(crate) awaited_end: Option<u64>,
-    /// Whether all of this is from before the node's last start. The conversation may have moved to
-    /// another node since.
+    /// Set if the report predates the node's last start. The conversation may have moved to another
+    /// node since.
     pub(crate) is_old: bool,
 }
 
 impl PendingReport {
-    /// Creates a report that says nothing but this.
+    /// Creates a report with only an activity.
     pub(crate) fn new(activity: Activity) -> Self {
         let (cwd, title) = (String::new(), String::new());
         Self {
@@ -158,10 +157,9 @@ impl PendingReport {
         reports
     }
 
-    /// Returns the report for the log about a conversation that is at home here, or `None` if the
-    /// state already says the same. `is_stale` says that its last activity was written long ago;
-    /// `has_unconfirmed_mail`, that it was given messages that the state does not know to have
-    /// arrived.
+    /// Returns the report for a local conversation, or `None` if it would change nothing.
+    /// `is_stale` is set if its last activity was written long ago, and `has_unconfirmed_mail` if
+    /// it has delivered messages that the state does not show as confirmed.
     fn to_report(
         &self,
         row: &CallerRow,
@@ -169,7 +167,7 @@ impl PendingReport {
         has_unconfirmed_mail: bool,
     ) -> Option<Report> {
         let (status, ended, silent_since) = match self.activity {
-            // Any sign of life brings it back. Nothing says what it does, so it counts as working.
+            // Any activity brings it back online. Its status is unknown, so it counts as working.
             Activity::Seen if row.status == Status::Offline => (Status::Working, false, 0),
             Activity::Seen | Activity::Told => (row.status, false, 0),
             Activity::Status(status) => (status, false, 0),
@@ -209,7 +207,7 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    /// Adds what is to be reported about a conversation.
+    /// Adds a report, merging it with the conversation's pending one.
     pub(super) fn add(&mut self, id: &str, pending: PendingReport) {
         self.revision = self.revision.saturating_add(1);
         let revision = self.revision;
@@ -302,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_word_wins_and_a_sign_of_life_is_no_word() {
+    fn latest_status_wins_over_plain_activity() {
         for (before, later, expected) in [
             (WORKING, IDLE, IDLE),
             (IDLE, WORKING, WORKING),
@@ -321,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn each_field_keeps_the_last_that_was_said_of_it() {
+    fn merge_keeps_the_latest_value_of_each_field() {
         let mut pending = PendingReport {
             client: Some(Client::Claude),
             cwd: "/a".into(),
@@ -343,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hook_makes_its_conversation_known_here_unless_it_is_old_news() {
+    fn hook_registers_its_conversation_unless_outdated() {
         let told = |activity| PendingReport {
             client: Some(Client::Claude),
             cwd: "/a".into(),
@@ -375,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_state_says_already_is_not_written() {
+    fn unchanged_status_is_not_written() {
         let report = PendingReport::new;
         let titled = |title: &str| PendingReport { title: title.into(), ..report(IDLE) };
         let arrived = PendingReport { arrived: 3, ..report(IDLE) };
@@ -430,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_that_came_while_another_was_written_stays() {
+    fn report_added_during_a_write_is_kept() {
         let mut queue = Queue::default();
         queue.add("b", PendingReport::new(WORKING));
         queue.add("a", PendingReport { cwd: "/a".into(), ..PendingReport::new(WORKING) });

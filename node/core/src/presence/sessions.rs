@@ -1,43 +1,43 @@
-//! Which conversation a client's session speaks for: its own, unless its user sent an earlier one
-//! to the background, which goes on in a new session.
+//! Maps client sessions to conversations.
+//!
+//! A session normally has its own conversation. When the user sends a session to the background,
+//! the client starts a new session that continues the same conversation.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-/// How many sessions may speak for another conversation than their own. Beyond that, some get their
-/// own again.
+/// The maximum number of remapped sessions. Beyond it, some revert to their own conversation.
 const MOVED_MAX: usize = 4_096;
 
-/// The sessions that speak for another conversation than their own. All ids are those of
-/// conversations.
+/// The sessions that are mapped to another conversation. All ids are conversation ids.
 #[derive(Debug, Default)]
 pub(super) struct Sessions(BTreeMap<String, String>);
 
 impl Sessions {
-    /// Returns them as they were saved.
+    /// Restores the saved mappings.
     pub(super) fn restore(saved: BTreeMap<String, String>) -> Self {
         Self(saved)
     }
 
-    /// Returns them to be saved.
+    /// Returns the mappings to save.
     pub(super) fn to_saved(&self) -> BTreeMap<String, String> {
         self.0.clone()
     }
 
-    /// Returns the conversation that a session speaks for.
+    /// Returns the conversation that a session is mapped to.
     pub(super) fn conversation<'a>(&'a self, session: &'a str) -> &'a str {
         self.0.get(session).map_or(session, String::as_str)
     }
 
-    /// Returns the session that speaks for a conversation.
+    /// Returns the session that is mapped to a conversation.
     pub(super) fn session<'a>(&'a self, conversation: &'a str) -> &'a str {
         let found = self.0.iter().find(|(_, spoken_for)| *spoken_for == conversation);
         found.map_or(conversation, |(session, _)| session)
     }
 
-    /// Has a new session go on with the conversation of an earlier one. That one gets the new one's
-    /// instead, since its user may resume it, and no two may share a conversation.
+    /// Swaps the conversations of a new session and an earlier one. The earlier session may be
+    /// resumed, and two sessions must never share a conversation.
     pub(super) fn go_on(&mut self, session: &str, earlier: &str) {
         if self.0.len() >= MOVED_MAX {
             self.give_back_first();
@@ -48,7 +48,7 @@ impl Sessions {
         self.0.insert(earlier.to_owned(), left);
     }
 
-    /// Gives a session its own conversation again, and so those with which it had changed places.
+    /// Reverts the first mapping, and all others in its cycle of swaps.
     fn give_back_first(&mut self) {
         let mut next = self.0.pop_first().map(|(_, conversation)| conversation);
         while let Some(session) = next {
@@ -57,36 +57,36 @@ impl Sessions {
     }
 }
 
-/// Which conversations sessions have spoken for before they were left, oldest first.
+/// The earlier mappings of sessions, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Past(VecDeque<Left>);
+pub(super) struct Past(VecDeque<PastMapping>);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Left {
+struct PastMapping {
     session: String,
     conversation: String,
-    /// When, in milliseconds since 1970.
+    /// The end of the mapping, in milliseconds since 1970.
     at: u64,
 }
 
-/// The conversations that one session has spoken for.
+/// The conversations that one session has been mapped to.
 #[derive(Debug)]
 pub struct Spoken {
-    before: Vec<Left>,
+    before: Vec<PastMapping>,
     now: String,
 }
 
 impl Past {
-    /// Notes that a session is about to give its conversation away.
+    /// Records a session's mapping before it changes.
     pub(super) fn leave(&mut self, sessions: &Sessions, session: &str, at: u64) {
         if self.0.len() >= MOVED_MAX {
             self.0.pop_front();
         }
         let conversation = sessions.conversation(session).to_owned();
-        self.0.push_back(Left { session: session.to_owned(), conversation, at });
+        self.0.push_back(PastMapping { session: session.to_owned(), conversation, at });
     }
 
-    /// Returns what a session has spoken for, up to now.
+    /// Returns the history of a session's mappings.
     pub(super) fn of(&self, sessions: &Sessions, session: &str) -> Spoken {
         let before = self.0.iter().filter(|left| left.session == session).cloned().collect();
         Spoken { before, now: sessions.conversation(session).to_owned() }
@@ -94,7 +94,7 @@ impl Past {
 }
 
 impl Spoken {
-    /// Returns the conversation to which what the session said at a time belongs.
+    /// Returns the conversation that the session was mapped to at a time.
     pub fn at(&self, millis: u64) -> &str {
         let then = self.before.iter().find(|left| millis <= left.at);
         then.map_or(&self.now, |left| &left.conversation)
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_conversation_goes_along_and_is_never_shared() {
+    fn sessions_swap_conversations_without_sharing() {
         let mut sessions = Sessions::default();
         assert_eq!(sessions.conversation("a"), "a");
         sessions.go_on("b", "a");
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_session_said_before_it_was_left_stays_with_the_conversation() {
+    fn history_maps_past_times_to_earlier_conversations() {
         let (mut sessions, mut past) = (Sessions::default(), Past::default());
         for (session, earlier, at) in [("b", "a", 10), ("c", "b", 20)] {
             past.leave(&sessions, earlier, at);
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn beyond_the_bound_no_two_share_a_conversation_either() {
+    fn eviction_never_shares_a_conversation() {
         let mut sessions = Sessions::default();
         for number in 0..MOVED_MAX {
             sessions.go_on(&format!("new-{number}"), &format!("old-{number}"));

@@ -1,4 +1,4 @@
-//! Tests presence on a cluster of one node: what its entries say, and how few there are.
+//! Tests of presence on a one-node cluster: the contents and the number of its log entries.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -16,11 +16,11 @@ use tokio::time::Instant;
 use super::liveness::SILENT_MILLIS;
 use super::*;
 
-const LIMIT: Duration = Duration::from_secs(60);
-const LOOK: Duration = Duration::from_millis(5);
+const TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A node whose presence has a clock that the test controls.
-struct Desk {
+struct TestNode {
     cluster: Cluster,
     clock: Arc<ManualClock>,
     presence: Arc<Presence>,
@@ -28,7 +28,7 @@ struct Desk {
     folder: tempfile::TempDir,
 }
 
-impl Desk {
+impl TestNode {
     async fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let config = Config {
@@ -45,7 +45,7 @@ impl Desk {
             jobs: Jobs::new(),
         };
         let cluster = Cluster::open(config, Start::Found).await.unwrap();
-        assert!(cluster.ready(LIMIT).await);
+        assert!(cluster.ready(TIMEOUT).await);
         // A new cluster writes entries about itself, which would be counted.
         let since = Instant::now();
         loop {
@@ -54,8 +54,8 @@ impl Desk {
             if voters == [1] && own.as_ref().is_some_and(|own| !own.software.is_empty()) {
                 break;
             }
-            assert!(since.elapsed() < LIMIT, "voters {voters:?}, {own:?}");
-            tokio::time::sleep(LOOK).await;
+            assert!(since.elapsed() < TIMEOUT, "voters {voters:?}, {own:?}");
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         let clock = Arc::new(ManualClock::new(0));
         let (presence, jobs) = Self::begin(&cluster, &clock, &folder);
@@ -76,7 +76,7 @@ impl Desk {
 
     /// Stops what runs beside the log, and restarts it from the folder.
     async fn restart(&mut self) {
-        assert!(self.jobs.shutdown(LIMIT).await.is_empty());
+        assert!(self.jobs.shutdown(TIMEOUT).await.is_empty());
         (self.presence, self.jobs) = Self::begin(&self.cluster, &self.clock, &self.folder);
     }
 
@@ -97,8 +97,8 @@ impl Desk {
             if row.as_ref().is_some_and(&expected) {
                 return;
             }
-            assert!(since.elapsed() < LIMIT, "{what} did not come; last seen: {row:?}");
-            tokio::time::sleep(LOOK).await;
+            assert!(since.elapsed() < TIMEOUT, "{what} did not come; last seen: {row:?}");
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -111,8 +111,8 @@ impl Desk {
         let since = Instant::now();
         while !self.presence.lock().queue.is_empty() {
             let left = self.presence.lock().queue.pending();
-            assert!(since.elapsed() < LIMIT, "never written: {left:?}");
-            tokio::time::sleep(LOOK).await;
+            assert!(since.elapsed() < TIMEOUT, "never written: {left:?}");
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -136,8 +136,8 @@ fn event(id: &str, activity: Activity) -> HookEvent {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn events_become_entries_and_what_is_known_becomes_none() {
-    let desk = Desk::new().await;
+async fn only_changes_are_written_to_the_log() {
+    let desk = TestNode::new().await;
     desk.report("claude:a", IDLE);
     desk.status("claude:a", Status::Idle).await;
     let row = desk.row("claude:a").unwrap();
@@ -146,7 +146,7 @@ async fn events_become_entries_and_what_is_known_becomes_none() {
     desk.until("a title", "claude:a", |row| row.title == "Mend it").await;
     desk.status("claude:a", Status::Working).await;
     desk.written().await;
-    // More uses of tools say nothing new.
+    // Further tool uses change nothing.
     let before = desk.applied();
     for _ in 0..100 {
         desk.report("claude:a", WORKING);
@@ -173,8 +173,8 @@ async fn events_become_entries_and_what_is_known_becomes_none() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn many_events_of_many_conversations_are_few_entries() {
-    let desk = Desk::new().await;
+async fn events_are_batched_into_few_entries() {
+    let desk = TestNode::new().await;
     let ids: Vec<String> = (0..50).map(|number| format!("claude:{number}")).collect();
     for id in &ids {
         desk.report(id, IDLE);
@@ -199,8 +199,8 @@ async fn many_events_of_many_conversations_are_few_entries() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn silence_counts_as_gone_after_thirty_minutes_of_this_machines_clock() {
-    let desk = Desk::new().await;
+async fn conversation_is_offline_after_thirty_silent_minutes() {
+    let desk = TestNode::new().await;
     let half = Duration::from_millis(SILENT_MILLIS / 2);
     desk.report("claude:a", WORKING);
     desk.report("claude:b", WORKING);
@@ -233,29 +233,29 @@ async fn silence_counts_as_gone_after_thirty_minutes_of_this_machines_clock() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_was_there_when_the_node_went_down_is_judged_after_its_start() {
-    let mut desk = Desk::new().await;
+async fn silence_timeout_starts_over_after_a_restart() {
+    let mut desk = TestNode::new().await;
     desk.report("claude:a", WORKING);
     desk.status("claude:a", Status::Working).await;
     desk.written().await;
     desk.restart().await;
-    // Whether it was heard from or not, its time counts from the restart.
+    // The timeout counts from the restart, regardless of earlier activity.
     let since = Instant::now();
     while desk.row("claude:a").unwrap().status != Status::Offline {
-        assert!(since.elapsed() < LIMIT, "never judged");
+        assert!(since.elapsed() < TIMEOUT, "never judged");
         desk.clock.advance(Duration::from_millis(SILENT_MILLIS));
         desk.presence.reports_added.notify_one();
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restart_forgets_no_binding_and_nothing_that_waits() {
-    let mut desk = Desk::new().await;
+async fn restart_keeps_bindings_and_pending_reports() {
+    let mut desk = TestNode::new().await;
     desk.presence.bind("toolu_1", None, "claude:a");
     desk.presence.note_identified("mcp-a");
     // An event is reported, but the node goes down before it is written.
-    desk.jobs.shutdown(LIMIT).await;
+    desk.jobs.shutdown(TIMEOUT).await;
     desk.report("claude:a", WORKING);
     let state = Presence::saved_state(&desk.presence.lock());
     desk.presence.file.write(&state);
@@ -268,7 +268,7 @@ async fn a_restart_forgets_no_binding_and_nothing_that_waits() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_binding_ends_after_a_day_of_this_machines_clock() {
-    let mut desk = Desk::new().await;
+    let mut desk = TestNode::new().await;
     desk.presence.bind("toolu_1", None, "claude:a");
     let most = Duration::from_secs(24 * 60 * 60);
     desk.clock.advance(most - Duration::from_millis(1));
@@ -281,8 +281,8 @@ async fn a_binding_ends_after_a_day_of_this_machines_clock() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_waits_for_the_end_of_a_turn_is_told_once() {
-    let desk = Desk::new().await;
+async fn turn_end_is_notified_once() {
+    let desk = TestNode::new().await;
     desk.report("claude:a", IDLE);
     desk.report("claude:b", WORKING);
     desk.status("claude:b", Status::Working).await;
@@ -302,8 +302,8 @@ async fn who_waits_for_the_end_of_a_turn_is_told_once() {
     }
     let since = Instant::now();
     while told().notices.is_empty() {
-        assert!(since.elapsed() < LIMIT, "nobody was told");
-        tokio::time::sleep(LOOK).await;
+        assert!(since.elapsed() < TIMEOUT, "nobody was told");
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     desk.written().await;
     let [notice] = &told().notices[..] else { panic!("{:?}", told()) };
@@ -313,7 +313,7 @@ async fn who_waits_for_the_end_of_a_turn_is_told_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_later_event_of_the_same_run_shows_that_mail_arrived() {
-    let desk = Desk::new().await;
+    let desk = TestNode::new().await;
     for id in ["claude:a", "claude:b"] {
         desk.report(id, IDLE);
         desk.status(id, Status::Idle).await;
@@ -361,7 +361,7 @@ async fn a_later_event_of_the_same_run_shows_that_mail_arrived() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn calls_are_written_once_a_minute_at_most() {
-    let desk = Desk::new().await;
+    let desk = TestNode::new().await;
     desk.report("claude:a", IDLE);
     desk.status("claude:a", Status::Idle).await;
     desk.written().await;

@@ -1,27 +1,27 @@
-//! What conversations were told, until the log has it.
+//! Announcement marks that are not in the log yet.
 
 use std::collections::BTreeMap;
 
 use nexus_domain::command::meetings::Told;
 use nexus_domain::limits;
 
-/// How many conversations may wait with what meetings told them. Beyond that it is dropped, and
-/// they are told again.
+/// The maximum number of conversations with pending meeting marks. If marks are dropped, the
+/// announcement is repeated.
 const PENDING_MAX: usize = 4_096;
 
-/// Up to where a conversation was told of its mail, its notices and its meetings.
+/// The positions up to which messages, notices and meetings were announced to a conversation.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Marks {
     /// The number of the newest announced message in its inbox.
     pub mail: u64,
     /// The number of the newest notice that was shown.
     pub notices: u64,
-    /// What it was told about each meeting.
+    /// The marks for each meeting.
     pub meetings: Vec<Told>,
 }
 
 impl Marks {
-    /// Adds what was told later.
+    /// Advances the marks to those in `later`.
     pub fn raise(&mut self, later: &Self) {
         self.mail = self.mail.max(later.mail);
         self.notices = self.notices.max(later.notices);
@@ -40,12 +40,12 @@ impl Marks {
     }
 }
 
-/// What meetings told conversations, and what is to be written of it.
+/// The meeting marks that wait to be written, by conversation.
 #[derive(Debug, Default)]
 pub(super) struct ToldQueue(BTreeMap<String, Vec<Told>>);
 
 impl ToldQueue {
-    /// Adds what a conversation was told.
+    /// Adds a conversation's meeting marks.
     pub(super) fn add(&mut self, id: &str, told: Vec<Told>) {
         if told.is_empty() || (self.0.len() >= PENDING_MAX && !self.0.contains_key(id)) {
             return;
@@ -70,7 +70,7 @@ impl ToldQueue {
         taken
     }
 
-    /// Puts back what could not be written.
+    /// Requeues marks that could not be written.
     pub(super) fn put_back(&mut self, told: Vec<Told>) {
         for told in told {
             self.add(&told.conversation.clone(), vec![told]);

@@ -14,28 +14,26 @@ use tokio_util::sync::CancellationToken;
 use super::Presence;
 use super::queue::{PendingReport, REPORTS_PER_CONVERSATION_MAX};
 
-/// The shortest time between two writes to the log, and between two to the file (decision 57): a
-/// use of a tool lasts only a moment.
-const WRITE_EVERY: Duration = Duration::from_secs(1);
-/// How often to look for silent conversations: half a minute more or less does not matter after 30.
-const EXPIRE_EVERY: Duration = Duration::from_secs(30);
-/// How often to search the state for conversations that are at home here but not watched.
-const WATCH_EVERY: Duration = Duration::from_secs(30 * 60);
+/// The minimum interval between writes to the log, and to the file (decision 57).
+const WRITE_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval between checks for silent conversations.
+const EXPIRE_INTERVAL: Duration = Duration::from_secs(30);
+/// The interval between scans of the state for local conversations that are not watched.
+const WATCH_INTERVAL: Duration = Duration::from_secs(30 * 60);
 /// The longest pause after a failed try. Pending reports are safe in the file meanwhile.
-const FAILED_PAUSE_MAX: Duration = Duration::from_secs(30);
-/// How many conversations are registered in one round. Each takes an entry, but only once while its
-/// home is here.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
+/// The maximum number of registrations in one round. Each takes a log entry.
 const REGISTERED_MAX: usize = 16;
-/// How long to wait for the first linearizable read before trying again.
-const READY_LIMIT: Duration = Duration::from_secs(5);
-/// How many conversations are read from the state at once.
+/// The timeout of one attempt at the first linearizable read.
+const READY_TIMEOUT: Duration = Duration::from_secs(5);
+/// The number of conversations to read from the state at once.
 const PAGE_SIZE: usize = 1_000;
 
-/// What to do about a pending report.
+/// The next step for a pending report.
 enum Step {
-    /// Nothing: the state already says the same, or the conversation is at home on another node.
+    /// Nothing: the report changes nothing, or the conversation's home is another node.
     Nothing,
-    /// Register the conversation here first: it is unknown, at home elsewhere, or has no working
+    /// Register the conversation here first: it is unknown, has another home, or has no working
     /// directory.
     Register { client: Client, cwd: String },
     /// Write these reports, in order.
@@ -50,18 +48,18 @@ impl Presence {
     }
 
     async fn write_loop(&self) {
-        let mut pause = Backoff::new(WRITE_EVERY, FAILED_PAUSE_MAX);
+        let mut pause = Backoff::new(WRITE_INTERVAL, RETRY_DELAY_MAX);
         loop {
-            let _woken = tokio::time::timeout(EXPIRE_EVERY, self.reports_added.notified()).await;
+            let _woken = tokio::time::timeout(EXPIRE_INTERVAL, self.reports_added.notified()).await;
             self.expire_silent();
             match self.write().await {
                 Ok(false) => {}
                 Ok(true) => {
                     pause.reset();
-                    // Somebody may write to a conversation as soon as its hook was answered, so it
-                    // is made known at once, which happens once in its life.
+                    // A new conversation can be messaged as soon as its hook returns, so it is
+                    // registered without the usual delay.
                     let newcomer = self.newcomer.notified();
-                    let _woken = tokio::time::timeout(WRITE_EVERY, newcomer).await;
+                    let _woken = tokio::time::timeout(WRITE_INTERVAL, newcomer).await;
                     self.reports_added.notify_one();
                 }
                 // Usually there is no majority. If the proposal is written after all, reporting the
@@ -75,16 +73,16 @@ impl Presence {
         }
     }
 
-    /// Watches all conversations that are at home here and not offline, over and over. Some may
-    /// never be heard from again: those that were there when this node went down, and those that
-    /// were registered by a call that broke off.
+    /// Periodically watches all local conversations that are not offline, so that they can time
+    /// out. Some never send another event: those from before this node's restart, and those that an
+    /// aborted call registered.
     async fn watch_loop(&self) {
-        while !self.cluster.ready(READY_LIMIT).await {
-            tokio::time::sleep(WRITE_EVERY).await;
+        while !self.cluster.ready(READY_TIMEOUT).await {
+            tokio::time::sleep(WRITE_INTERVAL).await;
         }
         loop {
             self.watch_present().await;
-            tokio::time::sleep(WATCH_EVERY).await;
+            tokio::time::sleep(WATCH_INTERVAL).await;
         }
     }
 
@@ -115,8 +113,8 @@ impl Presence {
         }
     }
 
-    /// Writes the file whenever something is missing in it. This runs beside the writes to the log,
-    /// which may wait long for a majority.
+    /// Saves the file after each change. Runs concurrently with the log writes, which may wait long
+    /// for a quorum.
     async fn save_loop(&self, jobs: &Jobs, token: &CancellationToken) {
         while token.run_until_cancelled(self.unsaved.notified()).await.is_some() {
             let (file, state) = (self.file.clone(), Self::saved_state(&self.lock()));
@@ -124,10 +122,9 @@ impl Presence {
             if let Err(error) = jobs.blocking("save presence", move || file.write(&state)).await {
                 tracing::warn!(%error, "presence: not saved");
             }
-            // A use of a tool is bound just before its call arrives, so bindings are saved at once.
-            // If the node was killed between the two, the call would otherwise count as somebody
-            // else's.
-            let pause = tokio::time::timeout(WRITE_EVERY, self.save_now.notified());
+            // A tool use is bound just before its call arrives, so bindings are saved at once.
+            // Otherwise a crash in between would attribute the call to the wrong caller.
+            let pause = tokio::time::timeout(WRITE_INTERVAL, self.save_now.notified());
             token.run_until_cancelled(pause).await;
         }
         // The latest reports are written to the log after the next start.
@@ -141,7 +138,7 @@ impl Presence {
         Ok(self.write_told().await? || reported)
     }
 
-    /// Writes what meetings told conversations, as much as fits into one entry.
+    /// Writes as many meeting marks as fit into one entry.
     async fn write_told(&self) -> Result<bool, ProposeError> {
         let told = self.lock().told.take();
         if told.is_empty() {
@@ -150,7 +147,7 @@ impl Presence {
         let command = Command::Meeting(MeetingCommand::Told { told: told.clone() });
         match self.cluster.propose(Request { actor: Actor::Node, id: None, command }).await {
             Ok(_) => Ok(true),
-            // The log would refuse it again, and telling something twice does little harm.
+            // A retry would be rejected too, and a repeated announcement does little harm.
             Err(ProposeError::Rejected(rejection)) => {
                 tracing::error!("presence: {rejection}");
                 Ok(true)
@@ -213,7 +210,7 @@ impl Presence {
         Ok(true)
     }
 
-    /// Returns what to do about a pending report, given the local state.
+    /// Returns the next step for a pending report, given the local state.
     fn step(&self, id: &str, pending: &PendingReport) -> Result<Step, ProposeError> {
         let (node, now) = (self.cluster.node(), self.clock.boot_millis());
         let look = |view: &View<'_>| -> Result<Step, Fault> {
