@@ -1,5 +1,4 @@
-//! The table of tools and the functions that serve them: the one place where the contract meets the
-//! services.
+//! The dispatch table, which maps each tool of the contract to its handler.
 
 use std::sync::Arc;
 
@@ -83,8 +82,7 @@ impl Tools {
         let was_watched =
             call.known_caller().is_some_and(|caller| self.context.presence.is_watched(&caller.id));
         let result = run(self, &call, request.args).await;
-        // This comes after the call, which may have registered its caller. A refused call is a sign
-        // of life too.
+        // After the call, which may have registered its caller. A refused call is activity too.
         if let Some(caller) = call.known_caller() {
             self.context.presence.record_call(
                 &caller.id,
@@ -95,7 +93,7 @@ impl Tools {
         result.map(|result| pagination::part(spec, result, offset, bytes_max))
     }
 
-    /// Notes that the messages that a call was given did not reach their reader.
+    /// Records that the messages in a call's result did not reach their reader.
     pub fn note_undelivered(&self, call: &ToolCall) {
         if let Ok(CallerState::Known(caller)) =
             caller::resolve(call, self.context.cluster.node(), &*self.context.presence)

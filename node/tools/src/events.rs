@@ -1,4 +1,4 @@
-//! Events: what happened in the cluster, newest first.
+//! The tool that lists the cluster's events, newest first.
 
 use nexus_contract::events::{Event, ListEventsInput, ListEventsOutput};
 use nexus_domain::events;

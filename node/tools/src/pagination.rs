@@ -1,11 +1,10 @@
-//! Answers that are too long for a model, in parts.
+//! Pagination of results that are too long for a model.
 //!
-//! A client shows its model only so much of an answer. The rest is cut out or ends up in a file,
-//! and nobody notices. So a call for a model says how many bytes its result may have, and the
-//! answer of any tool is cut to that here. Short fields are in every part; of lists and long texts,
-//! each part has what comes next. `next` says in words how to get the rest.
+//! Clients silently truncate long results, or divert them to a file. So a call from a model states
+//! a maximum size, and any tool's result is cut to fit here. Short fields appear in every part,
+//! while lists and long texts are spread over the parts. `next` explains how to get the rest.
 //!
-//! Unread messages are not cut: only as many are taken as fit ([`fitting`]).
+//! Unread messages are not paginated: only as many are taken as fit ([`fitting`]).
 
 use nexus_contract::ToolSpec;
 use nexus_contract::chat::ReadMessages;
@@ -19,8 +18,7 @@ use serde_json::{Map, Value};
 
 /// Values up to this length are in every part: ids, names, short lists.
 const SHORT_BYTES: usize = 2_000;
-/// A part has at least this much of what comes next, however long its short fields are. Otherwise
-/// reading on might lead nowhere.
+/// The minimum amount of new content in a part, which guarantees progress.
 const PART_BYTES_MIN: usize = 2_000;
 
 /// Lists that continue after the id of their last item, which stays right if the list changes
@@ -96,27 +94,26 @@ fn has_taken_several(spec: &ToolSpec, answer: &Map<String, Value>) -> bool {
     takes && messages.is_some_and(|messages| messages.len() != 1)
 }
 
-/// Where a part ends, if there is more.
+/// The end of a part that is not the last.
 #[derive(Debug, PartialEq)]
 struct End {
     /// The offset of the next part.
     offset: usize,
-    /// If that is inside of an item that is too long for one part: where this begins.
+    /// The start of the item, if the part ends inside an oversized one.
     item: Option<usize>,
 }
 
-/// A part that is being cut out. Places in the answer are counted in bytes of its list items and
-/// long texts.
+/// A part being built. Positions count the bytes of list items and long texts.
 struct Part {
-    /// Where it begins.
+    /// The start position.
     offset: usize,
-    /// How much of the answer has been looked at.
+    /// The current position.
     position: usize,
-    /// How many bytes still fit.
+    /// The number of bytes that still fit.
     room: usize,
-    /// Whether it has an item or text yet.
+    /// Set once the part has an item or text.
     is_begun: bool,
-    /// Where it ends, once it is full.
+    /// The end, once the part is full.
     end: Option<End>,
 }
 
@@ -193,7 +190,7 @@ impl Part {
         true
     }
 
-    /// Returns whether something fits whole, and makes room for it.
+    /// Reserves `size` bytes if they fit, and returns whether they did.
     fn takes(&mut self, size: usize) -> bool {
         let extra = if self.is_begun { 0 } else { self.room / 2 };
         let fits = size <= self.room.saturating_add(extra);
@@ -205,7 +202,7 @@ impl Part {
     }
 }
 
-/// Returns how to get what comes after a part, if the id of its last item tells.
+/// Returns the instructions for fetching the next part, if the list continues by id.
 fn next_by_id(spec: &ToolSpec, answer: &Map<String, Value>, end: &End) -> Option<String> {
     let tool = spec.name;
     let last_of = |list: &str| answer.get(list)?.as_array()?.last();
@@ -287,8 +284,8 @@ fn escaped_char_bytes(letter: char) -> usize {
     }
 }
 
-/// Returns how many bytes of a text fit into so many bytes of JSON. If the last quarter has an end
-/// of line, the text ends there.
+/// Returns the length of the longest prefix that fits into `bytes_max` bytes of JSON. The prefix
+/// ends at a line break if its last quarter has one.
 fn fitting_text(text: &str, bytes_max: usize) -> usize {
     let mut bytes: usize = 0;
     let too_long = |(_, letter): &(usize, char)| {

@@ -1,9 +1,8 @@
-//! People: they take part like a conversation, from a page or from the command line.
+//! People, who take part through the web UI or the command line.
 //!
-//! A person is a conversation of a program without hooks, called `person:NAME`. So everybody can
-//! write to one, and one can join meetings and be heard there. What is here is what only people
-//! need: a name that is theirs from the start, their letters in both directions, and whether they
-//! have a page open.
+//! A person is a conversation without hooks, with the id `person:NAME`, so they can receive
+//! messages and join meetings. This module has the queries that only people need: their sent and
+//! received direct messages, and the drafts and tasks that wait for them.
 
 use nexus_contract::browsers::PERSON;
 use nexus_contract::mail::Receipt;
@@ -28,47 +27,47 @@ use serde_json::{Map, Value};
 use crate::messaging::mail::message_id;
 use crate::messaging::receipts::{from_state, queued_view, recipient_of};
 
-/// The field of a task's metadata that says for whom it is: a name, or an id.
+/// The metadata field with a task's assignee: a name or an id.
 pub const ASSIGNEE: &str = "assignee";
-/// How many active meetings and pending tasks are looked through, the newest first.
-const LOOKED_MAX: usize = 500;
-/// How many of the newest letters of each direction are shown.
-const LETTERS_MAX: usize = 200;
+/// The maximum number of active meetings and pending tasks to scan, newest first.
+const SCANNED_MAX: usize = 500;
+/// The maximum number of direct messages to show in each direction.
+const MESSAGES_MAX: usize = 200;
 
 /// A direct message that a person has sent or received.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Letter {
-    /// Its id; one that waits on this machine has another kind.
+    /// The id. A queued message has another kind of id.
     pub id: String,
     /// The id of the other side, as far as it is known.
     pub with: String,
     /// The name that the other side had or has.
     pub name: String,
-    /// When it was sent.
+    /// The time it was sent.
     pub at: String,
-    /// Its text; a day after it was read, there is none any more.
+    /// The text, which is deleted a day after it was read.
     pub text: Option<String>,
-    /// Whether it was answered.
+    /// Set if it was answered.
     pub is_answered: bool,
-    /// Whether the sender wants an answer, and none has come.
+    /// Set if the sender is still waiting for a reply.
     pub is_open: bool,
-    /// What became of it.
+    /// The direction and status.
     pub way: Way,
 }
 
-/// Which way a letter went.
+/// The direction and status of a direct message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Way {
     /// To the person.
     Received {
-        /// Whether it is still unread.
+        /// Set while it is unread.
         is_unread: bool,
     },
     /// From the person.
     Sent {
-        /// How far it has come.
+        /// The delivery status.
         state: Receipt,
-        /// More about that, if there is more to say.
+        /// Details of the status, if any.
         note: Option<String>,
     },
 }
@@ -79,7 +78,7 @@ impl Letter {
         matches!(self.way, Way::Received { .. })
     }
 
-    /// Returns whether the page has a card in its place, as long as there is something to do.
+    /// Returns whether the web UI shows an action card instead of this message.
     pub fn has_card(&self) -> bool {
         self.with == nexus_domain::chat::CLUSTER && self.is_answered
     }
@@ -90,7 +89,7 @@ impl Letter {
     }
 }
 
-/// Returns the newest letters of a person, oldest first, and how old that is if it is stale.
+/// Returns a person's newest direct messages, oldest first, with staleness marks.
 ///
 /// # Errors
 /// If the local state cannot be read.
@@ -120,14 +119,14 @@ pub(crate) async fn waits_for(
     let look = |view: &View<'_>| {
         let machines = Machines::load(view)?;
         let mut drafts = Vec::new();
-        for found in meetings::newest(view, Some(Phase::Active), None)?.take(LOOKED_MAX) {
+        for found in meetings::newest(view, Some(Phase::Active), None)?.take(SCANNED_MAX) {
             let found = found?;
             let draft = found.proposal.as_ref();
             if draft.is_some_and(|draft| draft.waiting.iter().any(|id| id == person)) {
                 drafts.push(crate::messaging::meetings::view::meeting(&found, &machines));
             }
         }
-        let pending = tasks::list(view, Some(TaskStatus::Pending), None, LOOKED_MAX)?.tasks;
+        let pending = tasks::list(view, Some(TaskStatus::Pending), None, SCANNED_MAX)?.tasks;
         let own = pending.into_iter().filter(|task| task.work.is_none() && is_for(task, person));
         let own = crate::work::board::waiting_for(view, person)?.into_iter().chain(own);
         let own = own.map(|task| crate::work::tasks::to_task(view, &task));
@@ -136,7 +135,7 @@ pub(crate) async fn waits_for(
     Ok(context.read(look).await?.value)
 }
 
-/// Returns what a person has said in a meeting, or to everybody, that still waits here.
+/// Returns the texts of a person's queued messages to a meeting or the global chat.
 pub fn unsent_in(context: &Context, person: &str, meeting: Option<&str>) -> Vec<String> {
     let room = meeting.map_or(Address::Global, |id| Address::Meeting(id.to_owned()));
     let waiting = context.outbox.of(person).into_iter();
@@ -144,7 +143,7 @@ pub fn unsent_in(context: &Context, person: &str, meeting: Option<&str>) -> Vec<
     of_room.map(|message| message.post.text).collect()
 }
 
-/// Returns a letter that waits on this machine; `None` if it is for a room.
+/// Converts a queued direct message; `None` if it is addressed to a room.
 fn queued_letter(context: &Context, message: &QueuedMessage) -> Option<Letter> {
     let receipt = queued_view(message);
     let to = recipient_of(message);
@@ -177,7 +176,7 @@ fn is_for(task: &tasks::Task, person: &str) -> bool {
 
 fn load(view: &View<'_>, person: &str) -> Result<Vec<Letter>, Fault> {
     let mut letters = received(view, person)?;
-    for receipt in mail::sent(view, person, None, LETTERS_MAX)? {
+    for receipt in mail::sent(view, person, None, MESSAGES_MAX)? {
         let kept = mail::message(view, &receipt.to, receipt.id)?;
         let expects_reply = kept.as_ref().is_some_and(|kept| kept.envelope.expects_reply);
         letters.push(Letter {
@@ -194,12 +193,12 @@ fn load(view: &View<'_>, person: &str) -> Result<Vec<Letter>, Fault> {
     Ok(letters)
 }
 
-/// Loads the newest letters that a person got and whose texts are kept.
+/// Loads the newest direct messages that a person received and whose texts are still kept.
 fn received(view: &View<'_>, person: &str) -> Result<Vec<Letter>, Fault> {
     let read_upto = mail::next(view, person, 1)?.again.after;
     let mut upto = mail::waiting(view, person, u64::MAX, 0)?.last;
     let mut letters = Vec::new();
-    while upto > 0 && letters.len() < LETTERS_MAX {
+    while upto > 0 && letters.len() < MESSAGES_MAX {
         let after = upto.saturating_sub(u64::from(limits::MAIL_READ_MAX));
         let page = mail::load(view, person, IdRange { after, upto }, usize::MAX)?;
         if page.is_empty() {
@@ -207,7 +206,7 @@ fn received(view: &View<'_>, person: &str) -> Result<Vec<Letter>, Fault> {
         }
         letters.extend(page.into_iter().map(|message| {
             let envelope = message.envelope;
-            // What these ask is answered on a card, which goes away by itself.
+            // These requests are answered on a card, which disappears by itself.
             let is_card = matches!(
                 envelope.subject,
                 Some(Subject::Work(..) | Subject::Review(_) | Subject::Vote(..))

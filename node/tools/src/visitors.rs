@@ -8,7 +8,7 @@ use nexus_domain::command::Status;
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context};
 
-/// How long somebody who has closed a page counts as there: the next one may just be loading.
+/// The time for which a person stays present after closing a page. The next one may be loading.
 pub(crate) const LINGER: Duration = Duration::from_secs(10);
 
 /// A page that a person has open, until this is dropped.
@@ -38,12 +38,12 @@ pub struct Visitors {
 }
 
 impl Visitors {
-    /// Creates it for this node.
+    /// Creates the tracker.
     pub fn new(context: Context) -> Self {
         Self { context, open: Arc::default() }
     }
 
-    /// Notes that a person has a page open, and makes them known to the others.
+    /// Records that a person has a page open, and registers them.
     pub fn open_page(&self, person: &str) -> OpenPage {
         let count = {
             let mut open = nexus_rt::lock(&self.open);
@@ -61,7 +61,7 @@ impl Visitors {
         OpenPage { visitors: self.clone(), person: person.to_owned() }
     }
 
-    /// Makes a person known to the others, who can write to them from then on.
+    /// Registers a person in the background, so that they can receive messages.
     pub fn introduce(&self, person: &str) {
         let (visitors, person) = (self.clone(), person.to_owned());
         let token = self.context.jobs.token();
@@ -77,12 +77,12 @@ impl Visitors {
         }
     }
 
-    /// Registers a person, unless the log knows them. Returns whether it does now.
+    /// Registers a person if needed. Returns whether they are registered now.
     async fn greet(&self, person: &str) -> bool {
         let caller = person_caller(person);
         let call = Call::new("open", CallerState::Known(caller.clone()));
         if let Err(error) = self.context.ensure_registered(&call, &caller).await {
-            // Without a majority, they are made known with the first thing that they do.
+            // Without a quorum, they are registered with their first action.
             tracing::debug!("a person is not registered: {error}");
             return false;
         }

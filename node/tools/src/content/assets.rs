@@ -1,7 +1,7 @@
-//! Stores and returns the assets of projects: files, byte for byte.
+//! Stores and reads the binary files (assets) of projects.
 //!
-//! A short file is one entry of the log, a longer one an upload. Files are read from this node's
-//! own state, part by part, so that neither memory nor a view of the state is held for long.
+//! A small file is one log entry, and a larger one is an upload. Files are read from the local
+//! state in parts, which bounds memory use and keeps views of the state short-lived.
 
 use data_encoding::{BASE64, HEXLOWER};
 use nexus_contract::documents::Replaced;
@@ -23,7 +23,7 @@ use nexus_raft::{Committed, ProposeError, View};
 use super::revisions;
 use super::uploads::{self, Payload, Source, Timeouts};
 
-/// How many bytes of an asset are read at once.
+/// The number of bytes to read at once.
 const PART_BYTES: u64 = 256 * 1024;
 /// The hint for an id that does not exist.
 const LISTING: Listing = Listing::Assets;
@@ -38,7 +38,7 @@ pub struct AssetPath {
 }
 
 impl AssetPath {
-    /// Checks that both are well-formed.
+    /// Validates the project id and the file name.
     ///
     /// # Errors
     /// If the project id or the file name is invalid.
@@ -61,7 +61,7 @@ pub struct AssetFile {
     pub size: u64,
     /// Its SHA-256.
     pub sha256: [u8; 32],
-    /// Where its bytes are.
+    /// The source of its bytes.
     pub source: Source,
 }
 
@@ -70,7 +70,7 @@ pub struct AssetFile {
 pub struct FoundAsset {
     /// Its record in the state.
     pub asset: projects::Asset,
-    /// How old the answer is.
+    /// The staleness of the read.
     pub marks: ReadMarks,
 }
 
@@ -95,7 +95,7 @@ pub(crate) async fn upload_project_asset(
     let generated =
         if size > limits::CHUNK_BYTES { uploads::generate_request_id(call) } else { None };
     let call = Call { request_id: call.request_id.or(generated.as_deref()), ..call.clone() };
-    let way = Way { field: "base64Content", timeouts: Timeouts::FOR_CALL };
+    let way = StoreOptions { field: "base64Content", timeouts: Timeouts::FOR_CALL };
     let stored = store(context, &call, &path, file, expected.as_ref(), way).await?;
     write_marks(&stored.committed).stamp(&UploadProjectAssetOutput {
         ok: true,
@@ -113,20 +113,20 @@ struct Stored {
     replaced: Option<Replaced>,
 }
 
-/// How a file came: the callers' name for its bytes, and how long they wait.
-struct Way {
+/// The options of the route by which a file arrived: the field name for errors, and timeouts.
+struct StoreOptions {
     field: &'static str,
     timeouts: Timeouts,
 }
 
-/// Stores a file. If something is expected, it replaces nothing else.
+/// Stores a file. With `expected`, only that revision is replaced.
 async fn store(
     context: &Context,
     call: &Call<'_>,
     path: &AssetPath,
     mut file: AssetFile,
     expected: Option<&Expected>,
-    Way { field, timeouts }: Way,
+    StoreOptions { field, timeouts }: StoreOptions,
 ) -> Result<Stored, ApiError> {
     let AssetPath { project, name } = known_form(context, path)?;
     if expected.is_none() {
@@ -185,13 +185,13 @@ async fn check_same_file(
 /// A request to change an asset.
 #[derive(Debug)]
 pub struct AssetRequest {
-    /// What it does, for error messages.
+    /// The operation, for error messages.
     pub operation: &'static str,
-    /// Who makes it.
+    /// The caller.
     pub caller: Caller,
     /// Its request id, if one was given.
     pub request_id: Option<String>,
-    /// What it may replace or delete; anything if this is not given.
+    /// The revision that may be replaced or deleted; `None` for any.
     pub expected: Option<Expected>,
 }
 
@@ -202,7 +202,7 @@ impl AssetRequest {
     }
 }
 
-/// Checks that the project exists, before a long file is sent for nothing.
+/// Checks that the project exists, before a large file is transferred.
 ///
 /// # Errors
 /// If it does not exist, or no majority answers.
@@ -227,7 +227,7 @@ pub async fn put_asset(
     file: AssetFile,
 ) -> ToolResult {
     let (size, sha256) = (file.size, hex(&file.sha256));
-    let way = Way { field: "body", timeouts: Timeouts::FOR_FILE };
+    let way = StoreOptions { field: "body", timeouts: Timeouts::FOR_FILE };
     let expected = request.expected.as_ref();
     let stored = store(context, &request.call(), path, file, expected, way).await?;
     write_marks(&stored.committed).stamp(&StoredAsset {
@@ -288,7 +288,7 @@ pub async fn asset(context: &Context, path: &AssetPath) -> Result<FoundAsset, Ap
     }
 }
 
-/// Returns the path with its name in the form under which the file is stored, if it is.
+/// Returns the path with the name in the Unicode form of the stored file, or composed if it is new.
 fn known_form(context: &Context, path: &AssetPath) -> Result<AssetPath, ApiError> {
     let AssetPath { project, name } = path;
     let found = context.cluster.read_local(|view| find(view, project, name));

@@ -1,4 +1,4 @@
-//! Documents of the whole cluster, and the strategy: the one document that everybody shares.
+//! Tools for the cluster's documents and its shared strategy document.
 
 use nexus_contract::documents::{
     DocumentEntry, GetGlobalDocInput, GetGlobalDocOutput, GetGlobalStrategyInput,
@@ -140,7 +140,7 @@ fn document_not_found(marks: &ReadMarks, field: &str, id: &str) -> ApiError {
     errors::not_found_as_of(marks, field, &format!("document {id}"), LISTING)
 }
 
-/// Checks that the log has answered that a text was written.
+/// Checks that the log's reply is that of a text write.
 pub(crate) fn expect_written(call: &Call<'_>, committed: &Committed) -> Result<(), ApiError> {
     if matches!(committed.reply, Reply::Done | Reply::Replaced { .. }) {
         Ok(())

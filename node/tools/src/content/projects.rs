@@ -1,7 +1,7 @@
-//! Projects: their manifests, their relations, and search. Their files are in [`super::assets`].
+//! Tools for project manifests, relations and search. Files are in [`super::assets`].
 //!
-//! The answer to a change is made from its input, not read back, so it is the same on a node that
-//! does not have the change yet.
+//! The result of a change is built from its input rather than read back, so it is the same on a
+//! node that has not applied the change yet.
 
 pub mod manifest;
 mod topology;

@@ -1,7 +1,7 @@
-//! What a call expects to replace, and whose text or file it did replace.
+//! Optimistic concurrency for documents, manifests and files.
 //!
-//! A caller that says which revision it has read is refused if somebody wrote a newer one. A caller
-//! that says nothing replaces what is there, and is told whose that was, unless it was its own.
+//! A call that names an expected revision is refused if a newer one exists. A call without one
+//! overwrites, and its result names the previous author, unless that was the caller.
 
 use nexus_contract::ApiError;
 use nexus_contract::documents::{Replaced, invalid_expected_time};
@@ -11,7 +11,7 @@ use nexus_node_core::Call;
 use nexus_node_format::time;
 use nexus_raft::Committed;
 
-/// What the caller of a change should do who had not read what it replaced.
+/// The advice for a caller that overwrote a text without naming a revision.
 const ADVICE: &str = "If you had not read that text, what was new in it is lost: ask its author, \
                       and next time give expectedUpdatedAt.";
 
@@ -22,7 +22,7 @@ pub(crate) fn expected(call: &Call<'_>, given: Option<&str>) -> Result<Option<Ex
     given.map(written_at).transpose()
 }
 
-/// Returns the command for a change. If something is expected, it replaces nothing else.
+/// Returns the command for a change. With `expected`, only that revision is replaced.
 pub(crate) fn command(expected: Option<&Expected>, change: Revision) -> Command {
     match (expected, change) {
         (Some(expected), change) => Command::Revise(Revise { expected: expected.clone(), change }),
@@ -31,7 +31,7 @@ pub(crate) fn command(expected: Option<&Expected>, change: Revision) -> Command 
     }
 }
 
-/// Returns whose text or file a change has replaced, if that may be news to its caller.
+/// Returns the author and time of the overwritten revision, unless the caller expected it.
 pub(super) fn replaced(expected: Option<&Expected>, committed: &Committed) -> Option<Replaced> {
     let Reply::Replaced { at, by } = &committed.reply else { return None };
     expected.is_none().then(|| Replaced {

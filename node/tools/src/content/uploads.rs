@@ -1,39 +1,32 @@
-//! Uploads what is longer than an entry of the log: chunk by chunk, followed by one command that
-//! names the upload (decision 41).
+//! Uploads data that exceeds one log entry: in chunks, followed by a command that commits the
+//! upload (decision 41).
 //!
-//! Only one chunk is under way at a time. The next one is proposed once this one is committed, so a
-//! majority has it, and once the slowest member that is up lacks less than 1 MiB of the log. This
-//! lets other writes in between two chunks, and no member falls far behind.
+//! One chunk is in flight at a time. The next is proposed once the previous one is committed and
+//! the slowest online member lags by less than 1 MiB. So other writes can interleave, and no member
+//! falls far behind.
 //!
-//! An upload stays open only while this node works on it: it is abandoned when the caller hangs up
-//! or the node gives up. If the node dies, the upload stays open until its hour is over or the same
-//! call is repeated.
+//! An upload is aborted when the caller disconnects or the node gives up. If the node dies, the
+//! upload stays open for an hour, or until the call is retried.
 //!
-//! With a request id, all of this takes effect only once: see [`AttemptIds`].
+//! With a request id, an upload takes effect at most once: see `AttemptIds`.
 //!
-//! # The way of a long text or file
+//! # The path of a large text or file
 //!
-//! What is longer than one chunk of 64 KiB takes several entries; `node/tools/src/content/uploads.rs`
-//! `upload` sees to that.
+//! `upload` splits data larger than one 64 KiB chunk into several entries.
 //!
-//! 1. It begins an upload under the call's request id (`begin`: `BeginUpload`, whose answer is the
-//!    upload's number).
-//! 2. It asks the state which chunk is missing (`next_chunk`), and sends one after the other
-//!    (`send_chunks`: `UploadChunk`, `raft/domain/src/bodies/uploads.rs` `chunk`). Before each
-//!    chunk it waits until the slowest member that is up has nearly all of the log (`keep_pace`,
-//!    `raft/src/cluster/pace.rs`).
-//! 3. It ends with the command that names the upload, under an id made from the call's
-//!    (`uploads/ids.rs`).
+//! 1. `begin` proposes `BeginUpload` under the call's request id, and gets the upload's number.
+//! 2. `next_chunk` reads which chunk is missing, and `send_chunks` proposes each `UploadChunk`
+//!    (`raft/domain/src/bodies/uploads.rs`). Before each chunk, `keep_pace` waits for the slowest
+//!    online member (`raft/src/cluster/pace.rs`).
+//! 3. The final command commits the upload, under an id derived from the call's (`uploads/ids.rs`).
 //!
-//! A call that is given up abandons its upload (`uploads/open.rs`). A call that is repeated
-//! continues the upload or begins again, on any node. A document's text is loaded from the state
-//! that names it: `raft/domain/src/documents.rs` `content`.
+//! A cancelled call aborts its upload (`uploads/open.rs`). A retry, on any node, resumes the upload
+//! or starts over. `content` in `raft/domain/src/documents.rs` reads a document's text.
 //!
-//! A file arrives as base64 in `upload_project_asset`, or by `PUT` at `node/http/src/assets.rs`
-//! `put`. There, `node/http/src/spool.rs` `receive` writes it to a file without a name and hashes it, since
-//! the log wants length and hash first, and `node/tools/src/content/assets.rs` `put_asset` takes it from there.
-//! `node/http/src/assets.rs` `get` finds the asset by a linearizable read, and streams its bytes from this
-//! node's state, 256 KiB at a time (`parts`).
+//! A file arrives as base64 in `upload_project_asset`, or by `PUT` (`node/http/src/assets.rs`).
+//! `node/http/src/spool.rs` writes a `PUT` body to an unnamed file and hashes it, because the log
+//! needs the length and hash first; `put_asset` then uploads it. A `GET` finds the asset with a
+//! linearizable read, and streams it from the local state, 256 KiB at a time.
 
 mod ids;
 mod open;
@@ -57,29 +50,26 @@ use tokio::time::Instant;
 
 use super::assets::hex;
 
-/// How many bytes of the log the slowest member that is up may lack while more is uploaded
-/// (decision 121). On a 20 Mbit/s link it catches up in half a second, and other writes wait no
-/// longer than that.
+/// The maximum lag of the slowest online member during an upload (decision 121). On a 20 Mbit/s
+/// link it catches up in half a second, which bounds the delay of other writes.
 const LAG_BYTES_MAX: u64 = 1024 * 1024;
-/// How often to check how far the slowest member is.
-const LAG_CHECK_PAUSE: Duration = Duration::from_millis(20);
-/// How often to check whether one of the cluster's two upload slots is free.
-const SLOT_CHECK_PAUSE: Duration = Duration::from_millis(100);
-/// How long to wait for a free slot in the local state before asking the log itself. The log's time
-/// passes only with its entries, so an abandoned slot may be noticed only when somebody asks for
-/// it.
+/// The poll interval for the slowest member's lag.
+const LAG_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The poll interval for one of the cluster's two upload slots.
+const SLOT_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The time to wait for a free slot in the local state before proposing anyway. The log's clock
+/// advances only with entries, so an abandoned slot may expire only on a proposal.
 const SLOT_WAIT_MAX: Duration = Duration::from_secs(3);
-/// How many uploads one request id may begin, each after the one before was given up.
+/// The maximum number of attempts under one request id.
 const ATTEMPTS_MAX: u32 = 8;
 /// The pause before a command that found no leader is proposed again.
-const RETRY_PAUSE: Duration = Duration::from_millis(250);
-/// How much longer the final command may take once the time is up: a proposal ends within ten
-/// seconds.
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// The extra time for the final command after the deadline. A proposal ends within ten seconds.
 const FINAL_COMMAND_GRACE: Duration = Duration::from_secs(2);
-/// When to retry a call that found no free slot.
+/// The retry delay for a call that found no free slot.
 const BUSY_RETRY_SECONDS: u64 = 5;
 
-/// How long an upload waits for others.
+/// The timeouts of an upload.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timeouts {
     /// In total.
@@ -91,14 +81,14 @@ pub(crate) struct Timeouts {
 }
 
 impl Timeouts {
-    /// For a tool call, which clients give up after fifteen seconds.
+    /// For a tool call. Clients time out after fifteen seconds.
     pub(crate) const FOR_CALL: Self = Self {
         total: Duration::from_secs(10),
         step: Duration::from_secs(10),
         leader: Duration::ZERO,
     };
-    /// For a file that is sent: as long as the log allows for an upload. One that makes no progress
-    /// for a minute loses its slot there.
+    /// For a `PUT` of a file: the log's own limits. An upload that stalls for a minute loses its
+    /// slot.
     pub(crate) const FOR_FILE: Self = Self {
         total: Duration::from_secs(60 * 60),
         step: Duration::from_secs(60),
@@ -137,8 +127,8 @@ pub(crate) fn generate_request_id(call: &Call<'_>) -> Option<String> {
 /// Uploads bytes to the log, then proposes the command that names them.
 ///
 /// # Errors
-/// Any error of the log; `busy` if others are in the way for too long. Nothing is stored then,
-/// except perhaps with `unknown_outcome`.
+/// Any error of the log, or `busy` after a timeout. Nothing is stored then, except perhaps with
+/// `unknown_outcome`.
 pub(crate) async fn upload(
     context: &Context,
     call: &Call<'_>,
@@ -156,15 +146,14 @@ pub(crate) async fn upload(
     }
 }
 
-/// What to do if it is not known whether something was stored.
+/// The hint for an upload with an unknown outcome.
 const HOW_TO_RECOVER: &str = "call again, which stores the same once more";
 
 /// The upload of one call.
 struct Uploader<'a> {
     context: &'a Context,
     call: &'a Call<'a>,
-    /// The call without its request id, which stands for the whole upload: used for its single
-    /// steps.
+    /// The call without its request id, for single steps. The id identifies the whole upload.
     step_call: Call<'a>,
     payload: Payload,
     timeouts: Timeouts,
@@ -186,7 +175,7 @@ impl Uploader<'_> {
                     open.mark_settled();
                     return Ok(committed);
                 }
-                // The upload is gone: it was given up, or what it was for was deleted.
+                // The upload was aborted, or its target was deleted.
                 Err(ProposeError::Rejected(Rejection::NotFound { .. })) => {}
                 Err(ProposeError::Unknown { missing, .. }) => {
                     return Err(outcome_unknown(self.call, missing));
@@ -214,7 +203,7 @@ impl Uploader<'_> {
                 }
                 Ok(_) => return Err(errors::unexpected_reply(self.call.tool)),
                 Err(ProposeError::Rejected(Rejection::Busy { .. })) if self.has_time() => {
-                    tokio::time::sleep(SLOT_CHECK_PAUSE).await;
+                    tokio::time::sleep(SLOT_POLL_INTERVAL).await;
                 }
                 Err(error) => return Err(self.nothing_stored(error)),
             }
@@ -247,7 +236,7 @@ impl Uploader<'_> {
                 )) => next = self.next_chunk(open).await?,
                 // It made no progress for a minute, and another upload took its slot.
                 Err(ProposeError::Rejected(Rejection::Busy { .. })) => {
-                    tokio::time::sleep(SLOT_CHECK_PAUSE).await;
+                    tokio::time::sleep(SLOT_POLL_INTERVAL).await;
                     self.wait_for_slot().await?;
                 }
                 Err(error) => return Err(self.nothing_stored(error)),
@@ -268,7 +257,7 @@ impl Uploader<'_> {
                     return Ok(None);
                 }
                 // This node may not know yet that the upload has begun.
-                (None, Some(_)) if self.has_time() => tokio::time::sleep(RETRY_PAUSE).await,
+                (None, Some(_)) if self.has_time() => tokio::time::sleep(RETRY_DELAY).await,
                 (None, Some(_)) => return Err(self.too_slow()),
             }
         }
@@ -289,7 +278,7 @@ impl Uploader<'_> {
         self.with_retry_id(error)
     }
 
-    /// Waits until the slowest member that is up has nearly all of the log.
+    /// Waits until the slowest online member has nearly caught up.
     async fn keep_pace(&self) -> Result<(), ApiError> {
         let since = Instant::now();
         while let Some(slowest) = self.context.cluster.slowest().await {
@@ -306,7 +295,7 @@ impl Uploader<'_> {
                     ApiError::new(ErrorCode::Busy, text).with_retry_after(BUSY_RETRY_SECONDS)
                 );
             }
-            tokio::time::sleep(LAG_CHECK_PAUSE).await;
+            tokio::time::sleep(LAG_POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -321,7 +310,7 @@ impl Uploader<'_> {
             if !self.has_time() {
                 return Err(no_free_slot());
             }
-            tokio::time::sleep(SLOT_CHECK_PAUSE).await;
+            tokio::time::sleep(SLOT_POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -364,12 +353,12 @@ impl Uploader<'_> {
                 ProposeError::NoQuorum { .. } | ProposeError::Busy { .. }
                     if may_wait_for_leader =>
                 {
-                    tokio::time::sleep(RETRY_PAUSE).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
                 // The caller also uses another node, and its home moves back and forth with each
                 // step of both.
                 ProposeError::Rejected(Rejection::NotHere { .. }) if self.has_time() => {
-                    tokio::time::sleep(RETRY_PAUSE).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
                 ProposeError::Unknown { .. }
                 | ProposeError::NoQuorum { .. }

@@ -1,8 +1,8 @@
-//! The registry of 0xAgent, on conversations, rooms and mail (`ops/docs/bus.md`).
+//! 0xAgent's registry, implemented on conversations, rooms and direct messages (`ops/docs/bus.md`).
 //!
-//! Here are the directory and the channels; `sending` has what agents say, `polling` how they get
-//! what is for them, `envelopes` what that looks like, and `names` what things are called there.
-//! Whatever the state says already is not written again, so a heartbeat costs no entry.
+//! This module has the agent directory and the channels. `sending` handles outgoing envelopes,
+//! `polling` delivers incoming ones, `envelopes` builds them, and `names` maps names to ids.
+//! Requests that change nothing are not written, so a heartbeat costs no log entry.
 
 mod envelopes;
 mod names;
@@ -31,11 +31,11 @@ use serde_json::{Value, json};
 #[derive(Debug)]
 pub struct Registry {
     context: Context,
-    /// What only this node knows of the agents in the directory.
+    /// The node-local state of each registered agent.
     seats: Mutex<BTreeMap<String, Arc<Seat>>>,
 }
 
-/// An answer that is no success.
+/// An error response.
 #[derive(Debug)]
 pub struct Failure {
     /// Its HTTP status.
@@ -44,7 +44,7 @@ pub struct Failure {
     pub body: Value,
 }
 
-/// What a request gets.
+/// The result of a request.
 pub type Answer = Result<Value, Failure>;
 
 impl Failure {
@@ -53,7 +53,7 @@ impl Failure {
         Self { status, body: json!({"error": error}) }
     }
 
-    /// Returns whether trying again is of no use.
+    /// Returns whether a retry would fail too.
     fn is_final(&self) -> bool {
         self.status < 500
     }
@@ -262,7 +262,7 @@ impl Registry {
         }))
     }
 
-    /// Returns what agents call a conversation.
+    /// Returns the name of a conversation on the bus.
     fn name_of(&self, id: &str) -> String {
         names::agent(id).unwrap_or_else(|| display_name(&self.context, id))
     }
@@ -272,7 +272,7 @@ impl Registry {
         found.ok_or_else(|| Failure::new(404, "Channel not found"))
     }
 
-    /// Notes a sign of life. Returns the agent, and whether the state has it listening here.
+    /// Records activity. Returns the agent, and whether the state has it listening on this node.
     async fn look_up(&self, id: &str) -> Result<(Option<Agent>, bool), Failure> {
         self.hear(id);
         let (agent, row) =
@@ -281,7 +281,7 @@ impl Registry {
         Ok((agent, row.is_some_and(|row| row.home == node && row.status == Status::Listening)))
     }
 
-    /// Brings an agent to this node if it was elsewhere. Returns whether it is in the directory.
+    /// Moves an agent's home to this node if needed. Returns whether the agent is registered.
     async fn attend(&self, id: &str) -> Result<bool, Failure> {
         let (Some(agent), is_settled) = self.look_up(id).await? else { return Ok(false) };
         if !is_settled {
@@ -295,8 +295,7 @@ impl Registry {
         self.write(id, Command::Bus(BusCommand::Arrive { name, url, card })).await.map(drop)
     }
 
-    /// Makes an agent a member. One that has not registered does so by this, or it would never be
-    /// evicted.
+    /// Adds an agent to a channel. An unknown agent is registered first, so that it can be evicted.
     async fn enter(&self, id: &str, channel: &str) -> Result<(), Failure> {
         if !self.attend(id).await? {
             self.arrive(id, String::new(), None).await?;
@@ -308,7 +307,7 @@ impl Registry {
         Ok(())
     }
 
-    /// Reads the state. These answers have no field that could say that they are stale.
+    /// Reads the state. A stale read is an error, since the registry's format cannot mark it.
     async fn read<T: Send>(
         &self,
         query: impl FnOnce(&View<'_>) -> Result<T, Fault> + Send,
@@ -328,7 +327,7 @@ impl Registry {
     }
 }
 
-/// Returns a field that is a text; anything else counts as empty.
+/// Returns a string field, or an empty string for any other value.
 pub fn text<'a>(object: &'a Value, field: &str) -> &'a str {
     object.get(field).and_then(Value::as_str).unwrap_or_default()
 }
@@ -341,7 +340,7 @@ fn with(mut object: Value, field: &str, value: Value) -> Value {
     object
 }
 
-/// Cuts a text to so many characters, the last of which then says so.
+/// Truncates a text to `chars_max` characters, including an ellipsis.
 fn cut(text: &str, chars_max: usize) -> String {
     let kept = chars_max.saturating_sub(1);
     if text.chars().nth(chars_max).is_none() {
@@ -359,7 +358,7 @@ fn opening(channel: &str) -> Command {
     Command::Bus(BusCommand::Open { room: names::room(channel), channel: channel.to_owned() })
 }
 
-/// Returns the conversations in a channel, if there is such a one.
+/// Returns the members of a channel, or `None` if it does not exist.
 fn members(view: &View<'_>, channel: &str) -> Result<Option<Vec<String>>, Fault> {
     let room = names::room(channel);
     if meetings::meeting(view, &room)?.is_some_and(|it| it.phase == Phase::Active) {

@@ -1,5 +1,5 @@
-//! The global chat and the messages of meetings. Posting is a write. Reading unread messages moves
-//! the reader's cursor, so it is a write too, but only when there is something to read.
+//! Tools for the global chat and for messages in meetings. Reading unread messages moves the
+//! reader's cursor, so it is a write, unless there is nothing to read.
 
 mod history;
 
@@ -29,7 +29,7 @@ use super::posting::{self, Posted, when_sent};
 use super::{gates, rooms, unread};
 use crate::pagination;
 
-/// How long a node that is behind waits for messages that were just taken.
+/// The time that a lagging node waits to apply the messages that were just taken.
 pub(crate) const APPLY_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// `send_message`: posts to the given meeting, else to the newest one that the caller has joined,
@@ -95,7 +95,7 @@ pub(crate) async fn send_message(
     })
 }
 
-/// Returns the output for a message that waits on this machine.
+/// Returns the output for a queued message.
 fn queued_output(queued: &QueuedMessage, identity: Identity) -> ToolResult {
     let meeting_id = match &queued.to {
         Address::Meeting(id) => Some(id.clone()),
@@ -116,7 +116,7 @@ fn queued_output(queued: &QueuedMessage, identity: Identity) -> ToolResult {
     })
 }
 
-/// Says where a message has gone; `meeting` is empty for the global chat.
+/// Describes where a message was posted. `meeting` is empty for the global chat.
 fn describe_posted(
     context: &Context,
     id: u64,
@@ -146,8 +146,8 @@ fn describe_posted(
     })
 }
 
-/// Returns a hint for those who have posted to the global chat while a meeting is active: it
-/// was the default of everybody once.
+/// Returns a hint for a post to the global chat while a meeting is active. In earlier versions,
+/// that meeting was the default room.
 fn meeting_beside(context: &Context) -> Result<String, ApiError> {
     let active = context.cluster.read_local(|view| meetings::default_meeting(view));
     let active = active.map_err(errors::read_failed)?;
@@ -157,7 +157,7 @@ fn meeting_beside(context: &Context) -> Result<String, ApiError> {
     Ok(active.map(hint).unwrap_or_default())
 }
 
-/// Returns what a reader is told, once, whose unread messages were removed.
+/// Returns the one-time note for a reader whose unread messages were pruned.
 fn gap_note(context: &Context, pruned: u64) -> Result<String, ApiError> {
     let look = |view: &View<'_>| {
         let Some(last) = chat::last_pruning(view)? else { return Ok(None) };
@@ -173,7 +173,7 @@ fn gap_note(context: &Context, pruned: u64) -> Result<String, ApiError> {
     Ok(format!("{pruned} messages since you last read here were removed (host_maintenance){by}."))
 }
 
-/// Returns where a message with this id of a meeting goes.
+/// Returns the address for a meeting id.
 fn address_of(id: &str) -> Address {
     if id == GLOBAL { Address::Global } else { Address::Meeting(id.to_owned()) }
 }
@@ -197,7 +197,7 @@ pub(crate) async fn read_messages(
     }
 }
 
-/// What is read: the global chat or a meeting.
+/// The room to read: the global chat or a meeting.
 struct ReadSource {
     room: command::Room,
 }
@@ -294,7 +294,7 @@ async fn take(
             if let Some(first) = context.first_command(view, call, caller, candidates)? {
                 return Ok(Some(Some(first)));
             }
-            // What was delivered but not confirmed may have to be delivered again.
+            // Unconfirmed messages may have to be delivered again.
             let cursor = chat::cursor(view, room, &caller.id)?;
             let has_unconfirmed = cursor.is_some_and(|cursor| cursor.seen < cursor.taken);
             let must_take = has_unconfirmed || context.is_repeated(view, call, caller)?;
@@ -345,7 +345,7 @@ async fn take(
     ReadMarks::default().stamp(&output).map(Some)
 }
 
-/// Returns how many messages a call takes: no more than fit its answer.
+/// Returns the number of messages to take, limited to those that fit into the result.
 fn take_limit(
     view: &View<'_>,
     call: &Call<'_>,
@@ -466,8 +466,8 @@ fn to_messages(
     Ok(messages)
 }
 
-/// Returns an address for the author of a message that `send` accepts: the current name, or the id
-/// if somebody else has that name now.
+/// Returns an address of a message's author that `send` accepts: the current name, or the id if the
+/// name has been reassigned.
 fn author_address(view: &View<'_>, author: &str, old_name: String) -> Result<String, Fault> {
     let name = caller_row(view, author)?.map_or(old_name, |known| known.name);
     let holder = conversations::by_name(view, &name)?;

@@ -1,4 +1,4 @@
-//! Conversations: who is there on all machines, and the profile that each one sets for itself.
+//! Tools for conversations: `peers`, `set_profile` and `listen`.
 
 use nexus_contract::conversations::{
     ListenInput, ListenOutput, Peers, PeersInput, PeersOutput, Profile, Program, SetProfileInput,
@@ -15,12 +15,10 @@ use nexus_node_core::{AfterWrite, Call, Context, ToolResult, errors, with_note, 
 use nexus_node_format::time;
 use nexus_raft::View;
 
-/// How long conversations that went offline are still listed, in milliseconds of the cluster's
-/// clock.
+/// The time for which offline conversations stay listed, by the cluster's clock.
 const OFFLINE_LISTED_MILLIS: u64 = 24 * 60 * 60 * 1_000;
 
-/// How many bytes of text one list of conversations may have, so that clients can still read it, as
-/// for tasks. The list says if anything was left out.
+/// The maximum size of a list of conversations. The list says if it was truncated.
 const PEERS_BYTES_MAX: usize = 1024 * 1024;
 
 /// The note of `peers` for a client that names no session.
@@ -38,8 +36,7 @@ pub(crate) async fn peers(context: &Context, call: &Call<'_>, input: PeersInput)
             return Ok(with_note(list, Some(NO_SESSION_NOTE.to_owned())));
         }
     };
-    // A conversation that only looks is there too, and others should see it. Without a quorum it
-    // still gets its answer.
+    // Registers the caller so that others can see it. Without a quorum, the list is still returned.
     match context.ensure_registered(call, caller).await {
         Ok(()) => {}
         Err(error) if error.code == ErrorCode::NoQuorum => {}
@@ -226,7 +223,7 @@ pub fn profile(row: &CallerRow, machines: &Machines) -> Option<Profile> {
         return None;
     }
     let (client, status) = (Program::of(&row.id), machines.status(row));
-    // Whether a person works, nobody can tell.
+    // A person's activity is unknown.
     let is_unknown = client == Program::Person && status == Status::Working;
     Some(Profile {
         id: row.id.clone(),
@@ -275,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_profile_that_is_not_here_yet_is_put_on_what_is_known() {
+    fn unapplied_profile_change_is_merged_locally() {
         let states = BTreeMap::from([(2, NodeState::Up)]);
         let machines = Machines::new(BTreeMap::from([(2, "desk".into())]), states);
         let mut own = OwnConversation { row: known(), unread: 3 };
@@ -292,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_that_is_away_takes_its_conversations_along() {
+    fn conversation_status_follows_its_machine() {
         use command::Status as Own;
         for (own, state, shown) in [
             (Own::Working, NodeState::Up, Status::Working),
@@ -311,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_ends_before_it_is_too_long_and_says_so() {
+    fn peer_list_is_truncated_and_flagged() {
         let machines = Machines::default();
         let row = CallerRow { cwd: "x".repeat(4_000), ..known() };
         let mut list = PeerList::new(5);

@@ -1,10 +1,10 @@
-//! Delivery: tells conversations on this machine what is new for them, through their hooks and
-//! through programs that wait for news.
+//! Announces new messages to this machine's conversations, through hooks and waiters.
 //!
-//! What is new follows from the state and from what was told. The home node remembers what it told
-//! until the log has it, so that two hooks at the same time do not tell the same (decision 80).
-//! Applied entries only wake whoever waits; each then looks at the state (decision 110). Hooks read
-//! the local state and never wait for the log.
+//! A waiter is a process that long-polls the node for a conversation. News is computed from the
+//! state and from marks of what was already announced. The home node keeps those marks until the
+//! log has them, so concurrent hooks do not repeat an announcement (decision 80). Applied entries
+//! only wake the waiters, which then read the state (decision 110). Hooks read the local state and
+//! never wait for the log.
 
 mod clients;
 mod introduction;
@@ -34,23 +34,23 @@ use serde_json::{Map, Value};
 use text::Frame;
 use tokio::sync::Notify;
 
-/// How often something is worked out again because somebody else told the same at that moment.
+/// The maximum number of attempts when a concurrent hook announces the same news.
 const ATTEMPTS_MAX: usize = 4;
-/// How many conversations are remembered. Beyond that, those are forgotten for which nobody waits;
-/// what they were told has long been written.
+/// The maximum number of tracked conversations. Beyond it, those without a waiter are dropped;
+/// their marks have long been in the log.
 const REMEMBERED_MAX: usize = 4_096;
 
-/// What this node tells its conversations.
+/// Announces news to this node's conversations.
 #[derive(Debug)]
 pub struct Delivery {
     cluster: Cluster,
     presence: Arc<Presence>,
     outbox: Outbox,
     clock: Arc<dyn Clock>,
-    /// How many turns nexus may begin between two inputs of the user; 0 is no limit.
+    /// The maximum number of turns to start between two user prompts; 0 means no limit.
     turns_max: u32,
     inner: Mutex<Inner>,
-    /// Signals that a program may have gone: another one starts, and may want its name.
+    /// Signals that a client has started. It may need the name of one that has exited.
     program_started: Notify,
 }
 
@@ -59,7 +59,7 @@ struct Inner {
     conversations: BTreeMap<String, Conversation>,
 }
 
-/// What is remembered of one conversation, and how those who wait for its news are woken.
+/// The delivery state of one conversation, and the signal that wakes its waiters.
 #[derive(Debug, Default)]
 struct Conversation {
     memory: Memory,
@@ -67,12 +67,12 @@ struct Conversation {
     news: Arc<Notify>,
 }
 
-/// What an event of a hook leads to.
+/// The result of a hook event.
 #[derive(Debug, Default)]
 pub(crate) struct Reaction {
-    /// What the hook does.
+    /// The response to the hook.
     pub(crate) answer: HookAnswer,
-    /// What the conversation does now, if that is not what the event says by itself.
+    /// The conversation's new status, if it differs from the one that the event implies.
     pub(crate) status: Option<Status>,
 }
 
@@ -84,7 +84,7 @@ impl Reaction {
 }
 
 impl Delivery {
-    /// Creates it.
+    /// Creates the delivery service.
     pub fn new(
         cluster: Cluster,
         presence: Arc<Presence>,
@@ -96,7 +96,7 @@ impl Delivery {
         Self { cluster, presence, outbox, clock, turns_max, inner, program_started }
     }
 
-    /// Returns what the hooks of this machine have told.
+    /// Returns the conversations that this machine's hooks have reported.
     pub fn status(&self) -> HookStatus {
         let now = self.clock.boot_millis();
         let inner = self.lock();
@@ -112,8 +112,8 @@ impl Delivery {
         HookStatus { conversations: conversations.collect() }
     }
 
-    /// Returns what an event of a conversation leads to. Events of agents that it started itself
-    /// lead to nothing: what is new is for the conversation's own model.
+    /// Handles a hook event. Events of subagents are ignored, since news is for the conversation's
+    /// own model.
     pub(crate) fn react(&self, event: &ParsedHook) -> Reaction {
         if event.is_of_inner_agent() {
             return Reaction::default();
@@ -147,7 +147,7 @@ impl Delivery {
                 self.wake(id);
                 let frame = Frame { counts_earlier: is_users, turn: None };
                 let mut reaction = Reaction::context(event, self.tell(id, frame));
-                // If the turn does not end by itself, no hook can start a program that waits.
+                // If the turn is interrupted, no later hook can start a waiter.
                 reaction.answer.wait = waits_by_hook(event).then_some(WaitKind::Idle);
                 reaction
             }
@@ -160,7 +160,8 @@ impl Delivery {
                 let waits = waits_by_hook(event);
                 self.remember(id, |memory| {
                     memory.set_working(false);
-                    // Whether anything can wake it now, its hook finds out: then a new one waits.
+                    // The hook checks whether the conversation can be woken now, and starts a new
+                    // waiter if so.
                     if waits {
                         memory.dismiss();
                     }
@@ -177,7 +178,7 @@ impl Delivery {
         }
     }
 
-    /// Decides how a turn ends: it goes on with what is new, or waits for that, or ends.
+    /// Handles the end of a turn: continues it with news, waits for news, or lets it end.
     fn stop(&self, event: &ParsedHook) -> Reaction {
         let (id, now) = (event.id.as_str(), self.clock.boot_millis());
         let ended = |status, wait| Reaction {
@@ -193,7 +194,7 @@ impl Delivery {
             return Reaction { answer, status: Some(Status::Working) };
         }
         self.remember(id, |memory| memory.set_working(false));
-        // Whoever waits for the end of the turn may speak now.
+        // Waiters may deliver now that the turn has ended.
         self.wake(id);
         if has_monitor {
             return ended(Status::Listening, None);
@@ -208,7 +209,7 @@ impl Delivery {
         ended(self.resting(id), waits_by_hook(event).then_some(WaitKind::Idle))
     }
 
-    /// Returns the text with which a turn goes on, if there is news that may hold it.
+    /// Returns the text that continues a turn, if there is news that justifies it.
     fn hold(&self, id: &str) -> Option<String> {
         for _ in 0..ATTEMPTS_MAX {
             let (news, revision, turns) = self.look_for_turn(id)?;
@@ -228,8 +229,7 @@ impl Delivery {
         None
     }
 
-    /// Adds what is new for a conversation to the result of a call that it made. Its program has no
-    /// hooks that could tell it.
+    /// Adds a conversation's news to a tool result, for a client without hooks.
     pub fn add_news(&self, id: &str, result: Map<String, Value>) -> Map<String, Value> {
         with_note(result, self.tell(id, Frame::default()))
     }
@@ -242,7 +242,7 @@ impl Delivery {
         })
     }
 
-    /// Returns the text about what is new, for an event that is on its way to the model anyway.
+    /// Returns the announcement to attach to an event that reaches the model anyway.
     fn tell(&self, id: &str, frame: Frame) -> Option<String> {
         let unsent = text::unsent(&self.outbox.take_untold(id));
         let news = self.tell_news(id, frame);
@@ -254,7 +254,7 @@ impl Delivery {
         let now = self.clock.boot_millis();
         for _ in 0..ATTEMPTS_MAX {
             let (news, revision, turns) = self.look(id)?;
-            // A monitor has told it, or is about to.
+            // A monitor has announced it, or is about to.
             let is_monitors = news.wakes(self.is_limit(turns))
                 && self.remember(id, |memory| memory.has_monitor(now));
             if is_monitors {
@@ -272,8 +272,8 @@ impl Delivery {
         None
     }
 
-    /// Returns what is new for a conversation, the revision of what it was told, and how many turns
-    /// nexus has begun. If the state cannot be read, whatever needs it more will report that.
+    /// Returns a conversation's news, the revision of its marks, and the number of automatic turns.
+    /// Returns `None` on a read error, which other readers of the state report.
     fn look(&self, id: &str) -> Option<(News, u64, u32)> {
         let now = self.clock.boot_millis();
         let ((told, revision), turns) =
@@ -281,7 +281,7 @@ impl Delivery {
         let session = self.presence.session_of(id);
         let (agent, session) = session.split_once(':').unwrap_or_default();
         let news = self.cluster.read_local(|view| {
-            // What stayed behind of one that has moved must not take its news away.
+            // The copy that a moved session left behind must not consume its news.
             let holder = agents::holder(view, agent, session)?;
             let is_here = holder.is_none_or(|holder| holder.node == self.cluster.node());
             is_here.then(|| News::load(view, id, &told)).transpose()
@@ -289,35 +289,34 @@ impl Delivery {
         Some((news.ok()??, revision, turns))
     }
 
-    /// Returns as [`Self::look`] what may begin a turn or hold one now; `None` if there is nothing
-    /// that does. Once nexus has begun as many as the user allows, mail and notices are left out:
-    /// the next prompt or use of a tool brings them.
+    /// Like [`Self::look`], but only for news that may start or continue a turn. At the automatic
+    /// turn limit, messages and notices are left for the next prompt or tool use.
     fn look_for_turn(&self, id: &str) -> Option<(News, u64, u32)> {
         let (news, revision, turns) = self.look(id)?;
         let news = if self.is_limit(turns) { news.of_meetings() } else { news };
         news.wakes(false).then_some((news, revision, turns))
     }
 
-    /// Returns whether nexus has begun as many turns as the user allows.
+    /// Returns whether the automatic turn limit is reached.
     fn is_limit(&self, turns: u32) -> bool {
         self.turns_max > 0 && turns >= self.turns_max
     }
 
-    /// Returns what to say about the turn that follows so many others.
+    /// Returns the frame for an announcement after `turns` automatic turns.
     fn frame(&self, turns: u32, counts: bool) -> Frame {
         let turn =
             (self.turns_max > 0 && counts).then(|| (turns.saturating_add(1), self.turns_max));
         Frame { counts_earlier: false, turn }
     }
 
-    /// Returns what a conversation does that is not working.
+    /// Returns the status of a conversation between turns: listening or idle.
     fn resting(&self, id: &str) -> Status {
         let now = self.clock.boot_millis();
         let is_heard = self.remember(id, |memory| memory.has_waiter(now));
         if is_heard { Status::Listening } else { Status::Idle }
     }
 
-    /// Returns what to tell a conversation when its client starts to run it.
+    /// Returns the introduction for a conversation that starts or resumes.
     fn introduce(&self, event: &ParsedHook) -> Option<String> {
         let own = introduction::Own {
             id: &event.id,
@@ -329,17 +328,17 @@ impl Delivery {
         self.cluster.read_local(|view| introduction::text(view, &own)).ok()
     }
 
-    /// Notes which conversation a process of a client runs now.
+    /// Records the current conversation of a client process.
     fn note_process(&self, event: &ParsedHook) {
         let before =
             event.process().and_then(|process| self.presence.note_process(process, &event.id));
-        // A monitor that waited for the conversation before this one waits for this one now.
+        // The previous conversation's monitor now serves this one.
         if let Some(before) = before {
             self.wake(&before);
         }
     }
 
-    /// Changes what is remembered of a conversation.
+    /// Updates the delivery state of a conversation.
     fn remember<T>(&self, id: &str, change: impl FnOnce(&mut Memory) -> T) -> T {
         let now = self.clock.boot_millis();
         let mut inner = self.lock();
@@ -349,7 +348,7 @@ impl Delivery {
         change(&mut inner.conversations.entry(id.to_owned()).or_default().memory)
     }
 
-    /// Forgets a conversation that has ended. Its log has what it was told, or will in a second.
+    /// Marks an ended conversation as not working, and wakes its waiters.
     fn forget(&self, id: &str) {
         let mut inner = self.lock();
         let ended = inner.conversations.get_mut(id);
@@ -359,7 +358,7 @@ impl Delivery {
         }
     }
 
-    /// Has everybody who waits for news of a conversation look again.
+    /// Wakes all waiters of a conversation.
     fn wake(&self, id: &str) {
         if let Some(conversation) = self.lock().conversations.get(id) {
             conversation.news.notify_waiters();

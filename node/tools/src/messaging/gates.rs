@@ -1,4 +1,4 @@
-//! What the sender of a held message is told, and what people see of the gates.
+//! Rate limits and loop protection in rooms (gates): errors for senders, and status for people.
 
 use std::collections::BTreeMap;
 
@@ -11,23 +11,23 @@ use nexus_raft::Committed;
 
 use super::chat::{APPLY_WAIT_MAX, room_of};
 
-/// How many unread messages an answer or a digest quotes, the newest.
+/// The maximum number of unread messages that an error or a digest quotes.
 pub(crate) const QUOTED_MAX: u64 = 50;
-/// How much of each.
+/// The maximum length of each quote.
 const QUOTED_CHARS_MAX: usize = 500;
-/// How many held messages a page shows.
+/// The maximum number of held messages on a page.
 const HELD_MAX: usize = 20;
 
 /// The gates of a room.
 #[derive(Debug)]
 pub struct Gates {
-    /// Whether they are on.
+    /// Set if the gates are enabled.
     pub are_on: bool,
-    /// What they hold, newest first, with its senders.
+    /// The held messages with their senders, newest first.
     pub held: Vec<(String, Held)>,
 }
 
-/// Says why a gate holds a message, and what to do.
+/// Explains why a gate held a message, with advice for the sender.
 pub(crate) fn advice(gate: Gate) -> String {
     let why = match gate {
         Gate::Rate => "you have tried more than 30 here within a minute; wait a minute",
@@ -49,7 +49,7 @@ pub(crate) fn quote(message: &chat::Message, chars_max: usize) -> String {
     format!("#{} {from}: {text:.chars_max$}{more}", message.id)
 }
 
-/// Returns the error for a message that a gate has held, with what its sender had not read.
+/// Returns an error if a gate held the message, quoting the sender's unread messages.
 pub(crate) async fn check_passed(
     context: &Context,
     from: &str,
@@ -80,8 +80,7 @@ pub fn gates(context: &Context, room: &str) -> Result<Gates, ApiError> {
     found.map_err(errors::read_failed)
 }
 
-/// Returns the counters of the whole cluster, as this node knows them; those of gates also
-/// while they are zero.
+/// Returns the cluster's counters from the local state. Gate counters are included even if zero.
 pub fn tally(context: &Context) -> BTreeMap<String, u64> {
     let counted = context.cluster.read_local(|view| tally::all(view)).unwrap_or_default();
     Gate::ALL.iter().map(|gate| (gate.counter().to_owned(), 0)).chain(counted).collect()

@@ -1,8 +1,8 @@
 //! Direct messages: sending, reading and replying.
 //!
-//! The id of a message is a number from the log, formatted so that ids sort as strings. Reading
-//! moves the reader's cursor, so it is a write, but only when there is something to read. What was
-//! delivered counts as seen only once the same process is heard from again (decision 106).
+//! A message id is a number from the log, formatted so that ids sort as strings. Reading moves the
+//! reader's cursor, so it is a write, unless there is nothing to read. A delivered message counts
+//! as seen only after the same process is active again (decision 106).
 
 use std::time::Duration;
 
@@ -31,15 +31,13 @@ use super::receipts::{self, from_state};
 use super::unread;
 use crate::pagination;
 
-/// The prefix of message ids, so that nobody takes one for the number of a chat message.
+/// The prefix of message ids, which distinguishes them from the numbers of chat messages.
 const ID_PREFIX: &str = "dm-";
-/// The minimum number of digits in an id, so that ids sort as strings: enough for more messages
-/// than anybody sends.
+/// The minimum number of digits in an id, so that ids sort as strings.
 const ID_DIGITS: usize = 12;
-/// How long a node that is behind waits for messages that were just taken.
+/// The time that a lagging node waits to apply the messages that were just taken.
 const APPLY_WAIT_MAX: Duration = Duration::from_secs(5);
-/// How many offline conversations are suggested to somebody who wrote to a name that nobody has
-/// now.
+/// The maximum number of offline conversations to suggest for an unknown name.
 const NAMESAKES_MAX: usize = 5;
 
 /// `send`.
@@ -120,7 +118,7 @@ async fn take(
         if let Some(first) = context.first_command(view, call, caller, candidates)? {
             return Ok(Some(first));
         }
-        // What was delivered but not confirmed may have to be delivered again.
+        // Unconfirmed messages may have to be delivered again.
         let must_take =
             mail::is_open(view, &caller.id)? || context.is_repeated(view, call, caller)?;
         if !must_take && mail::unread(view, &caller.id)? == 0 {
@@ -157,7 +155,7 @@ async fn take(
     ReadMarks { next: is_cut.then(next), ..ReadMarks::default() }.stamp(&output).map(Some)
 }
 
-/// Returns how many messages a call takes: no more than fit its answer.
+/// Returns the number of messages to take, limited to those that fit into the result.
 fn take_limit(view: &View<'_>, call: &Call<'_>, caller: &Caller, count: u32) -> Result<u32, Fault> {
     let Some(bytes_max) = call.bytes_max else { return Ok(count) };
     let offer = mail::next(view, &caller.id, count)?;
@@ -259,7 +257,7 @@ fn to_direct_message(message: mail::Message, now: u64, again: bool) -> DirectMes
     }
 }
 
-/// Returns the output of a `send` or `reply`, whether it was committed or has to wait.
+/// Returns the output of a `send` or `reply`, whether it was committed or queued.
 async fn posted_output(
     context: &Context,
     call: &Call<'_>,
@@ -272,7 +270,7 @@ async fn posted_output(
     }
 }
 
-/// Returns the output for a message that waits on this machine.
+/// Returns the output for a queued message.
 fn queued_output(context: &Context, queued: &QueuedMessage) -> ToolResult {
     let find = |view: &View<'_>| {
         let row = match &queued.to {
@@ -348,8 +346,8 @@ async fn sent_output(
     looked.marks.stamp(&SentOutput { message_id: message_id(*message), to, state, delivery })
 }
 
-/// Says when a message will be seen by a conversation that does this. A promise can be made only
-/// where something waits for it.
+/// Describes when a recipient with this status will see a message. Prompt delivery is promised only
+/// if the recipient has a waiter.
 fn expected_delivery(reader: &CallerRow, status: Status, wakes: bool) -> &'static str {
     if reader.id.starts_with(PERSON) {
         return match status {
@@ -377,8 +375,8 @@ fn expected_delivery(reader: &CallerRow, status: Status, wakes: bool) -> &'stati
     }
 }
 
-/// Returns the id of the conversation that is meant by a name or an id in other letter case, if
-/// nobody is called exactly so, and only one can be meant.
+/// Resolves a name or id that differs only in case, if there is no exact match and only one
+/// candidate.
 fn meant(view: &View<'_>, to: &str) -> Result<Option<String>, Fault> {
     if conversations::by_name(view, to)?.is_some() || caller_row(view, to)?.is_some() {
         return Ok(None);
@@ -400,8 +398,7 @@ fn recipient(row: &CallerRow, machines: &Machines) -> Recipient {
     Recipient { id: row.id.clone(), name: row.name.clone(), status: machines.status(row) }
 }
 
-/// Returns the error for an address that reaches nobody, with the conversations that may have been
-/// meant.
+/// Returns the error for an unknown recipient, with suggestions.
 async fn recipient_not_found(context: &Context, to: &str) -> Result<ApiError, ApiError> {
     // Names never have a colon, and ids of conversations always do.
     if to.contains(':') {
@@ -465,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn a_letter_shows_all_that_its_reader_may_know() {
+    fn direct_message_converts_all_fields() {
         let shown = serde_json::to_value(to_direct_message(message(4), 4, false)).unwrap();
         let expected = serde_json::json!({
             "messageId": "dm-000000000012", "from": {"id": "codex:a", "name": "codex@app"},
@@ -476,7 +473,7 @@ mod tests {
     }
 
     #[test]
-    fn a_letter_to_a_process_that_is_gone_is_history() {
+    fn message_to_an_earlier_process_is_flagged() {
         for (then, now, earlier) in
             [(4, 4, false), (4, 5, true), (4, 0, true), (0, 5, false), (0, 0, false)]
         {
@@ -490,7 +487,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_sort_as_texts_and_only_a_shown_one_names_a_message() {
+    fn ids_sort_as_strings_and_parse_strictly() {
         assert!(message_id(9) < message_id(10) && message_id(99_999) < message_id(100_000));
         for right in [1, 12, 999_999_999_999, 1_000_000_000_000, u64::MAX] {
             assert_eq!(parse_message_id(&message_id(right)), Some(right));

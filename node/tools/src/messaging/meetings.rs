@@ -1,5 +1,5 @@
-//! Meetings: starting, ending, archiving and reopening them, and who takes part. Their messages are
-//! handled by the chat tools.
+//! Tools that start, end, archive, reopen, join and leave meetings. The chat tools handle their
+//! messages.
 
 pub(crate) mod reasons;
 pub(crate) mod stances;
@@ -25,8 +25,8 @@ use nexus_raft::{Committed, View};
 /// The hint for an id that does not exist.
 pub(crate) const LISTING: Listing = Listing::Meetings;
 
-/// How many bytes one list of meetings may have, so that a model can still read it. A single
-/// meeting may have hundreds of members and objections; the first one is always returned.
+/// The maximum size of a list of meetings. The first meeting is always returned, even with hundreds
+/// of members and objections.
 const LIST_BYTES_MAX: usize = 1024 * 1024;
 
 /// `list_meetings`: a read.
@@ -281,7 +281,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn news_reach_those_who_have_hooks() {
+    fn delivery_mode_depends_on_hooks() {
         for (client, mode, expected) in [
             (Client::Claude, Mode::Active, Delivery::Wake),
             (Client::Codex, Mode::Async, Delivery::NextHook),

@@ -1,8 +1,8 @@
-//! Posting: a message goes to the log at once, or waits in this machine's outbox until a majority
-//! of the voters answers again.
+//! Sends messages, or queues them in this machine's outbox while there is no quorum.
 //!
-//! Only messages wait: they are as good an hour later. They keep their order and their request id,
-//! so each arrives once, and the log alone decides whether one came too late (decision 107).
+//! Only messages are queued, because they are still useful later. They keep their order and their
+//! request id, so each arrives once. Only the log decides whether a tried message has expired
+//! (decision 107).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,24 +22,24 @@ use tokio_util::sync::CancellationToken;
 use super::mail::named_or_id;
 use super::{chat, gates};
 
-/// How long a message waits for those of the same sender that are about to be sent before it.
-const BEFORE_LIMIT: Duration = Duration::from_secs(5);
-/// How long a sender waits for an answer of the log. Without a majority, none would come.
-const ANSWER_LIMIT: Duration = Duration::from_secs(4);
-/// How long one look for a majority may take.
-const LOOK_LIMIT: Duration = Duration::from_secs(5);
-/// The pause between two looks, and after a message that could not be sent yet.
-const PAUSE: Duration = Duration::from_secs(1);
+/// The time that a message waits for earlier queued messages of the same sender.
+const ORDERING_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time that a sender waits for the log before the message is queued.
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(4);
+/// The timeout of one check for a quorum.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
+/// The delay between checks for a quorum, and after a failed attempt.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// What became of a message that was to be sent.
+/// The result of posting a message.
 pub(crate) enum Posted {
     /// It is in the log.
     Sent(Committed),
-    /// It waits on this machine.
+    /// It is queued on this machine.
     Queued(QueuedMessage),
 }
 
-/// How a message was tried that has to wait now.
+/// The outcome of the first attempt to send a message that is now queued.
 enum Tried {
     /// It was certainly not sent.
     Not,
@@ -49,7 +49,7 @@ enum Tried {
     UnderOwnId(OwnId),
 }
 
-/// Returns how many messages wait on this machine.
+/// Returns the number of messages that are queued on this machine.
 pub fn waiting(context: &Context) -> usize {
     context.outbox.waiting_since().map_or(0, |(count, _)| count)
 }
@@ -94,7 +94,7 @@ pub(crate) async fn post(
     }
 }
 
-/// Returns how a message was tried whose sending failed so; `None` if it must not wait.
+/// Classifies a failed attempt. Returns `None` if the message must not be queued.
 fn tried(context: &Context, call: &Call<'_>, error: &WriteError) -> Option<Tried> {
     match (error.code(), &error.error.request_id) {
         (ErrorCode::NoQuorum, _) => Some(Tried::Not),
@@ -109,8 +109,8 @@ fn tried(context: &Context, call: &Call<'_>, error: &WriteError) -> Option<Tried
     }
 }
 
-/// Sends a message; `None` if that takes so long that it had better wait in the outbox, where
-/// the same request id finds out what became of it.
+/// Proposes a message. Returns `None` after a timeout: the outbox then retries with the same
+/// request id, which reveals the outcome.
 async fn send_now(
     context: &Context,
     call: &Call<'_>,
@@ -119,7 +119,7 @@ async fn send_now(
     let command = command(post, &post.to);
     if let Some(id) = call.request_id.filter(|_| context.outbox.is_on()) {
         let sending = context.try_propose(call, Some(id.to_owned()), &command);
-        match tokio::time::timeout(ANSWER_LIMIT, sending).await {
+        match tokio::time::timeout(PROPOSE_TIMEOUT, sending).await {
             Err(_elapsed) => return Ok(None),
             // Without an id, it may still be sent.
             Ok(Ok(Err(ProposeError::Rejected(Rejection::TooManyRequests { .. }))))
@@ -144,10 +144,10 @@ async fn is_next(context: &Context, sender: &str) -> bool {
         }
         !context.outbox.is_cut_off()
     };
-    tokio::time::timeout(BEFORE_LIMIT, sent).await.unwrap_or(false)
+    tokio::time::timeout(ORDERING_TIMEOUT, sent).await.unwrap_or(false)
 }
 
-/// Queues a message, unless this node does not know whom it is for, or the outbox takes none.
+/// Queues a message, unless the recipient is unknown on this node or the outbox refuses it.
 async fn queue(
     context: &Context,
     call: &Call<'_>,
@@ -157,7 +157,7 @@ async fn queue(
 ) -> Result<Option<QueuedMessage>, ApiError> {
     let own = context.cluster.node();
     let known = context.cluster.read_local(|view| {
-        // From a machine that was removed, nothing would ever be sent.
+        // A removed machine could never send the message.
         let is_member = cluster::member(view, own)?.is_some();
         if is_member { recipient(view, &caller.id, &post.to) } else { Ok(None) }
     });
@@ -176,7 +176,7 @@ async fn queue(
         number: 0,
         from: Sender { id: caller.id.clone(), cwd: caller.cwd.clone() },
         request_id: call.request_id.map_or_else(new_id, str::to_owned),
-        // The log knows a call by its command, so one that it may have stays as it was.
+        // A retry must propose the same command, so a tried message keeps its address.
         to: if was_tried { post.to.clone() } else { known },
         post: post.clone(),
         queued_at,
@@ -196,7 +196,7 @@ async fn queue(
     }
 }
 
-/// Sends what waits as soon as a majority answers.
+/// Sends queued messages whenever there is a quorum.
 pub async fn send_queued(context: Context, token: CancellationToken) {
     let mut changes = context.outbox.changes();
     let work = async {
@@ -209,18 +209,18 @@ pub async fn send_queued(context: Context, token: CancellationToken) {
                 }
                 continue;
             }
-            let answers = context.cluster.ready(LOOK_LIMIT).await;
+            let answers = context.cluster.ready(QUORUM_TIMEOUT).await;
             context.outbox.set_cut_off(!answers);
             expire(&context).await;
             if !answers || !send_waiting(&context).await {
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     };
     Box::pin(token.run_until_cancelled(work)).await;
 }
 
-/// Ends messages that waited for too long and were never tried. The log decides about others.
+/// Expires the messages that are too old and were never tried. The log decides about the others.
 async fn expire(context: &Context) {
     let now = context.clock.wall_millis();
     for number in context.outbox.untried_and_late(now, context.cluster.tick()) {
@@ -228,8 +228,8 @@ async fn expire(context: &Context) {
     }
 }
 
-/// Sends all that waits, and returns whether nothing is left. Where one message of a sender
-/// cannot be sent yet, those after it wait too.
+/// Sends all queued messages, and returns whether none is left. A message that cannot be sent yet
+/// blocks the later ones of its sender.
 async fn send_waiting(context: &Context) -> bool {
     let mut blocked = BTreeSet::new();
     let mut ended = 0_usize;
@@ -254,7 +254,7 @@ async fn send_waiting(context: &Context) -> bool {
     blocked.is_empty()
 }
 
-/// Sends a message, and returns how that ended; `None` if it has to wait longer.
+/// Sends a queued message, and returns its outcome; `None` if it stays queued.
 async fn send_one(context: &Context, message: &QueuedMessage) -> Option<End> {
     // From now on, only the log can say that it was not sent.
     if !message.was_tried
@@ -266,7 +266,7 @@ async fn send_one(context: &Context, message: &QueuedMessage) -> Option<End> {
     let caller = Caller {
         id: message.from.id.clone(),
         client: client_of(&message.from.id),
-        // Whichever process runs the conversation now stays the one that does.
+        // Keeps the conversation's current process registered.
         incarnation: None,
         cwd: message.from.cwd.clone(),
     };
@@ -298,7 +298,7 @@ async fn send_as_given(
     call: &Call<'_>,
     message: &QueuedMessage,
 ) -> Result<Result<Committed, ProposeError>, ApiError> {
-    // As its sender said it, unless that means somebody else by now.
+    // Uses the original address, unless it now resolves to another recipient.
     let means = |view: &View<'_>| recipient(view, &message.from.id, &message.post.to);
     let meant = context.cluster.read_local(means).ok().flatten();
     let (given, exact) = (&message.post.to, &message.to);
@@ -313,8 +313,8 @@ async fn send_as_given(
     }
 }
 
-/// Sends a message whose sender has used up its request ids of the day, under one of this node.
-/// That does not outlive the node: a message that was on its way then is not sent again.
+/// Sends a message under a generated request id, because its sender has reached the daily limit.
+/// The id does not survive a restart, so a message that was in flight then is not resent.
 async fn send_under_own_id(
     context: &Context,
     call: &Call<'_>,
@@ -341,8 +341,8 @@ async fn note_own_id(context: &Context, number: u64, id: OwnId) -> Result<(), Ap
     })
 }
 
-/// Proposes a message to the first of two addresses; or to the second, if the log already has
-/// one with that request id and another address. It knows a call by its command.
+/// Proposes a message to the first address. Retries with the second if the request id was already
+/// used with another command.
 async fn propose_post(
     context: &Context,
     call: &Call<'_>,
@@ -359,7 +359,7 @@ async fn propose_post(
     }
 }
 
-/// Returns how a refusal ends a message; `None` if the same may be accepted later.
+/// Returns the outcome for a rejection; `None` if a retry may succeed.
 fn end_of(rejection: &Rejection) -> Option<End> {
     match rejection {
         Rejection::TooLate | Rejection::RequestExpired => Some(End::Expired),
@@ -379,7 +379,7 @@ fn end_of(rejection: &Rejection) -> Option<End> {
     }
 }
 
-/// Returns the number of the message that an answer of the log is about.
+/// Returns the message number in a reply of the log.
 #[expect(clippy::wildcard_enum_match_arm, reason = "only these answer a command that posts")]
 fn number_of(reply: &Reply) -> u64 {
     match reply {
@@ -395,7 +395,7 @@ fn client_of(id: &str) -> Client {
     agent.map_or(Client::Other, nexus_node_core::caller::log_client)
 }
 
-/// Returns the command that posts a message there.
+/// Returns the command that posts a message to an address.
 fn command(post: &Post, to: &Address) -> Command {
     let Post { text, category, expects_reply, wake, notify_when_idle, .. } = post.clone();
     let category = category.map_or(command::Category::None, chat::into_command);
@@ -413,7 +413,7 @@ fn command(post: &Post, to: &Address) -> Command {
     }
 }
 
-/// Returns whom an address means now, as far as this node knows; `None` if it knows nobody there.
+/// Resolves an address in the local state; `None` if the recipient is unknown.
 fn recipient(view: &View<'_>, sender: &str, to: &Address) -> Result<Option<Address>, Fault> {
     Ok(match to {
         Address::Conversation(name) => {
@@ -428,7 +428,7 @@ fn recipient(view: &View<'_>, sender: &str, to: &Address) -> Result<Option<Addre
     })
 }
 
-/// Says when a queued message is sent.
+/// Describes when a queued message will be sent.
 pub(crate) fn when_sent(queued: &QueuedMessage) -> String {
     let last = time::text(queued.queued_at.saturating_add(WAIT_MILLIS_MAX));
     format!(
@@ -450,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn senders_are_told_apart_by_their_ids() {
+    fn client_is_derived_from_the_sender_id() {
         for (id, client) in [
             ("claude:1", Client::Claude),
             ("codex:1", Client::Codex),

@@ -1,4 +1,4 @@
-//! Receipts: how far the direct messages that a conversation sent have come.
+//! Receipts: the delivery status of a conversation's sent direct messages.
 
 use nexus_contract::http::{ReceiptList, ReceiptView};
 use nexus_contract::mail::Receipt;
@@ -16,14 +16,14 @@ use super::conversations::require_conversation;
 use super::mail::{message_id, parse_message_id};
 use super::posting::when_sent;
 
-/// How many are listed unless the caller says otherwise.
+/// The default number of receipts to list.
 const LIMIT_DEFAULT: usize = 20;
 /// The hint for an id that does not exist.
 const LISTING: Listing = Listing::SentMessages;
 /// The error for an invalid limit.
 pub const LIMIT_ERROR: &str = "limit is not a number of receipts: give 1 to 200";
 
-/// The query: whose receipts, and which ones.
+/// A query for receipts.
 #[derive(Debug, Default)]
 pub struct ReceiptQuery {
     /// The sender's session id.
@@ -32,7 +32,7 @@ pub struct ReceiptQuery {
     pub message: Option<String>,
     /// The id of a message: only older ones are listed.
     pub before: Option<String>,
-    /// How many at most.
+    /// The maximum number of receipts.
     pub limit: Option<usize>,
 }
 
@@ -52,7 +52,7 @@ pub(crate) async fn receipts(
     find(context, call, &query).await
 }
 
-/// `GET /api/receipts`: the same of any conversation, for people.
+/// `GET /api/receipts`: the receipts of any conversation, for people.
 ///
 /// # Errors
 /// If the query is invalid, or names an unknown agent.
@@ -169,7 +169,7 @@ pub(crate) fn queued_view(message: &QueuedMessage) -> ReceiptView {
     }
 }
 
-/// Returns for whom a queued message is, as a receipt says it.
+/// Formats the recipient of a queued message for a receipt.
 pub(crate) fn recipient_of(message: &QueuedMessage) -> String {
     match &message.to {
         Address::Conversation(id) => id.clone(),

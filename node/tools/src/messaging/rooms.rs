@@ -1,4 +1,4 @@
-//! Named rooms. Speaking and reading there is that of the chat.
+//! The `room` tool, for named rooms. The chat tools post and read their messages.
 
 use nexus_contract::rooms::{Action, RoomView, RoomsInput, RoomsOutput};
 use nexus_domain::command::meetings::Mode;
@@ -45,15 +45,14 @@ pub(crate) async fn room(context: &Context, call: &Call<'_>, input: RoomsInput) 
         .await
 }
 
-/// Returns the id of a room as it is kept, however its name was typed. Those of meetings begin with
-/// a digit, and stay as they are.
+/// Normalizes a room name to its id. Meeting ids begin with a digit, and are unchanged.
 pub(crate) fn spelled(given: &str) -> String {
     let name = given.trim_start_matches('#').to_ascii_lowercase();
     if rooms::is_named(&name) { name } else { given.to_owned() }
 }
 
-/// Says that a mention in a posted text has reached nobody, if so. A node that is behind cannot
-/// know.
+/// Returns a note if a posted text mentions an unknown name. A lagging node cannot tell, and
+/// returns `None`.
 pub(crate) fn unheard(context: &Context, posted: &Committed, text: &str) -> Option<String> {
     let unknown = context.cluster.read_local(|view| mentions::first_unknown(view, text)).ok()?;
     let name = unknown.filter(|_| posted.applied_here)?;

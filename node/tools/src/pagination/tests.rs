@@ -1,4 +1,4 @@
-//! Whatever is read part by part is the whole, once and in order.
+//! Tests that the parts of a result add up to the whole, in order and without duplicates.
 
 use nexus_contract::catalog;
 use serde_json::json;
@@ -30,13 +30,13 @@ fn all_parts(tool: &str, answer: &Value) -> Vec<Map<String, Value>> {
 }
 
 #[test]
-fn what_fits_is_left_alone() {
+fn short_result_is_unchanged() {
     let answer = json!({"count": 2, "events": [{"action": "a"}, {"action": "b"}]});
     assert_eq!(json!(cut("list_events", &answer, 0)), answer);
 }
 
 #[test]
-fn a_long_text_comes_whole_in_parts() {
+fn long_text_is_split_without_loss() {
     for line in ["Zeile mit \"ü\" und 字\n", "no end of line "] {
         let text = line.repeat(600_000 / line.len());
         let answer = json!({"docId": "spec", "title": "Spec", "content": text});
@@ -78,7 +78,7 @@ fn every_item_is_in_one_part() {
 }
 
 #[test]
-fn lists_with_ids_go_on_after_the_last_one() {
+fn lists_continue_after_the_last_id() {
     let task = |at: usize| json!({"id": at.to_string(), "metadata": "m".repeat(1_000)});
     let answer = json!({"count": 50, "tasks": (0..50).rev().map(task).collect::<Vec<_>>()});
     let part = cut("list_tasks", &answer, 0);
@@ -94,7 +94,7 @@ fn lists_with_ids_go_on_after_the_last_one() {
 }
 
 #[test]
-fn a_message_that_is_too_long_for_one_answer_goes_on() {
+fn oversized_message_is_continued() {
     let text = "字".repeat(32_000);
     for (tool, mode, message, next) in [
         (

@@ -1,4 +1,4 @@
-//! The board: its tool, and what this machine does for the tasks that are worked on here.
+//! The `board` tool, and the creation of tasks with acceptance criteria.
 
 pub mod view;
 
@@ -17,11 +17,11 @@ use super::deadlines::{length, parse_at};
 use super::tasks::{checked_metadata, parse_task_id, same_work, to_task, whole};
 use crate::messaging::rooms;
 
-/// How many tasks of a stage a list has.
+/// The maximum number of listed tasks for each stage.
 const STAGE_MAX: usize = 50;
-/// How many done ones.
+/// The maximum number of listed finished tasks.
 const DONE_MAX: usize = 10;
-/// The stages of a list, those first that wait for somebody.
+/// The listed stages. Those that need action come first.
 const LISTED: [Stage; 7] = [
     Stage::Escalated,
     Stage::Unconfirmed,
@@ -156,7 +156,7 @@ fn needs(given: &[String]) -> Result<Vec<u64>, ApiError> {
     given.iter().map(|id| parse_task_id("depends_on", id)).collect()
 }
 
-/// Returns what a call does with its task; `None` if it only looks.
+/// Converts a call to a board action; `None` if it only reads.
 fn to_move(
     context: &Context,
     call: &Call<'_>,

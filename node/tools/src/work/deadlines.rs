@@ -1,4 +1,4 @@
-//! Arguments that give a time or a duration.
+//! Parsing of tool arguments that give a time or a duration.
 
 use jiff::tz::TimeZone;
 use nexus_contract::{ApiError, Violation};
@@ -19,7 +19,7 @@ pub(crate) fn parse_at(context: &Context, call: &Call<'_>, given: &str) -> Resul
     Err(ApiError::invalid_arguments(call.tool, violation))
 }
 
-/// Reads a field with a length of time, in milliseconds.
+/// Parses a duration field into milliseconds.
 pub(crate) fn length(call: &Call<'_>, field: &str, given: &str) -> Result<u64, ApiError> {
     millis(&given.trim().to_lowercase()).ok_or_else(|| {
         let what = format!("{given:?} is no length of time; give 90s, 20m, 2h or 1d");
@@ -27,5 +27,5 @@ pub(crate) fn length(call: &Call<'_>, field: &str, given: &str) -> Result<u64, A
     })
 }
 
-/// How far a moment may be past: clocks differ, and a call may be sent again.
+/// The tolerance for a time in the past, which covers clock skew and retries.
 pub(crate) const LATE_MILLIS: u64 = 10 * 60_000;

@@ -1,4 +1,4 @@
-//! Decisions: opening them, votes, and how they are shown.
+//! The `decide` tool: opening, voting on and listing decisions.
 
 use nexus_contract::ApiError;
 use nexus_contract::chat::GLOBAL;
@@ -17,7 +17,7 @@ use nexus_node_format::{time, to_u64};
 use super::deadlines::length;
 use crate::messaging::chat::room_of;
 
-/// How many decided ones a list has, after those that are open.
+/// The maximum number of closed decisions to list after the open ones.
 const DECIDED_MAX: usize = 20;
 
 /// `decide`.

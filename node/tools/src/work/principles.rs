@@ -1,4 +1,4 @@
-//! Lessons and principles.
+//! The `principles` tool, for lessons and principles learned from tasks.
 
 use nexus_contract::principles::{Action, Lesson, PrinciplesInput, PrinciplesOutput, Rank};
 use nexus_domain::command::PrincipleCommand;

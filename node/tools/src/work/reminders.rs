@@ -1,4 +1,4 @@
-//! Reminders: setting, cancelling and listing them.
+//! The `remind` tool: setting, cancelling and listing reminders.
 
 use nexus_contract::reminders::{RemindInput, RemindOutput, Reminder};
 use nexus_domain::command::ReminderCommand;
@@ -38,7 +38,7 @@ pub(crate) async fn remind(context: &Context, call: &Call<'_>, input: RemindInpu
         .await
 }
 
-/// Returns the reminders from or for somebody, or all.
+/// Returns the reminders that were set by or for `of`, or all if it is `None`.
 ///
 /// # Errors
 /// If the local state cannot be read.

@@ -1,8 +1,8 @@
-//! Tasks: creating, reading, changing and cancelling them.
+//! Tools that create, read, update and cancel tasks.
 //!
-//! A change returns the whole task. The log's own answer is short (decision 107), so the rest is
-//! read from a state that includes the change. If this node does not get that state in time, the
-//! change is applied to the task as this node knows it, and the answer says how old the rest is.
+//! A change returns the whole task. The log's reply is short (decision 107), so the rest is read
+//! from a state that includes the change. If this node lags, the change is applied to its local
+//! copy, and the result is marked as stale.
 
 use nexus_contract::tasks::{
     CancelTaskInput, CreateTaskInput, CreateTaskOutput, GetTaskInput, ListTasksInput,
@@ -23,8 +23,7 @@ use serde_json::{Map, Value};
 
 use super::board;
 
-/// How many characters of the path to a metadata field an error shows. Field names there may be as
-/// long as the metadata itself.
+/// The maximum length of a metadata path in an error. Field names may be very long.
 const FIELD_CHARS_MAX: usize = 100;
 /// The hint for an id that does not exist.
 const LISTING: Listing = Listing::Tasks;
@@ -191,7 +190,7 @@ async fn changed_output(
         Some(apply_change(known?, confirmed, change, by))
     };
     let (task, marks) = read_changed(context, call, confirmed, apply).await?;
-    // Whoever claims a task reads here what is to be done.
+    // An agent that claims a task gets its instructions from this result.
     let text = match &change.text {
         Some(text) => Some(text.clone()).filter(|text| !text.is_empty()),
         None => {
@@ -211,7 +210,7 @@ struct ConfirmedChange {
     committed: Committed,
 }
 
-/// Who made a change.
+/// The author of a change.
 struct Signature {
     id: String,
     /// Its name; empty for an instance.

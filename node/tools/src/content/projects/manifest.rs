@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_manifest_comes_back_as_it_was_given() {
+    fn manifest_round_trips() {
         let mut whole = nexus_contract::testing::manifest();
         let again = |given: &serde_json::Value| {
             let given: contract::Manifest = serde_json::from_value(given.clone()).unwrap();
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_patch_says_of_each_field_what_a_manifest_says() {
+    fn patch_converts_like_a_manifest() {
         let whole = nexus_contract::testing::manifest();
         let manifest: contract::Manifest = serde_json::from_value(whole.clone()).unwrap();
         let manifest = into_command(manifest);

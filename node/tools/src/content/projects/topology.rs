@@ -1,9 +1,8 @@
-//! The relations between projects, in an answer of bounded length.
+//! The graph of project relations, as a result of bounded size.
 //!
 //! There may be 5,000 projects with descriptions of 2,000 characters, and 10,000 relations. If they
-//! do not fit, descriptions are cut first, all to the same length: a topology is asked for to see
-//! which projects there are and how they relate. The answer says what is missing and where to find
-//! it.
+//! do not fit, descriptions are truncated first, all to the same length, because the structure
+//! matters most. The result says what was omitted and where to find it.
 
 use nexus_contract::projects::{
     GetGlobalTopologyInput, GetGlobalTopologyOutput, ProjectEdge, ProjectNode, TopologyMode,
@@ -15,10 +14,9 @@ use nexus_node_format::{time, to_u64};
 
 use super::{LISTING, manifest};
 
-/// How many bytes the texts of all projects in an answer may have, and how many those of all
-/// relations. A client takes that much in one answer; for a model it is a long read.
+/// The maximum size of the projects in a result, and separately of the relations.
 const BYTES_MAX: usize = 1024 * 1024;
-/// How many bytes surround the texts of a project or relation: field names, a time.
+/// The estimated size of field names and timestamps for each project or relation.
 const OVERHEAD_BYTES: usize = 96;
 
 /// `get_global_topology`: a read.
@@ -177,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_short_stays_whole_and_the_rest_is_cut_alike() {
+    fn long_texts_are_truncated_equally() {
         assert_eq!(fair_share(10, [3, 3, 4].into_iter()), None);
         assert_eq!(fair_share(10, [9, 1, 9].into_iter()), Some(4));
         assert_eq!(fair_share(9, [3, 4, 5].into_iter()), Some(3));

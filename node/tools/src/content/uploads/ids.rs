@@ -1,13 +1,12 @@
-//! The request ids of an upload, which takes several commands for one call.
+//! The request ids of an upload, which needs several commands for one call.
 //!
-//! The first attempt begins under the call's own id. So a different call under that id is refused,
-//! and a repeat of the same call finds the upload and continues it. The command that ends an
-//! attempt has an id derived from the call's. An attempt that was given up stays over for good,
-//! because its last command is then refused, every time; the next attempt has ids of its own. So at
-//! most one of all the attempts takes effect, whoever repeats the call and wherever, and its answer
-//! is found again.
+//! The first attempt begins under the call's own id, so a different call with that id is refused,
+//! and a retry finds the upload and resumes it. The final command has a derived id. An aborted
+//! attempt can never commit, because its final command is always refused, and the next attempt has
+//! new ids. So at most one attempt takes effect, on whichever node the call is retried, and a retry
+//! gets its result.
 //!
-//! If the call has no id, each command gets one from this node.
+//! If the call has no id, this node generates one for each command.
 
 use super::digest;
 use crate::content::assets::hex;

@@ -4,15 +4,15 @@ use nexus_domain::command::{Command, ProjectCommand};
 use nexus_node_core::caller::CallerState;
 use nexus_node_core::{Call, Context};
 
-/// An open upload. If it is dropped before it was used, as happens when the caller hangs up, it is
-/// abandoned, so that it takes neither a slot nor space from others.
+/// A guard for an open upload. Dropping it early, as when the caller disconnects, aborts the upload
+/// and frees its slot and space.
 #[derive(Debug)]
 pub(super) struct OpenUpload {
     number: u64,
     context: Context,
     tool: &'static str,
     caller: CallerState,
-    /// Whether there is nothing to abandon, because the upload was used or is gone.
+    /// Set once the upload is committed or gone, so there is nothing to abort.
     is_settled: bool,
 }
 

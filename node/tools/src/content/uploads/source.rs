@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::fs::File;
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
 
-/// Where the bytes are.
+/// The location of an upload's bytes.
 #[derive(Debug)]
 pub enum Source {
     /// In memory: they came with a call.
@@ -19,16 +19,16 @@ pub enum Source {
     File(File),
 }
 
-/// What is to be uploaded. Its hash is known before the first byte is sent.
+/// The data to upload. Its hash is known before the first byte is sent.
 #[derive(Debug)]
 pub(crate) struct Payload {
-    /// What it is for.
+    /// The destination.
     pub(super) target: UploadTarget,
     /// Its size in bytes.
     pub(super) size: u64,
     /// Its SHA-256.
     pub(super) sha256: [u8; 32],
-    /// The callers' name for it.
+    /// The field name, for error messages.
     pub(super) field: &'static str,
     source: Source,
 }
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn chunks_are_the_same_wherever_the_bytes_are() {
+    async fn memory_and_file_give_the_same_chunks() {
         let size = limits::CHUNK_BYTES * 2 + 7;
         let bytes: Vec<u8> = (0..size).map(|at| (at % 251).to_le_bytes()[0]).collect();
         let mut file = File::from_std(tempfile::tempfile().unwrap());

@@ -1,5 +1,5 @@
-//! What waits for an agent, as envelopes. Those of other agents come as they were sent; everything
-//! else comes from the gateway, under an id that is the same each time.
+//! Converts an agent's pending messages to envelopes. Envelopes from other bus agents are returned
+//! as sent; all others come from the gateway, with stable ids.
 
 use nexus_domain::board::{self, Did, Stage, Standing};
 use nexus_domain::command::Room;
@@ -15,16 +15,16 @@ use serde_json::{Value, json};
 use super::names::{self, DEFAULT, GATEWAY, LETTER};
 use super::{cut, with};
 
-/// How many messages of one room a poll or a hold shows.
+/// The maximum number of messages from one room in a poll or a hold.
 const LINES_MAX: u32 = 50;
-/// With so many envelopes, a poll leaves further rooms to the next one.
+/// The number of envelopes after which remaining rooms are left to the next poll.
 const ENVELOPES_ENOUGH: usize = 100;
-/// How long a line is in a context or a hold.
+/// The maximum length of a line in a context or a hold.
 const LINE_CHARS_MAX: usize = 500;
-/// How long a context is: the 3,000 tokens of 0xAgent.
+/// The maximum length of a context, about 0xAgent's 3,000 tokens.
 const CONTEXT_CHARS_MAX: usize = 6_000;
 
-/// Returns what waits for an agent, oldest first, and how far that reaches.
+/// Returns an agent's pending envelopes, oldest first, and the marks that acknowledge them.
 pub(super) fn waiting(view: &View<'_>, id: &str) -> Result<(Vec<Value>, Marks), Fault> {
     let mut open = Vec::new();
     for room in bus::rooms_of(view, id)? {
@@ -50,7 +50,7 @@ pub(super) fn waiting(view: &View<'_>, id: &str) -> Result<(Vec<Value>, Marks), 
             marks.rooms.push((meeting.id.clone(), range.upto));
         }
         for line in chat::load(view, &room, range, id, usize::MAX)? {
-            // Of these it has letters, and it would answer twice.
+            // These also arrive as direct messages, so the agent would answer twice.
             if line.from != chat::CLUSTER && !bus::is_mentioned(view, &line.text, id)? {
                 found.push((line.at, reader.line(&room, &line)?));
             }
@@ -98,7 +98,7 @@ pub(super) fn event(id: &str, to: &str, channel: &str, at: u64, payload: &Value)
 struct Reader<'a> {
     view: &'a View<'a>,
     id: &'a str,
-    /// The channel of whatever belongs to no room.
+    /// The channel for envelopes that belong to no room.
     home: &'a str,
 }
 
@@ -118,7 +118,7 @@ impl Reader<'_> {
         Ok(with(envelope, "seq", line.id.into()))
     }
 
-    /// Returns the envelope of a letter, unless what it asks for is over.
+    /// Returns the envelope of a direct message, unless its request is obsolete.
     fn letter(&self, letter: &mail::Message) -> Result<Option<Value>, Fault> {
         let mail::Message { envelope: head, text, .. } = letter;
         let id = format!("{LETTER}{}", head.id);
@@ -158,14 +158,14 @@ impl Reader<'_> {
                         let response = correlated(wrap(payload), "response", &request);
                         with(response, "from", head.from_name.as_str().into())
                     }
-                    // To an event it would answer in the room.
+                    // The agent would answer an event in the room.
                     None => ask(payload),
                 })
             }
         })
     }
 
-    /// Returns the id of the agent's request to which a letter is the first reply.
+    /// Returns the id of the agent's request, if this direct message is the first reply to it.
     fn request_behind(&self, reply: &mail::Envelope) -> Result<Option<String>, Fault> {
         let Some(asked) = reply.reply_to else { return Ok(None) };
         let question = mail::message(self.view, &reply.from, asked)?.map(|it| it.envelope);
@@ -255,7 +255,7 @@ impl Reader<'_> {
     }
 }
 
-/// Returns the payload of what the conversation `id` says.
+/// Returns the chat payload for a message from conversation `id`.
 fn talk(room: &str, id: &str, from: &str, text: &str) -> Value {
     let human = people::is_person(id);
     json!({"kind": "chat", "room": room, "from": from, "human": human, "text": text, "context": []})

@@ -1,4 +1,4 @@
-//! What things are called on the bus, where any text is a name, and here.
+//! Maps the free-form agent and channel names of the bus to conversation and room ids.
 
 use data_encoding::HEXLOWER;
 use nexus_domain::bus::PREFIX;
@@ -10,18 +10,18 @@ use sha2::{Digest as _, Sha256};
 
 use super::Failure;
 
-/// The channel that is always there.
+/// The channel that always exists.
 pub(super) const DEFAULT: &str = "default";
-/// As whom the cluster speaks to agents.
+/// The sender name of the cluster itself.
 pub(super) const GATEWAY: &str = "web-gateway";
-/// To whom a broadcast is addressed.
+/// The recipient of a broadcast.
 pub(super) const EVERYBODY: &str = "broadcast";
-/// What the id of an envelope begins with that stands for a letter; the letter's id follows.
+/// The prefix of an envelope id for a direct message. The message's id follows.
 pub(super) const LETTER: &str = "web-gateway-letter-";
 
-/// How long an agent's id is: with every byte escaped, it still fits that of a conversation.
+/// The maximum length of an agent id, which must fit a conversation id when fully escaped.
 const AGENT_BYTES_MAX: usize = 64;
-/// What is escaped in it.
+/// The characters to escape in an agent id.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'@');
 
 /// Returns the id of an agent's conversation.
@@ -37,7 +37,7 @@ pub(super) fn conversation(agent: &str) -> Result<String, Failure> {
     Ok(format!("{PREFIX}{}", utf8_percent_encode(agent, ESCAPED)).replace('%', "="))
 }
 
-/// Returns the agent that a conversation is, if it is one.
+/// Returns the agent id of a conversation, if it is a bus agent.
 pub(super) fn agent(conversation: &str) -> Option<String> {
     let escaped = conversation.strip_prefix(PREFIX)?.replace('=', "%");
     Some(percent_decode_str(&escaped).decode_utf8_lossy().into_owned())
@@ -54,7 +54,7 @@ pub(super) fn check_channel(channel: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Returns the room of a channel: of the same name, where a room can have that.
+/// Returns the room id of a channel: its name if that is valid, otherwise a derived one.
 pub(super) fn room(channel: &str) -> String {
     let is_plain = |letter| matches!(letter, 'a'..='z' | '0'..='9' | '-' | '_');
     let fits = channel.len() <= limits::NAME_CHARS_MAX && channel.chars().all(is_plain);
@@ -65,7 +65,7 @@ pub(super) fn room(channel: &str) -> String {
     format!("bus-{plain:.24}-{:.12}", HEXLOWER.encode(&Sha256::digest(channel)))
 }
 
-/// Returns the channel that a room is.
+/// Returns the channel name of a room.
 pub(super) fn channel(meeting: &Meeting) -> &str {
     if room(&meeting.topic) == meeting.id { &meeting.topic } else { &meeting.id }
 }

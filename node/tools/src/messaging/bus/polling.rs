@@ -1,8 +1,8 @@
-//! Polls, their acknowledgement, and the eviction of agents that poll no more.
+//! Polling, acknowledgement, and the eviction of agents that stop polling.
 //!
-//! A poll only reads. Cursors move once its answer has arrived, and until the log has that, the
-//! agent's next poll or broadcast on this node waits: the one would get the same again, and the
-//! other would be held for what it has just read.
+//! A poll only reads. Cursors move once the response has arrived. Until the log has that, the
+//! agent's next poll or broadcast on this node waits: a poll would get duplicates, and a broadcast
+//! would be held for messages that the agent has just read.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -18,26 +18,27 @@ use tokio::time::Instant;
 
 use super::{Failure, Registry, envelopes, names, text};
 
-/// After how long a silent agent is evicted. While this node is off or asleep, no time counts.
+/// The silence after which an agent is evicted, not counting time in which this node is off or
+/// asleep.
 const SILENCE_MAX: Duration = Duration::from_secs(3 * 60);
-/// How often silent agents are looked for.
-const SWEEP_EVERY: Duration = Duration::from_secs(10);
-/// How long a request waits for the acknowledgement before it: as long as a write may take.
-const TURN_LIMIT: Duration = Duration::from_secs(10);
+/// The interval between checks for silent agents.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
+/// The time that a request waits for the previous acknowledgement: the write timeout.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What only this node knows of an agent.
+/// The node-local state of an agent.
 #[derive(Debug)]
 pub(super) struct Seat {
-    /// Since when it is silent, and the time of day of its last word here; 0 if there was none.
+    /// The last activity on this node, as an instant and as wall time (0 if there was none).
     heard: Mutex<(Instant, u64)>,
-    /// What has reached it, and the log does not know yet. The lock allows one poll at a time.
+    /// Delivered marks that are not in the log yet. The lock allows one poll at a time.
     owed: Arc<tokio::sync::Mutex<Option<Marks>>>,
 }
 
-/// The right to read and move the cursors of an agent.
+/// Exclusive access to an agent's cursors.
 type Turn = OwnedMutexGuard<Option<Marks>>;
 
-/// Messages on their way. If this is dropped, the next poll gets them again.
+/// Messages in flight. If this is dropped, the next poll returns them again.
 #[derive(Debug)]
 pub struct Handed {
     id: String,
@@ -69,7 +70,7 @@ impl Registry {
         }
     }
 
-    /// Waits for the acknowledgements that are under way, and writes those that are owed.
+    /// Waits for acknowledgements in progress, and writes the pending ones.
     pub async fn settle(&self) {
         let ids: Vec<_> = nexus_rt::lock(&self.seats).keys().cloned().collect();
         futures::future::join_all(ids.iter().map(async |id| drop(self.turn(id).await))).await;
@@ -78,7 +79,7 @@ impl Registry {
     /// Evicts silent agents, for as long as it is awaited.
     pub async fn sweep(&self) {
         loop {
-            tokio::time::sleep(SWEEP_EVERY).await;
+            tokio::time::sleep(SWEEP_INTERVAL).await;
             self.settle().await;
             if let Err(failure) = self.evict().await {
                 tracing::debug!("bus: evicted later: {}", failure.body);
@@ -86,26 +87,26 @@ impl Registry {
         }
     }
 
-    /// Notes a sign of life, with or without a majority.
+    /// Records an agent's activity. Needs no quorum.
     pub fn hear(&self, id: &str) {
         if let Ok(Some(_)) = self.context.cluster.read_local(|view| bus::agent(view, id)) {
             let now = (Instant::now(), self.context.clock.wall_millis());
             *nexus_rt::lock(&self.seat(id).heard) = now;
-            // Or it would go offline after half an hour, as silent conversations do.
+            // Otherwise presence would mark it offline after 30 minutes.
             self.context.presence.record_wait(id, false);
         }
     }
 
-    /// Returns when this node last heard of an agent; 0 if it never has.
+    /// Returns the time of an agent's last activity on this node; 0 if there was none.
     pub(super) fn heard_at(&self, id: &str) -> u64 {
         nexus_rt::lock(&self.seat(id).heard).1
     }
 
-    /// Waits until the log knows all that this node has delivered to an agent.
+    /// Locks an agent's cursors, once the log has all of this node's deliveries to the agent.
     pub(super) async fn turn(&self, id: &str) -> Result<Turn, Failure> {
         let free = Arc::clone(&self.seat(id).owed).lock_owned();
         let late = |_elapsed| Failure::new(503, "An earlier poll is under way: try again");
-        let mut turn = tokio::time::timeout(TURN_LIMIT, free).await.map_err(late)?;
+        let mut turn = tokio::time::timeout(LOCK_TIMEOUT, free).await.map_err(late)?;
         self.write_owed(id, &mut turn).await?;
         Ok(turn)
     }

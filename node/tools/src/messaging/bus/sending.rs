@@ -1,7 +1,7 @@
-//! What agents send: broadcasts, relays, and what they tell the gateway.
+//! Broadcasts, relays, and requests to the gateway.
 //!
-//! A response to the gateway names a letter in the agent's own inbox. Task and epoch, or decision
-//! and round, are taken from that letter, so a late one changes nothing.
+//! A response to the gateway refers to a direct message in the agent's inbox. The task and epoch,
+//! or the decision and round, come from that message, so a late response changes nothing.
 
 use nexus_contract::text::remove_terminal_codes;
 use nexus_domain::command::board::{Evidence, Move, When};
@@ -41,7 +41,7 @@ impl Registry {
     pub async fn broadcast(&self, envelope: &Value) -> Answer {
         let sent = self.admit(envelope).await?;
         if is_true(&sent.payload, "online") && sent.payload.get("text").is_none() {
-            // The greeting of an agent that starts would use up its turn in the round.
+            // Otherwise an agent's start-up greeting would use up its turn in the round.
             return Ok(json!({"queued": 0}));
         }
         let deed =
@@ -114,7 +114,7 @@ impl Registry {
                 let text = cut(text(payload, "note"), team::NOTE_CHARS_MAX);
                 Deed::Move { task, epoch: None, text, what }
             }
-            // It abstains.
+            // The agent abstains.
             Some(Subject::Vote(..)) if text(payload, "option").is_empty() => return Ok(()),
             Some(Subject::Vote(decision, round)) => {
                 let option = text(payload, "option").to_owned();
@@ -127,7 +127,7 @@ impl Registry {
                 return Err(unknown());
             }
             None => {
-                // An agent answers everything, even thanks for its answer.
+                // Bus agents reply to everything, even to thanks, so a plain reply wakes no one.
                 let wake = letter.expects_reply || letter.reply_to.is_none();
                 Deed::Mail(MailCommand::Reply {
                     message,
@@ -140,12 +140,13 @@ impl Registry {
         self.act(sent, deed).await.map(drop)
     }
 
-    /// Posts an answer. No agent sends that again, so it is not held for what came meanwhile.
+    /// Posts a response. Agents never resend one, so it is retried if it is held for unread
+    /// messages.
     async fn say(&self, sent: &Sent<'_>, room: Room) -> Result<(), Failure> {
         let deed = Deed::Say { room, text: sent.words(), envelope: None };
         drop(self.turn(&sent.from).await?);
         let mut reply = self.act(sent, deed.clone()).await?;
-        // Each of these means that another one has spoken, of which a round has only so many.
+        // Each hold means that another agent has posted, which is bounded within a round.
         for _ in 0..team::ROUND_MAX {
             if !matches!(reply, Reply::Held { gate: Gate::Unread, .. }) {
                 break;
@@ -204,7 +205,7 @@ impl Registry {
         if gate == Gate::Unread {
             let unseen =
                 self.read(|view| envelopes::unseen(view, &room, unread, &sent.from)).await?;
-            // What was shown counts as seen, so nobody looks at the token.
+            // The returned messages count as seen, so the token is never checked.
             let token = format!("shown-{}", unread.upto);
             body = with(with(body, "unseen", unseen), "token", token.into());
         }
@@ -217,7 +218,7 @@ impl Sent<'_> {
         Room::Meeting(names::room(channel_in(self.envelope)))
     }
 
-    /// Returns what conversations and people read.
+    /// Returns the text that conversations and people see.
     fn words(&self) -> String {
         let said = self.payload.as_str().or_else(|| self.payload.get("text")?.as_str());
         let error = text(&self.payload, "error");
@@ -230,8 +231,8 @@ impl Sent<'_> {
         shorten(&words, excess(&words))
     }
 
-    /// Returns what other agents get. A response that is too long is cut, because no agent sends it
-    /// again.
+    /// Returns the envelope to store for other bus agents. An oversized response is truncated,
+    /// because agents never resend one.
     fn kept(&self) -> Result<String, Failure> {
         let mut kept = with(self.envelope.clone(), "channel", channel_in(self.envelope).into());
         if text(self.envelope, "type") == "response" {
@@ -248,7 +249,7 @@ impl Sent<'_> {
         Ok(kept)
     }
 
-    /// Returns a hash of what stays the same in a retry.
+    /// Returns a hash of the fields that stay the same in a retry.
     fn hash(&self) -> u64 {
         let same =
             ["type", "to", "channel", "correlationId", "payload"].map(|it| self.envelope.get(it));
@@ -257,7 +258,7 @@ impl Sent<'_> {
     }
 }
 
-/// Returns what the response to a task means.
+/// Converts the response to a task into a board action.
 fn delivery(task: u64, epoch: u64, payload: &Value) -> Result<Deed, Failure> {
     let what = match text(payload, "action") {
         "submit" => {

@@ -1,5 +1,4 @@
-//! Looks after the programs that run conversations, where their hooks say nothing: after a turn
-//! that did not end by itself, and when a program has died.
+//! Detects changes that no hook reports: an interrupted turn, or a client that has died.
 
 use std::io::SeekFrom;
 use std::path::{Path, PathBuf};
@@ -13,25 +12,25 @@ use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
 
 use super::Delivery;
 
-/// How long a working conversation may be silent before its program's own files are read. Hooks
-/// come at every step, but a tool may take long.
+/// The silence after which a working conversation's status file is read. Hooks run at every step,
+/// but a tool may take long.
 const SILENT_MILLIS: u64 = 2 * 1_000;
 /// How long reading such a file may take: the user's home may be on another machine.
 const READ_LIMIT: Duration = Duration::from_secs(1);
 /// How many bytes at its end are read: it may hold the whole conversation.
 const TAIL_BYTES: u64 = 64 * 1024;
 
-/// What a hook said about the program that runs a conversation.
+/// The client process of a conversation, as reported by hooks.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Client {
     process: Option<Process>,
     status: Option<StatusFile>,
-    /// When a hook was heard last.
+    /// The time of the last hook event.
     heard: u64,
 }
 
 impl Client {
-    /// Notes what an event says.
+    /// Records the process and the status file from an event.
     pub(super) fn hear(&mut self, event: &ParsedHook, now: u64) {
         self.heard = now;
         if let Some(process) = event.process() {
@@ -45,7 +44,7 @@ impl Client {
     }
 }
 
-/// Where a program says what it is doing.
+/// The file in which a client records its status.
 #[derive(Debug, Clone)]
 struct StatusFile {
     agent: AgentKind,
@@ -55,9 +54,9 @@ struct StatusFile {
 }
 
 impl StatusFile {
-    /// Returns whether a turn is going on; `None` if the file does not say.
+    /// Returns whether a turn is in progress; `None` if the file does not say.
     async fn is_working(&self) -> Option<bool> {
-        let read = tokio::time::timeout(READ_LIMIT, tail(&self.path)).await;
+        let read = tokio::time::timeout(READ_TIMEOUT, tail(&self.path)).await;
         let contents = read.ok()?.ok()?;
         nexus_vendors::of(self.agent)?.sessions().is_working(&contents, &self.session)
     }
@@ -74,7 +73,7 @@ async fn tail(path: &Path) -> std::io::Result<Vec<u8>> {
 }
 
 impl Delivery {
-    /// Notes which conversations have ended a turn, or themselves, without a hook that said so.
+    /// Records ended turns and exited clients that no hook reported.
     pub(super) async fn look_after_clients(&self) {
         let now = self.clock.boot_millis();
         let clients: Vec<(String, bool, Client)> = {

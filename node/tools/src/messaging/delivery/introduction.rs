@@ -1,5 +1,5 @@
-//! What a conversation is told when its client starts to run it: who it is, who else is there, and
-//! how they reach each other.
+//! The introduction that a conversation gets at its start: its name, its peers, and how to message
+//! them.
 
 use nexus_adapter::hook::NOTICE;
 use nexus_contract::conversations::Status;
@@ -17,13 +17,13 @@ use super::quoted::{plain, quoted};
 pub(super) struct Own<'a> {
     /// Its id.
     pub(super) id: &'a str,
-    /// Its program.
+    /// Its client.
     pub(super) client: Client,
     /// Its working directory.
     pub(super) cwd: &'a str,
     /// This node.
     pub(super) node: NodeId,
-    /// Whether its model has read all this before.
+    /// Set if the model has seen an introduction before.
     pub(super) is_known: bool,
 }
 
@@ -71,7 +71,7 @@ pub(super) fn text(view: &View<'_>, own: &Own<'_>) -> Result<String, Fault> {
     Ok(lines.join("\n"))
 }
 
-/// Returns who else is there, the most recently active first.
+/// Lists the other online conversations, most recently active first.
 fn others(view: &View<'_>, own: &Own<'_>, machines: &Machines) -> Result<String, Fault> {
     let all = conversations::peers(view, None, usize::MAX)?;
     let mut there = all

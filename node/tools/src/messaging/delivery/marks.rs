@@ -1,65 +1,62 @@
-//! What a conversation was told, and who waits for news of it: what its home node remembers until
-//! the log has it, or for as long as the client runs.
+//! The in-memory delivery state of a conversation: its announcement marks and its waiter.
 
 use nexus_contract::hook::WaitKind;
 use nexus_node_core::presence::Marks;
 
-/// How long news that was handed to a waiting program counts as told before the program has said
-/// so.
+/// The time for which unconfirmed news that a waiter received counts as announced.
 const OFFER_MILLIS: u64 = 30 * 1_000;
-/// How long what a monitor printed is offered to the next one, if no turn follows: a client that is
-/// about to go to the background shows nothing any more.
+/// The time for which a monitor's output is offered to the next monitor if no turn follows. A
+/// client that is moving to the background no longer shows it.
 const SHOWN_MILLIS: u64 = 10 * 1_000;
-/// How long a waiting program may take between two of its requests.
-const BETWEEN_MILLIS: u64 = 5 * 1_000;
-/// How long after a wake a prompt counts as its consequence, if the client does not tell who wrote
-/// it (n2n-nexus §5.5).
+/// The longest gap between two requests of a waiter.
+const WAITER_TIMEOUT_MILLIS: u64 = 5 * 1_000;
+/// The time after a wake in which a prompt counts as automatic, if the client does not say.
 const WOKEN_MILLIS: u64 = 60 * 1_000;
-/// How many programs are remembered that were told to end. They ask once more at most.
+/// The maximum number of dismissed waiters to remember. Each sends at most one more request.
 const DISMISSED_MAX: usize = 8;
 
-/// News that is on its way to the model through a waiting program.
+/// News that a waiter is delivering to the model.
 #[derive(Debug, Clone)]
 struct Offer {
     number: u64,
-    /// The program that was given it.
+    /// The waiter that received it.
     waiter: Option<String>,
     marks: Marks,
     at: u64,
     counts: bool,
-    /// When a monitor had printed it.
+    /// The time at which a monitor printed it.
     shown_at: Option<u64>,
 }
 
-/// A program that waits for news.
+/// A process that long-polls for news.
 #[derive(Debug, Clone)]
 struct Waiter {
     id: String,
     kind: WaitKind,
-    /// Whether a request of its is being held.
+    /// Set while it has an open request.
     is_open: bool,
     heard: u64,
 }
 
-/// What is remembered of one conversation. Times are in milliseconds since the machine booted.
+/// The delivery state of one conversation. Times are in milliseconds since the machine booted.
 #[derive(Debug, Default)]
 pub(super) struct Memory {
     told: Marks,
     offer: Option<Offer>,
     waiter: Option<Waiter>,
-    /// Programs that need not wait any more, but may not know it yet.
+    /// Waiters that must exit at their next request.
     dismissed: Vec<String>,
     working: bool,
     /// Turns that nexus began since the user's last input.
     turns: u32,
     woken_at: Option<u64>,
-    /// Counts changes, so that news is worked out without a lock and told only if nobody else told
-    /// something meanwhile.
+    /// Counts changes, so that news can be computed without a lock and discarded if another
+    /// announcement came first.
     revision: u64,
 }
 
 impl Memory {
-    /// Returns what counts as told, and a number that changes with it.
+    /// Returns the marks that count as announced, and their revision.
     pub(super) fn told(&mut self, now: u64) -> (Marks, u64) {
         self.drop_old_offer(now);
         let mut told = self.told.clone();
@@ -84,7 +81,7 @@ impl Memory {
         }
     }
 
-    /// Notes that something is told right now; `false` if somebody else was faster.
+    /// Records an announcement. Returns `false` if `revision` is outdated.
     pub(super) fn tell(&mut self, marks: &Marks, revision: u64) -> bool {
         if self.revision != revision {
             return false;
@@ -94,8 +91,8 @@ impl Memory {
         true
     }
 
-    /// Notes that a waiting program was given news under this number; `false` if somebody else was
-    /// faster. `counts` says whether this is a turn that the user's limit is about.
+    /// Records that a waiter received news under `number`. Returns `false` if `revision` is
+    /// outdated. `counts` is set if the turn counts towards the automatic turn limit.
     pub(super) fn offer(
         &mut self,
         mut marks: Marks,
@@ -117,13 +114,13 @@ impl Memory {
         true
     }
 
-    /// Counts a turn that nexus begins or goes on with.
+    /// Counts a turn that nexus starts or continues.
     pub(super) fn note_turn(&mut self, counts: bool, now: u64) {
         self.woken_at = Some(now);
         self.turns = self.turns.saturating_add(u32::from(counts));
     }
 
-    /// Notes that the model was given the news with this number, and returns what to tell the log.
+    /// Confirms that the model received this offer, and returns the marks for the log.
     pub(super) fn confirm(&mut self, number: Option<u64>) -> Option<Marks> {
         let is_it = |offer: &mut Offer| number.is_none_or(|number| offer.number == number);
         let offer = self.offer.take_if(is_it)?;
@@ -139,7 +136,7 @@ impl Memory {
         }
     }
 
-    /// Counts what a monitor printed a while ago as told, and returns what to tell the log.
+    /// Confirms an offer that a monitor printed a while ago, and returns the marks for the log.
     pub(super) fn settle(&mut self, now: u64) -> Option<Marks> {
         let is_old = |at: u64| now.saturating_sub(at) >= SHOWN_MILLIS;
         let number = self.offer.as_ref().filter(|offer| offer.shown_at.is_some_and(is_old))?.number;
@@ -158,17 +155,18 @@ impl Memory {
         self.turns
     }
 
-    /// Returns whether a turn is going on.
+    /// Returns whether a turn is in progress.
     pub(super) fn is_working(&self) -> bool {
         self.working
     }
 
-    /// Notes whether a turn is going on.
+    /// Records whether a turn is in progress.
     pub(super) fn set_working(&mut self, working: bool) {
         self.working = working;
     }
 
-    /// Notes a prompt. `automatic` says whether a program wrote it, if the client tells.
+    /// Records a prompt, and returns whether the user wrote it. `automatic` is the client's own
+    /// report of that, if any.
     pub(super) fn note_prompt(&mut self, automatic: Option<bool>, now: u64) -> bool {
         self.working = true;
         let is_woken = || self.woken_at.is_some_and(|at| now.saturating_sub(at) < WOKEN_MILLIS);
@@ -177,14 +175,14 @@ impl Memory {
             self.turns = 0;
             self.woken_at = None;
         }
-        // Whoever waited for this conversation to have time has waited long enough.
+        // A new turn ends all waiters except a monitor.
         if self.waiter.as_ref().is_some_and(|waiter| waiter.kind != WaitKind::Monitor) {
             self.dismiss();
         }
         is_users
     }
 
-    /// Has whoever waits end.
+    /// Dismisses the current waiter.
     pub(super) fn dismiss(&mut self) {
         let Some(waiter) = self.waiter.take() else { return };
         if self.dismissed.len() >= DISMISSED_MAX {
@@ -193,9 +191,8 @@ impl Memory {
         self.dismissed.push(waiter.id);
     }
 
-    /// Begins or goes on with a wait, perhaps one that this node does not know since it was started
-    /// anew. Returns whether it may wait: a new one ends the old one, but beside a monitor nobody
-    /// else needs to wait.
+    /// Starts or resumes a wait, which may predate this node's restart. Returns whether the waiter
+    /// is accepted: a new waiter replaces the old one, but only a monitor replaces a monitor.
     pub(super) fn attach(&mut self, id: &str, kind: WaitKind, now: u64) -> bool {
         if self.dismissed.iter().any(|dismissed| dismissed == id) {
             return false;
@@ -215,8 +212,7 @@ impl Memory {
         true
     }
 
-    /// Notes that a request of a waiting program was answered, or broke off. Returns whether that
-    /// of another one is held.
+    /// Records that a waiter's request has ended. Returns whether another waiter has an open one.
     pub(super) fn pause(&mut self, id: &str, now: u64) -> bool {
         if let Some(waiter) = self.waiter.as_mut().filter(|waiter| waiter.id == id) {
             waiter.is_open = false;
@@ -225,20 +221,20 @@ impl Memory {
         self.waiter.as_ref().is_some_and(|waiter| waiter.is_open)
     }
 
-    /// Ends a wait. Returns whether it was still the one that counts.
+    /// Ends a wait. Returns whether this was the current waiter.
     pub(super) fn detach(&mut self, id: &str) -> bool {
         self.waiter.take_if(|waiter| waiter.id == id).is_some()
     }
 
-    /// Returns whether this program still is the one that waits.
+    /// Returns whether this is the current waiter.
     pub(super) fn is_waiting(&self, id: &str) -> bool {
         self.waiter.as_ref().is_some_and(|waiter| waiter.id == id)
     }
 
-    /// Returns whether anybody waits, so that news reaches the conversation at once.
+    /// Returns whether there is a live waiter, so that news is delivered at once.
     pub(super) fn has_waiter(&self, now: u64) -> bool {
         self.waiter.as_ref().is_some_and(|waiter| {
-            waiter.is_open || now.saturating_sub(waiter.heard) < BETWEEN_MILLIS
+            waiter.is_open || now.saturating_sub(waiter.heard) < WAITER_TIMEOUT_MILLIS
         })
     }
 
@@ -248,12 +244,12 @@ impl Memory {
         self.waiter.as_ref().is_some_and(is_monitor) && self.has_waiter(now)
     }
 
-    /// Returns what kind of program waits.
+    /// Returns the kind of the live waiter, if any.
     pub(super) fn waits(&self, now: u64) -> Option<WaitKind> {
         self.waiter.as_ref().filter(|_| self.has_waiter(now)).map(|waiter| waiter.kind)
     }
 
-    /// Forgets a program that was not heard from any more. Returns whether there was one.
+    /// Removes a waiter that has timed out. Returns whether there was one.
     pub(super) fn drop_lost_waiter(&mut self, now: u64) -> bool {
         let is_lost = self.waiter.is_some() && !self.has_waiter(now);
         if is_lost {
@@ -272,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn one_of_two_tells() {
+    fn only_one_concurrent_hook_announces() {
         let mut memory = Memory::default();
         let (_, revision) = memory.told(0);
         assert!(memory.tell(&mail(3), revision), "the first hook");
@@ -287,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn what_did_not_arrive_is_told_again() {
+    fn failed_offer_is_announced_again() {
         let mut memory = Memory::default();
         for is_lost in [false, true] {
             let (_, revision) = memory.told(0);
@@ -301,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_monitor_printed_last_is_told_to_the_next_one() {
+    fn recent_monitor_output_is_offered_to_the_next_monitor() {
         for (pause, told_later) in [(SHOWN_MILLIS - 1, 3), (SHOWN_MILLIS, 5)] {
             let mut memory = Memory::default();
             assert!(memory.attach("a", WaitKind::Monitor, 0));
@@ -318,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn the_users_word_begins_the_count_anew() {
+    fn user_prompt_resets_the_turn_count() {
         let mut memory = Memory::default();
         for (automatic, wait, is_users) in [
             (None, 0, false),
@@ -334,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn a_conversation_has_one_wait_and_beside_a_monitor_none() {
+    fn one_waiter_at_a_time_and_monitors_take_priority() {
         use WaitKind::{Idle, Listen, Monitor};
         let mut memory = Memory::default();
         assert!(memory.attach("a", Idle, 0) && memory.attach("a", Idle, 1));
@@ -346,7 +342,9 @@ mod tests {
         memory.note_prompt(Some(false), 8);
         assert!(memory.has_monitor(9), "it goes on during a turn");
         memory.pause("m", 10);
-        assert!(memory.has_monitor(10 + BETWEEN_MILLIS - 1));
-        assert!(memory.drop_lost_waiter(10 + BETWEEN_MILLIS) && memory.attach("c", Idle, 99_999));
+        assert!(memory.has_monitor(10 + WAITER_TIMEOUT_MILLIS - 1));
+        assert!(
+            memory.drop_lost_waiter(10 + WAITER_TIMEOUT_MILLIS) && memory.attach("c", Idle, 99_999)
+        );
     }
 }

@@ -1,5 +1,4 @@
-//! What a conversation has not been told yet: worked out from the state, so that asking twice does
-//! no harm.
+//! A conversation's unannounced messages and notices. Loading them has no side effects.
 
 use std::collections::BTreeMap;
 
@@ -11,24 +10,24 @@ use nexus_domain::notices::{self, Fact, Pending};
 use nexus_node_core::presence::Marks;
 use nexus_raft::View;
 
-/// How many entries of each kind a text lists (n2n-nexus §5.2). What is beyond them is counted.
+/// The maximum number of entries of each kind in an announcement. The rest is only counted.
 pub(super) const LISTED_MAX: usize = 5;
 
-/// What is new for a conversation.
+/// The news for one conversation.
 #[derive(Debug, Default)]
 pub(super) struct News {
     /// Its inbox.
     pub(super) mail: Waiting,
     /// Facts about its own messages, and about turns for whose end it waits.
     pub(super) notices: Pending,
-    /// What its meetings have to say.
+    /// Updates from its meetings.
     pub(super) meetings: Vec<MeetingNews>,
     /// The names of the conversations that the notices are about.
     pub(super) names: BTreeMap<String, String>,
 }
 
 impl News {
-    /// Loads what goes beyond `told`.
+    /// Loads the news after the marks in `told`.
     pub(super) fn load(view: &View<'_>, id: &str, told: &Marks) -> Result<Self, Fault> {
         let mail = mail::waiting(view, id, told.mail, LISTED_MAX)?;
         let notices = notices::pending(view, id, told.notices, usize::MAX)?;
@@ -46,7 +45,7 @@ impl News {
         Ok(Self { mail, notices, meetings, names })
     }
 
-    /// Returns only what meetings have to say.
+    /// Keeps only the updates from meetings.
     pub(super) fn of_meetings(self) -> Self {
         Self { meetings: self.meetings, ..Self::default() }
     }
@@ -56,8 +55,8 @@ impl News {
         self.mail.fresh == 0 && self.notices.notices.is_empty() && self.meetings.is_empty()
     }
 
-    /// Returns whether any of it may wake the conversation or hold its turn. Mail and notices may
-    /// not once nexus has begun as many turns as the user allows (n2n-nexus §5.5).
+    /// Returns whether the news may wake the conversation or continue its turn. At the automatic
+    /// turn limit, only meetings may.
     pub(super) fn wakes(&self, is_limited: bool) -> bool {
         (!is_limited && self.counts()) || self.meetings.iter().any(|news| news.wakes)
     }
@@ -68,8 +67,8 @@ impl News {
         (self.mail.fresh > 0 && self.mail.wake) || self.notices.notices.iter().any(wakes)
     }
 
-    /// Returns what to remember once the conversation was told all this. `woke` says whether it was
-    /// woken or held for it.
+    /// Returns the marks to record after the announcement. `woke` is set if it started or continued
+    /// a turn.
     pub(super) fn marks(&self, woke: bool) -> Marks {
         let told = |news: &MeetingNews| {
             let mut told = news.told.clone();

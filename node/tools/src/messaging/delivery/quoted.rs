@@ -1,15 +1,14 @@
-//! Words of others inside a text for a model.
+//! Safe quoting of untrusted text in an announcement for a model.
 //!
-//! Only names, first lines and titles get there, and each must look like what it is: a quotation of
-//! one line, which cannot end its own quotation, pose as a part of the client's frame, or change
-//! how the line is displayed.
+//! Only names, first lines and titles are quoted. Each becomes a single line that cannot close its
+//! own quotation, imitate the client's markup, or change how the line is displayed.
 
 /// Returns a text as a quotation.
 pub(super) fn quoted(text: &str) -> String {
     format!("\"{}\"", plain(text))
 }
 
-/// Returns a text in one line, without what could change the lines around it.
+/// Returns a text as one line, without markup, quotes or invisible characters.
 pub(super) fn plain(text: &str) -> String {
     let mut plain = String::new();
     for letter in text.chars() {
@@ -25,8 +24,8 @@ pub(super) fn plain(text: &str) -> String {
     plain.split(' ').filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
 }
 
-/// Returns whether a character changes how others are shown, or hides what is there. The two
-/// joiners, which emoji and many scripts need, do not.
+/// Returns whether a character is invisible or changes how others are displayed. The two joiners
+/// are allowed, because emoji and many scripts need them.
 fn is_invisible(letter: char) -> bool {
     matches!(letter,
         '\u{ad}' | '\u{61c}' | '\u{180e}' | '\u{200b}' | '\u{200e}' | '\u{200f}'
@@ -39,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_of_others_stay_a_quotation_in_one_line() {
+    fn untrusted_text_is_quoted_on_one_line() {
         for (given, shown) in [
             ("Is the schema final?", "\"Is the schema final?\""),
             (

@@ -1,5 +1,5 @@
-//! The texts that a model gets from nexus: facts in plain words, never orders, and never more of a
-//! message than its first line (n2n-nexus §5.3).
+//! The announcements that a model gets. They state facts, never instructions, and quote at most the
+//! first line of a message.
 
 use nexus_adapter::hook::NOTICE;
 use nexus_domain::command::Status;
@@ -15,17 +15,16 @@ use super::quoted::{plain, quoted};
 use crate::messaging::mail::message_id;
 use crate::messaging::receipts;
 
-/// What a text says besides the news.
+/// Additional information in an announcement.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Frame {
-    /// Whether to count messages that were announced earlier and are still unread.
+    /// Includes the count of messages that were announced earlier and are still unread.
     pub(super) counts_earlier: bool,
-    /// Which turn since the user's last input nexus begins with this, and how many it may, if there
-    /// is a limit.
+    /// The number of this automatic turn and the limit, if there is a limit.
     pub(super) turn: Option<(u32, u32)>,
 }
 
-/// Returns the text about what is new; empty if there is nothing to say.
+/// Formats the news. Returns an empty string if there is none.
 pub(super) fn news(news: &News, frame: Frame) -> String {
     let mut lines = Vec::new();
     mail(news, frame, &mut lines);
@@ -46,7 +45,7 @@ pub(super) fn news(news: &News, frame: Frame) -> String {
     format!("{NOTICE} {}", lines.join("\n"))
 }
 
-/// Returns the text about messages of the conversation's own that were queued and never sent.
+/// Formats a notice about the conversation's queued messages that could not be sent.
 pub(super) fn unsent(messages: &[QueuedMessage]) -> Option<String> {
     let line = |message: &QueuedMessage| {
         let view = receipts::queued_view(message);
@@ -123,7 +122,7 @@ fn heading(heading: &Heading) -> String {
     format!("- {}, {at}: {text}{mark}", plain(name))
 }
 
-/// Returns a time of day, as short as a notice allows.
+/// Formats a time as hours and minutes in UTC.
 fn minute(millis: u64) -> String {
     let text = time::text(millis);
     format!("{} UTC", text.get(11..16).unwrap_or_default())
@@ -254,7 +253,7 @@ fn ending(news: &MeetingNews) -> String {
     }
 }
 
-/// Returns the beginning of a longer text, as much as a notice shows of any.
+/// Returns the first non-blank line of a text, truncated for a notice.
 fn first_line(text: &str) -> &str {
     let line = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
     let most = nexus_domain::limits::FIRST_LINE_CHARS_MAX;
@@ -266,7 +265,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn notices_say_what_became_of_a_message_or_a_turn() {
+    fn notices_describe_messages_and_turns() {
         let to = || "claude:b".to_owned();
         let turn = |status| Fact::Turn { conversation: to(), status };
         for (said, words) in [

@@ -1,5 +1,5 @@
-//! Programs that wait for news of a conversation. A request is held until there is something to
-//! tell, and whoever waits asks again; so a wait survives the restart of its node.
+//! Long polling for a conversation's news. A request is held until there is news or it times out.
+//! The waiter then asks again, so a wait survives a restart of the node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,24 +17,24 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Delivery, text};
 
-/// How often to look for waiting programs that are gone.
-const SWEEP_EVERY: Duration = Duration::from_secs(5);
+/// The interval between checks for waiters that are gone.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The end of a request that was held: the program asks again, or it is gone.
-struct Held<'a> {
+/// A guard for a held request, which ends the wait if the request is dropped unanswered.
+struct WaitGuard<'a> {
     delivery: &'a Delivery,
     id: String,
     waiter: &'a str,
     is_answered: bool,
 }
 
-impl Drop for Held<'_> {
+impl Drop for WaitGuard<'_> {
     fn drop(&mut self) {
         let now = self.delivery.clock.boot_millis();
         let is_held = self.delivery.remember(&self.id, |memory| memory.pause(self.waiter, now));
         self.delivery.presence.record_wait(&self.id, is_held);
         if !self.is_answered {
-            // The connection broke, and with it the program that waited.
+            // The connection closed, so the waiter has exited.
             self.delivery.end_wait(&self.id, self.waiter);
         }
     }
@@ -44,7 +44,7 @@ impl Delivery {
     /// Waits for news of a conversation, for as long as a request may be held.
     ///
     /// # Errors
-    /// Names the invalid field.
+    /// If a field is invalid. The error names the field.
     pub async fn wait(&self, call: WaitCall) -> Result<WaitAnswer, ApiError> {
         let agent = hook::hook_info(call.client)?.agent;
         let given = caller::conversation_id("sessionId", agent, &call.session_id)
@@ -56,7 +56,7 @@ impl Delivery {
         let given = self.presence.speaks_for(&given);
         let mut id = self.conversation_of(&call, &given);
         self.settle(&id, &call);
-        // Whoever could not show something has a reason to pause before the next attempt.
+        // A waiter that failed to deliver backs off before its next attempt.
         if call.failed.is_some() {
             return Ok(WaitAnswer::default());
         }
@@ -80,8 +80,12 @@ impl Delivery {
             let mut arrival = std::pin::pin!(news.notified());
             // From here on, nothing that arrives is missed.
             arrival.as_mut().enable();
-            let mut held =
-                Held { delivery: self, id: id.clone(), waiter: &call.waiter, is_answered: false };
+            let mut held = WaitGuard {
+                delivery: self,
+                id: id.clone(),
+                waiter: &call.waiter,
+                is_answered: false,
+            };
             let answer = match self.offer(&id, call.kind) {
                 Some(answer) => Some(answer),
                 None => match tokio::time::timeout_at(until, arrival).await {
@@ -97,14 +101,14 @@ impl Delivery {
         }
     }
 
-    /// Returns the conversation for which a program waits now.
+    /// Returns the conversation that a waiter currently serves.
     fn conversation_of(&self, call: &WaitCall, given: &str) -> String {
         let process = call.process.as_ref().filter(|_| call.kind == WaitKind::Monitor);
         let current = process.and_then(|process| self.presence.run_by(process));
         current.unwrap_or_else(|| given.to_owned())
     }
 
-    /// Notes what became of the last news.
+    /// Records the waiter's report on the previous offer.
     fn settle(&self, id: &str, call: &WaitCall) {
         if let Some(failed) = call.failed {
             self.remember(id, |memory| memory.fail(failed));
@@ -123,7 +127,7 @@ impl Delivery {
         }
     }
 
-    /// Begins or goes on with a wait; `false` if nobody needs it any more.
+    /// Starts or resumes a wait. Returns `false` if the waiter should exit.
     fn attach(&self, id: &str, call: &WaitCall) -> bool {
         let now = self.clock.boot_millis();
         let (may_wait, begins, is_working) = self.remember(id, |memory| {
@@ -140,7 +144,7 @@ impl Delivery {
         may_wait
     }
 
-    /// Notes that a program waits no more. If it was the last one, the conversation is only idle.
+    /// Ends a wait. Without a waiter or a turn, the conversation becomes idle.
     fn end_wait(&self, id: &str, waiter: &str) {
         let is_idle = self.remember(id, |memory| memory.detach(waiter) && !memory.is_working());
         if is_idle {
@@ -152,16 +156,16 @@ impl Delivery {
         Arc::clone(&self.lock().conversations.entry(id.to_owned()).or_default().news)
     }
 
-    /// Returns the news that a waiting program may tell now, if there is any.
+    /// Returns the news that a waiter may deliver now, if any.
     fn offer(&self, id: &str, kind: WaitKind) -> Option<WaitAnswer> {
         for _ in 0..super::ATTEMPTS_MAX {
             let is_working = self.remember(id, |memory| memory.is_working());
-            // Until its turn has ended, the hooks of the conversation speak.
+            // During a turn, the conversation's hooks deliver the news.
             if is_working && kind != WaitKind::Monitor {
                 return None;
             }
             let (news, revision, turns) = self.look_for_turn(id)?;
-            // What a monitor prints during a turn begins none.
+            // A monitor's output during a turn does not start a new one.
             let counts = news.counts() && !is_working;
             let number = u64::from(u32::from_le_bytes(nexus_rt::unique_bytes()));
             let (marks, now) = (news.marks(!is_working), self.clock.boot_millis());
@@ -175,10 +179,10 @@ impl Delivery {
         None
     }
 
-    /// Wakes those who wait when something changes for them, until the node stops.
+    /// Wakes waiters when the state changes for them, until the node stops.
     pub async fn run(self: Arc<Self>, token: CancellationToken) {
         let mut hints = self.cluster.hints();
-        let mut sweep = tokio::time::interval(SWEEP_EVERY);
+        let mut sweep = tokio::time::interval(SWEEP_INTERVAL);
         let work = async {
             loop {
                 tokio::select! {
@@ -198,12 +202,12 @@ impl Delivery {
         token.run_until_cancelled(work).await;
     }
 
-    /// Wakes those whom these changes may concern.
+    /// Wakes the waiters that these events may concern.
     fn follow(&self, events: &[Event]) {
         for event in events {
             match event {
                 Event::Inbox { conversation } => self.wake(conversation),
-                // Which members a meeting has to tell something is worked out by each of them.
+                // Each waiter checks for itself whether the meeting concerns it.
                 Event::Meeting { .. } | Event::Posted { room: Room::Meeting(_), .. } => {
                     return self.wake_all();
                 }
@@ -229,7 +233,7 @@ impl Delivery {
         }
     }
 
-    /// Notes which waiting programs did not come back, and what has been shown for a while.
+    /// Removes waiters that timed out, and confirms offers that monitors printed a while ago.
     fn sweep(&self) {
         let now = self.clock.boot_millis();
         let (mut idle, mut told) = (Vec::new(), Vec::new());

@@ -1,16 +1,16 @@
-//! Why a stance does not count and a draft is not decided, and what to do about it.
+//! Explanations of why a stance does not count or a draft is undecided, with advice.
 //!
-//! Only conversations approve drafts: nexus knows them by what their clients' hooks report. All
-//! others that call from one folder are one instance, which would endorse its own proposals.
+//! Only conversations, which hooks identify, can approve drafts. All other callers in one folder
+//! share an instance, which could endorse its own proposals.
 
 use nexus_domain::command::Client;
 use nexus_domain::command::meetings::Approver;
 use nexus_domain::meetings::Approvals;
 
-/// How many approvers or objectors a reason names.
+/// The maximum number of approvers or objectors that a reason names.
 const NAMED_MAX: usize = 5;
 
-/// What leads out of a meeting that cannot decide.
+/// The advice for a meeting that cannot reach a decision.
 const END: &str = "or end the meeting with the outcome as its summary (end_meeting)";
 
 /// Returns why the stance of a caller does not count, if that is so.
@@ -32,7 +32,7 @@ pub(crate) fn unasked(client: Client, approver: Approver) -> Option<String> {
     uncounted(client).or_else(|| (approver == Approver::Optional).then(optional))
 }
 
-/// Returns why the draft with this number does not wait for somebody who joined after it.
+/// Explains why a draft does not wait for a member who joined after it was posted.
 pub(crate) fn late(draft: u64) -> String {
     format!(
         "Draft {draft} was posted before you joined, so it does not wait for you: post it again \

@@ -1,8 +1,8 @@
-//! Stances: what a member thinks of a proposal, and the state of the proposal after that.
+//! The `stance` tool: endorsing or objecting to a proposal.
 //!
-//! The log's answer says whether the stance was the deciding one. Whose stance is still missing is
-//! read from a state that includes it. If this node does not get that state in time, the stance is
-//! applied to what it knows, and the answer says how old that is.
+//! The log's reply says whether the stance decided the proposal. The missing stances are read from
+//! a state that includes it. If this node lags, the stance is applied to its local copy, and the
+//! result is marked as stale.
 
 use nexus_contract::meetings::{Opinion, StanceInput, StanceOutput};
 use nexus_contract::{ApiError, Listing};
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stance_that_is_not_here_yet_is_put_on_what_is_known() {
+    fn unapplied_stance_is_merged_locally() {
         let after = |id, opinion, note| {
             let mut known = known();
             apply_stance(&mut known, id, opinion, note);

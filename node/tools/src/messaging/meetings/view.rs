@@ -1,4 +1,4 @@
-//! Converts meetings for their readers.
+//! Converts meetings from the state's types to the contract's.
 
 use nexus_contract::meetings::{
     Approvals, Approver, EndReason, Meeting, MeetingMember, MeetingStatus, Mode, Proposal, Remark,
@@ -10,11 +10,10 @@ use nexus_node_format::time;
 
 use super::reasons;
 
-/// How many bytes of notes one view of a proposal may have: hundreds of members may object at
-/// length.
+/// The maximum size of the notes on one proposal. Hundreds of members may object at length.
 const NOTES_BYTES_MAX: usize = 256 * 1024;
 
-/// What replaces a note that is not shown.
+/// The placeholder for an omitted note.
 const NOTE_LEFT_OUT: &str = "(not shown: the notes together are too long for one answer; an \
                              objection is also in the meeting's messages)";
 
@@ -207,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_meeting_shows_all_that_belongs_to_it() {
+    fn meeting_converts_all_fields() {
         let machines = Machines::new([].into(), [(8, NodeState::Asleep)].into());
         let expected = json!({
             "id": "m", "topic": "t", "status": "archived", "initiator": "codex:a",

@@ -1,4 +1,4 @@
-//! Tasks of the board as their readers see them.
+//! Converts board tasks from the state's types to the contract's.
 
 use nexus_contract::board::{Evidence, Promise, Risk, Stage, Step, Work};
 use nexus_contract::tasks::Task;
@@ -11,10 +11,10 @@ use nexus_node_format::{time, to_u64};
 
 use crate::messaging::gates::{QUOTED_MAX, quote};
 
-/// How much of each message a digest has.
+/// The maximum length of each message in a digest.
 const DIGEST_CHARS_MAX: usize = 200;
 
-/// Converts what the board knows of a task.
+/// Converts the board fields of a task.
 pub(crate) fn work(state: &impl Read, row: &board::Work) -> Result<Work, Fault> {
     let named = |id: &Option<String>| id.as_ref().map(|id| somebody(state, id)).transpose();
     let machine = row.started.as_ref().map(|started| cluster::member(state, started.node));
@@ -47,7 +47,7 @@ pub(crate) fn work(state: &impl Read, row: &board::Work) -> Result<Work, Fault> 
     })
 }
 
-/// Says where a task stands, and what it waits for.
+/// Describes a task's stage, and what it waits for.
 pub fn sentence(task: &Task) -> String {
     let id = &task.id;
     let Some(work) = &task.board else {
@@ -72,7 +72,7 @@ pub fn sentence(task: &Task) -> String {
     format!("Task {id} {stands}{trouble}.{}", promise.unwrap_or_default())
 }
 
-/// Says which machines take no more tasks today, if one of these is ready.
+/// Names the machines that have reached their daily limit, if one of these tasks is ready.
 pub(super) fn resting<'a>(
     state: &impl Read,
     tasks: impl IntoIterator<Item = &'a Task>,
@@ -87,7 +87,7 @@ pub(super) fn resting<'a>(
     Ok(if names.is_empty() { names } else { format!(" Today's tokens are used up on {names}.") })
 }
 
-/// Returns what was done with a task, oldest first, and what was handed in last.
+/// Returns a task's history, oldest first, and its latest submission.
 ///
 /// # Errors
 /// If the local state cannot be read.
@@ -110,7 +110,7 @@ pub fn history(state: &impl Read, task: u64) -> Result<(Vec<Step>, Option<Eviden
     ))
 }
 
-/// Returns what was said in somebody's rooms while it worked on a task, the newest 50 lines.
+/// Returns the newest 50 messages in the reader's rooms since its work on a task began.
 pub(super) fn digest(state: &impl Read, reader: &str, task: u64) -> Result<Vec<String>, Fault> {
     let began =
         tasks::task(state, task)?.and_then(|task| task.work).map_or(0, |work| work.began_at);

@@ -32,7 +32,7 @@ fn known() -> tasks::Task {
 }
 
 #[test]
-fn a_task_shows_all_that_is_kept_of_it() {
+fn task_converts_all_fields() {
     let shown =
         serde_json::to_value(to_task(&nexus_domain::MemoryStore::default(), &known()).unwrap())
             .unwrap();
@@ -50,7 +50,7 @@ fn a_task_shows_all_that_is_kept_of_it() {
 }
 
 #[test]
-fn a_change_that_is_not_here_yet_is_put_on_what_is_known() {
+fn unapplied_change_is_merged_locally() {
     let request = RequestId::Client("r".into());
     let committed = Committed { reply: Reply::Done, index: 9, applied_here: false, request };
     let status = command::TaskStatus::Running;
@@ -84,7 +84,7 @@ fn a_change_that_is_not_here_yet_is_put_on_what_is_known() {
 }
 
 #[test]
-fn only_a_number_as_it_is_shown_is_the_id_of_a_task() {
+fn task_ids_parse_strictly() {
     assert_eq!(parse_task_id("taskId", "7").unwrap(), 7);
     assert_eq!(parse_task_id("taskId", "#7").unwrap(), 7);
     for wrong in ["", "07", "+7", "-7", "7.0", "0x7", "a", "..", "18446744073709551616"] {
@@ -115,7 +115,7 @@ fn metadata_with_control_characters_is_refused_by_its_field() {
 }
 
 #[test]
-fn what_a_task_was_taken_for_is_named() {
+fn conflict_names_the_failed_expectation() {
     let now = "2026-01-02T03:04:05.678Z";
     let changed = Rejection::TaskChanged {
         task: 7,
@@ -141,7 +141,7 @@ fn what_a_task_was_taken_for_is_named() {
 }
 
 #[test]
-fn metadata_comes_back_as_it_was_given_with_its_target_beside() {
+fn metadata_round_trips_with_its_target() {
     for (given, target) in [
         (json!({}), ""),
         (json!({"target": "issue 7", "deep": [null, {"ü": 1.5}]}), "issue 7"),
