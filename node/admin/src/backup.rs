@@ -1,4 +1,4 @@
-//! A backup on its way out, written by a job and read part by part.
+//! Streams a backup: a job writes it, and the caller reads it in parts.
 
 use std::io::{self, BufWriter, Write};
 
@@ -8,23 +8,23 @@ use nexus_node_format::time;
 use nexus_raft::{Backup, BackupError, Fresh};
 use tokio::sync::mpsc;
 
-/// Bytes of a part.
+/// The size of a part.
 const PART_BYTES: usize = 256 << 10;
-/// Parts that wait for a slow reader.
+/// The maximum number of parts that are buffered for a slow reader.
 const PARTS_MAX: usize = 4;
 
-/// A backup, and how fresh it is.
+/// A backup that is being streamed.
 #[derive(Debug)]
 pub struct Outgoing {
     /// Its size.
     pub bytes: u64,
-    /// Its contents, or why they break off.
+    /// Its contents, which may end with an error.
     pub parts: mpsc::Receiver<io::Result<Vec<u8>>>,
-    /// Whether it may lack what a quorum has answered.
+    /// Marks that say whether it may lack acknowledged writes.
     pub marks: ReadMarks,
 }
 
-/// Makes a backup and begins to write it. If nobody reads on, that ends.
+/// Takes a snapshot and starts streaming it. Dropping the receiver cancels the stream.
 ///
 /// # Errors
 /// If no snapshot can be made.
@@ -60,12 +60,12 @@ fn write(backup: &Backup, parts: &mpsc::Sender<io::Result<Vec<u8>>>) {
     let written = backup.write(BufWriter::with_capacity(PART_BYTES, Parts(parts)));
     if let Err(error) = written {
         tracing::warn!("backup: broke off: {error}");
-        // If the reader has gone, there is nobody to tell.
+        // The reader may have disconnected.
         parts.blocking_send(Err(error)).ok();
     }
 }
 
-/// Passes on what is written to it.
+/// A writer that sends its bytes to a channel.
 struct Parts<'a>(&'a mpsc::Sender<io::Result<Vec<u8>>>);
 
 impl Write for Parts<'_> {

@@ -1,4 +1,4 @@
-//! This program as another machine can have it: without what only debuggers read, in a tar archive.
+//! Packs the nexus binaries into a tar archive for other machines, without debug information.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,41 +12,39 @@ use flate2::write::GzEncoder;
 use nexus_node_format::to_u64;
 use sha2::{Digest as _, Sha256};
 
-/// What the program is called.
+/// The file name of the main binary.
 const PROGRAM: &str = "nexus";
-/// What hooks run, beside the program.
+/// The file name of the hook binary, next to the main one.
 const HOOK: &str = "nexus-hook";
-/// How the symbols of glibc's versions begin.
+/// The prefix of glibc's symbol versions.
 const GLIBC: &[u8] = b"GLIBC_2.";
-/// Where the header of a 64-bit ELF file says where its table of segments is, how long an entry is,
-/// and how many there are.
+/// Offsets in a 64-bit ELF header: the segment table's position, entry size and entry count.
 const SEGMENTS_AT: usize = 0x20;
 const SEGMENT_BYTES_AT: usize = 0x36;
 const SEGMENT_COUNT_AT: usize = 0x38;
-/// Where it says where the table of sections is, and how many there are, with the place of their
-/// names.
+/// Offsets of the section table's position, and of its count and name index.
 const SECTIONS_AT: usize = 0x28;
 const SECTION_COUNT_AT: usize = 0x3c;
-/// Where a segment says where it begins in the file, and how long it is there.
+/// Offsets in a segment entry: its position and its size in the file.
 const OFFSET_AT: usize = 0x08;
 const SIZE_AT: usize = 0x20;
 
-/// The program, packed.
+/// An archive of the binaries.
 #[derive(Debug)]
 pub struct Packed {
     /// The archive.
     pub tar: Vec<u8>,
     /// Its SHA-256, in hexadecimal.
     pub hash: String,
-    /// The oldest glibc that runs it; empty if it needs none.
+    /// The minimum glibc version; empty if glibc is not needed.
     pub glibc: String,
 }
 
-/// Returns where this program is, as it was called when it started: another one may have taken its
-/// place since. First asked for at the start of a node.
+/// Returns the path of this binary. It is cached at the node's start, because an upgrade may
+/// replace the file.
 ///
 /// # Errors
-/// When the system does not tell.
+/// If the operating system cannot report the path.
 pub fn own() -> io::Result<&'static Path> {
     static OWN: OnceLock<PathBuf> = OnceLock::new();
     if let Some(own) = OWN.get() {
@@ -56,19 +54,19 @@ pub fn own() -> io::Result<&'static Path> {
     Ok(OWN.get_or_init(|| own))
 }
 
-/// Packs the program that runs here, even if another one has taken its place on the disk.
+/// Packs the running binary, even if its file has been replaced.
 ///
 /// # Errors
-/// When a file cannot be read.
+/// If a file cannot be read.
 pub fn pack_own() -> io::Result<Packed> {
     let (own, running) = (std::env::current_exe()?, Path::new("/proc/self/exe"));
     pack(if own.is_file() || !running.exists() { &own } else { running })
 }
 
-/// Packs a program, with the one for hooks if that is beside it.
+/// Packs a binary, together with the hook binary if that is next to it.
 ///
 /// # Errors
-/// When a file cannot be read.
+/// If a file cannot be read.
 pub(crate) fn pack(program: &Path) -> io::Result<Packed> {
     let main = without_sections(std::fs::read(program)?);
     let glibc = glibc(&main);
@@ -81,10 +79,10 @@ pub(crate) fn pack(program: &Path) -> io::Result<Packed> {
     Ok(Packed { hash: HEXLOWER.encode(&Sha256::digest(&tar)), glibc, tar })
 }
 
-/// Packs the programs of an archive that `ops/package` has made, which may be for another system.
+/// Repacks the binaries from an `ops/package` archive, which may be for another platform.
 ///
 /// # Errors
-/// When it cannot be read, or has no program in it.
+/// If the archive cannot be read, or contains no nexus binary.
 pub fn pack_archive(path: &Path) -> io::Result<Packed> {
     let file = io::BufReader::new(std::fs::File::open(path)?);
     let mut from = tar::Archive::new(GzDecoder::new(file));
@@ -120,19 +118,18 @@ fn add(archive: &mut tar::Builder<Vec<u8>>, name: &str, program: &[u8]) -> io::R
     archive.append_data(&mut header, name, program)
 }
 
-/// Compresses an archive: fast, since a LAN is fast too.
+/// Compresses an archive at a fast level, which suits a LAN.
 ///
 /// # Errors
-/// None, in memory.
+/// Never in practice, since it writes to memory.
 pub fn compress(tar: &[u8]) -> io::Result<Vec<u8>> {
     let mut packed = GzEncoder::new(Vec::with_capacity(tar.len() / 2), Compression::fast());
     io::Write::write_all(&mut packed, tar)?;
     packed.finish()
 }
 
-/// Cuts off what comes after the segments of an ELF file, which is all that is loaded when it runs.
-/// The rest is for linkers and debuggers, and most of a program that was built here. Any other file
-/// stays as it is.
+/// Strips everything after the segments of an ELF file. That part is only for linkers and
+/// debuggers, and is most of a development build. Other files are returned unchanged.
 fn without_sections(mut file: Vec<u8>) -> Vec<u8> {
     let Some(end) = end_of_segments(&file) else { return file };
     file.truncate(end);
@@ -146,7 +143,7 @@ fn without_sections(mut file: Vec<u8>) -> Vec<u8> {
 
 /// Returns where the last segment of an ELF file ends.
 fn end_of_segments(file: &[u8]) -> Option<usize> {
-    // 64 bits, the least significant byte first.
+    // 64-bit, little-endian.
     file.strip_prefix(b"\x7fELF\x02\x01")?;
     let number = |at: usize, bytes: usize| {
         let bytes = file.get(at..at.checked_add(bytes)?)?;
@@ -164,7 +161,7 @@ fn end_of_segments(file: &[u8]) -> Option<usize> {
     (end > table && end <= file.len()).then_some(end)
 }
 
-/// Returns the newest version of glibc whose symbols a program asks for.
+/// Returns the newest glibc version whose symbols a binary requires.
 fn glibc(program: &[u8]) -> String {
     let minor = |at: usize| {
         let rest = program.get(at + GLIBC.len()..)?;
@@ -185,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_runs_without_what_is_cut_off() {
+    fn stripped_binary_still_runs() {
         let own = std::env::current_exe().unwrap();
         let whole = std::fs::read(&own).unwrap();
         let cut = without_sections(whole.clone());
@@ -201,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn other_files_stay_as_they_are() {
+    fn non_elf_files_are_unchanged() {
         for file in [&b""[..], b"#!/bin/sh\n", b"\x7fELF\x02\x01", &[0xff; 100]] {
             assert_eq!(without_sections(file.to_vec()), file);
         }

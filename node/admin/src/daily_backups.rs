@@ -1,7 +1,7 @@
-//! A backup of every day on which something has changed, in the data folder.
+//! Daily backups in the data folder, made only if the state has changed.
 //!
-//! Every machine holds everything anyway. These are for what is the same on all of them: something
-//! that was deleted or overwritten by mistake.
+//! Replication already protects against a lost machine. These protect against mistakes that
+//! replicate, such as deleting or overwriting something.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter};
@@ -14,16 +14,16 @@ use nexus_raft::{Backup, Cluster, Fresh};
 use nexus_rt::{Clock, Jobs};
 use tokio_util::sync::CancellationToken;
 
-/// How old the newest one is when the next one is due.
-const EVERY: Duration = Duration::from_secs(24 * 60 * 60);
-/// How often to look. A machine that is opened for an hour a day gets its backups, too.
-const LOOK: Duration = Duration::from_secs(10 * 60);
-/// How many bytes all but the newest one may take together.
+/// The interval between backups.
+const BACKUP_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
+/// The interval between checks. It is short, so a machine that runs an hour a day gets backups.
+const POLL_INTERVAL: Duration = Duration::from_secs(10 * 60);
+/// The maximum total size of all backups but the newest.
 const OLDER_BYTES_MAX: u64 = 1 << 30;
-/// How many bytes of the disk must stay free: a node that cannot write stops.
+/// The disk space that must stay free, since a node that cannot write stops.
 const RESERVE_BYTES: u64 = 1 << 30;
 
-/// Parses the name of a daily backup into when it was made and up to which entry it reaches.
+/// Parses the name of a daily backup into its time and its last applied index.
 fn parse(name: &str) -> Option<(u64, u64)> {
     let (at, applied) = name.strip_prefix("nexus-")?.strip_suffix(".tar")?.split_once('-')?;
     let at = jiff::civil::DateTime::strptime("%Y%m%dT%H%M%SZ", at).ok()?;
@@ -38,23 +38,23 @@ pub struct Daily {
     pub cluster: Cluster,
     /// The clock.
     pub clock: Arc<dyn Clock>,
-    /// Where the writing is done.
+    /// Runs the blocking writes.
     pub jobs: Jobs,
     /// The data folder.
     pub data: PathBuf,
-    /// How many are kept; 0 for no backups.
+    /// The number of backups to keep; 0 disables them.
     pub keep: u32,
 }
 
 impl Daily {
-    /// Makes one whenever it is due, until the node stops.
+    /// Makes a backup whenever one is due, until the node stops.
     pub async fn run(self, token: CancellationToken) {
         let work = async {
             if self.keep == 0 {
                 return;
             }
             loop {
-                tokio::time::sleep(LOOK).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
                 if let Err(error) = self.make_if_due().await {
                     let folder = self.data.join(BACKUPS);
                     tracing::warn!("{}: no backup today: {error:#}", folder.display());
@@ -88,22 +88,22 @@ impl Daily {
 
 /// A backup in the folder.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Kept {
+struct BackupFile {
     at: u64,
     applied: u64,
     bytes: u64,
     path: PathBuf,
 }
 
-impl Kept {
-    /// Returns whether the next one is due. One from the future says nothing.
+impl BackupFile {
+    /// Returns whether the next backup is due. A timestamp far in the future does not delay it.
     fn is_old(&self, now: u64) -> bool {
-        now.abs_diff(self.at) >= u64::try_from(EVERY.as_millis()).unwrap_or(u64::MAX)
+        now.abs_diff(self.at) >= u64::try_from(BACKUP_INTERVAL.as_millis()).unwrap_or(u64::MAX)
     }
 }
 
 /// Returns the backups of a folder, oldest first.
-fn list(folder: &Path) -> io::Result<Vec<Kept>> {
+fn list(folder: &Path) -> io::Result<Vec<BackupFile>> {
     let entries = match fs::read_dir(folder) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -113,13 +113,13 @@ fn list(folder: &Path) -> io::Result<Vec<Kept>> {
     for entry in entries {
         let entry = entry?;
         let Some((at, applied)) = entry.file_name().to_str().and_then(parse) else { continue };
-        kept.push(Kept { at, applied, bytes: entry.metadata()?.len(), path: entry.path() });
+        kept.push(BackupFile { at, applied, bytes: entry.metadata()?.len(), path: entry.path() });
     }
     kept.sort();
     Ok(kept)
 }
 
-/// Writes a backup under its name once it is whole.
+/// Writes a backup, which gets its name only once it is complete.
 fn save(backup: &Backup, path: &Path) -> anyhow::Result<()> {
     let folder = path.parent().unwrap_or_else(|| Path::new("."));
     fs::create_dir_all(folder)?;
@@ -135,10 +135,10 @@ fn save(backup: &Backup, path: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Deletes the oldest backups: what is beyond the number, and beyond the bytes.
+/// Deletes the oldest backups that exceed the count or the size limit.
 fn prune(folder: &Path, keep: u32) -> anyhow::Result<()> {
     let (mut count, mut older_bytes) = (0, 0_u64);
-    for Kept { bytes, path, .. } in list(folder)?.into_iter().rev() {
+    for BackupFile { bytes, path, .. } in list(folder)?.into_iter().rev() {
         if count > 0 {
             older_bytes = older_bytes.saturating_add(bytes);
         }
@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_tells_when_and_up_to_where() {
+    fn backup_name_has_time_and_index() {
         let name = backup_name(1_764_561_600_000, Some(42));
         assert_eq!(name, "nexus-20251201T040000Z-42.tar");
         assert_eq!(parse(&name), Some((1_764_561_600_000, 42)));

@@ -1,5 +1,5 @@
-//! Everything that people put in, as files that need no nexus: JSON for programs, Markdown for
-//! people, and the files of projects as they are.
+//! Exports all user data as plain files: JSON for programs, Markdown for people, and project files
+//! unchanged.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -21,13 +21,13 @@ use nexus_node_tools::messaging::conversations::profile;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-/// Bytes of a file that are read at a time.
+/// The number of bytes of a file to read at once.
 const PART_BYTES: u64 = 1 << 20;
 /// The longest parts of a numbered file name, which must fit into 200 bytes with its number.
 const STEM_BYTES_MAX: usize = 150;
 const EXTENSION_BYTES_MAX: usize = 25;
 
-/// Why an export broke off.
+/// An error during an export.
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
     /// A file cannot be written.
@@ -51,7 +51,7 @@ pub enum ExportError {
     },
 }
 
-/// How much was written.
+/// The number of exported items of each kind.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Exported {
@@ -142,7 +142,7 @@ fn count<T>(list: &[T]) -> u64 {
 /// A message of any kind.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Said {
+struct ExportedMessage {
     id: u64,
     timestamp: String,
     from: String,
@@ -157,8 +157,8 @@ struct Said {
     text: String,
 }
 
-impl Said {
-    /// Writes it for people. Its text is Markdown already, as far as it is.
+impl ExportedMessage {
+    /// Appends the message to a Markdown transcript. Its text is treated as Markdown.
     fn put_into(&self, text: &mut String) {
         let Self { id, timestamp, from, text: said, .. } = self;
         let name = self.sender_name.as_deref().unwrap_or(from);
@@ -169,21 +169,21 @@ impl Said {
     }
 }
 
-fn transcript(title: &str, said: &[Said]) -> String {
+fn transcript(title: &str, said: &[ExportedMessage]) -> String {
     let mut text = format!("# {title}\n\n");
     said.iter().for_each(|message| message.put_into(&mut text));
     text
 }
 
 /// Returns all messages of a room.
-fn messages(state: &impl Read, room: &Room) -> Result<Vec<Said>, Fault> {
+fn messages(state: &impl Read, room: &Room) -> Result<Vec<ExportedMessage>, Fault> {
     let mut said = Vec::new();
     let mut last = 0;
     loop {
         let page = chat::after(state, room, last, usize::MAX)?;
         let Some(message) = page.last() else { return Ok(said) };
         last = message.id;
-        said.extend(page.into_iter().map(|message| Said {
+        said.extend(page.into_iter().map(|message| ExportedMessage {
             id: message.id,
             timestamp: time::text(message.at),
             from: message.from,
@@ -235,7 +235,7 @@ fn write_mail(
     let mut said = Vec::new();
     for row in mail::all(state) {
         let (to, envelope, text) = row?;
-        said.push(Said {
+        said.push(ExportedMessage {
             id: envelope.id,
             timestamp: time::text(envelope.at),
             from: envelope.from,
@@ -351,7 +351,7 @@ fn write_tasks(
     root.json("tasks.json", &list)
 }
 
-/// Returns a value as JSON names it.
+/// Returns the JSON name of an enum value.
 fn word(value: &impl Serialize) -> String {
     let json = serde_json::to_value(value).unwrap_or_default();
     json.as_str().unwrap_or_default().to_owned()
@@ -381,12 +381,12 @@ impl Folder {
         Self::new(&self.path.join(name))
     }
 
-    /// Returns a name for an id that is free here and good in a path.
+    /// Returns an unused, path-safe name for an id.
     fn free_name(&mut self, id: &str) -> String {
         self.free_file_name(id, "")
     }
 
-    /// Does the same with a name that ends in a file's extension, which stays at the end.
+    /// Like [`Self::free_name`], keeping the extension `end` at the end.
     fn free_file_name(&mut self, id: &str, end: &str) -> String {
         // Shortened in two parts, so that there is always room for a number.
         let shorten =

@@ -15,9 +15,9 @@ use nexus_raft::Cluster;
 
 use crate::lan::{Lan, LanError};
 
-/// How long a code is valid unless the user says otherwise.
+/// The default lifetime of an invite code.
 const TTL_SECONDS: u64 = 3_600;
-/// What to do if it is not known whether an invite was changed. Doing it again does no harm.
+/// The hint for an invite change with an unknown outcome. Repeating it is harmless.
 const HOW_TO_CHECK: &str = "look at `nexus invite list`, and do it again";
 
 /// Opens the LAN, tells the cluster how to reach this node, and creates an invite code.

@@ -1,9 +1,8 @@
-//! This node and the LAN: where its cluster port is bound, what it tells others about that, and
-//! what it hears.
+//! The node on the LAN: binding the cluster port, advertising its addresses, and discovery.
 //!
-//! A new node is bound to loopback, and silent. `nexus invite` and `--join` are the user's consent
-//! to open the LAN; so is an address given by `--cluster`. Whatever changes (addresses of
-//! interfaces, members, invites, that consent), one job brings everything back into agreement.
+//! A new node binds to loopback and announces nothing. `nexus invite`, `--join` or an address in
+//! `--cluster` is the user's consent to open the LAN. One job reconciles the announcements and the
+//! log whenever interfaces, members, invites or that consent change.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -22,14 +21,14 @@ use serde_json::Value;
 use tokio::sync::{Mutex, Notify, watch};
 use tokio_util::sync::CancellationToken;
 
-/// How often to look at this machine's addresses where the system does not tell of changes.
-const LOOK: Duration = Duration::from_secs(60);
-/// How soon to try to tell the cluster again if there was no leader.
-const AGAIN: Duration = Duration::from_secs(5);
-/// How long a start waits for a new name; without a leader, the name comes later.
-const RENAME_LIMIT: Duration = Duration::from_secs(3);
+/// The poll interval for this machine's addresses, where the system does not report changes.
+const POLL_INTERVAL: Duration = Duration::from_secs(60);
+/// The delay before updating the cluster again after there was no leader.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+/// The time that a start waits for a rename. Without a leader, the rename happens later.
+const RENAME_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Why the LAN cannot be opened or closed.
+/// An error in opening or closing the LAN.
 #[derive(Debug, thiserror::Error)]
 pub enum LanError {
     /// The cluster's port cannot be opened.
@@ -69,7 +68,7 @@ pub fn own_name(handle: &Cluster) -> Result<Option<String>, ReadError> {
     Ok(member.map(|member| member.name))
 }
 
-/// Starts discovery: silent until told otherwise.
+/// Starts discovery, which announces nothing yet.
 pub fn start_discovery(config: &Config, clock: &Arc<dyn Clock>, jobs: &Jobs) -> Discovery {
     let lan = if config.mdns {
         nexus_discovery::Lan::Mdns(nexus_discovery::mdns::Options::default())
@@ -85,8 +84,8 @@ pub fn start_discovery(config: &Config, clock: &Arc<dyn Clock>, jobs: &Jobs) -> 
     })
 }
 
-/// Checks once whether each seed can be resolved, and names the field of one that cannot: otherwise
-/// a typo would only show on the day on which the seed is needed.
+/// Resolves each seed once, and warns of failures. Otherwise a typo would go unnoticed until the
+/// seed is needed.
 pub async fn check_seeds(seeds: Vec<GivenSeed>, token: CancellationToken) {
     let work = async {
         for GivenSeed { seed, field } in seeds {
@@ -98,7 +97,7 @@ pub async fn check_seeds(seeds: Vec<GivenSeed>, token: CancellationToken) {
     token.run_until_cancelled(work).await;
 }
 
-/// Returns the addresses to tell others for a place bound at `bound`.
+/// Returns the addresses to advertise for a port that is bound at `bound`.
 pub fn advertised(place: Place, bound: SocketAddr, settings: &[Advertised]) -> Vec<SocketAddr> {
     let port = bound.port();
     if place == Place::Silent {
@@ -122,12 +121,10 @@ pub fn advertised(place: Place, bound: SocketAddr, settings: &[Advertised]) -> V
     }
 }
 
-/// Returns whether an address leads to this node itself, which is bound at `bound`, tells others
-/// `told`, and runs on the machine with the addresses `here`: one list of seeds often serves all
-/// machines.
+/// Returns whether an address leads to this node, which is bound at `bound`, advertises `told`, and
+/// has the interface addresses `here`. All machines often share one list of seeds.
 ///
-/// What counts is where the node is now. The address that the cluster has on record for it may
-/// belong to another machine by now.
+/// Only current addresses count: the one in the log may belong to another machine by now.
 fn is_own(address: SocketAddr, bound: SocketAddr, told: &[SocketAddr], here: &[IpAddr]) -> bool {
     let at_port = address.port() == bound.port();
     let everywhere = bound.ip().is_unspecified() && here.contains(&address.ip());
@@ -141,23 +138,23 @@ pub struct Lan {
     discovery: Discovery,
     settings: PathBuf,
     advertise: Vec<Advertised>,
-    /// Whether the user gave addresses where members may be.
+    /// Set if the user gave seed addresses.
     has_seeds: bool,
-    /// Whether the LAN may hear of this node by multicast DNS.
+    /// Enables announcements by multicast DNS.
     mdns: bool,
-    /// The name that the user gave this node, until the cluster has been asked for it.
+    /// The name that the user gave this node, until it has been requested from the cluster.
     wanted: std::sync::Mutex<Option<String>>,
-    /// What tells this machine from others.
+    /// The unique id of this machine.
     host: String,
     place: watch::Sender<Place>,
-    /// This machine has slept.
+    /// Signals that this machine has woken from sleep.
     woken: Notify,
-    /// One change at a time.
+    /// Serializes opening and closing.
     changing: Mutex<()>,
 }
 
 impl Lan {
-    /// Makes the handle.
+    /// Creates the handle.
     pub fn new(config: &Config, cluster: Cluster, discovery: Discovery) -> Self {
         Self {
             cluster,
@@ -174,12 +171,12 @@ impl Lan {
         }
     }
 
-    /// Returns where others reach this node.
+    /// Returns this node's advertised addresses.
     pub fn addresses(&self) -> Vec<SocketAddr> {
         advertised(*self.place.borrow(), self.cluster.address(), &self.advertise)
     }
 
-    /// Opens the LAN if it is not open yet, and remembers that, with the cluster's id.
+    /// Opens the LAN if needed, and saves that in the settings with the cluster's id.
     ///
     /// # Errors
     /// If the port cannot be bound, or the settings cannot be written.
@@ -202,22 +199,22 @@ impl Lan {
         bound.map_err(|source| LanError::Rebind { address, source })
     }
 
-    /// Tells the cluster how to reach this node.
+    /// Writes this node's addresses to the log.
     pub(crate) async fn describe(&self) -> Result<Vec<SocketAddr>, ProposeError> {
         let addresses = self.addresses();
         self.cluster.describe(None, self.host.clone(), addresses.clone()).await?;
         Ok(addresses)
     }
 
-    /// Asks the cluster for the name that the user gave, if this node has another one; waits a
-    /// moment, and returns the name that it has then. Without a leader, the new name comes later.
+    /// Requests the name that the user gave, if it differs from `name`. Waits briefly, and returns
+    /// the current name. Without a leader, the rename happens later.
     pub async fn rename(&self, name: String) -> String {
         let wanted = self.wanted();
         if wanted.as_ref().is_none_or(|wanted| *wanted == name) {
             self.named();
             return name;
         }
-        match tokio::time::timeout(RENAME_LIMIT, self.take_name()).await {
+        match tokio::time::timeout(RENAME_TIMEOUT, self.take_name()).await {
             Ok(Ok(())) => match own_name(&self.cluster) {
                 Ok(Some(name)) => name,
                 Ok(None) | Err(_) => name,
@@ -226,7 +223,7 @@ impl Lan {
         }
     }
 
-    /// Asks the cluster for the wanted name, and logs what came of it.
+    /// Requests the wanted name from the cluster, and logs the outcome.
     async fn take_name(&self) -> Result<(), ProposeError> {
         let Some(wanted) = self.wanted() else { return Ok(()) };
         let before = own_name(&self.cluster).ok().flatten();
@@ -261,7 +258,7 @@ impl Lan {
         *nexus_rt::lock(&self.wanted) = None;
     }
 
-    /// Goes back to loopback, and to being silent.
+    /// Rebinds to loopback, and stops announcing.
     ///
     /// # Errors
     /// If the cluster has other members, or its address is set explicitly.
@@ -287,21 +284,21 @@ impl Lan {
         Ok(())
     }
 
-    /// Announces this node anew, and looks again for the others: this machine has slept, perhaps
-    /// for longer than announcements last, and perhaps in another network.
+    /// Restarts announcements and the search for members after a sleep. The announcements may have
+    /// expired, and the network may have changed.
     pub fn wake_up(&self) {
         self.discovery.rebuild();
         self.woken.notify_one();
     }
 
-    /// Says goodbye on the LAN.
+    /// Withdraws this node's announcement from the LAN.
     pub async fn goodbye(&self, limit: Duration) {
         if !self.discovery.withdraw(limit).await {
             tracing::debug!("the goodbye on the LAN could not be sent in time");
         }
     }
 
-    /// Keeps everything in agreement until the process stops.
+    /// Reconciles discovery and the log after every change, until the process stops.
     pub async fn follow(self: Arc<Self>, token: CancellationToken) {
         let mut members = self.cluster.members_changed();
         let mut place = self.place.subscribe();
@@ -315,7 +312,7 @@ impl Lan {
                 found.mark_unchanged();
                 let present = *place.borrow();
                 let open = present.is_open() && self.mdns;
-                // Seeds can be resolved on loopback too, but that must not be heard on the LAN.
+                // Seeds also work on loopback, but the search must send nothing to the LAN then.
                 let at_seeds = self.has_seeds && present != Place::Silent && !self.mdns;
                 let looks = open || at_seeds;
                 let cluster = ClusterHint::of(self.cluster.cluster_id());
@@ -325,7 +322,8 @@ impl Lan {
                     (None, false) | (Some(_), true) => {}
                 }
                 self.hand_on_seeds(search.as_ref());
-                let again = if self.agree(cluster, open).await { LOOK } else { AGAIN };
+                let again =
+                    if self.agree(cluster, open).await { POLL_INTERVAL } else { RETRY_DELAY };
                 tokio::select! {
                     changed = members.changed() => {
                         if changed.is_err() { return; }
@@ -345,7 +343,7 @@ impl Lan {
         token.run_until_cancelled(work).await;
     }
 
-    /// Lets the log dial the user's seeds: any other member may be at any of them.
+    /// Passes the seed addresses to the transport. Any member may be at any of them.
     fn hand_on_seeds(&self, search: Option<&Search>) {
         let found = search.map(Search::candidates).unwrap_or_default();
         let seeds = found.into_iter().filter(|found| found.provenance == Provenance::Seed);
@@ -362,7 +360,7 @@ impl Lan {
         }
     }
 
-    /// Makes everything agree once; returns false if the cluster could not be told.
+    /// Reconciles once. Returns false if the cluster could not be updated.
     async fn agree(&self, hint: ClusterHint, open: bool) -> bool {
         let state = self.cluster.read_local(|view| {
             let members = cluster::members(view)?;
@@ -383,8 +381,8 @@ impl Lan {
             }
         }
         if open {
-            // Ended ones too, after the open ones: a machine that comes with one must be told so,
-            // and not look forever.
+            // Ended invites are announced too, after the open ones, so that a machine with an
+            // expired code gets an error instead of searching forever.
             let (open, ended): (Vec<_>, Vec<_>) =
                 invites.into_iter().partition(|invite| invite.state == InviteState::Open);
             let ids = open.iter().chain(&ended).filter_map(|invite| invite.id.parse().ok());
@@ -422,11 +420,11 @@ impl Lan {
         }
     }
 
-    /// Tells the cluster how to reach this node, if it does not know.
+    /// Writes this node's addresses to the log if they have changed.
     async fn tell(&self, own: Option<&Member>) -> bool {
         let addresses = self.addresses();
         let texts: Vec<String> = addresses.iter().map(SocketAddr::to_string).collect();
-        // A removed member has nothing to tell, and a silent one has nobody to tell it to.
+        // Removed members and nodes on loopback have nothing to advertise.
         let Some(own) = own else { return true };
         if self.wanted().is_some()
             && let Err(error) = self.take_name().await
@@ -462,14 +460,14 @@ mod tests {
     }
 
     #[test]
-    fn no_member_is_looked_for_where_this_node_is() {
+    fn own_addresses_are_not_used_as_seeds() {
         let here = ["127.0.0.1", "10.0.0.5", "2001:db8::5"].map(|ip| ip.parse().unwrap());
         let told = [at("10.0.0.5:5689"), at("203.0.113.9:7777")];
         for (bound, address, own) in [
             ("[::]:5689", "10.0.0.5:5689", true),
             ("[::]:5689", "[2001:db8::5]:5689", true),
             ("[::]:5689", "127.0.0.1:5689", true),
-            // Where a router leads to it.
+            // An address that a router forwards to this node.
             ("[::]:5689", "203.0.113.9:7777", true),
             ("[::]:5689", "10.0.0.6:5689", false),
             // Another node of this machine.
@@ -483,7 +481,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_told_follows_the_place() {
+    fn advertised_addresses_follow_the_bind_address() {
         let bound = at("127.0.0.1:7000");
         assert_eq!(advertised(Place::Silent, bound, &[]), [bound]);
         let given = Place::Given(at("127.0.0.1:0"));

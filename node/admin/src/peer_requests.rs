@@ -1,7 +1,6 @@
-//! What members ask each other beside the log, and who answers.
+//! Dispatches requests between members that do not go through the log.
 //!
-//! It comes over the connections that members have anyway, so a machine that is no member can
-//! neither ask nor answer.
+//! They use the cluster's authenticated connections, so only members can send or answer them.
 
 use std::sync::{Arc, Weak};
 
@@ -15,16 +14,17 @@ use nexus_raft::Answers;
 
 use crate::upgrade::{Programs, UpgradeRequest};
 
-/// Answers the questions of other members.
+/// Answers the requests of other members.
 #[derive(Debug)]
 pub struct Questions {
     programs: Programs,
-    /// They hold the cluster, which holds this: the databases would never be closed.
+    /// Weak, because `Agents` holds the cluster, which holds this. A cycle would keep the databases
+    /// open.
     agents: Weak<Agents>,
 }
 
 impl Questions {
-    /// Creates it.
+    /// Creates the dispatcher.
     pub fn new(programs: Programs, agents: &Arc<Agents>) -> Self {
         Self { programs, agents: Arc::downgrade(agents) }
     }

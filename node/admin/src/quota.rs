@@ -9,7 +9,7 @@ use nexus_node_core::errors;
 use nexus_node_format::time;
 use nexus_raft::{Cluster, Request};
 
-/// What to do if it is not known whether the quota was set. Setting it again does no harm.
+/// The hint for a quota change with an unknown outcome. Repeating it is harmless.
 const HOW_TO_CHECK: &str = "look at `nexus quota`, and do it again";
 
 /// Returns the quota, and how much of it is used.

@@ -13,8 +13,8 @@ use nexus_raft::{
 
 use crate::damaged_files;
 
-/// How many days before a certificate expires a failed renewal is worth a warning. That is a
-/// quarter of its life; it should have been renewed at half of it.
+/// The remaining days at which a failed certificate renewal causes a warning: a quarter of the
+/// lifetime. Renewal starts at half.
 const CERTIFICATE_WARNING_DAYS: u64 = 90;
 
 /// Returns the cluster as its leader sees it, or as this node sees it if no leader answers.
@@ -45,7 +45,7 @@ pub async fn view(context: &Context) -> ClusterView {
     view
 }
 
-/// Returns a warning about messages that wait on this machine, the first of them since then.
+/// Returns a warning about this machine's queued messages. `since` is the time of the oldest.
 fn queued_warning(count: usize, since: u64, is_cut_off: bool) -> String {
     let (noun, verb) = if count == 1 { ("message", "waits") } else { ("messages", "wait") };
     let since = time::text(since);
@@ -119,7 +119,7 @@ fn member_view(member: &MemberStatus) -> MemberView {
         },
         addresses: member.addresses.clone(),
         version: member.version.clone(),
-        // Of one that does not answer, the leader may know nothing but the length of the log.
+        // The leader may not know the position of an unreachable member.
         lag: matches!(member.state, nexus_raft::MemberState::Up | nexus_raft::MemberState::Joining)
             .then_some(member.lag),
         since: (member.since > 0).then(|| time::text(member.since)),
@@ -134,7 +134,7 @@ fn moved_on(status: &Status) -> impl Iterator<Item = &str> {
     gone.map(|member| member.name.as_str())
 }
 
-/// Returns warnings: which machines writes depend on, and which one alone can let others in.
+/// Returns warnings about the quorum, and about the machines that can admit new members.
 fn warnings(status: &Status) -> Vec<String> {
     let refused = status.refused.as_ref();
     let mut warnings: Vec<String> = refused
@@ -158,7 +158,7 @@ fn warnings(status: &Status) -> Vec<String> {
     };
     let (up, away) = (voters(true), voters(false));
     if !status.members.is_empty() && status.members.iter().all(|it| it.id != status.node) {
-        // The voters no longer concern it.
+        // The voters are irrelevant to a removed node.
         warnings.push(
             "this node is no longer a member of the cluster: it was removed; to come back, type \
              `nexus invite` on a member; then, here, `nexus down`, and the command that it has \
@@ -203,7 +203,7 @@ fn warnings(status: &Status) -> Vec<String> {
     warnings
 }
 
-/// Returns who runs an older program than others, and what to do about it.
+/// Returns a warning about members that run an older version.
 fn older_warning(status: &Status) -> Option<String> {
     let known = || status.members.iter().filter(|member| !member.version.is_empty());
     let newest = versions::newest(known().map(|member| member.version.as_str()))?;
@@ -218,7 +218,7 @@ fn older_warning(status: &Status) -> Option<String> {
     })
 }
 
-/// Returns a warning about the key that lets machines join, if one machine alone has it, or none.
+/// Returns a warning if at most one machine holds the authority key that admits new members.
 fn key_warning(signers: &[String], status: &Status) -> Option<String> {
     match signers {
         [alone] => (status.members.len() > 1).then(|| {
@@ -282,8 +282,8 @@ pub fn digest(handle: &Cluster) -> Result<DigestView, ApiError> {
     })
 }
 
-/// Returns the error for the removal of the only signer, which says what would be lost with it. The
-/// cluster does not know who else has copies of its key.
+/// Returns the error for removing the only signer. The cluster cannot know whether the key has a
+/// backup.
 fn only_signer_protected(name: &str) -> ApiError {
     ApiError::new(
         ErrorCode::Conflict,
@@ -329,7 +329,7 @@ pub async fn remove(handle: &Cluster, name: &str, force: bool) -> Result<Done, A
     };
     handle.remove(member.id).await.map_err(|error| {
         let error = errors::admin_write_failed("node remove", error, how_to_check);
-        // An earlier removal is about to be finished.
+        // An earlier removal is about to finish.
         if error.code == ErrorCode::Busy { error.with_retry_after(1) } else { error }
     })?;
     Ok(Done::new(format!(
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn warnings_are_sentences_about_however_many() {
+    fn warnings_use_singular_and_plural() {
         for (status, words) in [
             (
                 status(2, 0, &[("desk", Up), ("box", Down), ("lap", Down)]),
@@ -392,14 +392,14 @@ mod tests {
     }
 
     #[test]
-    fn a_single_copy_is_said() {
+    fn single_copy_causes_a_warning() {
         let alone = Status { single_copy: Some(true), ..status(1, 0, &[("desk", Up)]) };
         let words = "what is written now is on the disk of desk alone";
         assert!(warnings(&alone).iter().any(|it| it.starts_with(words)), "{:?}", warnings(&alone));
     }
 
     #[test]
-    fn a_removed_node_says_that_and_nothing_about_voters() {
+    fn removed_node_warns_only_of_its_removal() {
         let mut removed = status(2, 0, &[("desk", Down), ("box", Down)]);
         removed.node = 9;
         let found = warnings(&removed);
@@ -408,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn whose_state_differs_is_named_for_programs_and_people() {
+    fn diverged_members_are_named() {
         assert_eq!(cluster_view(&differing(None), 1).differs, None);
         let odd = Difference { index: 128, majority: true, members: vec![7] };
         let view = cluster_view(&differing(Some(odd)), 1);
@@ -429,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_is_worth_a_warning_when_its_end_is_near_and_nobody_renews_it() {
+    fn unrenewed_certificate_warns_near_expiry() {
         let life = |days_left, trouble: Option<&str>| CertificateLife {
             days_left,
             trouble: trouble.map(str::to_owned),

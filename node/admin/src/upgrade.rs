@@ -1,7 +1,7 @@
-//! The programs of other members: whose is newer, and how it gets here.
+//! Transfers nexus binaries between members, for `nexus upgrade`.
 //!
-//! It comes over the same connections as everything between members, so a machine that is no member
-//! can neither ask for a program nor offer one.
+//! Transfers use the cluster's authenticated connections, so only members can request or offer a
+//! binary.
 
 use std::io;
 use std::sync::Arc;
@@ -24,37 +24,37 @@ use tokio::time::Instant;
 
 use crate::binaries;
 
-/// How much of a program is sent at a time.
+/// The size of one transferred part.
 const PART_BYTES: usize = 1 << 20;
-/// How long a part may take, or a description, for which the program is packed first.
-const ANSWER_LIMIT: Duration = Duration::from_secs(20);
-/// How long the packed program is kept after the last question about it.
-const KEEP: Duration = Duration::from_secs(60);
+/// The timeout for a part, or for a description, which requires packing the binaries first.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// The time for which the archive stays cached after the last request.
+const CACHE_TTL: Duration = Duration::from_secs(60);
 
-/// A program that another member can have.
+/// The metadata of a binary that a member offers.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Description {
     version: String,
-    /// The system and the processor that run it.
+    /// The operating system and the architecture.
     system: String,
     hash: String,
     bytes: usize,
 }
 
-/// The packed program, as long as somebody asks for it.
+/// The cached archive of the binaries.
 #[derive(Debug, Clone)]
-struct Kept {
+struct CachedArchive {
     description: Description,
     bytes: Bytes,
     asked: Instant,
 }
 
-/// Answers the questions of other members about this node's program.
+/// Serves this node's binaries to other members.
 #[derive(Debug, Clone)]
 pub struct Programs {
     jobs: Jobs,
-    kept: Arc<Mutex<Option<Kept>>>,
+    kept: Arc<Mutex<Option<CachedArchive>>>,
 }
 
 /// A request of another node for this node's binaries.
@@ -73,19 +73,19 @@ pub(crate) enum UpgradeRequest {
 }
 
 impl Programs {
-    /// Creates it; the program is packed when the first member asks.
+    /// Creates the server. The binaries are packed on the first request.
     pub fn new(jobs: Jobs) -> Self {
         Self { jobs, kept: Arc::default() }
     }
 
-    /// Says which program this is.
+    /// Returns the description of this node's binaries.
     pub(crate) async fn describe(&self) -> Result<Bytes, String> {
         let kept = self.keep().await?;
         let text = serde_json::to_vec(&kept.description);
         text.map(Bytes::from).map_err(|error| error.to_string())
     }
 
-    /// Returns a part of it; nothing after its end.
+    /// Returns a part of the archive; empty after its end.
     pub(crate) async fn part(&self, hash: &str, from: usize) -> Result<Bytes, String> {
         let kept = self.keep().await?;
         if hash != kept.description.hash {
@@ -95,8 +95,8 @@ impl Programs {
         Ok(if from < end { kept.bytes.slice(from..end) } else { Bytes::new() })
     }
 
-    /// Returns the packed program, and keeps it for the next question.
-    async fn keep(&self) -> Result<Kept, String> {
+    /// Returns the cached archive, packing it first if needed.
+    async fn keep(&self) -> Result<CachedArchive, String> {
         let mut present = self.kept.lock().await;
         let kept = match &mut *present {
             Some(kept) => kept,
@@ -106,7 +106,7 @@ impl Programs {
         Ok(kept.clone())
     }
 
-    async fn pack(&self) -> Result<Kept, String> {
+    async fn pack(&self) -> Result<CachedArchive, String> {
         let pack = || {
             let packed = binaries::pack_own()?;
             Ok::<_, io::Error>((binaries::compress(&packed.tar)?, packed.hash))
@@ -117,17 +117,17 @@ impl Programs {
         self.jobs.spawn("forget program", self.clone().forget());
         let description =
             Description { version: VERSION.to_owned(), system: system(), hash, bytes: bytes.len() };
-        Ok(Kept { description, bytes: bytes.into(), asked: Instant::now() })
+        Ok(CachedArchive { description, bytes: bytes.into(), asked: Instant::now() })
     }
 
-    /// Forgets the program once nobody asks for it any more: it is a third of a node's memory.
+    /// Drops the cached archive once it is unused: it takes a third of a node's memory.
     async fn forget(self) {
         let token = self.jobs.token();
         let wait = async {
             loop {
-                tokio::time::sleep(KEEP).await;
+                tokio::time::sleep(CACHE_TTL).await;
                 let mut present = self.kept.lock().await;
-                if present.as_ref().is_none_or(|kept| kept.asked.elapsed() >= KEEP) {
+                if present.as_ref().is_none_or(|kept| kept.asked.elapsed() >= CACHE_TTL) {
                     *present = None;
                     return;
                 }
@@ -137,16 +137,15 @@ impl Programs {
     }
 }
 
-/// Returns the system and the processor for which this program was built.
+/// Returns the operating system and the architecture of this binary.
 fn system() -> String {
     format!("{} {}", std::env::consts::OS, std::env::consts::ARCH)
 }
 
-/// Returns the program of this node, and the one that another machine offers: the newest, or
-/// that of the machine `from`.
+/// Returns this node's binary and the offer of another machine: the newest, or that of `from`.
 ///
 /// # Errors
-/// If there is no such machine, or if its program cannot be had.
+/// If there is no such machine, or its binary cannot be fetched.
 pub async fn program(context: &Context, from: Option<&str>) -> Result<ProgramView, ApiError> {
     let path = binaries::own().map_err(|error| ApiError::internal(error.to_string()))?;
     Ok(ProgramView {
@@ -156,10 +155,10 @@ pub async fn program(context: &Context, from: Option<&str>) -> Result<ProgramVie
     })
 }
 
-/// Returns what the archive of a machine's program consists of, and how many bytes it has.
+/// Returns the size and the byte stream of a machine's archive.
 ///
 /// # Errors
-/// If there is no such machine, or if its program cannot be had.
+/// If there is no such machine, or its binary cannot be fetched.
 pub async fn archive(
     context: &Context,
     from: &str,
@@ -171,7 +170,7 @@ pub async fn archive(
     let begin = (context.cluster.clone(), offer.hash, 0_usize);
     let parts = stream::try_unfold(begin, move |(cluster, hash, from)| async move {
         let part = UpgradeRequest::Part { hash: hash.clone(), from };
-        let part = put(&cluster, node, &part, ANSWER_LIMIT).await;
+        let part = put(&cluster, node, &part, REQUEST_TIMEOUT).await;
         let part = part.map_err(io::Error::other)?;
         let next = from.saturating_add(part.len());
         Ok((!part.is_empty()).then_some((part, (cluster, hash, next))))
@@ -218,7 +217,7 @@ async fn offered(
     Err(ApiError::new(ErrorCode::Conflict, text))
 }
 
-/// Returns the members that may have the program which is wanted, the best first.
+/// Returns the members to ask for a binary, best first.
 fn candidates<'a>(
     members: &'a [MemberStatus],
     own: NodeId,
@@ -252,7 +251,7 @@ fn candidates<'a>(
 }
 
 async fn described(cluster: &Cluster, node: NodeId) -> Result<Description, String> {
-    let text = put(cluster, node, &UpgradeRequest::Program, ANSWER_LIMIT).await;
+    let text = put(cluster, node, &UpgradeRequest::Program, REQUEST_TIMEOUT).await;
     let text = text.map_err(|error| error.to_string())?;
     serde_json::from_slice(&text).map_err(|error| format!("its answer cannot be read: {error}"))
 }
@@ -278,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_program_that_can_be_had_is_asked_for() {
+    fn newest_reachable_binary_is_preferred() {
         let up = MemberState::Up;
         let members = [
             member(1, "1000.0.0", up),
@@ -300,7 +299,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_program_arrives_in_parts_and_whole() {
+    async fn binary_is_transferred_in_parts() {
         let programs = Programs::new(Jobs::new());
         let described = programs.describe().await.unwrap();
         let Description { hash, bytes, system: for_system, version } =
