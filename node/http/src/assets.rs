@@ -1,4 +1,4 @@
-//! Assets of projects: files of up to 256 MiB, sent and fetched byte for byte.
+//! Routes that upload, download and delete project files of up to 256 MiB.
 
 use std::net::SocketAddr;
 use std::ops::Range;
@@ -31,8 +31,7 @@ const PUT: &str = "PUT of an asset";
 const DELETE: &str = "DELETE of an asset";
 const GET: &str = "GET of an asset";
 
-/// Content types by file extension, as far as readers make use of them. Everything else is plain
-/// bytes.
+/// Content types by file extension. Other files are `application/octet-stream`.
 const CONTENT_TYPES: [(&str, &str); 18] = [
     ("css", "text/css; charset=utf-8"),
     ("csv", "text/csv; charset=utf-8"),
@@ -56,7 +55,7 @@ const CONTENT_TYPES: [(&str, &str); 18] = [
 
 type AssetPathResult = Result<Path<(String, String)>, PathRejection>;
 
-/// The query: who makes the request, and under which request id.
+/// The query parameters: the caller and the request id.
 #[derive(Debug, Default)]
 pub(super) struct AssetQuery {
     instance_id: Option<String>,
@@ -159,7 +158,7 @@ pub async fn get(
     headers.insert(ACCEPT_RANGES, HeaderValue::from_static("bytes"));
     headers.insert(CONTENT_LENGTH, HeaderValue::from(range.end - range.start));
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type(&asset.name)));
-    // Browsers must not show a file as a page of this address: it is what its type says, or bytes.
+    // Browsers must not render an uploaded file as a page of this origin.
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(CONTENT_DISPOSITION, HeaderValue::from_static("attachment"));
     if let Ok(tag) = HeaderValue::from_str(&tag) {
@@ -249,7 +248,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn types_follow_from_names() {
+    fn content_type_follows_the_extension() {
         for (name, expected) in [
             ("a.png", "image/png"),
             ("a.b.PNG", "image/png"),
@@ -264,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn the_query_says_who_and_nothing_else() {
+    fn query_accepts_only_instance_and_request_id() {
         let read = |query: &str| {
             let uri = format!("/api/projects/web_shop/assets/a{query}").parse().unwrap();
             query::parse(&uri).and_then(|query| tool_call(PUT, query))

@@ -1,4 +1,4 @@
-//! A backup of everything that people put in, as one file.
+//! The route that downloads a backup.
 
 use std::sync::Arc;
 

@@ -1,10 +1,8 @@
-//! Bounds how much of the bodies of requests is in memory at once, and drains those that nobody
-//! wants.
+//! Limits the memory that request bodies use, and drains the bodies of refused requests.
 //!
-//! A client whose request is refused may still be sending its body. If the node closed the
-//! connection with unread bytes, the kernel would reset it, and the client would see a broken pipe
-//! instead of the error. So the rest of the body is read and discarded, up to a bound, while the
-//! answer is sent.
+//! A refused client may still be sending. If the node closed the connection with unread bytes, the
+//! kernel would reset it, and the client would see a broken pipe instead of the error. So the rest
+//! of the body is read and discarded, up to a limit, while the response is sent.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -20,24 +18,24 @@ use nexus_contract::{ApiError, ErrorCode};
 use nexus_rt::Jobs;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
-/// How many bytes of bodies are read and served at once. The text of a call is in memory about
-/// three times while it is parsed, so many long calls together stay below 100 MiB.
-const ROOM_BYTES: usize = 32 << 20;
-/// The smallest share of that which a body takes.
-const ROOM_STEP_BYTES: usize = 1 << 10;
-/// When to send a body again that found no room.
+/// The memory budget for all bodies. Parsing holds about three copies of a call, so the total stays
+/// below 100 MiB.
+const BUDGET_BYTES: usize = 32 << 20;
+/// The unit in which the budget is reserved.
+const BUDGET_UNIT_BYTES: usize = 1 << 10;
+/// The retry delay when the budget is used up.
 const BUSY_SECONDS: u64 = 1;
 
-/// How many bytes are drained after a refusal: five times the length of the longest call. Whoever
-/// sends more is sending a file, and may find out from a broken connection.
+/// The maximum number of bytes to drain: five times the longest call. A client that sends more gets
+/// a broken connection.
 const DRAIN_BYTES_MAX: u64 = 32 << 20;
 
-/// How long a body is drained: enough for [`DRAIN_BYTES_MAX`] at 50 Mbit/s, and no longer than a
+/// The timeout for draining: enough for [`DRAIN_BYTES_MAX`] at 50 Mbit/s, and no longer than a
 /// stopping node waits for its connections.
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// How many bodies are drained at once. Each takes one frame of memory, and this bounds how much a
-/// crowd of misbehaving clients can make the node read.
+/// The maximum number of concurrent drains, which limits what misbehaving clients can make the node
+/// read.
 const DRAINS_MAX: usize = 64;
 
 /// The bounds on the bodies of all requests.
@@ -55,7 +53,7 @@ pub struct Unread(oneshot::Receiver<Body>);
 impl Bodies {
     /// Creates the bounds. Bodies are drained by jobs of `jobs`.
     pub fn new(jobs: Jobs) -> Self {
-        let room = Arc::new(Semaphore::new(ROOM_BYTES / ROOM_STEP_BYTES));
+        let room = Arc::new(Semaphore::new(BUDGET_BYTES / BUDGET_UNIT_BYTES));
         Self { jobs, room, drains: Arc::new(Semaphore::new(DRAINS_MAX)) }
     }
 
@@ -63,12 +61,12 @@ impl Bodies {
     /// length may be as long as any call.
     ///
     /// # Errors
-    /// `busy`, if other bodies take up the room.
+    /// `busy` if other bodies have used up the budget.
     pub fn admit(&self, body: &Body) -> Result<OwnedSemaphorePermit, ApiError> {
         let length = HttpBody::size_hint(body).exact();
         let length = length.and_then(|length| usize::try_from(length).ok());
         let length = length.unwrap_or(CALL_BYTES_MAX).min(CALL_BYTES_MAX);
-        let steps = u32::try_from(length.div_ceil(ROOM_STEP_BYTES)).unwrap_or(u32::MAX);
+        let steps = u32::try_from(length.div_ceil(BUDGET_UNIT_BYTES)).unwrap_or(u32::MAX);
         Arc::clone(&self.room).try_acquire_many_owned(steps).map_err(|_full| {
             let text = "too many long requests are being read: send it again in a moment; nothing \
                         was done";
@@ -95,7 +93,7 @@ impl Bodies {
         };
         let Ok(permit) = Arc::clone(&self.drains).try_acquire_owned() else { return };
         self.jobs.spawn("rest of body", async move {
-            // Clients that send slowly or too much, or disappear, are left alone.
+            // Errors and timeouts only end the drain.
             drop(tokio::time::timeout(DRAIN_TIME_MAX, drain(body)).await);
             drop(permit);
         });
@@ -123,7 +121,7 @@ struct Watched {
 impl Drop for Watched {
     fn drop(&mut self) {
         if let (Some(body), Some(to)) = (self.body.take(), self.to.take()) {
-            // If the whole request was dropped, nobody is waiting for it.
+            // The receiver is gone if the whole request was dropped.
             drop(to.send(body));
         }
     }
@@ -163,7 +161,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_not_read_comes_back() {
+    async fn unread_body_is_returned_for_draining() {
         let bodies = Bodies::new(Jobs::new());
         let (watched, unread) = bodies.watch(&HeaderMap::new(), body());
         drop(watched);
@@ -172,7 +170,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_read_or_is_not_sent_yet_does_not() {
+    async fn read_or_unsent_body_is_not_returned() {
         let bodies = Bodies::new(Jobs::new());
         let (watched, unread) = bodies.watch(&HeaderMap::new(), body());
         assert_eq!(drain(watched).await, 10);
@@ -184,14 +182,14 @@ mod tests {
     }
 
     #[test]
-    fn long_bodies_wait_for_each_other_and_short_ones_go_on() {
+    fn large_bodies_are_limited_and_small_ones_pass() {
         let bodies = Bodies::new(Jobs::new());
         let long = Body::from(vec![b'x'; CALL_BYTES_MAX]);
         let mut held = Vec::new();
         while let Ok(room) = bodies.admit(&long) {
             held.push(room);
         }
-        assert_eq!(held.len(), ROOM_BYTES / CALL_BYTES_MAX);
+        assert_eq!(held.len(), BUDGET_BYTES / CALL_BYTES_MAX);
         let refused = bodies.admit(&long).unwrap_err();
         assert_eq!((refused.code, refused.retry_after), (ErrorCode::Busy, Some(BUSY_SECONDS)));
         assert!(bodies.admit(&body()).is_ok() && bodies.admit(&Body::empty()).is_ok());

@@ -1,12 +1,11 @@
-//! Hands this program to machines that are invited and have nothing: one pasted line fetches it,
-//! checks it against the hash that stands in the line, and joins.
+//! Serves the nexus binary to invited machines that do not have it. One pasted command downloads
+//! it, verifies it against the hash in the command, and joins.
 //!
-//! For machines with another processor it has what lies in `programs/` of the data folder: archives
-//! that `ops/package` has made.
+//! Binaries for other architectures come from `ops/package` archives in `programs/` of the data
+//! folder.
 //!
-//! It listens on the LAN, at the number of the cluster's port, only while an invite is open, and
-//! answers with the program and the scripts that lead to it. None is a secret: the code stands in
-//! the line alone.
+//! The server listens on the LAN, on the cluster's port number, only while an invite is open. The
+//! binaries and scripts that it serves are not secret: the invite code is only in the command.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -38,20 +37,20 @@ use tokio_util::sync::CancellationToken;
 
 use crate::socket::HttpListener;
 
-/// What the other machine runs.
+/// The script that the joining machine runs.
 const SCRIPT: &str = include_str!("../../handout/join.sh");
-/// The folder with programs for other systems.
+/// The folder with archives for other platforms.
 const PROGRAMS: &str = "programs";
-/// How often to look whether an invite is still open.
-const LOOK: Duration = Duration::from_secs(5);
-/// How many scripts are kept: one for each set of addresses that this machine had.
+/// The interval between checks for an open invite.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// The maximum number of scripts to keep: one for each set of addresses that this machine had.
 const SCRIPTS_MAX: usize = 16;
-/// How many machines get the program at once: the LAN has other work.
-const ANSWERS_MAX: usize = 4;
-/// How much of the program is sent at a time.
+/// The maximum number of concurrent downloads.
+const DOWNLOADS_MAX: usize = 4;
+/// The size of one part of a download.
 const PART_BYTES: usize = 64 * 1_024;
 
-/// Hands the program out while an invite is open.
+/// Serves the binary while an invite is open.
 #[derive(Debug)]
 pub struct Handout {
     programs: PathBuf,
@@ -60,35 +59,35 @@ pub struct Handout {
     open: Arc<tokio::sync::Mutex<Option<Arc<Open>>>>,
 }
 
-/// A handout that is going on.
+/// The state of the running server.
 #[derive(Debug)]
 struct Open {
     port: u16,
     programs: Vec<Program>,
-    /// The scripts, by the beginning of their hash.
+    /// The scripts, by a prefix of their hash.
     scripts: Mutex<BTreeMap<String, String>>,
     answers: Arc<Semaphore>,
     jobs: Jobs,
 }
 
-/// A program, and the system that runs it.
+/// The binary for one platform.
 #[derive(Debug)]
 struct Program {
-    /// As `uname -s` and `uname -m` say it.
+    /// The platform, as printed by `uname -s` and `uname -m`.
     system: String,
     hash: String,
     glibc: String,
     source: Source,
-    /// Compressed when somebody asks for it.
+    /// The archive, compressed on the first request.
     compressed: OnceCell<Bytes>,
 }
 
-/// Where a program comes from.
+/// The source of a binary.
 #[derive(Debug, Clone)]
 enum Source {
-    /// This one, packed.
+    /// The running binary, packed.
     Own(Arc<Vec<u8>>),
-    /// An archive for another system, which is packed anew when somebody asks.
+    /// An archive for another platform, which is repacked on request.
     Archive(PathBuf),
 }
 
@@ -99,7 +98,7 @@ impl Program {
         Self { system, hash: hash.clone(), glibc: glibc.clone(), source, compressed }
     }
 
-    /// Returns this program, and those in the folder.
+    /// Returns the running binary, and those in the folder.
     fn all(folder: &std::path::Path) -> io::Result<Vec<Self>> {
         let mut own = binaries::pack_own()?;
         let tar = Arc::new(std::mem::take(&mut own.tar));
@@ -133,13 +132,13 @@ impl Source {
 }
 
 impl Handout {
-    /// Creates it; nothing is open yet.
+    /// Creates the server, which does not listen yet.
     pub fn new(data: &std::path::Path, cluster: Cluster, jobs: Jobs) -> Self {
         Self { programs: data.join(PROGRAMS), cluster, jobs, open: Arc::default() }
     }
 
-    /// Begins to hand the program out, and returns the line that fetches it and joins by an invite.
-    /// An invite works without it, too.
+    /// Starts the server, and returns the command that downloads the binary and joins. Returns
+    /// `None` on failure, in which case the invite still works.
     pub async fn line(&self, node: &str, invite: &NewInvite) -> Option<String> {
         let addresses = invite.addresses.iter().filter_map(|address| address.parse().ok());
         let addresses: Vec<SocketAddr> = addresses.collect();
@@ -170,7 +169,7 @@ impl Handout {
         ))
     }
 
-    /// Returns the handout that is going on, or begins one.
+    /// Returns the running server, starting it if needed.
     async fn open(&self) -> io::Result<Arc<Open>> {
         let mut present = self.open.lock().await;
         if let Some(open) = &*present {
@@ -191,7 +190,7 @@ impl Handout {
             port: listener.local_addr()?.port(),
             programs,
             scripts: Mutex::default(),
-            answers: Arc::new(Semaphore::new(ANSWERS_MAX)),
+            answers: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
             jobs: self.jobs.clone(),
         });
         *present = Some(Arc::clone(&open));
@@ -220,7 +219,7 @@ impl Handout {
         self.jobs.spawn("end of handout", async move {
             let over = async {
                 loop {
-                    tokio::time::sleep(LOOK).await;
+                    tokio::time::sleep(POLL_INTERVAL).await;
                     let mut present = present.lock().await;
                     if !invites::any_open(&cluster) {
                         *present = None;
@@ -234,7 +233,7 @@ impl Handout {
     }
 }
 
-/// Returns the script for a machine that reaches this one there.
+/// Returns the script for a machine that reaches this one at `url`.
 fn script(node: &str, url: &str, seeds: &str, programs: &[Program]) -> String {
     let cases = programs.iter().enumerate().map(|(at, program)| {
         let Program { system, hash, glibc, .. } = program;
@@ -250,7 +249,7 @@ fn script(node: &str, url: &str, seeds: &str, programs: &[Program]) -> String {
         .replace("@SYSTEMS@", &join_names(&systems, "and"))
 }
 
-/// Returns this system as `uname` says it.
+/// Returns this platform in the format of `uname`.
 fn system() -> String {
     match (std::env::consts::OS, std::env::consts::ARCH) {
         ("macos", "aarch64") => "Darwin arm64".to_owned(),
@@ -259,7 +258,7 @@ fn system() -> String {
     }
 }
 
-/// Returns for which system an archive is, which its name says.
+/// Parses the platform from an archive's file name.
 fn system_of(archive: &str) -> Option<String> {
     let (_, rest) = archive.strip_suffix(".tar.gz")?.split_once("-linux-")?;
     let processor = rest.split('-').next().filter(|name| !name.is_empty())?;
@@ -273,12 +272,12 @@ async fn send_script(State(open): State<Arc<Open>>, Path(name): Path<String>) ->
     found.map_or_else(|| StatusCode::NOT_FOUND.into_response(), |script| script.into_response())
 }
 
-/// `GET /program/{at}`: the archive with a program.
+/// `GET /program/{at}`: the archive of a binary.
 async fn send_program(State(open): State<Arc<Open>>, Path(at): Path<usize>) -> Response {
     let Some(program) = open.programs.get(at) else {
         return StatusCode::NOT_FOUND.into_response();
     };
-    // A program of 20 MB takes a second or two.
+    // A 20 MB download takes a second or two.
     let Ok(place) = Arc::clone(&open.answers).acquire_owned().await else {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     };
@@ -289,7 +288,7 @@ async fn send_program(State(open): State<Arc<Open>>, Path(at): Path<usize>) -> R
     };
     match program.compressed.get_or_try_init(compress).await {
         Ok(program) => {
-            // The place is taken until the last part has gone out.
+            // The permit is held until the last part is sent.
             let parts = stream::unfold((program.clone(), place), |(mut rest, place)| async move {
                 let part = rest.split_to(rest.len().min(PART_BYTES));
                 (!part.is_empty()).then_some((Ok::<_, Infallible>(part), (rest, place)))
@@ -312,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn the_script_has_no_gaps() {
+    fn script_has_no_unfilled_placeholders() {
         let own = Program::new(system(), &packed(Vec::new()), Source::Own(Arc::default()));
         let other = Source::Archive(PathBuf::new());
         let other = Program::new("Linux riscv64".to_owned(), &packed(Vec::new()), other);
@@ -325,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn the_name_of_an_archive_says_for_whom_it_is() {
+    fn platform_is_parsed_from_the_archive_name() {
         for (name, system) in [
             ("nexus-0.2.0-linux-aarch64-glibc2.28.tar.gz", Some("Linux aarch64")),
             ("nexus-0.2.0-linux-x86_64-glibc2.28.tar.gz", Some("Linux x86_64")),
@@ -338,18 +337,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_machine_keeps_its_place_until_it_has_the_program() {
+    async fn download_holds_its_slot_until_complete() {
         let tar: Vec<u8> = (0..200_000_u32).flat_map(u32::to_le_bytes).collect();
         let source = Source::Own(Arc::new(tar.clone()));
         let open = Arc::new(Open {
             port: 0,
             programs: vec![Program::new(system(), &packed(Vec::new()), source)],
             scripts: Mutex::default(),
-            answers: Arc::new(Semaphore::new(ANSWERS_MAX)),
+            answers: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
             jobs: Jobs::new(),
         });
         let mut answers = Vec::new();
-        for _ in 0..ANSWERS_MAX {
+        for _ in 0..DOWNLOADS_MAX {
             answers.push(send_program(State(Arc::clone(&open)), Path(0)).await);
         }
         assert_eq!(open.answers.available_permits(), 0);
@@ -360,6 +359,6 @@ mod tests {
         assert!(sent.len() > PART_BYTES && sent == binaries::compress(&tar).unwrap());
         assert_eq!(open.answers.available_permits(), 1);
         drop(answers);
-        assert_eq!(open.answers.available_permits(), ANSWERS_MAX);
+        assert_eq!(open.answers.available_permits(), DOWNLOADS_MAX);
     }
 }

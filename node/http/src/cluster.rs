@@ -1,4 +1,4 @@
-//! The cluster: its members, its digests, and the removal of members.
+//! Routes for the cluster's status and digests, and for removing members.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +13,8 @@ use crate::Shared;
 use crate::query::{self, Query};
 use crate::respond::ErrorResponse;
 
-/// How long one request waits for an index. Callers that want to wait longer ask again.
-const WAIT: Duration = Duration::from_secs(10);
+/// The longest time that one request waits for an index. Callers can ask again.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// `GET /api/cluster`.
 pub(super) async fn view(State(shared): State<Arc<Shared>>) -> Json<ClusterView> {
@@ -47,7 +47,7 @@ pub(super) async fn digest(
 ) -> Result<Json<DigestView>, ErrorResponse> {
     let node = &shared.node;
     if let Some(index) = query.index {
-        node.cluster.wait_applied(index, WAIT).await;
+        node.cluster.wait_applied(index, WAIT_TIMEOUT).await;
     }
     Ok(Json(status::digest(&node.cluster)?))
 }
@@ -55,7 +55,7 @@ pub(super) async fn digest(
 /// The query of `DELETE /api/members/{name}`.
 #[derive(Debug, Default)]
 pub(super) struct RemoveQuery {
-    /// Whether the first node may be removed too.
+    /// Allows removing the only member that holds the authority key.
     force: bool,
 }
 
@@ -67,7 +67,7 @@ impl query::QueryParams for RemoveQuery {
     }
 }
 
-/// `DELETE /api/members/{name}`, with `force=true` for the first one.
+/// `DELETE /api/members/{name}`.
 pub(super) async fn remove(
     State(shared): State<Arc<Shared>>,
     name: Result<Path<String>, axum::extract::rejection::PathRejection>,

@@ -1,9 +1,7 @@
-//! The conditions of HTTP under which a file is replaced or deleted (RFC 9110, section 13):
-//! `If-Match` with the tag that `GET` has returned, and `If-None-Match: *` for a file that must be
-//! new.
+//! Conditional requests for replacing or deleting a file (RFC 9110, section 13): `If-Match` with
+//! the tag from `GET`, and `If-None-Match: *` for a file that must be new.
 //!
-//! The log itself checks them, together with the change. One that does not hold is answered with
-//! the status 412.
+//! The state machine checks the condition atomically with the change. A failed one gets status 412.
 
 use axum::Json;
 use axum::http::header::{IF_MATCH, IF_NONE_MATCH};
@@ -22,7 +20,7 @@ const TOOL_FIELD: &str = "expectedUpdatedAt";
 /// Reads the condition of a request, if it has one.
 ///
 /// # Errors
-/// If it is none that applies to a change of a file.
+/// If the condition is invalid for a change of a file.
 pub(super) fn read(headers: &HeaderMap) -> Result<Option<Expected>, ApiError> {
     match (value(headers, &IF_MATCH)?, value(headers, &IF_NONE_MATCH)?) {
         (None, None) => Ok(None),
@@ -88,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tag_names_a_file_and_a_star_any() {
+    fn parses_etags_and_wildcards() {
         let tag = format!("\"{}\"", "0f".repeat(32));
         assert_eq!(given(&[]), Ok(None));
         assert_eq!(given(&[(IF_MATCH, &tag)]), Ok(Some(Expected::Hash(vec![15; 32]))));

@@ -16,7 +16,7 @@ use nexus_node_config::LocalTrust;
 /// The host names that every node accepts.
 const HOST_NAMES: &[&str] = &["localhost", "host.docker.internal"];
 
-/// What requests are checked against.
+/// The token and the host policy that requests are checked against.
 pub struct Guard {
     token: String,
     url: String,
@@ -74,13 +74,13 @@ impl Guard {
         constant_time_eq(token.trim().as_bytes(), self.token.as_bytes())
     }
 
-    /// Returns where the node serves.
+    /// Returns the node's URL.
     pub fn url(&self) -> &str {
         &self.url
     }
 
-    /// Checks a request for a page for people. Its browser is let in by a cookie, which it also
-    /// sends with what a foreign page makes it post.
+    /// Checks a web UI request. Browsers authenticate with a cookie, which they also send with
+    /// posts from foreign pages, so the origin must match.
     ///
     /// # Errors
     /// `foreign_host` or `foreign_origin`.
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn any_address_and_known_names_are_hosts() {
+    fn host_must_be_an_address_or_a_known_name() {
         let guard = guard(LocalTrust::Token);
         let with = |host: &str| code(&guard, &Method::GET, PATH_HEALTH, &[("host", host)], LOCAL);
         for host in [
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn only_pages_of_this_very_address_pass() {
+    fn only_same_origin_requests_pass() {
         let guard = guard(LocalTrust::Token);
         let with = |origin: &str, host: &str| {
             let pairs = [("origin", origin), ("host", host)];
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_take_forms_of_their_own_alone() {
+    fn web_ui_accepts_only_same_origin_forms() {
         let guard = guard(LocalTrust::Token);
         let with = |pairs: &[(&'static str, &str)]| {
             guard.check_page(&headers(pairs), false).err().map(|error| error.code)
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn the_token_is_asked_for_everywhere_but_for_health() {
+    fn token_is_required_except_for_health() {
         let guard = guard(LocalTrust::Token);
         let with = |path: &str, value: Option<&str>| {
             let mut pairs = vec![("host", "localhost")];
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn open_trust_is_for_tools_and_this_machine_alone() {
+    fn open_trust_covers_only_local_tool_calls() {
         let guard = guard(LocalTrust::Open);
         let with = |path: &str, peer: &str, value: Option<&str>| {
             let mut pairs = vec![("host", "localhost")];
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_posted_is_json() {
+    fn post_requires_json() {
         let guard = guard(LocalTrust::Token);
         let with = |pairs: &[(&'static str, &str)]| {
             let mut all = vec![("host", "localhost"), ("authorization", "Bearer right")];
@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_put_is_of_any_type() {
+    fn put_accepts_any_content_type() {
         let guard = guard(LocalTrust::Token);
         for kind in ["image/png", "application/x-www-form-urlencoded", "application/json"] {
             let pairs = [("host", "localhost"), ("content-type", kind)];

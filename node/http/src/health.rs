@@ -1,5 +1,4 @@
-//! The health of the node, its proof that it is the right one, its metrics, and the request to stop
-//! it.
+//! Routes for health, readiness, the node's proof of identity, metrics, and stopping.
 
 use std::sync::Arc;
 
@@ -17,7 +16,7 @@ use crate::Shared;
 use crate::query::{Query, QueryParams, bad_query};
 use crate::respond::ErrorResponse;
 
-/// How long a nonce may be: twice as long as ours.
+/// The maximum length of a nonce: twice that of nexus's own.
 const NONCE_CHARS_MAX: usize = 64;
 
 /// `GET /health`.

@@ -1,5 +1,4 @@
-//! Hooks: a client reports what its conversation does, and is answered at once; or it waits for
-//! news.
+//! Routes for hooks: event reports, which return at once, and long polls for news and approvals.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -41,7 +40,7 @@ pub(super) async fn receive(
         Some(answer) => answer,
         None => shared.node.delivery.handle_hook(event),
     };
-    // One that listens prints later, and may print only once.
+    // A listening hook prints later, and may print only once.
     if let Some(line) = remark.filter(|_| answer.wait != Some(WaitKind::Listen)) {
         answer.output = Some(nexus_adapter::hook::with_remark(answer.output, line));
     }
@@ -72,7 +71,7 @@ pub(super) async fn wait(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<WaitAnswer>, ErrorResponse> {
     let call: WaitCall = parse_body(body)?;
-    // A stopping node lets nobody wait for it.
+    // A long poll must not delay the node's shutdown.
     tokio::select! {
         answer = shared.node.delivery.wait(call) => Ok(Json(answer?)),
         () = shared.node.stops() => Ok(Json(WaitAnswer::default())),

@@ -1,4 +1,4 @@
-//! Invites, and the LAN that they open.
+//! Routes for invites, and for closing the LAN.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ pub(super) async fn make(
 }
 
 impl Shared {
-    /// Makes an invite, and hands the program out to whoever it is for.
+    /// Creates an invite, and starts serving the binary to the invited machine.
     ///
     /// # Errors
     /// If the cluster's port cannot be opened, or the log refuses the invite.

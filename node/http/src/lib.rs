@@ -56,14 +56,14 @@ use nexus_rt::Jobs;
 use node::Node;
 pub use spool::Spool;
 
-/// What all handlers share.
+/// The state that all handlers share.
 #[derive(Debug)]
 pub struct Shared {
     /// The node.
     pub node: Arc<Node>,
-    /// Decides which requests are let in.
+    /// Authenticates requests.
     pub guard: Guard,
-    /// Limits how often tools are called.
+    /// Rate-limits tool calls.
     pub limiter: Limiter,
     /// Limits hooks, which have a budget of their own, since a turn has many.
     pub hook_limiter: Limiter,
@@ -71,11 +71,11 @@ pub struct Shared {
     pub bodies: Bodies,
     /// Keeps files until they are complete.
     pub spool: Spool,
-    /// Hands the program out to machines that are invited.
+    /// Serves the binary to invited machines.
     pub handout: Handout,
     /// The tools that `/mcp` offers.
     pub set: ToolSet,
-    /// Runs what outlives a request.
+    /// Runs work that outlives a request.
     pub jobs: Jobs,
 }
 

@@ -1,4 +1,4 @@
-//! Limits how often callers may call: one token bucket per caller and one per address.
+//! Rate limiting, with one token bucket for each caller and one for each address.
 
 use std::hash::Hash;
 use std::net::IpAddr;
@@ -12,11 +12,11 @@ use nexus_contract::ApiError;
 /// The time type of the rate limiters.
 type Instant = <DefaultClock as governor::clock::Clock>::Instant;
 
-/// How many times the rate of a caller an address may have, since several callers may share one.
+/// The rate of an address as a multiple of a caller's, since several callers may share one.
 const CALLERS_PER_ADDRESS: u32 = 5;
-/// How many buckets of one kind are kept before full ones are removed, which are as good as none.
-/// If callers are made up faster than their buckets fill, the next sweep waits until the number has
-/// doubled, so that the cost of a call stays constant in the long run.
+/// The number of buckets at which full ones, which hold no information, are removed. If too few can
+/// be removed, the next sweep waits until the number has doubled, which keeps the amortized cost of
+/// a call constant.
 const BUCKETS_MAX: usize = 4_096;
 
 /// The rate limits.
@@ -36,7 +36,7 @@ struct Buckets {
 #[derive(Debug)]
 struct KeyedBuckets<K: Clone + Eq + Hash> {
     buckets: DefaultKeyedRateLimiter<K>,
-    /// How many buckets there may be before the next sweep.
+    /// The number of buckets that triggers the next sweep.
     sweep_over: AtomicUsize,
 }
 
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_of_others_have_one_too() {
+    fn remote_addresses_are_rate_limited() {
         let limiter = Limiter::new(1, 1);
         let far: IpAddr = "10.0.0.9".parse().unwrap();
         for caller in ["a", "b", "c", "d", "e"] {
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_one_however_it_is_written() {
+    fn equivalent_addresses_share_a_bucket() {
         let limiter = Limiter::new(1, 1);
         for (caller, far) in ["a", "b", "c", "d", "e"].into_iter().zip(["10.0.0.9"; 5]) {
             limiter.take(caller, far.parse().unwrap()).unwrap();

@@ -25,16 +25,16 @@ use nexus_raft::{Cluster, ReadError};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// How long to wait for the first linearizable read before trying again.
-const FIRST_READ: Duration = Duration::from_secs(5);
+/// The timeout of one attempt at the first linearizable read.
+const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause between two attempts.
-const PAUSE: Duration = Duration::from_millis(100);
-/// How often to check whether a leader answers again, while somebody asks.
-const LOOK_AGAIN: Duration = Duration::from_millis(500);
-/// How long a start waits for this node's name: a new cluster takes a moment to record it.
-const NAME_LIMIT: Duration = Duration::from_secs(3);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The minimum interval between checks for a leader that readiness requests trigger.
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The time that a start waits for this node's name, which a new cluster has to record first.
+const NAME_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Everything that serves calls.
+/// The services of a running node.
 pub struct Node {
     /// The log and the state.
     pub cluster: Cluster,
@@ -44,19 +44,19 @@ pub struct Node {
     pub tools: Tools,
     /// The coding agents.
     pub agents: Arc<Agents>,
-    /// The permissions for them.
+    /// The permissions for coding agents.
     pub grants: Grants,
-    /// Their approvals.
+    /// The approvals that agents wait for.
     pub approver: Approver,
-    /// Moves their sessions.
+    /// Moves sessions between machines.
     pub mover: Mover,
-    /// Starts them for tasks.
+    /// Starts agents for tasks.
     pub worker: Worker,
     /// The people who have the web UI open.
     pub visitors: Visitors,
-    /// What it knows about its conversations.
+    /// The status of this machine's conversations.
     pub presence: Arc<Presence>,
-    /// What it tells them.
+    /// Announces news to those conversations.
     pub delivery: Arc<Delivery>,
     /// This node on the LAN.
     pub lan: Arc<Lan>,
@@ -64,15 +64,15 @@ pub struct Node {
     pub metrics: PrometheusHandle,
     /// This node's name in the cluster.
     name: Mutex<String>,
-    /// A linearizable read has succeeded since the start.
+    /// Set once a linearizable read has succeeded.
     pub ready: AtomicBool,
-    /// When it was last checked whether a leader answers again.
+    /// The time of the last check for a leader.
     looked: Mutex<Option<Instant>>,
-    /// Somebody asked the node to stop.
+    /// Cancelled to request a stop.
     pub stop: CancellationToken,
-    /// It is to start again after that.
+    /// Set if the node should restart after stopping.
     pub again: AtomicBool,
-    /// The stop has begun.
+    /// Cancelled once the stop has begun.
     pub stopping: CancellationToken,
 }
 
@@ -127,8 +127,7 @@ impl Node {
         nexus_rt::lock(&self.name).clone()
     }
 
-    /// Returns why calls had better go to another node, as `/ready` says it; `None` if this one
-    /// reads and writes.
+    /// Returns the error for `/ready`, or `None` if this node can read and write.
     pub fn unready(&self) -> Option<ApiError> {
         if !self.ready.load(Ordering::Acquire) {
             let text = "no linearizable read has succeeded since the start: still waiting for a \
@@ -144,11 +143,11 @@ impl Node {
         Some(ApiError::new(ErrorCode::NoQuorum, text).with_retry_after(1))
     }
 
-    /// Checks whether the trouble is over: there may be no calls from which this node learns it.
+    /// Checks whether a leader is back. Without calls, this node would not find out otherwise.
     fn look_again(&self) {
         let mut looked = nexus_rt::lock(&self.looked);
-        // Anybody on this machine may ask, as often as they like.
-        if looked.is_none_or(|at| at.elapsed() >= LOOK_AGAIN) {
+        // Throttled, because any local process can trigger it.
+        if looked.is_none_or(|at| at.elapsed() >= LEADER_CHECK_INTERVAL) {
             *looked = Some(Instant::now());
             self.cluster.look_for_leader();
         }
@@ -169,7 +168,7 @@ impl Node {
         self.stop.cancel();
     }
 
-    /// Asks the node to stop, and its process to start it again.
+    /// Requests a restart of the node.
     pub(crate) fn ask_to_restart(&self) {
         self.again.store(true, Ordering::Release);
         self.stop.cancel();
@@ -192,11 +191,11 @@ impl Node {
         self.metrics.render()
     }
 
-    /// Makes one linearizable read succeed, so that `/ready` tells the truth before the first call.
+    /// Retries a linearizable read until it succeeds, so that `/ready` is accurate before any call.
     pub async fn first_read(self: Arc<Self>, token: CancellationToken) {
         let work = async {
-            while !self.cluster.ready(FIRST_READ).await {
-                tokio::time::sleep(PAUSE).await;
+            while !self.cluster.ready(FIRST_READ_TIMEOUT).await {
+                tokio::time::sleep(RETRY_DELAY).await;
             }
             self.ready.store(true, Ordering::Release);
         };
@@ -244,7 +243,7 @@ pub async fn first_name(handle: &Cluster, data: &Path) -> Result<String, ReadErr
             }
         }
     };
-    match tokio::time::timeout(NAME_LIMIT, from_state).await {
+    match tokio::time::timeout(NAME_TIMEOUT, from_state).await {
         Ok(Ok(Some(name))) => Ok(name),
         Ok(Err(error)) => Err(error),
         Ok(Ok(None)) | Err(_) => Ok(match nexus_raft::inspect(data) {

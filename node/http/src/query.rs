@@ -1,5 +1,5 @@
-//! Parses the query of a request. Each parameter may appear only once and must be known. Otherwise
-//! somebody who misspelt one would get an answer to a different question.
+//! Strict parsing of query strings. Unknown and duplicate parameters are errors, so that a typo
+//! cannot silently change the meaning of a request.
 
 use std::collections::BTreeSet;
 
@@ -10,12 +10,12 @@ use nexus_contract::{ApiError, ErrorCode};
 
 use crate::respond::ErrorResponse;
 
-/// How much of an unknown name an error repeats.
+/// The maximum length of an unknown name in an error.
 const NAME_CHARS_MAX: usize = 64;
 
 /// The parameters of a query.
 pub(super) trait QueryParams: Default + Send {
-    /// What may be given, for error messages: `give wait=INDEX`.
+    /// The usage hint for error messages, such as `give wait=INDEX`.
     const USAGE: &str;
 
     /// Sets a parameter. Returns `None` if there is none of this name.
@@ -86,11 +86,11 @@ mod tests {
     use super::*;
 
     #[derive(Debug, Default, PartialEq)]
-    struct Door {
+    struct TestQuery {
         open: bool,
     }
 
-    impl QueryParams for Door {
+    impl QueryParams for TestQuery {
         const USAGE: &str = "give open=true, or nothing";
 
         fn set(&mut self, name: &str, value: String) -> Option<Result<(), ApiError>> {
@@ -99,10 +99,10 @@ mod tests {
     }
 
     #[test]
-    fn each_name_is_known_and_stands_once() {
-        let read = |query: &str| parse::<Door>(&format!("/door{query}").parse().unwrap());
+    fn unknown_and_duplicate_parameters_are_rejected() {
+        let read = |query: &str| parse::<TestQuery>(&format!("/door{query}").parse().unwrap());
         for (query, open) in [("", false), ("?", false), ("?open=true", true)] {
-            assert_eq!(read(query).unwrap(), Door { open }, "{query}");
+            assert_eq!(read(query).unwrap(), TestQuery { open }, "{query}");
         }
         for (query, named) in [
             ("?open=maybe", "open in the query is not a boolean: give true or false"),

@@ -1,4 +1,4 @@
-//! The quota: how many bytes the files of all projects may have together.
+//! Routes for the quota on the total size of project files.
 
 use std::sync::Arc;
 

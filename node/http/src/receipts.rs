@@ -1,5 +1,4 @@
-//! Receipts: how far the direct messages of a conversation have come. There is no tool for them.
-//! Senders can ask on any node.
+//! The route for the delivery status of a conversation's direct messages. It works on any node.
 
 use std::sync::Arc;
 

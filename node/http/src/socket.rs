@@ -1,8 +1,7 @@
-//! The HTTP connections, which know which responses have been written.
+//! HTTP connections that track which responses have been written.
 //!
-//! A response counts as written once hyper has flushed the connection past its last byte; nobody
-//! knows what the kernel does with it after that. If a connection closes before, the responses that
-//! are still under way are lost.
+//! A response counts as written once hyper has flushed its last byte to the kernel. If the
+//! connection closes earlier, the response counts as lost.
 
 use std::io;
 use std::net::SocketAddr;
@@ -20,11 +19,11 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, Sleep};
 
-/// How many connections may be open at once; further ones wait in the kernel. By default a process
-/// may have 1,024 open files, and a node that cannot open the files of its databases stops.
+/// The maximum number of open connections; further ones wait in the kernel. The default limit is
+/// 1,024 open files, and a node that cannot open its database files stops.
 const CONNECTIONS_MAX: usize = 512;
-/// A connection on which nothing moves for this long is closed, unless a request is being served.
-/// Otherwise clients that only connect could keep everybody else out.
+/// The idle timeout of a connection without an active request. Without it, idle clients could
+/// occupy all connections.
 const IDLE_MAX: Duration = Duration::from_secs(120);
 
 /// The HTTP listener.
@@ -40,7 +39,7 @@ impl HttpListener {
         Self::up_to(listener, CONNECTIONS_MAX)
     }
 
-    /// Wraps one that may have only so many connections.
+    /// Wraps a bound listener, with a custom connection limit.
     pub(super) fn up_to(listener: TcpListener, connections_max: usize) -> Self {
         Self { listener, permits: Arc::new(Semaphore::new(connections_max)) }
     }
@@ -93,7 +92,7 @@ impl Connection {
         &self.stream
     }
 
-    /// Returns what handlers know about it.
+    /// Returns the connection info for handlers.
     pub fn client(&self, address: SocketAddr, is_phone: bool) -> ClientConnection {
         let (unwritten, active) = (self.unwritten.clone(), self.active.clone());
         ClientConnection { address, unwritten, active, is_phone }
@@ -142,7 +141,7 @@ impl UnwrittenResponses {
     }
 }
 
-/// How many requests of one connection are being served.
+/// The number of active requests on one connection.
 #[derive(Debug, Clone, Default)]
 pub struct ActiveRequests(Arc<AtomicUsize>);
 
@@ -168,7 +167,7 @@ impl Drop for ActiveRequest {
     }
 }
 
-/// What handlers know about the connection of a client.
+/// The connection info that handlers receive.
 #[derive(Debug, Clone)]
 pub struct ClientConnection {
     /// The client's address.
@@ -177,7 +176,7 @@ pub struct ClientConnection {
     pub(crate) unwritten: UnwrittenResponses,
     /// Its requests that are being served.
     pub active: ActiveRequests,
-    /// Whether it came over TLS: then it is a phone, and sees the pages alone.
+    /// Set for TLS connections, which come from phones and may use only the web UI.
     pub is_phone: bool,
 }
 

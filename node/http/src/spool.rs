@@ -1,9 +1,9 @@
-//! Keeps files that are being sent on this machine's disk until all their bytes are here.
+//! Spools uploaded files to the local disk until they are complete.
 //!
-//! The log must know a file's length and hash before its first byte (decision 41), and a slow
-//! client must not occupy one of the cluster's two upload slots. So a file that is sent first goes
-//! to an unnamed file in the data folder, and is hashed as it arrives. It is never in memory as a
-//! whole, and it disappears with its owner, even if the node is killed.
+//! The log needs a file's length and hash before its first byte (decision 41), and a slow client
+//! must not occupy one of the cluster's two upload slots. So a file is first written to an unnamed
+//! file in the data folder, and hashed as it arrives. It is never fully in memory, and leaves
+//! nothing behind even if the node is killed.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -23,17 +23,17 @@ use tokio::fs::File;
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// How many files are kept at once: one GiB of disk. The cluster takes two at a time, and the next
-/// ones are then ready.
+/// The maximum number of spooled files: one GiB of disk. The cluster takes two at a time, so the
+/// next two are ready.
 const FILES_MAX: usize = 4;
-/// When to retry if no slot is free.
+/// The retry delay if no slot is free.
 const BUSY_SECONDS: u64 = 5;
-/// How long the next bytes of a file may take, since a client may disappear without a word.
+/// The idle timeout while receiving, since a client may disappear silently.
 const IDLE_MAX: Duration = Duration::from_secs(30);
-/// How many times its length a file takes up on each machine for a while: here, in the log, in the
-/// state, and in the state once more while that is compacted.
+/// The temporary copies of a file on each machine: the spool, the log, the state, and the state
+/// again during compaction.
 const COPIES: u64 = 4;
-/// How many bytes of the disk must stay free beyond that, since a node that cannot write stops.
+/// The disk space that must stay free beyond that, since a node that cannot write stops.
 const RESERVE_BYTES: u64 = 256 * 1024 * 1024;
 
 /// The folder for files, and the bounds on them.
@@ -41,7 +41,7 @@ const RESERVE_BYTES: u64 = 256 * 1024 * 1024;
 pub struct Spool {
     folder: PathBuf,
     slots: Arc<Semaphore>,
-    /// How many bytes the files that are being received may take in the end.
+    /// The expected total size of the files that are being received.
     expected: Arc<AtomicU64>,
     idle_max: Duration,
 }
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_sent_is_kept_with_its_length_and_hash() {
+    async fn body_is_spooled_with_length_and_hash() {
         let folder = tempfile::tempdir().unwrap();
         let spool = Spool::new(folder.path());
         let kept = spool.receive(parts(vec![part(&[1, 2]), part(&[]), part(&[3])]), None).await;
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_too_much_or_not_whole_is_refused() {
+    async fn oversized_or_incomplete_body_is_rejected() {
         let folder = tempfile::tempdir().unwrap();
         let spool = Spool::new(folder.path());
         let most = limits::ASSET_BYTES_MAX;
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_sender_that_is_silent_is_not_waited_for() {
+    async fn idle_sender_times_out() {
         let folder = tempfile::tempdir().unwrap();
         let spool = Spool { idle_max: Duration::ZERO, ..Spool::new(folder.path()) };
         let error = spool.receive(stream::pending::<Part>(), None).await.unwrap_err();

@@ -1,4 +1,4 @@
-//! The tools: their list, and calls.
+//! Routes that list and call tools.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -38,7 +38,7 @@ pub(super) async fn call(
 }
 
 impl Shared {
-    /// Serves a call from any transport, unless its caller calls too often.
+    /// Serves a call from any transport, subject to the rate limit.
     ///
     /// # Errors
     /// `rate_limited`, or any error of the tool.
@@ -54,7 +54,7 @@ impl Shared {
         }
         let tool = catalog::find(&call.tool).map_or("unknown", |spec| spec.name);
         let started = Instant::now();
-        // A program without hooks is told what is new with the answers that it gets.
+        // A client without hooks gets its news attached to tool results.
         let told = call.conversation.clone().filter(|_| call.caller.is_none());
         let outcome = self.node.tools.call(call).await;
         record_metrics(tool, started, &outcome);

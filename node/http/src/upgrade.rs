@@ -1,4 +1,4 @@
-//! The program: a newer one of another machine, and the node's own restart.
+//! Routes for upgrades: fetching a newer binary from another machine, and restarting.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::Shared;
 use crate::query::{Query, QueryParams, bad_query};
 use crate::respond::ErrorResponse;
 
-/// Whose program is meant.
+/// The query: the machine to fetch the binary from.
 #[derive(Default)]
 pub(super) struct From {
     from: Option<String>,

@@ -1,4 +1,4 @@
-//! What machines do for the board.
+//! Routes for the worker settings of machines.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! The HTTP interface of 0xAgent's registry. It has a port of its own, since its paths, its token
-//! and the form of its errors are not ours.
+//! The HTTP interface of 0xAgent's registry. It has its own port, because its paths, token and
+//! error format differ from those of nexus.
 
 mod arrival;
 
@@ -27,13 +27,13 @@ use crate::guard::{constant_time_eq, host_of};
 use crate::socket::HttpListener;
 use crate::{Shared, query};
 
-/// How many connections are open, of the files that HTTP and the databases leave; further ones
-/// wait.
+/// The maximum number of connections, within the file descriptors that HTTP and the databases
+/// leave. Further ones wait.
 const CONNECTIONS_MAX: usize = 128;
-/// How long a body is: the longest envelope fits with every character escaped.
+/// The maximum body size, which fits the longest envelope with every character escaped.
 const BODY_BYTES_MAX: usize = 256 * 1_024;
-/// How long it may take to arrive.
-const BODY_LIMIT: Duration = Duration::from_secs(10);
+/// The timeout for receiving a body.
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The port of the bus, bound and not served yet.
 #[derive(Debug)]
@@ -53,8 +53,8 @@ impl BusPort {
         Ok(Self { listener, settings: Bus { address, ..settings.clone() } })
     }
 
-    /// Starts to answer. The receiver turns true when the node stops and the log knows what was
-    /// delivered.
+    /// Starts serving. The receiver turns true once the node has stopped and all deliveries are in
+    /// the log.
     pub fn serve(self, shared: Arc<Shared>, jobs: &Jobs) -> watch::Receiver<bool> {
         let Self { listener, settings } = self;
         tracing::info!("the bus is served at http://{}", settings.address);
@@ -161,7 +161,7 @@ impl Server {
     /// Reads a body, and counts it against the rate limit of its sender.
     async fn read(&self, client: &Client, body: Body) -> Answer {
         let _room = self.shared.bodies.admit(&body)?;
-        let bytes = tokio::time::timeout(BODY_LIMIT, axum::body::to_bytes(body, BODY_BYTES_MAX))
+        let bytes = tokio::time::timeout(BODY_TIMEOUT, axum::body::to_bytes(body, BODY_BYTES_MAX))
             .await
             .map_err(|_elapsed| Failure::new(408, "Body did not arrive"))?
             .map_err(|_long| Failure::new(413, "Body too large: send at most 256 KiB"))?;

@@ -1,4 +1,4 @@
-//! Coding agents: the same records and paths as nanoMuse has, for programs and the command line.
+//! Routes for coding agents, compatible with nanoMuse's paths and records. The CLI uses them too.
 
 mod events;
 
@@ -37,11 +37,11 @@ use crate::Shared;
 use crate::query::{Query, QueryParams, bad_query, parse_bool};
 use crate::respond::{ErrorResponse, parse_body};
 
-/// Asks all machines.
+/// The `device` value that selects all machines.
 const ALL: &str = "all";
-/// How many sessions a list has, if nobody says.
-const SESSIONS: usize = 30;
-/// How many notes of the audit are returned at most.
+/// The default number of sessions in a list.
+const SESSIONS_DEFAULT: usize = 30;
+/// The maximum number of audit entries in a response.
 const AUDIT_MAX: usize = 10_000;
 
 /// Returns the routes.
@@ -105,7 +105,7 @@ impl IntoResponse for Refusal {
     }
 }
 
-/// What the queries of these paths have.
+/// The query parameters of these routes.
 #[derive(Debug, Default)]
 pub(super) struct Params {
     agent: Option<String>,
@@ -169,7 +169,7 @@ impl Params {
     }
 
     fn limit(&self) -> usize {
-        self.limit.unwrap_or(SESSIONS).max(1)
+        self.limit.unwrap_or(SESSIONS_DEFAULT).max(1)
     }
 }
 
@@ -187,7 +187,7 @@ fn given(value: String) -> Option<String> {
     Some(value).filter(|value| !value.is_empty())
 }
 
-/// Returns who asks: as they say, or else the person to whom this node belongs.
+/// Returns the given caller, or else the person who runs this node.
 fn asker(by: Option<String>) -> String {
     by.filter(|by| !by.is_empty())
         .unwrap_or_else(|| format!("{PERSON}{}", nexus_node_config::person()))
@@ -388,7 +388,7 @@ async fn audit(
         let text = "each machine keeps its own notes; ask there";
         return Err(ApiError::invalid(text).with_field("device").into());
     }
-    let limit = params.limit.unwrap_or(SESSIONS).min(AUDIT_MAX);
+    let limit = params.limit.unwrap_or(SESSIONS_DEFAULT).min(AUDIT_MAX);
     Ok(Json(Audit { entries: shared.node.agents.audit(limit).await? }))
 }
 
@@ -406,7 +406,7 @@ async fn grant(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<GrantList>, Refusal> {
-    // Unknown fields are passed over here, but a limit must never be.
+    // Unknown fields are ignored here, but a restriction must never be.
     let fields = body.as_ref().ok().and_then(|body| json::parse(&json::decode(body)).ok());
     let has = |name: &&&str| fields.as_ref().is_some_and(|fields| fields.get(**name).is_some());
     if let Some(name) = ["rights", "agents", "folders", "seconds"].iter().find(has) {

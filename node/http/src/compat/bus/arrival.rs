@@ -1,8 +1,7 @@
-//! Whether an answer has arrived, for clients that acknowledge nothing.
+//! Detects whether a response was read, for clients that send no acknowledgement.
 //!
-//! The answer is the last one of its connection. A client that has read it closes in order; one
-//! that closes before, or with bytes unread, resets the connection; over a broken link nothing
-//! comes.
+//! The response is the last on its connection. A client that has read it closes cleanly. A client
+//! that closes earlier, or with unread bytes, resets the connection. A broken link times out.
 
 use std::io;
 use std::net::SocketAddr;
@@ -18,31 +17,31 @@ use tokio::sync::oneshot;
 
 use crate::socket::{Connection, HttpListener};
 
-/// How long a client has to read an answer and close; then the answer counts as lost.
-const ARRIVAL_LIMIT: Duration = Duration::from_secs(8);
-/// How long a reset is waited for after a close that has crossed the answer: a slow round trip.
-const RESET_LIMIT: Duration = Duration::from_millis(500);
-/// How often it is looked for.
-const RESET_PAUSE: Duration = Duration::from_millis(5);
+/// The time for a client to read a response and close, after which the response counts as lost.
+const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(8);
+/// The time to wait for a reset after a close that crossed the response: one slow round trip.
+const RESET_TIMEOUT: Duration = Duration::from_millis(500);
+/// The poll interval for that reset.
+const RESET_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Who gets a connection once hyper has written everything and is done with it.
-type Heir = Arc<Mutex<Option<oneshot::Sender<Connection>>>>;
+/// The channel that receives a connection once hyper has finished with it.
+type Handoff = Arc<Mutex<Option<oneshot::Sender<Connection>>>>;
 
 /// The listener of the bus.
 pub(super) struct BusListener(pub(super) HttpListener);
 
 /// A connection of the bus.
 pub(super) struct BusConnection {
-    /// Gone after its first error, and after its shutdown.
+    /// `None` after the first error, or after shutdown.
     connection: Option<Connection>,
-    heir: Heir,
+    heir: Handoff,
 }
 
-/// What a handler knows about its client.
+/// The connection info that handlers receive.
 #[derive(Clone)]
 pub(super) struct Client {
     pub(super) address: SocketAddr,
-    heir: Heir,
+    heir: Handoff,
 }
 
 impl Client {
@@ -54,7 +53,7 @@ impl Client {
             let Ok(connection) = written.await else { return false };
             is_closed_in_order(connection).await
         };
-        async { tokio::time::timeout(ARRIVAL_LIMIT, closed).await.unwrap_or(false) }
+        async { tokio::time::timeout(ARRIVAL_TIMEOUT, closed).await.unwrap_or(false) }
     }
 }
 
@@ -65,10 +64,10 @@ async fn is_closed_in_order(mut connection: Connection) -> bool {
     // A socket has a peer until all that it sent is acknowledged or refused.
     let ended = async {
         while connection.stream().peer_addr().is_ok() {
-            tokio::time::sleep(RESET_PAUSE).await;
+            tokio::time::sleep(RESET_POLL_INTERVAL).await;
         }
     };
-    tokio::time::timeout(RESET_LIMIT, ended).await.ok();
+    tokio::time::timeout(RESET_TIMEOUT, ended).await.ok();
     matches!(connection.stream().take_error(), Ok(None))
 }
 
@@ -78,7 +77,7 @@ impl Listener for BusListener {
 
     async fn accept(&mut self) -> (BusConnection, SocketAddr) {
         let (connection, address) = self.0.accept().await;
-        (BusConnection { connection: Some(connection), heir: Heir::default() }, address)
+        (BusConnection { connection: Some(connection), heir: Handoff::default() }, address)
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -93,7 +92,8 @@ impl Connected<IncomingStream<'_, BusListener>> for Client {
 }
 
 impl BusConnection {
-    /// Uses the connection. A socket tells of a reset only once, so none is kept after an error.
+    /// Runs an operation on the connection. A socket reports a reset only once, so it is dropped
+    /// after an error.
     fn with<T>(
         &mut self,
         step: impl FnOnce(Pin<&mut Connection>) -> Poll<io::Result<T>>,
@@ -135,7 +135,7 @@ impl AsyncWrite for BusConnection {
         let heir = nexus_rt::lock(&self.heir).take();
         let connection = self.connection.take();
         if let Some((heir, connection)) = heir.zip(connection) {
-            // An heir that has gone has counted the answer as lost.
+            // A dropped receiver has already counted the response as lost.
             drop(heir.send(connection));
         }
         Poll::Ready(Ok(()))

@@ -1,4 +1,4 @@
-//! What happens in runs, as server-sent events or over `WebSocket`: the same messages in both.
+//! Streams run events as server-sent events or over a `WebSocket`, with the same messages.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -24,13 +24,13 @@ use crate::Shared;
 use crate::node::Node;
 use crate::respond::ErrorResponse;
 
-/// How often a silent stream is used, so that nobody takes it for a dead one.
-const ALIVE: Duration = Duration::from_secs(20);
-/// When a reader whose stream has ended comes back.
-const RETRY: Duration = Duration::from_secs(2);
-/// How long a socket may take to give the token, and to take a message.
-const SOCKET_LIMIT: Duration = Duration::from_secs(10);
-/// How long a message of a reader may be: it has nothing to say but the token.
+/// The interval between keep-alive messages on an idle stream.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(20);
+/// The delay before a client reconnects.
+const RECONNECT_DELAY: Duration = Duration::from_secs(2);
+/// The timeout for a socket to send its token, and to accept a message.
+const SOCKET_TIMEOUT: Duration = Duration::from_secs(10);
+/// The maximum size of a client's message, which only carries the token.
 const MESSAGE_BYTES_MAX: usize = 4_096;
 
 type Socket = WebSocketStream<TokioIo<Upgraded>>;
@@ -40,7 +40,7 @@ pub(super) async fn stream(State(shared): State<Arc<Shared>>) -> Response {
     as_events(messages(Arc::clone(&shared.node)))
 }
 
-/// `GET /ws`. The guard has not asked for the token: browsers cannot give a socket a header.
+/// `GET /ws`. The guard does not check the token, because browsers cannot set headers on a socket.
 pub(super) async fn socket(
     State(shared): State<Arc<Shared>>,
     mut request: Request,
@@ -52,7 +52,7 @@ pub(super) async fn socket(
     let (upgrade, jobs) = (hyper::upgrade::on(&mut request), shared.jobs.clone());
     jobs.spawn("coding socket", async move {
         let serve = async {
-            let connection = TokioIo::new(timeout(SOCKET_LIMIT, upgrade).await.ok()?.ok()?);
+            let connection = TokioIo::new(timeout(SOCKET_TIMEOUT, upgrade).await.ok()?.ok()?);
             let most = Some(MESSAGE_BYTES_MAX);
             let config = WebSocketConfig::default().max_message_size(most).max_frame_size(most);
             let socket = Socket::from_raw_socket(connection, Role::Server, Some(config)).await;
@@ -77,14 +77,14 @@ fn messages(node: Arc<Node>) -> impl Stream<Item = Value> + Send + 'static {
 
 fn as_events(messages: impl Stream<Item = Value> + Send + 'static) -> Response {
     let events = messages.map(|message| Event::default().data(message.to_string()));
-    let events = stream::iter([Event::default().retry(RETRY)]).chain(events);
+    let events = stream::iter([Event::default().retry(RECONNECT_DELAY)]).chain(events);
     let events = Sse::new(events.map(Ok::<_, Infallible>));
-    events.keep_alive(KeepAlive::new().interval(ALIVE)).into_response()
+    events.keep_alive(KeepAlive::new().interval(KEEP_ALIVE_INTERVAL)).into_response()
 }
 
-/// Serves a socket; `None` if its reader goes, or does not read.
+/// Serves a socket. Returns `None` if the client disconnects or stops reading.
 async fn serve(shared: &Shared, mut socket: Socket) -> Option<()> {
-    let first = timeout(SOCKET_LIMIT, socket.next()).await.ok().flatten().and_then(Result::ok);
+    let first = timeout(SOCKET_TIMEOUT, socket.next()).await.ok().flatten().and_then(Result::ok);
     let first = first.and_then(|it| serde_json::from_slice::<Value>(&it.into_data()).ok());
     let token = first.as_ref().filter(|it| it.get("kind") == Some(&json!("auth")));
     let token = token.and_then(|it| it.get("token")?.as_str());
@@ -93,11 +93,11 @@ async fn serve(shared: &Shared, mut socket: Socket) -> Option<()> {
         return close(socket, CloseCode::Policy, reason).await;
     }
     let mut messages = Box::pin(messages(Arc::clone(&shared.node)));
-    let mut alive = interval_at(Instant::now() + ALIVE, ALIVE);
-    // From this one on, nothing is missed.
+    let mut alive = interval_at(Instant::now() + KEEP_ALIVE_INTERVAL, KEEP_ALIVE_INTERVAL);
+    // No event after this message is missed.
     let mut next = Message::text(json!({"kind": "ready"}).to_string());
     loop {
-        timeout(SOCKET_LIMIT, socket.send(next)).await.ok()?.ok()?;
+        timeout(SOCKET_TIMEOUT, socket.send(next)).await.ok()?.ok()?;
         next = loop {
             tokio::select! {
                 message = messages.next() => match message {
@@ -114,7 +114,7 @@ async fn serve(shared: &Shared, mut socket: Socket) -> Option<()> {
 
 async fn close(mut socket: Socket, code: CloseCode, reason: &'static str) -> Option<()> {
     let frame = CloseFrame { code, reason: reason.into() };
-    timeout(SOCKET_LIMIT, socket.close(Some(frame))).await.ok()?.ok()
+    timeout(SOCKET_TIMEOUT, socket.close(Some(frame))).await.ok()?.ok()
 }
 
 #[cfg(test)]
