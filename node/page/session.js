@@ -1,5 +1,5 @@
 // Adds the session's secret path prefix to requests, and keeps it out of links and the address bar.
-// node/src/api/page/session_path.rs explains why there is one.
+// node/web/src/session_path.rs explains why there is one.
 "use strict";
 /* exported session */
 

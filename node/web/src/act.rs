@@ -1,4 +1,4 @@
-//! What people do on the pages: each form is one call of a tool.
+//! Dispatches form submissions to tool calls.
 
 use maud::Markup;
 use nexus_contract::chat::{GLOBAL, SendMessage, SendMessageInput};
@@ -19,17 +19,17 @@ use crate::frame::View;
 use crate::visit::Visit;
 use crate::{agents, board, chat, conversations, decisions, editor, machines, phone, principles};
 
-/// What comes after an action.
+/// The response to a form.
 pub(crate) enum Outcome {
-    /// This page.
+    /// Redirect to this path.
     Go(String),
-    /// The same page, with something to read.
+    /// Show the same page with a notice.
     Say(Markup),
-    /// This in the place of the page.
+    /// Show this view instead of the page.
     Show(View),
 }
 
-/// Does what a form says.
+/// Performs the action of a form.
 pub(crate) async fn act(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let what = form.get("do");
     match visit.address.parts().as_slice() {
@@ -70,7 +70,7 @@ pub(crate) fn unknown(what: &str) -> ApiError {
     ApiError::new(ErrorCode::BadRequest, format!("this page cannot do {what:?}: load it again"))
 }
 
-/// Marks the person's letters as read, up to the one that the page showed last.
+/// Marks the person's messages as read, up to the last one that the page showed.
 async fn read_upto(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
     let upto = form.get("upto");
     let letters = conversations::letters(visit).await?;
@@ -79,7 +79,7 @@ async fn read_upto(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
     take(visit, form, shown).await
 }
 
-/// Takes as many letters as read, the oldest first.
+/// Marks the oldest `count` unread messages as read.
 async fn take(visit: &Visit<'_>, form: &Form, count: usize) -> Result<(), ApiError> {
     let count = u32::try_from(count).unwrap_or(u32::MAX).min(limits::MAIL_MAX);
     if count > 0 {
@@ -104,8 +104,8 @@ async fn write_to(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiErr
     settle(visit, form, id).await
 }
 
-/// Marks as read what a conversation wrote that the person has just written to, as far as no letter
-/// of somebody else comes before it.
+/// Marks as read the messages from the conversation that the person just wrote to, stopping at the
+/// first unanswered message from another sender.
 async fn settle(visit: &Visit<'_>, form: &Form, with: &str) -> Result<(), ApiError> {
     let letters = conversations::letters(visit).await?;
     let unread = letters.iter().filter(|letter| letter.is_unread());
@@ -176,7 +176,7 @@ async fn change_task(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), Api
     let (request, task_id) = (form.request(what), id.to_owned());
     let result = form.given("result");
     let change = match what {
-        // Whoever comes second is told who has it.
+        // A second claim fails, with an error that names the owner.
         "claim" => UpdateTaskInput {
             status: Some(TaskStatus::Running),
             expected_status: Some(TaskStatus::Pending),

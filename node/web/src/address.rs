@@ -1,4 +1,4 @@
-//! The addresses of pages, and what forms send to them.
+//! Parsing and building of page URLs, and parsing of forms.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -8,11 +8,11 @@ use nexus_contract::{ApiError, ErrorCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 
-/// What stands in a part of a path as it is. Ids have a colon, which links should show.
+/// The characters to escape in a path segment. Colons are kept, so that ids stay readable.
 const PLAIN: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b':').remove(b'@');
 
-/// The address of a page: its parts, and the filter in its query.
+/// The URL of a page: its path segments and its query.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Address {
     parts: Vec<String>,
@@ -62,12 +62,12 @@ pub(crate) fn filtered(parts: &[&str], query: &[(&str, &str)]) -> String {
     format!("{}?{query}", link(parts))
 }
 
-/// What a form sends.
+/// The fields of a submitted form.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Form(BTreeMap<String, String>);
 
 impl Form {
-    /// Reads a form. Browsers send lines that end with CR and LF, and people type lines.
+    /// Parses a form, converting CRLF line endings to LF.
     pub(crate) fn parse(body: &[u8]) -> Self {
         let fields = form_urlencoded::parse(body).into_owned();
         Self(fields.map(|(name, value)| (name, value.replace("\r\n", "\n"))).collect())
@@ -83,7 +83,7 @@ impl Form {
         Some(self.get(name)).filter(|value| !value.trim().is_empty()).map(str::to_owned)
     }
 
-    /// Returns the request id of one of the calls that it leads to.
+    /// Returns the request id for one of the form's tool calls.
     pub(crate) fn request(&self, call: &str) -> Option<String> {
         self.given("request").map(|id| format!("{id}-{call}"))
     }

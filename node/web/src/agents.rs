@@ -1,4 +1,4 @@
-//! The coding agents of all machines: what they do, what was said, and new work for them.
+//! The page that lists the coding agents and sessions of all machines, and starts new ones.
 
 mod act;
 mod approval;
@@ -31,13 +31,13 @@ use crate::frame::View;
 use crate::parts;
 use crate::visit::Visit;
 
-/// How many sessions the list has.
+/// The default number of sessions in the list.
 const SESSIONS: usize = 100;
-/// How many folders are offered for a new session.
+/// The maximum number of folders to suggest for a new session.
 const FOLDERS: usize = 12;
 
-/// How much an agent may do, as forms name it, and as people do.
-const FREEDOMS: [(&str, &str); 3] =
+/// The permission modes: form value and label.
+const PERMISSION_MODES: [(&str, &str); 3] =
     [("read", "read"), ("edit", "change files in the folder"), ("full", "everything")];
 
 /// `/agents`
@@ -100,7 +100,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     Ok(View::new("Agents", body))
 }
 
-/// Says what the list or the search leaves out, and links to a longer one.
+/// Renders a note on omitted sessions, with a link to a longer list.
 fn omitted(
     visit: &Visit<'_>,
     limit: usize,
@@ -119,7 +119,7 @@ fn omitted(
     }
 }
 
-/// Shows what a machine has.
+/// Renders the card of a machine and its agents.
 fn tile(machine: &AgentMachine) -> Markup {
     html! {
         section.card id=(format!("agents-{}", machine.name)) aria-label=(machine.name) {
@@ -158,7 +158,7 @@ fn tile(machine: &AgentMachine) -> Markup {
 }
 
 fn state(agent: &Agent) -> String {
-    // The programs say their names, too.
+    // The version output also contains the agent's name.
     let mut words = agent.version.split_whitespace();
     let number = words.find(|word| word.starts_with(|letter: char| letter.is_ascii_digit()));
     let version = match (&agent.cli, number) {
@@ -171,7 +171,7 @@ fn state(agent: &Agent) -> String {
     }
 }
 
-/// Shows the runs that go on now.
+/// Renders the active runs.
 fn working(found: &SessionList) -> Markup {
     let is_live = |run: &&Run| matches!(run.status, RunStatus::Running | RunStatus::Queued);
     let live =
@@ -215,19 +215,19 @@ fn sessions(sessions: &[Session], here: &str) -> Markup {
     }
 }
 
-/// Returns what tells the row of a session from all others, also from that of its twin.
+/// Returns a unique HTML id for a session's row, even if machines share the session.
 fn row_id(session: &Session) -> String {
     let twin = session.device.as_ref().filter(|_| !session.also_on.is_empty());
     let machine = twin.map(|machine| format!("-{machine}")).unwrap_or_default();
     format!("{}-{}{machine}", session.agent.id(), session.id)
 }
 
-/// Returns whether there is anything to see in a session.
+/// Returns whether a session has messages or is running.
 fn is_shown(session: &Session) -> bool {
     session.messages > 0 || session.status == SessionStatus::Running
 }
 
-/// Says whose a session is, where, and since when nothing was written.
+/// Renders a session's agent, machine, folder and last update.
 fn line(session: &Session, here: &str) -> Markup {
     html! {
         div.quiet {
@@ -242,7 +242,7 @@ fn line(session: &Session, here: &str) -> Markup {
     }
 }
 
-/// Shows what happens in a session.
+/// Renders the status of a session.
 fn status(status: SessionStatus) -> Markup {
     match status {
         SessionStatus::Running => parts::mark("good", "at work"),
@@ -251,7 +251,7 @@ fn status(status: SessionStatus) -> Markup {
     }
 }
 
-/// Shows a time of the records.
+/// Renders a time that is given in seconds.
 fn moment(seconds: f64) -> Markup {
     parts::moment(&time::text(time::from_seconds(seconds)))
 }
@@ -291,7 +291,7 @@ fn begin(found: &SessionList) -> Markup {
                     }
                     fieldset {
                         legend { "What it may do without asking" }
-                        @for (value, label) in FREEDOMS {
+                        @for (value, label) in PERMISSION_MODES {
                             label.box {
                                 input type="radio" name="freedom" value=(value)
                                     checked[value == "edit"];
@@ -307,7 +307,7 @@ fn begin(found: &SessionList) -> Markup {
     }
 }
 
-/// Lets somebody choose a program, or a model that a machine has added.
+/// Renders the choice of an agent or an added model.
 fn choice(machines: &[AgentMachine]) -> Markup {
     let added = machines.iter().flat_map(|machine| &machine.endpoints);
     let added: BTreeSet<_> = added.map(|it| (it.name.as_str(), it.name.as_str())).collect();

@@ -1,7 +1,7 @@
-//! The board: its columns and cards.
+//! The board's columns and cards.
 //!
-//! What can be done with a card is a button or a link on it. Dragging it to a column, or Shift with
-//! an arrow key, presses the one that leads there.
+//! Every action on a card is a button or a link. Dragging the card to a column, or pressing Shift
+//! and an arrow key, triggers the action that leads there.
 
 mod forms;
 mod task;
@@ -20,9 +20,9 @@ use crate::address::{filtered, link};
 use crate::visit::Visit;
 use crate::{parts, tasks};
 
-/// How many tasks of a status are looked through for those without criteria.
+/// The maximum number of tasks of each status to scan for those without criteria.
 const PLAIN_MAX: u32 = 50;
-/// The columns: what their tasks are called in the address, and their titles.
+/// The columns: status in the URL, and title.
 const COLUMNS: [(&str, &str); 4] = [
     ("pending", "To do"),
     ("running", "Being done"),
@@ -69,7 +69,7 @@ pub(crate) async fn columns(visit: &Visit<'_>) -> Result<Markup, ApiError> {
     })
 }
 
-/// Shows who is at work on a task, and so is left alone.
+/// Renders the tasks in progress, whose owners are shielded from chat messages.
 pub(crate) async fn focus(visit: &Visit<'_>) -> Result<Markup, ApiError> {
     let mut all = listed(visit).await?;
     all.retain(|task| column(task) == "running");
@@ -97,7 +97,7 @@ fn column(task: &Task) -> &'static str {
     }
 }
 
-/// Shows tasks as cards; `stays` says to which page their buttons lead back.
+/// Renders tasks as cards. `stays` selects the page that their buttons return to.
 pub(crate) fn cards(visit: &Visit<'_>, all: &[Task], stays: &str) -> Markup {
     html! {
         @if all.is_empty() { p.empty { "None." } }
@@ -126,7 +126,7 @@ pub(crate) fn cards(visit: &Visit<'_>, all: &[Task], stays: &str) -> Markup {
     }
 }
 
-/// Shows where a task stands, and with whom.
+/// Renders a task's stage and owner.
 fn standing(work: &Work) -> Markup {
     let class = match work.stage {
         _ if work.trouble.is_some() => "bad",
@@ -150,8 +150,7 @@ fn standing(work: &Work) -> Markup {
     }
 }
 
-/// Shows what leads a card to another column: a button, or a link if there is something to write
-/// first.
+/// Renders the actions that move a card to another column: buttons, or links if input is needed.
 fn moves(visit: &Visit<'_>, task: &Task, page: &str) -> Markup {
     let button = |what: &str, to: &str, label: &str| {
         html! { button name="do" value=(what) data-to=(to) { (label) } }

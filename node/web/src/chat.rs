@@ -1,4 +1,4 @@
-//! The chat of everybody and named rooms, their gates, and how messages of a room are shown.
+//! The pages of the global chat and named rooms, and the rendering of room messages.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
@@ -17,7 +17,7 @@ use crate::frame::View;
 use crate::parts;
 use crate::visit::Visit;
 
-/// How many messages a page has.
+/// The number of messages on a page.
 const PAGE: u32 = 100;
 
 /// `/chat` and `/chat/{room}`
@@ -68,7 +68,7 @@ pub(crate) async fn view(visit: &Visit<'_>, name: &str) -> Result<View, ApiError
     Ok(View::new(title, body))
 }
 
-/// Shows the gates of a room, and what they hold.
+/// Renders a room's rate limit settings and held messages.
 pub(crate) fn gates(visit: &Visit<'_>, room: &str) -> Result<Markup, ApiError> {
     let context = &visit.node().context;
     let (gates, tally, to) =
@@ -98,7 +98,7 @@ pub(crate) fn gates(visit: &Visit<'_>, room: &str) -> Result<Markup, ApiError> {
     })
 }
 
-/// Opens a room, and leads there.
+/// Creates or joins a room, and redirects to it.
 pub(crate) async fn open(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let name = form.get("name").trim().trim_start_matches('#').to_lowercase();
     let input = RoomsInput { action: Action::Join, name: Some(name.clone()), wake: false };
@@ -127,8 +127,8 @@ pub(crate) async fn room(visit: &Visit<'_>, id: &str) -> Result<ReadMessagesOutp
     Ok(found)
 }
 
-/// Shows messages, oldest first, with links to those before and after them.
-/// Those of the person that still wait on this machine come last; `meeting` is none for the chat.
+/// Renders messages, oldest first, with paging links. The person's queued messages come last.
+/// `meeting` is `None` for the global chat.
 pub(crate) fn messages(
     visit: &Visit<'_>,
     found: &ReadMessagesOutput,

@@ -1,4 +1,4 @@
-//! Conversations and people: who is there, and the letters between one of them and the person.
+//! The list of conversations and people, and the direct messages with each.
 
 use maud::{Markup, html};
 use nexus_contract::conversations::{PeersOutput, Profile, Program, Status};
@@ -12,7 +12,8 @@ use crate::frame::View;
 use crate::visit::Visit;
 use crate::{board, parts};
 
-/// Returns who is there, the person left out; also who went offline in the last day, if asked for.
+/// Returns the online conversations and people other than the person. With `offline_too`, includes
+/// those that went offline in the last day.
 pub(crate) async fn present(
     visit: &Visit<'_>,
     offline_too: bool,
@@ -33,7 +34,7 @@ async fn everybody(visit: &Visit<'_>, offline_too: bool) -> Result<Vec<Profile>,
     Ok(found.peers)
 }
 
-/// Returns the person's letters.
+/// Returns the person's direct messages.
 pub(crate) async fn letters(visit: &Visit<'_>) -> Result<Vec<Letter>, ApiError> {
     let (letters, marks) = people::letters(&visit.node().context, visit.person).await?;
     visit.note_stale(marks.as_of.filter(|_| marks.stale == Some(true)));
@@ -89,7 +90,7 @@ fn table(peers: &[&Profile]) -> Markup {
     }
 }
 
-/// Shows what a conversation says of itself, or else the title that its client gave it.
+/// Renders a conversation's note and title.
 fn works_on(peer: &Profile) -> Markup {
     html! {
         @if !peer.note.is_empty() { bdi { (peer.note) } }
@@ -146,8 +147,8 @@ fn profile(peer: &Profile) -> Markup {
     }
 }
 
-/// Shows a letter; `answers` opens the field for the answer, after which `stays` leads back to the
-/// page of what needs the person.
+/// Renders a direct message. `answers` opens the reply field, and `stays` returns to the Inbox
+/// after replying.
 pub(crate) fn letter(letter: &Letter, answers: bool, stays: bool) -> Markup {
     let class = if letter.is_received() { "letter" } else { "letter own" };
     html! {
@@ -177,7 +178,7 @@ pub(crate) fn letter(letter: &Letter, answers: bool, stays: bool) -> Markup {
     }
 }
 
-/// Says how far a letter has come.
+/// Renders the delivery status of a direct message.
 fn state(letter: &Letter) -> Markup {
     match &letter.way {
         Way::Received { is_unread: true } => parts::mark("fair", "new"),

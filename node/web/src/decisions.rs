@@ -1,4 +1,4 @@
-//! Decisions: how they stand, and what a person can say to them.
+//! The page of decisions, with forms to open, vote on and settle them.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
@@ -35,7 +35,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     Ok(View::new("Decisions", body))
 }
 
-/// Shows those that wait for the person.
+/// Renders the decisions that wait for the person.
 pub(crate) fn waiting(visit: &Visit<'_>, decisions: &[Decision]) -> Markup {
     html! {
         @if !decisions.is_empty() {
@@ -108,7 +108,7 @@ fn standing(decision: &Decision) -> Markup {
     }
 }
 
-/// Opens a decision, or says something to one.
+/// Opens a decision, or acts on one.
 pub(crate) async fn act(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
     let input = DecideInput {
         action: form.action()?,

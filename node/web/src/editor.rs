@@ -1,5 +1,5 @@
-//! Writing documents and the strategy. Whoever saves a text that somebody else has changed
-//! meanwhile gets both to see, and nothing is lost.
+//! The editor for documents and the strategy. On a conflicting save, it shows both versions, so
+//! neither is lost.
 
 use maud::{Markup, html};
 use nexus_contract::documents::{
@@ -14,26 +14,26 @@ use crate::frame::View;
 use crate::parts;
 use crate::visit::Visit;
 
-/// The word in the address of a page on which a text is written rather than read.
+/// The query parameter that opens the editor.
 pub(crate) const EDIT: &str = "edit";
 
-/// A text that somebody writes.
+/// A text that is being edited.
 pub(crate) struct Draft<'a> {
-    /// The page on which it stands.
+    /// The path of its page.
     pub(crate) page: &'a [&'a str],
-    /// What saves it.
+    /// The form action that saves it.
     pub(crate) action: &'a str,
     /// Its title, if it has one.
     pub(crate) title: Option<&'a str>,
     /// The text.
     pub(crate) content: &'a str,
-    /// When the version was written from which it began; `None` if there was none.
+    /// The time of the revision that it is based on; `None` for a new text.
     pub(crate) read_at: Option<&'a str>,
-    /// What somebody else has made of it meanwhile: then it begins from that.
+    /// A conflicting revision, which becomes the new base.
     pub(crate) theirs: Option<Theirs>,
 }
 
-/// A text that was saved by somebody else.
+/// A revision that another author saved.
 pub(crate) struct Theirs {
     by: String,
     at: String,
@@ -52,7 +52,7 @@ pub(crate) fn editor(visit: &Visit<'_>, draft: &Draft<'_>) -> Markup {
             }
             label {
                 span { "Text (Markdown)" }
-                // Browsers leave out a first line that is empty.
+                // Browsers drop a leading newline.
                 textarea name="text" rows="24" dir="auto" { "\n" (draft.content) }
             }
             input type="hidden" name="read_at" value=(read_at.unwrap_or_default());
@@ -73,7 +73,7 @@ pub(crate) fn edit(page: &[&str], action: &str) -> Markup {
 pub(crate) async fn create(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let id = form.get("name").trim().to_owned();
     match visit.ask::<GetGlobalDoc>(&GetGlobalDocInput { doc_id: id.clone() }).await {
-        // The form may have been sent twice.
+        // The form may have been submitted twice.
         Ok(there) if there.content != form.get("text") => {
             let title = there.entry.title;
             let text = format!("{id} is the name of a document already: {title}");
@@ -117,7 +117,7 @@ pub(crate) async fn save_strategy(visit: &Visit<'_>, form: &Form) -> Result<Outc
         expected_updated_at: form.given("read_at"),
     };
     let now = visit.ask::<GetGlobalStrategy>(&GetGlobalStrategyInput {}).await?;
-    // Two may write the first one at a time; and one may send it twice.
+    // Two people may create the first revision at once, or one may submit it twice.
     let is_first = input.expected_updated_at.is_none();
     let is_taken = is_first && now.last_updated.is_some() && now.content != input.content;
     let request = form.request("strategy");
@@ -137,7 +137,7 @@ pub(crate) async fn save_strategy(visit: &Visit<'_>, form: &Form) -> Result<Outc
     Ok(Outcome::Show(View::new("Strategy", editor(visit, &mine))))
 }
 
-/// Returns whether a text was saved, or else somebody has written a newer one.
+/// Returns whether a save succeeded; `false` on a conflict.
 fn is_saved<T>(saved: Result<T, ApiError>) -> Result<bool, ApiError> {
     match saved {
         Ok(_) => Ok(true),
@@ -146,7 +146,7 @@ fn is_saved<T>(saved: Result<T, ApiError>) -> Result<bool, ApiError> {
     }
 }
 
-/// Says whose text would have been replaced, and shows it.
+/// Renders the conflicting revision and its author.
 fn meanwhile(visit: &Visit<'_>, theirs: &Theirs) -> Markup {
     html! {
         p.bad role="alert" {

@@ -1,4 +1,4 @@
-//! What happened in the cluster.
+//! The page of the cluster's events.
 
 use maud::html;
 use nexus_contract::events::{ListEvents, ListEventsInput};
@@ -9,7 +9,7 @@ use crate::frame::View;
 use crate::parts;
 use crate::visit::Visit;
 
-/// How many events a page has, unless all are asked for.
+/// The default number of events on the page.
 const PAGE: u32 = 100;
 
 /// `/events`

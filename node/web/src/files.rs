@@ -1,4 +1,4 @@
-//! The style, the script and the icon of all pages, which are part of the program.
+//! The stylesheet, scripts and icon, which are embedded in the binary.
 
 use std::sync::LazyLock;
 
@@ -8,7 +8,7 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use sha2::{Digest as _, Sha256};
 
-/// What they are called, of which type they are, and what is in them.
+/// The files: name, content type and contents.
 const ALL: [(&str, &str, &str); 4] = [
     ("session.js", "text/javascript; charset=utf-8", include_str!("../../page/session.js")),
     ("page.css", "text/css; charset=utf-8", include_str!("../../page/page.css")),
@@ -16,17 +16,17 @@ const ALL: [(&str, &str, &str); 4] = [
     ("icon.svg", "image/svg+xml", include_str!("../../page/icon.svg")),
 ];
 
-/// Browsers keep a file for good: with another content, it has another address.
-const FOR_GOOD: HeaderValue = HeaderValue::from_static("public, max-age=31536000, immutable");
+/// Files can be cached forever, because their URL changes with their contents.
+const IMMUTABLE: HeaderValue = HeaderValue::from_static("public, max-age=31536000, immutable");
 
-/// Tells these files from those of another version.
+/// A hash of all files.
 static BUILD: LazyLock<String> = LazyLock::new(|| {
     let mut hash = Sha256::new();
     ALL.iter().for_each(|(_, _, text)| hash.update(text));
     crate::frame::short_hash(hash)
 });
 
-/// Returns what tells these files from those of another version.
+/// Returns the hash that identifies this version of the files.
 pub(crate) fn build() -> &'static str {
     &BUILD
 }
@@ -40,6 +40,6 @@ pub(crate) fn address(name: &str) -> String {
 pub(crate) async fn get(Path(name): Path<String>) -> Response {
     let found = ALL.iter().find(|(known, _, _)| *known == name);
     let Some((_, kind, text)) = found else { return StatusCode::NOT_FOUND.into_response() };
-    let headers = [(CONTENT_TYPE, HeaderValue::from_static(kind)), (CACHE_CONTROL, FOR_GOOD)];
+    let headers = [(CONTENT_TYPE, HeaderValue::from_static(kind)), (CACHE_CONTROL, IMMUTABLE)];
     (headers, *text).into_response()
 }

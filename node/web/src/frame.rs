@@ -1,4 +1,4 @@
-//! What is around every page: the head, the sections, and notices.
+//! The layout around every page: head, navigation and notices.
 
 use axum::http::HeaderValue;
 use axum::http::header::{
@@ -19,7 +19,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
                       connect-src 'self'; form-action 'self'; base-uri 'none'; \
                       frame-ancestors 'none'";
 
-/// A page without what is around it.
+/// The contents of a page, without the layout.
 #[derive(Debug)]
 pub(crate) struct View {
     /// The title.
@@ -35,7 +35,7 @@ impl View {
     }
 }
 
-/// A whole document, as an answer.
+/// A complete HTML document, as a response.
 #[derive(Debug)]
 pub(crate) struct Document(Markup);
 
@@ -78,7 +78,7 @@ pub(crate) async fn page(visit: &Visit<'_>, view: View, notice: Option<Markup>) 
     )
 }
 
-/// Returns the part of a page that changes by itself.
+/// Renders the part of a page that updates live.
 pub(crate) async fn content(visit: &Visit<'_>, view: &View) -> String {
     let needs = visit.needs().await.count();
     let here = visit.address.parts().first().copied().unwrap_or_default();
@@ -105,7 +105,7 @@ pub(crate) async fn content(visit: &Visit<'_>, view: &View) -> String {
     .into_string()
 }
 
-/// Says what does not work now, if anything.
+/// Renders warnings about a missing quorum or stale data.
 fn trouble(visit: &Visit<'_>) -> Markup {
     let reason = visit.node().unready();
     let stale = visit.stale();
@@ -137,7 +137,7 @@ pub(crate) async fn refusal(visit: &Visit<'_>, error: &ApiError) -> Document {
     page(visit, View::new("That did not work", body), None).await
 }
 
-/// Returns the page for a browser that was not let in.
+/// Returns the page for a browser that is not signed in.
 pub(crate) fn stranger(node: &str, had_link: bool) -> Document {
     document(
         "nexus",
@@ -175,7 +175,7 @@ fn document(title: &str, state: &str, body: &Markup) -> Document {
     })
 }
 
-/// Returns what tells a content from every other one.
+/// Returns the hash that identifies a page's content.
 pub(crate) fn version(content: &str) -> String {
     short_hash(Sha256::new_with_prefix(content))
 }

@@ -1,4 +1,4 @@
-//! Projects and their relations as a picture: a column for each step away from the first one.
+//! The SVG graph of project relations, with one column for each distance from the first project.
 
 use std::collections::BTreeMap;
 
@@ -7,17 +7,17 @@ use nexus_contract::projects::{ProjectEdge, ProjectNode, RelationKind};
 
 use crate::address::link;
 
-/// How many projects a picture has: more would be a tangle.
+/// The maximum number of projects in a graph.
 const NODES_MAX: usize = 60;
 /// The size of a project's box, and the space around it, in units of the picture.
 const WIDTH: usize = 180;
 const HEIGHT: usize = 34;
-const ACROSS: usize = 70;
-const DOWN: usize = 14;
-/// How many letters of a name fit into its box.
-const LETTERS: usize = 22;
+const COLUMN_GAP: usize = 70;
+const ROW_GAP: usize = 14;
+/// The number of characters that fit into a box.
+const LABEL_CHARS_MAX: usize = 22;
 
-/// Where a project is: its column, and its place in that.
+/// The column and row of a project.
 type Place = (usize, usize);
 
 /// Draws the projects around one, with links to them.
@@ -25,7 +25,7 @@ pub(crate) fn draw(first: &str, nodes: &[ProjectNode], edges: &[ProjectEdge]) ->
     let places = places(first, nodes, edges);
     let columns = places.values().map(|(column, _)| column + 1).max().unwrap_or(1);
     let rows = places.values().map(|(_, row)| row + 1).max().unwrap_or(1);
-    let (width, height) = (columns * (WIDTH + ACROSS), rows * (HEIGHT + DOWN));
+    let (width, height) = (columns * (WIDTH + COLUMN_GAP), rows * (HEIGHT + ROW_GAP));
     html! {
         div.wide {
             svg.picture width=(width) height=(height) viewBox=(format!("0 0 {width} {height}"))
@@ -54,7 +54,7 @@ pub(crate) fn draw(first: &str, nodes: &[ProjectNode], edges: &[ProjectEdge]) ->
 }
 
 fn node(node: &ProjectNode, (column, row): Place, is_first: bool) -> Markup {
-    let (x, y) = (column * (WIDTH + ACROSS), row * (HEIGHT + DOWN));
+    let (x, y) = (column * (WIDTH + COLUMN_GAP), row * (HEIGHT + ROW_GAP));
     html! {
         a href=(link(&["projects", &node.id])) {
             rect.first[is_first] x=(x) y=(y) width=(WIDTH) height=(HEIGHT) rx="5" {}
@@ -64,7 +64,7 @@ fn node(node: &ProjectNode, (column, row): Place, is_first: bool) -> Markup {
     }
 }
 
-/// Gives each project a place, by how many relations it is away from the first one.
+/// Assigns each project a position by its distance from the first one.
 fn places<'a>(
     first: &str,
     nodes: &'a [ProjectNode],
@@ -94,12 +94,12 @@ fn places<'a>(
     places
 }
 
-/// Returns the way from one box to another.
+/// Returns the SVG path between two boxes.
 fn line((from_column, from_row): Place, (to_column, to_row): Place) -> String {
-    let middle = |row: usize| row * (HEIGHT + DOWN) + HEIGHT / 2;
-    let left = |column: usize| column * (WIDTH + ACROSS);
+    let middle = |row: usize| row * (HEIGHT + ROW_GAP) + HEIGHT / 2;
+    let left = |column: usize| column * (WIDTH + COLUMN_GAP);
     let (y1, y2) = (middle(from_row), middle(to_row));
-    // Lines leave a box on the side on which the other one is.
+    // An edge leaves a box on the side that faces the other box.
     let (x1, x2) = if from_column < to_column {
         (left(from_column) + WIDTH, left(to_column))
     } else if from_column > to_column {
@@ -107,15 +107,15 @@ fn line((from_column, from_row): Place, (to_column, to_row): Place) -> String {
     } else {
         (left(from_column) + WIDTH, left(to_column) + WIDTH)
     };
-    let bend = if x1 == x2 { x1 + ACROSS / 2 } else { x1.midpoint(x2) };
+    let bend = if x1 == x2 { x1 + COLUMN_GAP / 2 } else { x1.midpoint(x2) };
     format!("M{x1} {y1} C{bend} {y1} {bend} {y2} {x2} {y2}")
 }
 
 fn short(name: &str) -> String {
-    if name.chars().count() <= LETTERS {
+    if name.chars().count() <= LABEL_CHARS_MAX {
         return name.to_owned();
     }
-    let mut short: String = name.chars().take(LETTERS - 1).collect();
+    let mut short: String = name.chars().take(LABEL_CHARS_MAX - 1).collect();
     short.push('…');
     short
 }
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn projects_stand_by_how_far_they_are() {
+    fn columns_follow_the_distance_from_the_root() {
         let nodes = ["a", "b", "c", "d"].map(node);
         let edges =
             [edge("a", "b"), edge("a", "c"), edge("b", "d"), edge("d", "a"), edge("c", "c")];

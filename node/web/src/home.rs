@@ -1,4 +1,4 @@
-//! What needs the person: letters to answer, drafts to agree on, tasks to take on.
+//! The Inbox page: the messages, approvals, drafts, tasks and decisions that wait for the person.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
@@ -13,13 +13,13 @@ use crate::frame::View;
 use crate::visit::Visit;
 use crate::{agents, board, conversations, decisions, machines, meetings, parts};
 
-/// How many letters have an open field for the answer: more would hide the others.
+/// The number of messages with an open reply field. More would hide the others.
 const OPEN_MAX: usize = 1;
 
-/// How many names the list of those who are there has.
+/// The maximum number of names in the list of online agents and people.
 const NAMES_MAX: usize = 12;
 
-/// What waits for a person.
+/// The items in a person's Inbox.
 #[derive(Debug, Default)]
 pub(crate) struct Needs {
     letters: Vec<Letter>,
@@ -27,7 +27,7 @@ pub(crate) struct Needs {
 }
 
 impl Needs {
-    /// Finds it. What cannot be read is left out: the page itself says why.
+    /// Loads the items. Read errors are ignored here, since the page reports them.
     pub(crate) async fn load(visit: &Visit<'_>) -> Self {
         let Node { context, approver, .. } = visit.node();
         let (letters, pending) = tokio::join!(
@@ -42,7 +42,7 @@ impl Needs {
         Self { letters, pending: pending.unwrap_or_default() }
     }
 
-    /// Returns how many things wait.
+    /// Returns the number of items.
     pub(crate) fn count(&self) -> usize {
         self.letters.len() + self.pending.count()
     }

@@ -61,7 +61,7 @@ use phone_server::Phones;
 use sessions::Browsers;
 use visit::Visit;
 
-/// The sections, in the order in which people need them: the first part of the path, and the title.
+/// The sections in navigation order: first path segment, and title.
 const SECTIONS: [(&str, &str); 11] = [
     ("", "Needs you"),
     ("agents", "Agents"),
@@ -75,9 +75,9 @@ const SECTIONS: [(&str, &str); 11] = [
     ("machines", "Machines"),
     ("events", "Events"),
 ];
-/// Where links of `nexus open` lead.
+/// The path segment of login links.
 const ENTER: &str = "enter";
-/// Where the style, the script and the icon are.
+/// The path segment of the static files.
 const FILES: &str = "page";
 
 /// The state that all handlers of the web UI share.
@@ -117,18 +117,17 @@ impl WebUi {
     }
 }
 
-/// Whether a request came from a phone, over TLS.
+/// A request extension that is true if the request came from a phone, over TLS.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct IsPhone(pub(crate) bool);
 
-/// Returns whether a path is one of these pages. Whoever asks for one is let in by a cookie, not by
-/// the token.
+/// Returns whether a path belongs to the web UI, which authenticates by cookie instead of token.
 pub(crate) fn is_page(path: &str) -> bool {
     let first = path.trim_start_matches('/').split('/').next().unwrap_or_default();
     SECTIONS.iter().any(|(section, _)| *section == first) || first == ENTER || first == FILES
 }
 
-/// Returns the routes of the pages.
+/// Returns the routes of the web UI.
 pub(crate) fn routes() -> Router<Arc<WebUi>> {
     let page = || get(show).post(submit);
     let enter_path = format!("/{ENTER}/{{key}}");
@@ -163,8 +162,8 @@ async fn show(State(web): State<Arc<WebUi>>, headers: HeaderMap, uri: Uri) -> Re
     }
 }
 
-/// Returns the contents of a page. What waits for the person, which every page counts, is looked up
-/// at the same time: without a majority, each look takes a moment.
+/// Renders a page. The Inbox count is loaded concurrently, because each read is slow without a
+/// quorum.
 async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let (view, _needs) = tokio::join!(section(visit), visit.needs());
     view
@@ -229,7 +228,7 @@ async fn submit(
     }
 }
 
-/// `GET /enter/{key}`: lets a browser in, once.
+/// `GET /enter/{key}`: signs a browser in with a single-use link.
 async fn enter(
     State(web): State<Arc<WebUi>>,
     Extension(IsPhone(is_phone)): Extension<IsPhone>,
@@ -248,7 +247,7 @@ async fn enter(
     response
 }
 
-/// `GET /projects/{id}/files/{name}`: the same file as for programs, until the session ends.
+/// `GET /projects/{id}/files/{name}`: downloads a project file while the session is valid.
 async fn project_file(
     State(web): State<Arc<WebUi>>,
     headers: HeaderMap,
@@ -264,7 +263,7 @@ async fn project_file(
     response.map(|body| Body::from_stream(body.into_data_stream().take_while(is_valid)))
 }
 
-/// Answers a request without a session. A signed-in browser that asked for a plain URL goes on to
+/// Answers a request without a session. A signed-in browser that asked for a plain URL is sent to
 /// its own prefix: by a redirect if its `Referer` has the prefix, else by the page's script.
 fn no_session(web: &WebUi, headers: &HeaderMap, uri: &Uri) -> Response {
     match session_path::from_referer(headers, uri) {
@@ -281,13 +280,13 @@ fn go_to(path: &str) -> Response {
     response
 }
 
-/// Answers a browser that was not let in.
+/// Responds to a browser that is not signed in.
 fn stranger(web: &WebUi, had_link: bool) -> Response {
     let page = frame::stranger(&web.node.name(), had_link);
     (StatusCode::UNAUTHORIZED, page).into_response()
 }
 
-/// Answers a browser that asks for what is not there; `None` if it is a program that asks.
+/// Returns the not-found page for a browser, or `None` for an API client.
 pub(crate) async fn lost(web: &Arc<WebUi>, headers: &HeaderMap, uri: &Uri) -> Option<Response> {
     let Some(browser) = web.browsers.find(headers) else {
         let accepts = headers.get(ACCEPT)?.to_str().ok()?;
@@ -300,7 +299,7 @@ pub(crate) async fn lost(web: &Arc<WebUi>, headers: &HeaderMap, uri: &Uri) -> Op
     Some(Box::pin(refused(&visit, &error)).await)
 }
 
-/// Answers with what went wrong.
+/// Responds with an error page.
 async fn refused(visit: &Visit<'_>, error: &ApiError) -> Response {
     (status(error), frame::refusal(visit, error).await).into_response()
 }
@@ -314,7 +313,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pages_and_programs_have_paths_of_their_own() {
+    fn web_ui_and_api_paths_are_distinct() {
         for page in ["/", "/tasks", "/tasks/12", "/enter/abc", "/page/page.js", "//"] {
             assert!(is_page(page), "{page}");
         }

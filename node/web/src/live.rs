@@ -1,7 +1,7 @@
-//! Keeps an open page as it is on the node: whenever it has changed, it is sent again.
+//! Live updates: sends an open page again whenever its content changes.
 //!
-//! Nothing is remembered about a browser. It says which version it has, also after a lost
-//! connection or another start of the node, and gets the present one if that differs.
+//! The node keeps no state between connections. A browser states its version, also after a lost
+//! connection or a restart of the node, and gets the current one if that differs.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -25,17 +25,17 @@ use crate::sessions::Browser;
 use crate::visit::Visit;
 use crate::{WebUi, files, frame};
 
-/// How often to look for what no entry of the log tells: who answers.
-const LOOK: Duration = Duration::from_secs(1);
-/// How often a silent connection is used, so that nobody takes it for a dead one.
-const ALIVE: Duration = Duration::from_secs(30);
-/// Writing a page again takes at most this part of the time, however much happens; one that shows
-/// an agent at work may take half of it, so that its words are there at once.
-const REST: u32 = 20;
-/// The shortest pause between two versions.
-const PAUSE_MIN: Duration = Duration::from_millis(20);
-/// The longest one: a change is there within a second.
-const PAUSE_MAX: Duration = Duration::from_millis(700);
+/// The poll interval for changes that are not in the log, such as which members are reachable.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval between keep-alive messages on an idle connection.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(30);
+/// Limits rendering to about one part in this many of the time. A page with a running agent may use
+/// half, so that its output appears at once.
+const RENDER_DELAY_FACTOR: u32 = 20;
+/// The shortest delay between two updates.
+const RENDER_DELAY_MIN: Duration = Duration::from_millis(20);
+/// The longest delay, so that a change appears within a second.
+const RENDER_DELAY_MAX: Duration = Duration::from_millis(700);
 
 /// A page that is open in a browser.
 struct Live {
@@ -44,21 +44,21 @@ struct Live {
     address: Address,
     /// The version that the browser has.
     version: String,
-    /// What the page was written from last, as far as no entry of the log tells it.
-    seen: Option<Surroundings>,
-    /// What it shows of coding agents.
+    /// The local status at the last render.
+    seen: Option<LocalStatus>,
+    /// The coding agent activity that the page follows.
     follows: Option<Follows>,
     hints: Receiver<Hint>,
-    /// Until when to leave the page as it is.
+    /// The earliest time of the next render.
     rests_until: Instant,
-    /// Whether the browser was told that its session has ended.
+    /// Set once the browser was told that its session has ended.
     is_signed_out: bool,
     _open: OpenPage,
 }
 
-/// What a page shows that is not in the log.
+/// The state that a page shows but that is not in the log.
 #[derive(PartialEq, Eq)]
-struct Surroundings {
+struct LocalStatus {
     is_ready: bool,
     leader: Option<u64>,
     members: Vec<(u64, MemberState)>,
@@ -66,7 +66,7 @@ struct Surroundings {
     asking: usize,
 }
 
-/// Answers with the versions of a page, from the one on that the browser does not have.
+/// Streams the versions of a page, starting with the first that the browser does not have.
 pub(crate) fn stream(
     web: Arc<WebUi>,
     browser: Browser,
@@ -91,13 +91,13 @@ pub(crate) fn stream(
         let event = live.next().await?;
         Some((Ok::<_, Infallible>(event), live))
     });
-    Sse::new(events).keep_alive(KeepAlive::new().interval(ALIVE)).into_response()
+    Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE_INTERVAL)).into_response()
 }
 
 impl Live {
     /// Waits for another version; `None` if there will be none on this connection.
     async fn next(&mut self) -> Option<Event> {
-        // What the browser runs may be that of an older program.
+        // The browser may be running the script of an older version.
         if self.address.get("build").is_some_and(|build| build != files::build()) {
             self.address = Address::default();
             return Some(Event::default().event("reload").data("now"));
@@ -111,15 +111,16 @@ impl Live {
                 return (!is_told).then(|| Event::default().event("signed-out").data("now"));
             }
             let since = Instant::now();
-            self.seen = Some(Surroundings::of(&self.web.node));
+            self.seen = Some(LocalStatus::of(&self.web.node));
             let visit = Visit::new(&self.web, &self.browser, &self.address);
-            // A page that is gone stays as it was.
+            // If the page no longer exists, the browser keeps its last version.
             let Ok(view) = crate::view(&visit).await else { continue };
             let content = frame::content(&visit, &view).await;
             self.follows = visit.follows();
             let is_live = matches!(self.follows, Some(Follows::Run { .. }));
-            let rest = since.elapsed().saturating_mul(if is_live { 1 } else { REST });
-            let rest = rest.clamp(PAUSE_MIN, PAUSE_MAX);
+            let rest =
+                since.elapsed().saturating_mul(if is_live { 1 } else { RENDER_DELAY_FACTOR });
+            let rest = rest.clamp(RENDER_DELAY_MIN, RENDER_DELAY_MAX);
             self.rests_until = Instant::now() + rest;
             let version = frame::version(&content);
             if version != self.version {
@@ -155,8 +156,8 @@ impl Live {
                         Err(RecvError::Closed) => return None,
                     },
                     () = &mut news => return Some(()),
-                    () = tokio::time::sleep_until(nexus_rt::next_beat(LOOK)) => {
-                        let has_changed = seen.as_ref() != Some(&Surroundings::of(&node));
+                    () = tokio::time::sleep_until(nexus_rt::next_beat(POLL_INTERVAL)) => {
+                        let has_changed = seen.as_ref() != Some(&LocalStatus::of(&node));
                         if has_changed || !browsers.is_valid(browser) {
                             return Some(());
                         }
@@ -169,13 +170,13 @@ impl Live {
             () = node.stops() => None,
             changed = changed => changed,
         };
-        // One look serves all that has changed until now.
+        // One render covers all changes so far.
         while hints.try_recv().is_ok() {}
         changed
     }
 }
 
-impl Surroundings {
+impl LocalStatus {
     fn of(node: &Node) -> Self {
         let status = node.cluster.local_status();
         Self {

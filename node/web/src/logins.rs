@@ -1,4 +1,4 @@
-//! Which browsers may see the pages for people, as `nexus open` asks for it.
+//! Routes that create login links, and list and revoke web UI sessions, for `nexus open`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use crate::sessions::Browser;
 /// The pause between attempts to withdraw the invites of a revoked session.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// `POST /api/browsers`: makes a link that lets in the browser that opens it.
+/// `POST /api/browsers`: creates a login link.
 pub(super) async fn make(
     State(web): State<Arc<WebUi>>,
     body: Result<Bytes, BytesRejection>,
@@ -32,8 +32,8 @@ pub(super) async fn make(
 }
 
 impl WebUi {
-    /// Makes a link that lets in the browser that opens it: one on this machine, or a phone, for
-    /// which the pages are served on the LAN. `created_by` is the session that asks for the link.
+    /// Creates a login link for a local browser or a phone. For a phone, also starts serving the
+    /// web UI on the LAN. `created_by` is the session that asks for the link.
     pub(super) async fn link(
         self: &Arc<Self>,
         person: &str,
@@ -94,7 +94,8 @@ impl WebUi {
         Ok(report)
     }
 
-    /// Retries that in the background until it succeeds or the node stops: it needs a majority.
+    /// Retries the withdrawal in the background, since it needs a quorum, until it succeeds or the
+    /// node stops.
     pub(crate) fn withdraw_revoked_invites_later(self: &Arc<Self>) {
         let (web, token) = (Arc::clone(self), self.jobs.token());
         let retry = async move {

@@ -1,4 +1,4 @@
-//! The machines: how the cluster is, who may go, and how another machine joins.
+//! The Machines page: cluster health, members and invites.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
@@ -18,7 +18,7 @@ async fn look(visit: &Visit<'_>) -> ClusterView {
     status::view(&node.context).await
 }
 
-/// Says in a sentence how the cluster is.
+/// Returns the one-sentence summary of the cluster's health.
 pub(crate) async fn sentence(visit: &Visit<'_>) -> String {
     verdict(&look(visit).await).1
 }
@@ -158,7 +158,7 @@ fn open_invites(list: &InviteList) -> Markup {
     }
 }
 
-/// Shows a new invite. Its code is shown once, and kept nowhere.
+/// Renders a new invite. Its code is shown once, and is not stored.
 pub(crate) fn invitation(made: &NewInvite) -> Markup {
     html! {
         @if let Some(whole) = &made.line {

@@ -1,10 +1,10 @@
-//! Markdown of conversations and people as HTML that can do no harm: HTML in it is shown as text,
-//! pictures are links, and links lead only to the web, to mail, or to another place here.
+//! Renders untrusted Markdown safely: raw HTML is shown as text, images become links, and links are
+//! restricted to the web, email and local paths.
 
 use maud::{Markup, PreEscaped, html};
 use pulldown_cmark::{CowStr, Event, LinkType, Options, Parser, Tag, TagEnd};
 
-/// To which addresses links may lead.
+/// The URL schemes that links may use.
 const SCHEMES: [&str; 3] = ["http", "https", "mailto"];
 
 /// Renders a text.
@@ -18,7 +18,7 @@ pub(crate) fn render(text: &str) -> Markup {
     html! { div.markdown dir="auto" { (PreEscaped(shown)) } }
 }
 
-/// Makes what could do harm a text, or a link to it.
+/// Converts raw HTML to text and images to links, and filters link targets.
 fn harmless(event: Event<'_>) -> Event<'_> {
     match event {
         Event::Html(text) | Event::InlineHtml(text) => Event::Text(text),
@@ -48,7 +48,7 @@ fn harmless(event: Event<'_>) -> Event<'_> {
     }
 }
 
-/// Returns the address to which a link may lead; nowhere if it names a scheme that is not allowed.
+/// Returns a link's target, or a harmless one if its scheme is not allowed.
 fn leads_to(address: CowStr<'_>) -> CowStr<'_> {
     // Browsers leave out white space and control characters before they look for the scheme.
     let plain: String = address.chars().filter(|letter| !letter.is_control()).collect();
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn what_people_write_is_formatted() {
+    fn markdown_is_rendered() {
         let text = "# One\n\n- [x] a *b* `c`\n\n| d | e |\n| - | - |\n| 1 | 2 |\n\n[f](https://g)";
         let html = shown(text);
         for part in ["<h1>One</h1>", "<em>b</em>", "<code>c</code>", "<td>1</td>", "\"https://g\""]
@@ -112,7 +112,7 @@ mod tests {
         #![proptest_config(config())]
 
         #[test]
-        fn only_our_own_elements_come_out(text in "[<>a-c!\\[\\]()*_`#&;:/\"'=\n -]{0,80}") {
+        fn output_has_only_allowed_elements(text in "[<>a-c!\\[\\]()*_`#&;:/\"'=\n -]{0,80}") {
             let html = shown(&text);
             for (at, _) in html.match_indices('<') {
                 let name: String = html[at + 1..]

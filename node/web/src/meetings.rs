@@ -1,4 +1,4 @@
-//! Meetings: which there are, what is said there, and what their members think of drafts.
+//! The pages of meetings: the list, their messages, and the stances on drafts.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
@@ -14,7 +14,7 @@ use crate::frame::View;
 use crate::visit::Visit;
 use crate::{chat, conversations, parts};
 
-/// How many meetings a list has.
+/// The number of meetings on a page.
 const PAGE: u32 = 50;
 
 /// `/meetings`
@@ -137,7 +137,7 @@ fn members(meeting: &Meeting) -> Markup {
     }
 }
 
-/// Shows who is there and not in the meeting, to ask one of them to join.
+/// Renders the form that invites an online non-member to the meeting.
 async fn guests(visit: &Visit<'_>, meeting: &Meeting, to: &str) -> Result<Markup, ApiError> {
     let is_member = |id: &str| meeting.members.iter().any(|member| member.id == id);
     let mut present = conversations::present(visit, false).await?;
@@ -156,7 +156,7 @@ async fn guests(visit: &Visit<'_>, meeting: &Meeting, to: &str) -> Result<Markup
     })
 }
 
-/// Shows what else can be done with a meeting.
+/// Renders the other actions on a meeting.
 fn rest(meeting: &Meeting, to: &str, is_member: bool) -> Markup {
     html! {
         div.row #rest {

@@ -1,4 +1,4 @@
-//! Parts that many pages have: times, names, texts of people and conversations, fields.
+//! Components that many pages share: times, names, message texts and form fields.
 
 use maud::{Markup, html};
 use nexus_contract::board::Somebody;
@@ -6,21 +6,21 @@ use nexus_contract::conversations::Status;
 
 use crate::address::link;
 
-/// What ends an address in a text, if it stands at its end.
-const AFTER_LINKS: &[char] =
+/// Punctuation that is not part of a URL at its end.
+const TRAILING_PUNCTUATION: &[char] =
     &['.', ',', ';', ':', '!', '?', ')', ']', '}', '\'', '"', '*', '`', '>'];
 
-/// How many characters a text has of which only the beginning is shown.
-const LONG: usize = 4_000;
-/// How many bytes that beginning has.
-const SHOWN: usize = 2_000;
+/// The length above which a text is collapsed.
+const COLLAPSE_CHARS: usize = 4_000;
+/// The size of a collapsed text's visible part.
+const PREVIEW_BYTES: usize = 2_000;
 
-/// Returns whether a text is a time, as the node writes one.
+/// Returns whether a text is a timestamp.
 pub(crate) fn is_time(text: &str) -> bool {
     text.parse::<jiff::Timestamp>().is_ok()
 }
 
-/// Says how many there are of something.
+/// Formats a count with its noun in singular or plural.
 pub(crate) fn count(number: u64, what: &str) -> String {
     if number == 1 { format!("1 {what}") } else { format!("{number} {what}s") }
 }
@@ -33,7 +33,7 @@ pub(crate) fn moment(at: &str) -> Markup {
     html! { time datetime=(at) title=(long.to_string()) { (short.to_string()) } }
 }
 
-/// Shows who somebody is: a link to a conversation or a person, the bare id of anything else.
+/// Renders a name: as a link for a conversation or person, otherwise as text.
 pub(crate) fn who(id: &str, name: &str) -> Markup {
     let shown = if name.is_empty() { id } else { name };
     html! {
@@ -45,7 +45,7 @@ pub(crate) fn who(id: &str, name: &str) -> Markup {
     }
 }
 
-/// Shows somebody whom the board or a decision names.
+/// Renders a participant of a task or a decision.
 pub(crate) fn somebody(one: &Somebody) -> Markup {
     who(&one.id, &one.name)
 }
@@ -55,9 +55,10 @@ pub(crate) fn lines_field(name: &str, label: &str) -> Markup {
     html! { label { span { (label) } textarea name=(name) rows="3" dir="auto" {} } }
 }
 
-/// Shows a text as it was written, with its addresses as links. Of a long one, the rest is folded.
+/// Renders plain text with its URLs as links. A long text is collapsed.
 pub(crate) fn said(text: &str) -> Markup {
-    let cut = text.char_indices().nth(LONG).map(|_| text.floor_char_boundary(SHOWN));
+    let cut =
+        text.char_indices().nth(COLLAPSE_CHARS).map(|_| text.floor_char_boundary(PREVIEW_BYTES));
     let (shown, rest) = text.split_at(cut.unwrap_or(text.len()));
     html! {
         (lines(shown))
@@ -80,7 +81,7 @@ fn lines(text: &str) -> Markup {
     }
 }
 
-/// Splits a text into addresses of the web and what is between them.
+/// Splits a text into URLs and the text between them.
 fn split_links(text: &str) -> Vec<(bool, &str)> {
     let mut parts = Vec::new();
     let mut rest = text;
@@ -93,7 +94,7 @@ fn split_links(text: &str) -> Vec<(bool, &str)> {
         let (before, from) = rest.split_at(at);
         let is_end = |letter: char| letter.is_whitespace() || "<>\"|\\^`{}".contains(letter);
         let (link, _) = from.split_at(from.find(is_end).unwrap_or(from.len()));
-        let link = link.trim_end_matches(AFTER_LINKS);
+        let link = link.trim_end_matches(TRAILING_PUNCTUATION);
         let (link, after) = from.split_at(link.len().max("http:".len()));
         let is_whole = link.split_once("://").is_some_and(|(_, place)| !place.is_empty());
         parts.extend([(false, before), (is_whole, link)]);
@@ -104,7 +105,7 @@ fn split_links(text: &str) -> Vec<(bool, &str)> {
     parts
 }
 
-/// Shows what a conversation does, as a mark with a word.
+/// Renders the status badge of a conversation.
 pub(crate) fn status(status: Status) -> Markup {
     let (class, word) = match status {
         Status::Working => ("good", "working"),
@@ -116,7 +117,7 @@ pub(crate) fn status(status: Status) -> Markup {
     mark(class, word)
 }
 
-/// Shows a state: a mark in the colour of its class, and its word.
+/// Renders a status badge in the colour of `class`.
 pub(crate) fn mark(class: &str, word: &str) -> Markup {
     html! { span.mark.(class) { (word) } }
 }
@@ -141,7 +142,7 @@ pub(crate) fn line_field(name: &str, label: &str, is_required: bool) -> Markup {
     }
 }
 
-/// Shows a field for somebody's name, which offers those that are there.
+/// Renders a name field that suggests `names`.
 pub(crate) fn name_field(name: &str, label: &str, names: &[&str]) -> Markup {
     html! {
         label {
@@ -152,14 +153,14 @@ pub(crate) fn name_field(name: &str, label: &str, names: &[&str]) -> Markup {
     }
 }
 
-/// Shows a form with one button, for what needs no more than that.
+/// Renders a form with a single button.
 pub(crate) fn button(to: &str, action: &str, label: &str) -> Markup {
     html! {
         form method="post" action=(to) { button name="do" value=(action) { (label) } }
     }
 }
 
-/// Shows links that choose what a list has; the present one is marked.
+/// Renders the filter links of a list, marking the current one.
 pub(crate) fn choices(label: &str, present: &str, all: &[(&str, String, &str)]) -> Markup {
     html! {
         nav.choices aria-label=(label) {
@@ -175,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_addresses_of_the_web_become_links() {
+    fn only_http_urls_become_links() {
         let links = |text| {
             let parts = split_links(text);
             let whole: String = parts.iter().map(|(_, part)| *part).collect();
@@ -193,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_stay_texts() {
+    fn text_is_escaped() {
         let bad = "<script>alert(\"1\")</script> & \u{202e}drow";
         for shown in [said(bad), who("claude:<b>", bad), mark("good", bad), moment(bad)] {
             let shown = shown.into_string();

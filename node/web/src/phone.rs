@@ -1,4 +1,4 @@
-//! How a phone gets in: a code to photograph, and what the phone will say.
+//! The QR code that signs a phone in, with an explanation of the certificate warning.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
@@ -7,13 +7,13 @@ use qrcode::{Color, QrCode};
 
 use crate::parts;
 
-/// How much white the code needs around it, in its own squares.
+/// The quiet zone around the QR code, in modules.
 const MARGIN: usize = 4;
 
 /// Shows the link for a phone.
 ///
 /// # Errors
-/// None: a link is short enough for a code.
+/// Never in practice: a link is short enough for a QR code.
 pub(crate) fn invitation(link: &BrowserLink) -> Result<Markup, ApiError> {
     let code = QrCode::new(&link.url).map_err(|error| ApiError::internal(error.to_string()))?;
     let side = code.width() + 2 * MARGIN;
@@ -28,7 +28,7 @@ pub(crate) fn invitation(link: &BrowserLink) -> Result<Markup, ApiError> {
     })
 }
 
-/// Says what the phone will warn of, and why.
+/// Explains the phone's certificate warning.
 fn warning(link: &BrowserLink) -> Markup {
     html! {
         p {
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_code_has_its_corners() {
+    fn qr_code_has_its_corners() {
         let code = QrCode::new("https://192.168.1.5:5690/enter/0123456789abcdef").unwrap();
         let drawn = squares(&code);
         let far = MARGIN + code.width() - 1;

@@ -1,8 +1,7 @@
-//! Serves the pages to phones: over TLS, on the LAN, and only as long as one is let in.
+//! Serves the web UI to phones over TLS on the LAN, only while a phone has a session or a link.
 //!
-//! The certificate is this node's own, signed by the cluster's authority, which no browser knows.
-//! So each phone warns once; `nexus open --phone` says so, and by which hash to know the
-//! certificate.
+//! The node's certificate is signed by the cluster's authority, which browsers do not trust, so
+//! each phone warns once. `nexus open --phone` says so, and prints the fingerprint.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -27,16 +26,16 @@ use tokio_util::sync::CancellationToken;
 
 use crate::WebUi;
 
-/// How far the port is from that of programs; the one in between is the cluster's.
-const AFTER_HTTP: u16 = 2;
-/// How long a phone may take to agree on a key.
-const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
-/// How often to look whether a phone is still let in.
-const LOOK: Duration = Duration::from_secs(5);
+/// The offset from the HTTP port. The port in between is the cluster's.
+const PORT_OFFSET: u16 = 2;
+/// The timeout of a TLS handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The interval between checks for a remaining phone session.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Connections that wait to be served.
 const WAITING_MAX: usize = 16;
 
-/// Where phones reach this node.
+/// The address and the certificate of the listener for phones.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Door {
     /// `https://ADDRESS:PORT`.
@@ -48,23 +47,23 @@ pub(super) struct Door {
 /// The port for phones, if it is open.
 #[derive(Debug)]
 pub(crate) struct Phones {
-    greeter: Greeter,
-    /// The port that is wanted; 0 for any.
+    greeter: Handshaker,
+    /// The port to bind; 0 for any.
     port: u16,
     open: Arc<Mutex<Option<u16>>>,
 }
 
 impl Phones {
-    /// Creates it; nothing listens yet. `http` is the port for programs.
+    /// Creates the listener, which is not bound yet. `http` is the node's HTTP port.
     pub(crate) fn new(data: &Path, http: u16, jobs: Jobs) -> Self {
-        let port = if http == 0 { 0 } else { http.saturating_add(AFTER_HTTP) };
-        Self { greeter: Greeter { data: data.to_owned(), jobs }, port, open: Arc::default() }
+        let port = if http == 0 { 0 } else { http.saturating_add(PORT_OFFSET) };
+        Self { greeter: Handshaker { data: data.to_owned(), jobs }, port, open: Arc::default() }
     }
 
-    /// Listens for phones from now on, as long as one is let in, and returns the port.
+    /// Starts listening if needed, and returns the port.
     ///
     /// # Errors
-    /// Without a port.
+    /// If the port cannot be bound.
     pub(crate) async fn serve(&self, web: &Arc<WebUi>) -> io::Result<u16> {
         let mut open = self.open.lock().await;
         match *open {
@@ -73,10 +72,10 @@ impl Phones {
         }
     }
 
-    /// Does the same, and says where.
+    /// Like [`Self::serve`], but returns the URL and the certificate's fingerprint.
     ///
     /// # Errors
-    /// Without a network, a port or a certificate.
+    /// If there is no network or certificate, or the port cannot be bound.
     pub(super) async fn open(&self, web: &Arc<WebUi>) -> io::Result<Door> {
         let certificate = fingerprint(&self.greeter.identity().await?);
         let address = interfaces::advertised()?;
@@ -105,10 +104,12 @@ impl Phones {
                     let (greeter, sender) = (greeter.clone(), sender.clone());
                     let jobs = greeter.jobs.clone();
                     jobs.spawn("greet a phone", async move {
-                        match tokio::time::timeout(HANDSHAKE_LIMIT, greeter.greet(connection)).await
+                        match tokio::time::timeout(HANDSHAKE_TIMEOUT, greeter.greet(connection))
+                            .await
                         {
                             Ok(Ok(stream)) => drop(sender.send((stream, from)).await),
-                            // Many look what the port is, and most first see a warning.
+                            // Failures are normal: port scans, and browsers that show the warning
+                            // first.
                             Ok(Err(error)) => tracing::debug!(%from, %error, "no phone"),
                             Err(_elapsed) => tracing::debug!(%from, "no phone: silent"),
                         }
@@ -134,7 +135,7 @@ impl Phones {
     }
 }
 
-/// Closes the port when no phone is let in any more.
+/// Closes the port once no phone has a session or a link.
 fn close_after_last(
     web: &Arc<WebUi>,
     open: Arc<Mutex<Option<u16>>>,
@@ -144,7 +145,7 @@ fn close_after_last(
     async move {
         let last = async {
             loop {
-                tokio::time::sleep_until(next_beat(LOOK)).await;
+                tokio::time::sleep_until(next_beat(POLL_INTERVAL)).await;
                 let mut open = open.lock().await;
                 if !web.browsers.has_phones() {
                     *open = None;
@@ -179,14 +180,14 @@ fn fingerprint(identity: &NodeIdentity) -> String {
     pairs.join(":")
 }
 
-/// Agrees on keys with phones.
+/// Performs TLS handshakes.
 #[derive(Debug, Clone)]
-struct Greeter {
+struct Handshaker {
     data: PathBuf,
     jobs: Jobs,
 }
 
-impl Greeter {
+impl Handshaker {
     /// Reads the certificate, which is renewed while the node runs.
     async fn identity(&self) -> io::Result<NodeIdentity> {
         let data = self.data.clone();

@@ -1,4 +1,4 @@
-//! Lessons and principles, with the way from one to the other and back.
+//! The list of lessons and principles, with buttons to pin and retire them.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
@@ -8,7 +8,7 @@ use crate::address::{Form, link};
 use crate::parts;
 use crate::visit::Visit;
 
-/// Shows them, principles first.
+/// Renders the list, principles first.
 pub(crate) async fn list(visit: &Visit<'_>) -> Result<Markup, ApiError> {
     let mut lessons = visit.ask::<Principles>(&PrinciplesInput::default()).await?.lessons;
     lessons.sort_by_key(|lesson| lesson.rank != Rank::Principle);
@@ -37,7 +37,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<Markup, ApiError> {
     })
 }
 
-/// Pins or retires one.
+/// Pins or retires a lesson.
 pub(crate) async fn act(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
     let input = PrinciplesInput {
         action: form.action()?,

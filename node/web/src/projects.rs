@@ -1,4 +1,4 @@
-//! Projects: what they are, what they depend on, their notes and files.
+//! The pages of projects: manifests, relations, notes and files.
 
 use bytesize::ByteSize;
 use maud::{Markup, html};

@@ -32,8 +32,8 @@ use tower_http::catch_panic::CatchPanicLayer;
 
 use crate::{WebUi, logins};
 
-/// How many bytes a path with its query may have: names and numbers are short. Beyond 64 KiB, hyper
-/// itself refuses the request, without a message.
+/// The maximum length of a path with its query. Beyond 64 KiB, hyper itself refuses the request,
+/// without a message.
 const URI_BYTES_MAX: usize = 4_096;
 
 /// Returns the router of a listener.
@@ -169,7 +169,7 @@ fn known_path(uri: &Uri) -> &'static str {
     .unwrap_or(if crate::is_page(path) { "pages" } else { "other" })
 }
 
-/// Answers where nothing is served: a browser with a page, a program with an error.
+/// Handles an unknown path: a page for a browser, a JSON error for an API client.
 async fn nowhere(
     State(web): State<Arc<WebUi>>,
     headers: HeaderMap,

@@ -22,19 +22,19 @@ use crate::{ENTER, session_path};
 
 /// The file in the data folder.
 const FILE: &str = "browsers.json";
-/// How long a link works.
+/// The lifetime of a login link.
 const LINK_MILLIS: u64 = 10 * 60 * 1_000;
-/// How many links may be open: whoever makes more has forgotten the first ones.
+/// The maximum number of open login links. The oldest is dropped.
 const LINKS_MAX: usize = 16;
 /// The most sessions at once; one more revokes the oldest.
 const BROWSERS_MAX: usize = 100;
 /// The lifetime of a session: 30 days from signing in.
 const SESSION_MILLIS: u64 = 30 * 24 * 60 * 60 * 1_000;
-/// When a browser was last seen is noted to the hour.
+/// The resolution of a browser's last-seen time.
 const SEEN_MILLIS: u64 = 60 * 60 * 1_000;
-/// How many random bytes are in a key.
+/// The number of random bytes in a key.
 const KEY_BYTES: usize = 20;
-/// How many random bytes are in an id, which is no secret.
+/// The number of random bytes in an id, which is not secret.
 const ID_BYTES: usize = 4;
 
 /// The session of a browser.
@@ -43,9 +43,9 @@ const ID_BYTES: usize = 4;
 pub(crate) struct Browser {
     /// The id by which it is revoked.
     pub(crate) id: String,
-    /// Who sits there: `person:NAME`.
+    /// The signed-in person: `person:NAME`.
     pub(crate) person: String,
-    /// Whether it signed in as a phone, over the LAN.
+    /// Set if it signed in as a phone, over the LAN.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) phone: bool,
     /// The hash of its cookie; empty once it is revoked.
@@ -337,12 +337,12 @@ fn hash(secret: &str) -> String {
     HEXLOWER.encode(&Sha256::digest(secret))
 }
 
-/// Says in a few words what a browser says of itself in many.
+/// Summarizes a `User-Agent` header as a browser and a system.
 fn device(agent: &str) -> String {
     let first = |known: &[(&str, &'static str)]| {
         known.iter().find(|(mark, _)| agent.contains(mark)).map(|(_, name)| *name)
     };
-    // Each one also names those that it wants to be taken for.
+    // The order matters: each browser also names those that it imitates.
     let browser = first(&[
         ("Firefox/", "Firefox"),
         ("Edg", "Edge"),
@@ -438,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn a_browser_is_named_in_a_few_words() {
+    fn user_agent_is_summarized() {
         for (agent, named) in [
             (
                 "Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0",

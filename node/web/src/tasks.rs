@@ -1,4 +1,4 @@
-//! Tasks: their lists, and one without criteria. The others are shown by [`super::board`].
+//! The task lists, and the page of a task without criteria. [`super::board`] shows the others.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
@@ -11,10 +11,10 @@ use crate::frame::View;
 use crate::visit::Visit;
 use crate::{board, conversations, parts};
 
-/// How many tasks a list has.
+/// The number of tasks on a page.
 const PAGE: u32 = 200;
 
-/// The states, as the address names them, and as people do.
+/// The statuses: URL value, status and label.
 const STATES: [(&str, TaskStatus, &str); 5] = [
     ("pending", TaskStatus::Pending, "To do"),
     ("running", TaskStatus::Running, "Being done"),
@@ -143,7 +143,7 @@ fn actions(task: &Task, to: &str) -> Markup {
     }
 }
 
-/// Shows what else is known of a task.
+/// Renders a task's remaining metadata.
 fn more(task: &Task) -> Markup {
     let shown = ["target", ASSIGNEE];
     let fields = task.metadata.iter().flatten().filter(|(key, _)| !shown.contains(&key.as_str()));

@@ -1,4 +1,4 @@
-//! Who looks at which page, and how pages call the tools.
+//! The context of one page request, through which pages call tools.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex};
@@ -18,19 +18,19 @@ use crate::home::Needs;
 use crate::sessions::Browser;
 use crate::{WebUi, parts};
 
-/// One look of a person at a page.
+/// One request of a signed-in person for a page.
 pub(crate) struct Visit<'a> {
-    /// What all handlers share.
+    /// The shared state of the web UI.
     pub(crate) web: &'a Arc<WebUi>,
-    /// Who looks: `person:NAME`.
+    /// The signed-in person: `person:NAME`.
     pub(crate) person: &'a str,
     /// The session of the browser.
     pub(crate) browser: &'a Browser,
     /// The page.
     pub(crate) address: &'a Address,
-    /// As of when the page is, if something on it is stale.
+    /// The time of the data, if any of it is stale.
     stale: Mutex<Option<String>>,
-    /// What the page shows of coding agents, beside the log.
+    /// The coding agent activity that the page follows, in addition to the log.
     follows: Mutex<Option<Follows>>,
     needs: OnceCell<Needs>,
 }
@@ -69,17 +69,18 @@ impl<'a> Visit<'a> {
         self.person.strip_prefix(PERSON).unwrap_or(self.person)
     }
 
-    /// Returns the address under which the person's calls are counted: each has a limit alone.
+    /// Returns the address for rate limiting. It is loopback, so only the person's own limit
+    /// applies.
     pub(crate) fn client(&self) -> IpAddr {
         Ipv4Addr::LOCALHOST.into()
     }
 
-    /// Returns what waits for the person; every page says how much that is.
+    /// Returns the person's Inbox items, whose count every page shows.
     pub(crate) async fn needs(&self) -> &Needs {
         Box::pin(self.needs.get_or_init(|| Needs::load(self))).await
     }
 
-    /// Shows who somebody is whose id alone is known.
+    /// Renders the name for an id.
     pub(crate) fn who(&self, id: &str) -> Markup {
         parts::who(id, &display_name(&self.node().context, id))
     }
@@ -91,22 +92,22 @@ impl<'a> Visit<'a> {
         }
     }
 
-    /// Returns as of when the page is, if something on it is stale.
+    /// Returns the time of the page's data, if any of it is stale.
     pub(crate) fn stale(&self) -> Option<String> {
         nexus_rt::lock(&self.stale).clone()
     }
 
-    /// Has an open page change with what it shows of coding agents.
+    /// Makes the open page update with this coding agent activity.
     pub(crate) fn follow(&self, follows: Follows) {
         *nexus_rt::lock(&self.follows) = Some(follows);
     }
 
-    /// Returns what the page shows of coding agents.
+    /// Takes the coding agent activity that the page follows.
     pub(crate) fn follows(&self) -> Option<Follows> {
         nexus_rt::lock(&self.follows).take()
     }
 
-    /// Calls a tool that reads. Nobody's place in the messages moves.
+    /// Calls a read-only tool anonymously, so no read cursor moves.
     pub(crate) async fn ask<T: Tool>(&self, input: &T::Input) -> Result<T::Output, ApiError> {
         let call = ToolCall { tool: T::NAME.to_owned(), args: json(input)?, ..ToolCall::default() };
         let result = Box::pin(self.node().tools.call(call)).await?;
@@ -116,7 +117,7 @@ impl<'a> Visit<'a> {
         output::<T>(result)
     }
 
-    /// Calls a tool as the person. With the id that the page's script has made, it has one effect.
+    /// Calls a tool as the person. The request id from the page's script makes retries safe.
     pub(crate) async fn call<T: Tool>(
         &self,
         request: Option<String>,

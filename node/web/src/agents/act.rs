@@ -1,4 +1,4 @@
-//! What people do with coding agents on the pages.
+//! The form actions for coding agents.
 
 use maud::html;
 use nexus_contract::agents::{AgentKind, Freedom, Run};
@@ -16,10 +16,10 @@ use crate::act::{Outcome, unknown};
 use crate::address::{Form, link};
 use crate::visit::Visit;
 
-/// For how long somebody is let in once.
+/// The duration of a temporary grant.
 const ONCE_SECONDS: u32 = 3_600;
 
-/// Begins a session, or says who may see and steer the agents of this machine.
+/// Starts a session, requests access, or changes the permissions for this machine's agents.
 pub(crate) async fn on_list(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let request = match form.get("do") {
         "start" => return start(visit, form).await,
@@ -33,7 +33,7 @@ pub(crate) async fn on_list(visit: &Visit<'_>, form: &Form) -> Result<Outcome, A
     Ok(Outcome::Go(visit.address.path()))
 }
 
-/// Has another machine ask its people whether this person may see its agents.
+/// Sends an access request for another machine's agents.
 async fn ask(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let (agents, machine) = (&visit.node().agents, form.get("machine"));
     let question = Question::Overview { fresh: false };
@@ -141,7 +141,7 @@ pub(crate) async fn on_place(
     Ok(Outcome::Go(visit.address.path()))
 }
 
-/// Leads to a session that has moved, or says first what did not go along.
+/// Redirects to a moved session, or first shows what was left behind.
 fn arrived(moved: &Moved) -> Outcome {
     let place = format!("{}:{}@{}", moved.agent.id(), moved.session_id, moved.device);
     let there = link(&["agents", &place]);
@@ -156,7 +156,7 @@ fn arrived(moved: &Moved) -> Outcome {
     })
 }
 
-/// Ends the turn that goes on in a session, and the program that has it open if `close` is set.
+/// Stops a session's current turn. With `close`, also ends the client that has it open.
 async fn interrupt(
     visit: &Visit<'_>,
     (agent, id): (AgentKind, String),
@@ -187,7 +187,7 @@ async fn session_of(
     }
 }
 
-/// Answers an agent, or somebody who wants to see or steer the agents of a machine.
+/// Answers an approval or an access request.
 pub(crate) async fn let_in(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
     if form.given("approval").is_some() {
         return approval::answer(visit, form).await;

@@ -1,4 +1,4 @@
-//! What an agent asks: the command, the change or the question, and buttons to answer it.
+//! Approval cards: an agent's command, edit or question, with buttons to answer it.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
@@ -13,12 +13,12 @@ use crate::address::{Form, link};
 use crate::parts;
 use crate::visit::Visit;
 
-/// How many questions an agent asks at a time; more are answered at its keyboard.
+/// The maximum number of questions on a card. More must be answered in the terminal.
 const QUESTIONS_MAX: usize = 8;
-/// How many options one has at most.
+/// The maximum number of options for each question.
 const OPTIONS_MAX: usize = 16;
 
-/// Shows what an agent waits for.
+/// Renders the card of an approval.
 pub(crate) fn card(approval: &ApprovalView) -> Markup {
     let place = format!("{}:{}@{}", approval.agent, approval.session_id, approval.device);
     let is_question = approval.tool == QUESTION_TOOL;
@@ -54,7 +54,7 @@ pub(crate) fn card(approval: &ApprovalView) -> Markup {
     }
 }
 
-/// Shows what became of the last questions, so that none goes without a word.
+/// Renders the outcomes of recent approvals, so that none disappears silently.
 pub(crate) fn settled(visit: &Visit<'_>) -> Result<Markup, ApiError> {
     let ends = visit.node().approver.settled_approvals()?;
     Ok(html! {
@@ -132,7 +132,7 @@ pub(super) async fn answer(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
     let allow = form.get("do") == "allow";
     let mut answers = Map::new();
     for at in 0..QUESTIONS_MAX {
-        // Browsers send the end of a line as two characters.
+        // Browsers send line endings as CRLF.
         let question = form.get(&format!("q{at}")).replace("\r\n", "\n");
         if question.is_empty() || !allow {
             break;

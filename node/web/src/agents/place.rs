@@ -1,10 +1,10 @@
-//! Which session or run a page is about: `claude:ID@MACHINE` or `run_ID@MACHINE`.
+//! The session or run in a page's path: `claude:ID@MACHINE` or `run_ID@MACHINE`.
 
 use nexus_contract::agents::{AgentKind, Run, Session};
 
 use crate::address::link;
 
-/// What a page is about, and where it is.
+/// A session or run, and its machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Place {
     /// The session or the run.
@@ -23,7 +23,7 @@ pub(super) enum What {
 }
 
 impl Place {
-    /// Reads the part of a path; a machine's name may have an `@`, an id has none.
+    /// Parses a path segment. A machine's name may contain `@`, but an id cannot.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let (id, machine) = text.split_once('@')?;
         let what = match id.split_once(':') {
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_names_what_and_where() {
+    fn parses_sessions_and_runs_with_their_machine() {
         let place = |text| Place::parse(text).map(|place| (place.what, place.machine));
         let session = What::Session(AgentKind::Codex, "019a-b2".to_owned());
         assert_eq!(place("codex:019a-b2@root@desk"), Some((session, "root@desk".to_owned())));

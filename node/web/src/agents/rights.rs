@@ -1,4 +1,4 @@
-//! Who may do what with the agents of a machine, and who asks for it.
+//! Permissions for a machine's agents, and access requests.
 
 use maud::{Markup, html};
 use nexus_contract::agents::AgentKind;
@@ -11,8 +11,8 @@ use nexus_node_config::value;
 use crate::address::Form;
 use crate::parts;
 
-/// The rights that can be given one by one, as people say them.
-const RIGHTS: [(Access, &str); 5] = [
+/// The permissions that can be granted individually, with their labels.
+const PERMISSIONS: [(Access, &str); 5] = [
     (Access::Read, "read sessions"),
     (Access::Send, "send messages"),
     (Access::Stop, "stop the work of others"),
@@ -20,7 +20,7 @@ const RIGHTS: [(Access, &str); 5] = [
     (Access::Approve, "let others in who ask"),
 ];
 
-/// Shows who may see and steer the agents of this machine, and lets its people change that.
+/// Renders the grants for this machine's agents, and the form that changes them.
 pub(super) fn who_may(grants: &GrantList, found: &SessionList) -> Markup {
     let others: Vec<&str> =
         found.machines.iter().skip(1).map(|machine| machine.name.as_str()).collect();
@@ -47,7 +47,7 @@ pub(super) fn who_may(grants: &GrantList, found: &SessionList) -> Markup {
     }
 }
 
-/// Shows what somebody may do on another machine, and who waits there to be let in.
+/// Renders the person's permissions on another machine, and its open access requests.
 pub(super) fn there(machine: &AgentMachine) -> Markup {
     let may: Vec<_> = machine.may.iter().map(ToString::to_string).collect();
     html! {
@@ -56,7 +56,7 @@ pub(super) fn there(machine: &AgentMachine) -> Markup {
     }
 }
 
-/// Shows who wants to see or steer the coding agents of this machine, or of another one.
+/// Renders an access request for this machine, or for the machine `on`.
 pub(crate) fn guest(guest: &GrantQuestion, on: Option<&str>) -> Markup {
     let (machine, there) = on.map_or(("this machine", "here"), |name| (name, "there"));
     let wish = match guest.access == Access::Read {
@@ -83,11 +83,12 @@ pub(crate) fn guest(guest: &GrantQuestion, on: Option<&str>) -> Markup {
     }
 }
 
-/// Reads the form of [`who_may`]; `None` if it is another one.
+/// Parses the form of [`who_may`]; `None` for any other form.
 pub(super) fn request(form: &Form) -> Result<Option<RightsRequest>, ApiError> {
     let invalid = |text: String| ApiError::new(ErrorCode::InvalidArguments, text);
     let mut request = RightsRequest { who: form.get("who").to_owned(), ..RightsRequest::default() };
-    let chosen = RIGHTS.iter().map(|(right, _)| *right).filter(|right| form.is_on(right.word()));
+    let chosen =
+        PERMISSIONS.iter().map(|(right, _)| *right).filter(|right| form.is_on(right.word()));
     request.rights = match form.get("do") {
         "deny" => return Ok(Some(request)),
         "read" => vec![Access::Read],
@@ -134,7 +135,7 @@ fn single() -> Markup {
     html! {
         fieldset {
             legend { "They may" }
-            @for (right, words) in RIGHTS {
+            @for (right, words) in PERMISSIONS {
                 label { input type="checkbox" name=(right.word()); " " (words) }
             }
         }

@@ -1,4 +1,4 @@
-//! One session or run: what was said, what happens now, and a field for the next message.
+//! The page of one session or run: its transcript, live output, and a field for the next prompt.
 
 use maud::{Markup, html};
 use nexus_contract::agents::{
@@ -15,13 +15,13 @@ use crate::frame::View;
 use crate::visit::Visit;
 use crate::{markdown, parts};
 
-/// How many messages a page has: it is made anew with each word of an agent.
+/// The number of messages on a page, which is rendered again for each chunk of output.
 const MESSAGES: usize = 100;
 
 /// `/agents/{place}`
 pub(crate) async fn one(visit: &Visit<'_>, place: &str) -> Result<View, ApiError> {
     let refused = match found(visit, place).await {
-        // The machine may come back, and what was taken back may be given again.
+        // The machine may come back online, and a revoked permission may be granted again.
         Err(error) if error.code == ErrorCode::Conflict => error,
         found => return found,
     };
@@ -35,7 +35,7 @@ pub(crate) async fn one(visit: &Visit<'_>, place: &str) -> Result<View, ApiError
     Ok(View::new("Not to be seen now", body))
 }
 
-/// Offers to go on from a copy, if this machine keeps one of the session.
+/// Offers to resume from this machine's copy of the session, if there is one.
 fn take_over(visit: &Visit<'_>, place: &str) -> Markup {
     let copies = visit.node().agents.copies().copies;
     let mut copies = copies.into_iter();
@@ -102,7 +102,7 @@ async fn session(
             since: found.session.updated_at,
         },
     });
-    // A run shows its own.
+    // A run shows its own usage.
     let is_run = found.runs.iter().any(|run| run.usage.is_some() && is_said(run, &found));
     let last_turn = found.last_turn.filter(|_| before.is_none() && live.is_none() && !is_run);
     let title = found.session.title.clone();
@@ -132,7 +132,7 @@ async fn session(
     Ok(View::new(title, body))
 }
 
-/// Shows what else can be done with a session: look at its changes, move it, end its turn.
+/// Renders the other actions on a session: show its changes, move it, stop its turn.
 fn tools(visit: &Visit<'_>, session: &Session, machine: &str) -> Markup {
     // The page may be that of a run.
     let place = &format!("{}:{}@{machine}", session.agent.id(), session.id);
@@ -167,12 +167,12 @@ fn tools(visit: &Visit<'_>, session: &Session, machine: &str) -> Markup {
     }
 }
 
-/// Lets somebody say where the files go.
+/// Renders the field for the destination folder.
 fn folder_field() -> Markup {
     html! { label { span { "Folder, if not the same" } input name="folder" autocomplete="off"; } }
 }
 
-/// Lets somebody choose a machine.
+/// Renders the choice of a machine.
 fn machines(names: &[String]) -> Markup {
     html! {
         fieldset {
@@ -217,7 +217,7 @@ pub(crate) async fn changes(visit: &Visit<'_>, place: &str) -> Result<View, ApiE
     Ok(View::new("Changes", body))
 }
 
-/// Marks the lines that are new or gone.
+/// Highlights the added and removed lines of a diff.
 pub(super) fn coloured(diff: &str) -> Markup {
     html! {
         @for line in diff.lines() {
@@ -258,14 +258,14 @@ fn said(message: &SessionMessage, place: u32, agent: AgentKind) -> Markup {
     }
 }
 
-/// Shows what an agent does with tools.
+/// Renders an agent's tool calls.
 fn steps(steps: &[String]) -> Markup {
     html! {
         @if !steps.is_empty() { ul.steps { @for step in steps { li { bdi { (step) } } } } }
     }
 }
 
-/// Shows a run as far as the session does not: one that goes on, waits, or failed at the end.
+/// Renders the part of a run that the transcript lacks: running, queued, or failed at the end.
 fn shown(run: &Run, found: &Transcript, place: &str) -> Markup {
     let is_last = found.runs.last().is_some_and(|last| last.id == run.id);
     html! {
@@ -283,7 +283,7 @@ fn shown(run: &Run, found: &Transcript, place: &str) -> Markup {
     }
 }
 
-/// Returns whether a session has the message of a run already.
+/// Returns whether the transcript already contains a run's prompt.
 fn is_said(run: &Run, found: &Transcript) -> bool {
     let mut own = found.transcript.iter().rev().filter(|message| message.role == Role::User);
     own.next().is_some_and(|message| message.text.trim() == run.text.trim())
@@ -320,7 +320,7 @@ fn bubble(run: &Run, place: &str, with_text: bool) -> Markup {
     }
 }
 
-/// Shows the field for a conversation in a terminal: it gets a message there, as from anybody.
+/// Renders the form for a session that is open in a terminal, which gets a direct message.
 fn letter(place: &str) -> Markup {
     html! {
         form.say #say method="post" action=(super::link(&["agents", place])) {

@@ -1,4 +1,4 @@
-//! The tokens and the time that the agents of all machines have used.
+//! The page with the token and time usage of the agents on all machines.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
@@ -10,7 +10,7 @@ use crate::frame::View;
 use crate::parts;
 use crate::visit::Visit;
 
-/// The days that are offered.
+/// The selectable periods, in days.
 const SPANS: [(&str, &str); 3] = [("1", "Today"), ("7", "7 days"), ("30", "30 days")];
 
 /// `/agents/usage`
@@ -67,7 +67,7 @@ pub(crate) async fn usage(visit: &Visit<'_>) -> Result<View, ApiError> {
     Ok(View::new("Usage", body))
 }
 
-/// A phone shows no head of a table, so each cell has its own.
+/// Renders a row's cells, each with its heading, because phones hide the table header.
 fn cells(cost: &Cost, per: Per) -> Markup {
     html! {
         @for (head, cell) in std::iter::zip(Cost::headings(per), cost.cells(per)) {

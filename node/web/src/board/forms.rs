@@ -1,4 +1,4 @@
-//! The form for a new task, and what the forms of the board do.
+//! The form for a new task, and the board's form actions.
 
 use maud::{Markup, html};
 use nexus_contract::board::{Board, BoardInput, Risk};
@@ -67,7 +67,7 @@ pub(crate) async fn create(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
     visit.call::<CreateTask>(form.request("create"), &input).await.map(drop)
 }
 
-/// Does something with a task of the board, as it was when the page showed it.
+/// Applies a board action, at the epoch that the page showed.
 pub(crate) async fn act(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
     let input = BoardInput {
         action: form.action()?,

@@ -1,4 +1,4 @@
-//! A task of the board: what is asked, what was handed in, and what can be done with it.
+//! The page of a board task: its criteria, its submission, and its actions.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;

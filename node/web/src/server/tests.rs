@@ -14,7 +14,7 @@ async fn body(response: Response) -> (StatusCode, serde_json::Value) {
 }
 
 #[tokio::test]
-async fn a_panic_leaves_as_a_fault_in_json() {
+async fn panic_becomes_a_json_error() {
     let (status, body) = body(ErrorResponse(panicked(&"secret words")).into_response()).await;
     assert_eq!(status, StatusCode::INTERNAL_SERVER_ERROR);
     assert_eq!(body["code"], "internal");
@@ -66,7 +66,7 @@ fn bad_bodies_say_where_they_are_bad() {
 }
 
 #[test]
-fn paths_in_metrics_are_never_made_up_by_callers() {
+fn metrics_use_only_known_paths() {
     for (uri, known) in [
         ("/api/tools/call", PATH_CALL),
         ("/api/tools", PATH_TOOLS),
@@ -81,7 +81,7 @@ fn paths_in_metrics_are_never_made_up_by_callers() {
 }
 
 #[tokio::test]
-async fn a_slash_at_the_end_of_a_path_does_not_count() {
+async fn trailing_slash_is_ignored() {
     for (given, served) in [
         ("/mcp/", "/mcp"),
         ("/api/tools/call//", "/api/tools/call"),
