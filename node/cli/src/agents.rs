@@ -1,4 +1,4 @@
-//! `nexus agents`: the coding agents of all machines, and who may see and steer those of this one.
+//! `nexus agents`: lists the coding agents of all machines, and manages access to them.
 
 mod audit;
 mod endpoints;
@@ -106,7 +106,7 @@ fn yes(word: &str) -> Result<bool, String> {
     }
 }
 
-/// Shows the agents, or changes who may see them.
+/// Shows the agents, or runs a subcommand.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
@@ -166,7 +166,7 @@ async fn show(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Shows what an agent waits for, and how to answer it.
+/// Prints a pending approval, and the command that answers it.
 pub(super) fn show_wish(approval: &ApprovalView, out: &mut Out) {
     let (agent, device, tool) = (&approval.agent, &approval.device, &approval.tool);
     let folder = Some(&approval.workspace).filter(|folder| !folder.is_empty());
@@ -240,7 +240,7 @@ fn show_done(done: &Done, out: &mut Out) -> Exit {
     Exit::Done
 }
 
-/// Says which machines did not answer, and why.
+/// Reports the machines that did not answer, and why.
 pub(super) fn troubles(machines: &[nexus_contract::coding::AgentMachine], out: &mut Out) {
     for machine in machines {
         if let Some(trouble) = &machine.trouble {
@@ -281,7 +281,7 @@ async fn look_for(search: &SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Says what a list of `count` sessions leaves out.
+/// Reports the sessions that a list of `count` omits.
 pub(super) fn omissions(more: bool, left_out: &[String], count: usize, out: &mut Out) {
     left_out.iter().for_each(|why| out.warning(why));
     if more {

@@ -1,4 +1,4 @@
-//! `nexus attach`: follows a session of a coding agent on any machine, and writes into it.
+//! `nexus attach`: follows a coding agent's session on any machine, and sends it prompts.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -24,10 +24,10 @@ finished. The line /stop ends its turn. Ctrl-D or Ctrl-C leaves; the agent goes 
 Example:
   nexus attach 5f0c1d2e";
 
-/// What is typed to end the agent's turn.
+/// The input line that stops the agent's turn.
 const STOP: &str = "/stop";
-/// How many messages are shown at first.
-const FIRST: usize = 10;
+/// The number of earlier messages to show at the start.
+const INITIAL_MESSAGES: usize = 10;
 
 /// Arguments of `nexus attach`.
 #[derive(Debug, clap::Args)]
@@ -78,10 +78,10 @@ pub async fn run(args: AttachArgs, out: &mut Out) -> Result<Exit, Failure> {
         since = found.session.updated_at.to_string();
         let count = u32::try_from(found.transcript.len()).unwrap_or(u32::MAX);
         let all = found.first.saturating_add(count);
-        let begin =
-            shown.unwrap_or_else(|| all.saturating_sub(FIRST.try_into().unwrap_or(u32::MAX)));
+        let begin = shown
+            .unwrap_or_else(|| all.saturating_sub(INITIAL_MESSAGES.try_into().unwrap_or(u32::MAX)));
         for (message, place) in found.transcript.iter().zip(found.first..) {
-            // What was typed here stands on the screen already.
+            // A message that was typed here is already on the screen.
             let own = sent.iter().position(|line| *line == message.text.trim());
             if place >= begin && own.map(|at| sent.remove(at)).is_none() {
                 show(message, &session, out);
@@ -110,7 +110,7 @@ async fn send(
     out: &mut Out,
 ) -> Result<(), Failure> {
     if session.open {
-        // It is in a terminal, and gets the message there.
+        // The session is open in a terminal, so it gets a direct message.
         let to = format!("{}:{}", session.agent.id(), session.id);
         let input =
             SendInput { to, text, notify_when_idle: false, expects_reply: false, wake: true };

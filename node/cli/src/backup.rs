@@ -1,4 +1,4 @@
-//! `nexus backup`: everything that people put in, as one file.
+//! `nexus backup`: writes all user data to one file.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ tasks, and no key of the cluster. `nexus restore FILE` makes a new cluster of it
 
 Each node also keeps a backup of every day in backups/ in its data folder (setting \"backups\").";
 
-/// Stands for standard output.
+/// The file name that means standard output.
 const STDOUT: &str = "-";
 
 /// Arguments of `nexus backup`.
@@ -42,7 +42,7 @@ pub struct BackupArgs {
     pub json: bool,
 }
 
-/// What was written.
+/// The result of a backup.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Written {
@@ -56,7 +56,7 @@ pub struct Written {
     pub as_of: Option<String>,
 }
 
-/// Runs the verb.
+/// Runs the command.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
@@ -94,8 +94,8 @@ pub async fn run(args: BackupArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Returns the data folder in which a file would lie, if any: a backup there could take the place
-/// of what the node needs. Only `backups/` is for them.
+/// Returns the data folder that contains a path, unless the path is in its `backups/`. A backup
+/// there could overwrite the node's files.
 fn data_folder_of(file: &Path) -> Option<PathBuf> {
     let file = std::path::absolute(file).ok()?;
     let is_data = |folder: &&Path| ["member", "format"].iter().all(|it| folder.join(it).is_file());
@@ -132,7 +132,7 @@ pub async fn fetch(local: &Local, file: &Path, out: &mut Out) -> Result<Written,
     Ok(written)
 }
 
-/// Writes the file under its name once it is whole. Only its owner may read it.
+/// Writes the file, readable only by its owner. It gets its name only once it is complete.
 async fn save(
     download: Download,
     file: &Path,

@@ -15,7 +15,7 @@ use serde_json::{Map, Value};
 use crate::out::Out;
 use crate::{Exit, Failure, Local};
 
-/// Random bytes of a request id: no two calls get the same one.
+/// The number of random bytes in a request id.
 const REQUEST_ID_BYTES: usize = 10;
 
 const AFTER_HELP: &str = "\
@@ -96,11 +96,10 @@ pub async fn run(args: CallArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Sends a call. One that changes something gets an id, which the error names when the outcome is
-/// unknown.
+/// Sends a call. A write gets a request id, which the error names if the outcome is unknown.
 ///
-/// The call matters more than an id that was made here: when the caller has used up the day's ids
-/// (decision 107), so that the call was certainly refused, it is sent once more without one.
+/// If the caller has reached the daily limit of request ids (decision 107), the call was certainly
+/// refused. A call with a generated id is then sent again without one.
 pub(super) async fn send(
     node: &LocalNode,
     mut call: ToolCall,
@@ -124,7 +123,7 @@ fn own_instance() -> String {
     format!("cli-{}", nexus_node_config::os_user())
 }
 
-/// Explains the marks of an answer to people.
+/// Prints warnings for the staleness marks of a result.
 pub(crate) fn show_marks(result: &Map<String, Value>, out: &mut Out) {
     let is = |key: &str, value: bool| result.get(key).and_then(Value::as_bool) == Some(value);
     if is("stale", true) {
@@ -217,7 +216,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_call_that_changes_something_goes_under_an_id() {
+    async fn write_gets_a_request_id() {
         let good = |_number| Ok(json!({"done": true}));
         let (ids, told) = sent("send_message", None, good).await;
         assert!(told.is_ok(), "{told:?}");
@@ -234,7 +233,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn when_the_ids_are_used_up_the_call_is_worth_more_than_its_id() {
+    async fn write_is_retried_without_an_id_at_the_id_limit() {
         let used_up = || ApiError::new(ErrorCode::RateLimited, "requestId: 1000 are kept");
         let answer = move |number| if number == 1 { Err(used_up()) } else { Ok(json!({})) };
         let (ids, told) = sent("send_message", None, answer).await;

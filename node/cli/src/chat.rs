@@ -1,4 +1,4 @@
-//! `nexus chat`: shows what was said to everybody or in a meeting, and says something there.
+//! `nexus chat`: reads and posts messages in the global chat, a room or a meeting.
 
 use nexus_contract::chat::{
     GLOBAL, ReadMessages, ReadMessagesInput, SendMessage, SendMessageInput,

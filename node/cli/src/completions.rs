@@ -15,7 +15,7 @@ pub struct CompletionsArgs {
     shell: Shell,
 }
 
-/// Prints the completions, which know the tools.
+/// Prints the completions, including the names of the tools.
 pub fn run(args: &CompletionsArgs, command: clap::Command, out: &mut Out) -> Exit {
     let tools = catalog::all().iter().map(|tool| PossibleValue::new(tool.name).help(tool.title));
     let tools = PossibleValuesParser::new(tools);

@@ -1,4 +1,4 @@
-//! `nexus decide`: questions that are put to a vote.
+//! `nexus decide`: opens, votes on and settles decisions.
 
 use nexus_contract::decisions::{Action, Decide, DecideInput, Decision, State};
 use nexus_node_format::time::{local_text, local_times};
@@ -75,7 +75,7 @@ enum Verb {
     },
 }
 
-/// Runs the verb.
+/// Runs the command.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.

@@ -1,4 +1,4 @@
-//! `nexus up --detach`: starts the node in the background, waits until it serves, and leaves it.
+//! `nexus up --detach`: starts the node in the background, and returns once it is ready.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -14,12 +14,13 @@ use nexus_rt::Jobs;
 use crate::out::Out;
 use crate::{Exit, Failure};
 
-/// How often to show what troubles the node, while it does not serve yet.
-const LOOK: Duration = Duration::from_millis(500);
-/// What has this command call itself without it.
+/// The interval at which the starting node's warnings are shown.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The flag to omit when starting the background process.
 const FLAG: &str = "--detach";
 
-/// Returns where a node in the background logs: beside its data, which a join may set aside.
+/// Returns the log file of a background node. It is next to the data folder, which a join may
+/// rename.
 pub(super) fn log_file(folder: &Folder) -> PathBuf {
     let mut name = folder.path().as_os_str().to_owned();
     name.push(".log");
@@ -41,7 +42,7 @@ pub async fn run(folder: &Folder, out: &mut Out) -> Result<Exit, Failure> {
     });
     tokio::pin!(reading);
     let line = loop {
-        match tokio::time::timeout(LOOK, &mut reading).await {
+        match tokio::time::timeout(POLL_INTERVAL, &mut reading).await {
             Ok(line) => break line.map_err(anyhow::Error::new)?.map_err(anyhow::Error::new)?,
             Err(_elapsed) => show(&mut log, out),
         }
@@ -55,14 +56,13 @@ pub async fn run(folder: &Folder, out: &mut Out) -> Result<Exit, Failure> {
         out.hint(&format!("to stop it: nexus down{data}"));
         return Ok(Exit::Done);
     }
-    // It has ended, and its last words say why.
+    // The node has exited, and its log says why.
     let status = child.wait().map_err(anyhow::Error::new)?;
     show(&mut log, out);
     Ok(if status.code() == Some(2) { Exit::Usage } else { Exit::Failed })
 }
 
-/// Starts this program again without the flag, with its log in a file that is opened for reading,
-/// too.
+/// Starts this binary without the flag. Returns the child and its log file, opened for reading.
 fn start(path: &Path) -> Result<(Child, File), Failure> {
     let cannot = |what: &'static str| move |error| anyhow::Error::new(error).context(what);
     if let Some(parent) = path.parent() {
@@ -74,19 +74,19 @@ fn start(path: &Path) -> Result<(Child, File), Failure> {
     let arguments: Vec<OsString> = std::env::args_os().skip(1).filter(|it| it != FLAG).collect();
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log);
-    // Ctrl-C and the end of the terminal are not for it.
+    // Ctrl-C and closing the terminal must not reach the node.
     #[cfg(unix)]
     std::os::unix::process::CommandExt::process_group(&mut command, 0);
     let child = command.spawn().map_err(cannot("the node cannot be started"))?;
     Ok((child, reader))
 }
 
-/// Shows what went wrong since the last time.
+/// Shows the problems that were logged since the last call.
 fn show(log: &mut File, out: &mut Out) {
     let mut text = Vec::new();
     let from = log.stream_position().unwrap_or_default();
     log.read_to_end(&mut text).ok();
-    // The last line may still be written.
+    // The last line may be incomplete.
     let whole = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
     log.seek(SeekFrom::Start(from.saturating_add(to_u64(whole)))).ok();
     let text = String::from_utf8_lossy(text.get(..whole).unwrap_or_default()).into_owned();

@@ -1,5 +1,4 @@
-//! `nexus doctor`: looks at everything between a conversation and the cluster, and names the cure
-//! of whatever is wrong.
+//! `nexus doctor`: checks everything between an agent and the cluster, and suggests fixes.
 
 mod clients;
 mod clocks;
@@ -68,7 +67,7 @@ pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(if is_bad { Exit::Failed } else { Exit::Done })
 }
 
-/// Looks at the node and its cluster.
+/// Checks the node and its cluster.
 async fn cluster(node: &LocalNode, local: &Local) -> Vec<Finding> {
     let health: Health = match node.get(PATH_HEALTH).await {
         Ok(health) => health,
@@ -92,12 +91,12 @@ async fn cluster(node: &LocalNode, local: &Local) -> Vec<Finding> {
         }
     };
     if view.members.iter().all(|member| member.name != view.node) && !view.members.is_empty() {
-        // What the others do is no concern of it any more.
+        // The other members are irrelevant to this node now.
         let why = view.warnings.into_iter();
         found.extend(why.map(|text| Finding { grade: Grade::Bad, text, cure: None }));
         return found;
     }
-    // A leader that was left alone does not know yet that nobody follows it.
+    // An isolated leader may not know yet that it has no followers.
     let voters = view.members.iter().filter(|member| member.role == Role::Voter);
     let up = voters.filter(|member| member.state == MemberState::Up).count();
     let is_blocked = view.stale == Some(true) || up < usize::try_from(view.quorum).unwrap_or(0);
@@ -106,7 +105,7 @@ async fn cluster(node: &LocalNode, local: &Local) -> Vec<Finding> {
                     else can be written";
         found.push(Finding::bad(text, "nexus status shows which machine is missing: wake it"));
     }
-    // A warning says what has become of those that have founded another cluster.
+    // Members that founded another cluster have their own warning.
     let is_gone = |name: &String| view.moved_on.contains(name);
     let down = view.members.iter().filter(|member| member.state == MemberState::Down);
     for member in down.filter(|member| !is_gone(&member.name)) {

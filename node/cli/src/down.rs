@@ -10,12 +10,12 @@ use tokio::time::Instant;
 use crate::out::Out;
 use crate::{Exit, Failure, Local, end_it};
 
-/// How long a stop may take: running calls end within ten seconds, the rest is quick.
-const LIMIT: Duration = Duration::from_secs(30);
-/// How long a node may take to start; one that waits to join does not listen before it has.
-const START_LIMIT: Duration = Duration::from_secs(5);
-/// How often the folder is looked at meanwhile.
-const LOOK: Duration = Duration::from_millis(50);
+/// The timeout of a stop. Running calls end within ten seconds, and the rest is quick.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time to wait for a starting node to listen. A joining node listens only after the join.
+const START_TIMEOUT: Duration = Duration::from_secs(5);
+/// The poll interval for the data folder.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Arguments of `nexus down`.
 #[derive(Debug, clap::Args)]
@@ -37,12 +37,12 @@ pub async fn run(args: DownArgs, out: &mut Out) -> Result<Exit, Failure> {
     let since = Instant::now();
     let told = loop {
         let told: Result<Done, _> = node.post(PATH_STOP, &json!({})).await;
-        // One that is still starting listens in a moment.
+        // A node that is still starting will listen shortly.
         let starts = told.is_err() && folder.holder().is_some_and(|holder| holder.http.is_none());
-        if !starts || since.elapsed() >= START_LIMIT {
+        if !starts || since.elapsed() >= START_TIMEOUT {
             break told;
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     };
     if let Err(error) = &told
         && let Some(holder) = args.local.silent_holder(error)
@@ -56,15 +56,15 @@ pub async fn run(args: DownArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
     let since = Instant::now();
     while let Some(holder) = folder.holder() {
-        if since.elapsed() >= LIMIT {
+        if since.elapsed() >= STOP_TIMEOUT {
             let text = format!(
                 "{holder} was told to stop, but still runs after {} s: look at its log, or {}",
-                LIMIT.as_secs(),
+                STOP_TIMEOUT.as_secs(),
                 end_it(&holder)
             );
             return Err(ApiError::new(ErrorCode::Stopping, text).into());
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     let exit = done(out, "the node has stopped");
     if let Some((_, waiting)) = told.split_once("; ").filter(|_| !out.is_json()) {

@@ -1,5 +1,5 @@
-//! `nexus hook`: what clients run at each step of a turn. It needs no runtime and no log, and a
-//! client never learns that it failed.
+//! `nexus hook`: the command that clients run at each step of a turn. It needs no async runtime and
+//! no logging, and never reports a failure to the client.
 
 use nexus_adapter::hook::{Mode, Start};
 use nexus_contract::agents::AgentKind;
@@ -27,7 +27,7 @@ pub struct HookArgs {
 }
 
 impl HookArgs {
-    /// Returns what to run.
+    /// Converts the arguments to the hook's options.
     pub fn start(self) -> Start {
         let mode = match (self.wait, self.monitor, self.ask) {
             (true, _, _) => Mode::Wait,

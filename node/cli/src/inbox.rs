@@ -26,7 +26,7 @@ pub struct InboxArgs {
     pub json: bool,
 }
 
-/// Shows the messages, which are read from then on, and the items that stay until they are settled.
+/// Shows the new messages and marks them as read, then shows the pending items.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.

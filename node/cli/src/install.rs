@@ -1,7 +1,7 @@
-//! `nexus install` and `nexus uninstall`: connect the AI clients of this user, and let go of them.
+//! `nexus install` and `nexus uninstall`: connect and disconnect this user's AI clients.
 //!
-//! Each client is planned as a whole before anything of it is written, and one that cannot be
-//! connected does not keep the others from it.
+//! All changes for a client are planned before any is written. A failure with one client does not
+//! affect the others.
 
 pub(crate) mod options;
 
@@ -103,7 +103,7 @@ pub fn run(args: &InstallArgs, out: &mut Out) -> Result<Exit, Failure> {
     args.choice.follow(&setup.home, &Verb::Install(&setup), out)
 }
 
-/// Lets go of clients.
+/// Disconnects clients.
 ///
 /// # Errors
 /// If a client's settings cannot be read or written.
@@ -111,7 +111,7 @@ pub fn run_uninstall(args: &UninstallArgs, out: &mut Out) -> Result<Exit, Failur
     args.choice.follow(&nexus_node_config::home()?, &Verb::Uninstall, out)
 }
 
-/// What is done to the clients.
+/// The operation to perform on the clients.
 enum Verb<'a> {
     Install(&'a Setup),
     Uninstall,
@@ -125,7 +125,7 @@ impl Verb<'_> {
         }
     }
 
-    /// Returns what to say of a client for which nothing is to be done.
+    /// Returns the message for a client that needs no changes.
     fn nothing(&self) -> &'static str {
         match self {
             Self::Install(_) => "has all of nexus already",
@@ -174,14 +174,15 @@ pub(super) fn connected_folders(client: VendorRef, home: &Path) -> Vec<PathBuf> 
     folders
 }
 
-/// Returns what the user said of the node. n2n-nexus was told `discover` to find it by itself, as
-/// nexus does without a word.
+/// Returns the node options without the endpoint `discover`, which is n2n-nexus's word for the
+/// default behaviour.
 pub(super) fn of_node(local: &Local) -> Local {
     let is_address = |given: &String| !given.eq_ignore_ascii_case("discover");
     Local { endpoint: local.given_endpoint().filter(is_address), ..local.clone() }
 }
 
-/// Returns what clients have to tell the program, because they pass little of their environment on.
+/// Returns the variables to set in clients' configuration, since clients pass on little of their
+/// environment.
 pub(super) fn environment(local: &Local) -> Result<BTreeMap<String, String>, Failure> {
     let mut environment = BTreeMap::new();
     let folder = local.folder()?;
@@ -266,7 +267,7 @@ impl Choice {
         Ok(if is_whole { Exit::Done } else { Exit::Failed })
     }
 
-    /// Does what is planned for one client; returns the plan, and what became of its steps.
+    /// Applies the plan for one client. Returns the plan and the outcome of each step.
     fn carry_out(
         &self,
         verb: &Verb<'_>,
@@ -281,7 +282,7 @@ impl Choice {
             let outcomes = plan.steps.iter().map(outcome).collect();
             return Ok((plan, outcomes));
         }
-        // It is noted first, so that whatever stops this half-way can be taken away again.
+        // The folder is recorded first, so that an interrupted install can be undone.
         let is_install = matches!(verb, Verb::Install(_));
         let is_noted =
             !is_install || is_done(&install::remember_folder(client, folder, home, true));

@@ -1,4 +1,4 @@
-//! `nexus invite`: makes a code that lets one machine join; lists codes and revokes them.
+//! `nexus invite`: creates, lists and revokes the codes that let machines join.
 
 use nexus_contract::http::{
     ClusterView, Done, InviteList, InviteRequest, InviteState, InviteView, MemberState, NewInvite,
@@ -72,7 +72,7 @@ struct WithdrawArgs {
     local: Local,
 }
 
-/// Makes, lists or revokes codes.
+/// Creates, lists or revokes invite codes.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
@@ -95,7 +95,7 @@ async fn make(args: &InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
     let request = InviteRequest { role, ttl_seconds: Some(args.ttl) };
     let node = args.local.node()?;
     let made: NewInvite = node.post(PATH_INVITES, &request).await?;
-    // The code is made, and works even if this view fails.
+    // The code exists, and works even if this request fails.
     if let Ok(view) = node.get::<ClusterView>(PATH_CLUSTER).await {
         who_lets_in(&view).inspect(|warning| out.warning(warning));
     }
@@ -133,7 +133,7 @@ async fn make(args: &InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Warns if nobody can let a machine in now: only some members have the key for that.
+/// Returns a warning if no online member holds the key that admits machines.
 fn who_lets_in(view: &ClusterView) -> Option<String> {
     if view.members.is_empty() || (view.signers.is_empty() && view.founder.is_some()) {
         return None;

@@ -1,4 +1,4 @@
-//! `nexus lan off`: undoes what an invite opened, until another machine has joined.
+//! `nexus lan off`: closes the LAN that an invite opened, if no other machine has joined.
 
 use nexus_contract::http::{Done, PATH_LAN};
 
@@ -35,7 +35,7 @@ impl LanArgs {
     }
 }
 
-/// Runs the verb.
+/// Runs the command.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.

@@ -81,14 +81,13 @@ impl Local {
         self.endpoint.clone().filter(|given| !given.is_empty())
     }
 
-    /// Returns who holds the data folder, if a call has failed because that process does not
-    /// answer.
+    /// Returns the process that holds the data folder, if a call failed because it does not answer.
     pub(crate) fn silent_holder(&self, error: &ClientError) -> Option<Holder> {
         let is_silent = matches!(error, ClientError::NotReachable { address_given: false, .. });
         self.folder().ok()?.holder().filter(|_| is_silent)
     }
 
-    /// Returns how to find the node.
+    /// Returns the source of the node's address and token.
     ///
     /// # Errors
     /// If there is no data folder, or `NEXUS_TOKEN` is malformed.
@@ -116,10 +115,10 @@ impl Local {
     }
 }
 
-/// Why a verb did not do what it was asked.
+/// The error of a command.
 #[derive(Debug)]
 pub enum Failure {
-    /// The node, or the way to it, said no; the code decides the exit code.
+    /// An API or connection error. Its code determines the exit code.
     Refused(Box<ApiError>),
     /// The command line is wrong in a way that its parser cannot see.
     Usage(String),
@@ -151,16 +150,16 @@ impl From<anyhow::Error> for Failure {
     }
 }
 
-/// Says how to end a process that does not answer.
+/// Returns instructions for ending a process that does not answer.
 pub fn end_it(holder: &Holder) -> String {
     if holder.pid == 0 {
-        // It never said who it is, and `kill 0` would end whoever types it.
+        // The process id is unknown, and `kill 0` would end the user's shell.
         return "find out which process has the folder open, and end it".to_owned();
     }
     format!("end it with: kill -9 {} (nothing that was answered is lost)", holder.pid)
 }
 
-/// What the end of a verb means for the shell.
+/// The exit code of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
     /// Success.

@@ -1,4 +1,4 @@
-//! Whose coding agents a command is about, who gives it, and how sessions are named.
+//! The `--on` option, and the lookup of sessions and runs by name.
 
 use nexus_contract::agents::Session;
 use nexus_contract::coding::{AgentMachine, AgentsView, PATH_CODING, PATH_SESSIONS, SessionList};
@@ -9,7 +9,7 @@ use nexus_contract::{ApiError, ErrorCode};
 use crate::person::PersonArgs;
 use crate::{Failure, Local, percent_encoded};
 
-/// How long the whole id of a run is.
+/// The length of a complete run id.
 const RUN_ID_BYTES: usize = 12;
 
 /// Which machine, and who asks.
@@ -25,7 +25,7 @@ pub(super) struct MachineArgs {
 }
 
 impl MachineArgs {
-    /// Returns a path with who asks, and what else is given.
+    /// Returns a path with the caller and the non-empty parameters in its query.
     pub(super) fn path(&self, path: &str, query: &[(&str, &str)]) -> String {
         let mut path = format!("{path}?by={}", percent_encoded(&self.person.id()));
         for (name, value) in query.iter().filter(|(_, value)| !value.is_empty()) {
@@ -42,7 +42,7 @@ impl MachineArgs {
         Ok(self.local.node()?.get(&self.path(PATH_SESSIONS, &query)).await?)
     }
 
-    /// Returns what the machines have of agents: all, or the one that was named.
+    /// Returns the agents of all machines, or of the one given with `--on`.
     pub(super) async fn machines(&self) -> Result<Vec<AgentMachine>, Failure> {
         let Some(name) = &self.on else {
             return Ok(self.sessions(&[("limit", "1")]).await?.machines);
@@ -62,7 +62,7 @@ impl MachineArgs {
         match (found.next(), found.next()) {
             (Some(run), None) if !name.is_empty() => Ok(run),
             (Some(_), _) => Err(Failure::Usage(format!("{name:?} may be several runs: give more"))),
-            // Who may stop runs there need not see them.
+            // The permission to stop runs does not include listing them.
             (None, _) if self.on.is_some() && name.len() == RUN_ID_BYTES => {
                 Ok((name.to_owned(), self.on.clone().unwrap_or_default()))
             }
@@ -73,7 +73,7 @@ impl MachineArgs {
         }
     }
 
-    /// Returns the sessions whose ids begin so. Of a machine that is away, there is what is known.
+    /// Returns the sessions with this id prefix. For an offline machine, uses the last known list.
     async fn named(&self, id: &str, machine: Option<&str>) -> Result<Vec<Session>, Failure> {
         let node = self.local.node()?;
         let path = |device| self.path(PATH_SESSIONS, &[("id", id), ("device", device)]);
@@ -88,8 +88,7 @@ impl MachineArgs {
         if known.is_empty() { Err(error.into()) } else { Ok(known) }
     }
 
-    /// Finds a session by the name of its conversation, by its id or by the beginning of that, on
-    /// whichever machine it is.
+    /// Finds a session on any machine by its conversation's name, its id, or a prefix of the id.
     pub(super) async fn find(&self, name: &str) -> Result<Session, Failure> {
         let name = name.trim();
         let path = format!("{PATH_PEERS}?includeOffline=true");
@@ -125,7 +124,7 @@ impl MachineArgs {
     }
 }
 
-/// Returns the name of a session with its machine.
+/// Formats a session as `AGENT:ID@MACHINE`.
 fn shown(session: &Session) -> String {
     let machine = session.device.as_deref().map(|name| format!("@{name}")).unwrap_or_default();
     format!("{}:{}{machine}", session.agent.id(), session.id)

@@ -1,4 +1,4 @@
-//! `nexus move`: a session of a coding agent goes on on another machine.
+//! `nexus move`: moves a coding agent's session to another machine, or keeps a copy there.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -24,8 +24,8 @@ Examples:
                                                `nexus move` there takes over
   nexus move                                   which copies there are";
 
-/// How often to say that it takes a while.
-const NOTE_EVERY: Duration = Duration::from_secs(5);
+/// The interval between progress notes.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Arguments of `nexus move`.
 #[derive(Debug, clap::Args)]
@@ -53,7 +53,7 @@ pub struct MoveArgs {
     pub json: bool,
 }
 
-/// Moves a session, has a copy of it kept, or lists the copies.
+/// Moves a session, sets up a copy of it, or lists the copies.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
@@ -103,11 +103,11 @@ pub async fn run(args: MoveArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Waits for a session to travel, and says now and then that it still does.
+/// Waits for a transfer, printing progress notes.
 async fn patiently<T>(work: impl Future<Output = T>, out: &mut Out) -> T {
     let (mut work, since) = (pin!(work), Instant::now());
     loop {
-        if let Ok(done) = timeout(NOTE_EVERY, &mut work).await {
+        if let Ok(done) = timeout(PROGRESS_INTERVAL, &mut work).await {
             return done;
         }
         out.note(&format!(

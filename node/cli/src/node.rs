@@ -1,4 +1,4 @@
-//! `nexus node`: the cluster's members.
+//! `nexus node`: removes members from the cluster.
 
 use nexus_contract::http::{Done, PATH_MEMBERS};
 use nexus_node_config::value;
@@ -42,7 +42,7 @@ impl NodeArgs {
     }
 }
 
-/// Runs the verb.
+/// Runs the command.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.

@@ -1,4 +1,4 @@
-//! `nexus open`: shows the cluster in a browser, and says which browsers may see it.
+//! `nexus open`: opens the web UI, and lists and revokes its sessions.
 
 use nexus_contract::browsers::{BrowserLink, BrowserList, BrowserRequest, PATH_BROWSERS};
 use nexus_contract::http::Done;
@@ -60,7 +60,7 @@ struct ShutArgs {
     local: Local,
 }
 
-/// Opens the page, or manages who may.
+/// Opens the web UI, or manages its sessions.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
@@ -111,7 +111,7 @@ async fn open(args: &OpenArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Shows the link for a phone as a code.
+/// Prints the link for a phone as a QR code.
 fn show_code(link: &BrowserLink, person: &PersonArgs, out: &mut Out) -> Result<Exit, Failure> {
     let Some(certificate) = &link.certificate else {
         let text = "the node runs an older nexus, which does not serve phones: nexus restart";

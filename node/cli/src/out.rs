@@ -1,9 +1,9 @@
-//! The only place that prints: data to standard output, everything else to standard error.
+//! All output of the CLI: data goes to standard output, everything else to standard error.
 //!
-//! Much of it is other people's text. Nothing in it reaches the terminal as a command.
+//! Much of it is untrusted text, so terminal control sequences are escaped.
 //!
-//! A command waits until what it says can be written, as every tool does. What stays, a node or an
-//! MCP server, waits for nobody: its words go the way of its log.
+//! Commands block until their output is written. Long-running processes (a node or an MCP server)
+//! never block: their output goes through the same queue as their log.
 
 use std::io::Write as _;
 
@@ -14,7 +14,7 @@ use nexus_rt::console;
 use nexus_rt::terminal::{escaped, plain};
 use serde::Serialize;
 
-/// Where a verb puts what it has to say.
+/// The output of a command.
 #[derive(Debug)]
 pub struct Out {
     json: bool,
@@ -22,12 +22,13 @@ pub struct Out {
 }
 
 impl Out {
-    /// Makes that of a command; with `json`, answers and errors are JSON on standard output.
+    /// Creates the output of a command. With `json`, results and errors are JSON on standard
+    /// output.
     pub fn new(json: bool) -> Self {
         Self { json, waits: true }
     }
 
-    /// Makes that of a process that stays, and waits for no reader.
+    /// Creates the non-blocking output of a long-running process.
     pub fn of_service() -> Self {
         Self { json: false, waits: false }
     }
@@ -43,17 +44,17 @@ impl Out {
         if !self.waits {
             return console::stdout().send(format!("{text}\n").as_bytes());
         }
-        // If the reader has gone, there is nobody to tell.
+        // A closed pipe is not an error.
         let mut stdout = std::io::stdout().lock();
         writeln!(stdout, "{text}").and_then(|()| stdout.flush()).ok();
     }
 
-    /// Writes the contents of a file: as they are for a program, and harmless for a terminal.
+    /// Writes the contents of a file: unchanged to a pipe, escaped to a terminal.
     pub(crate) fn contents(&mut self, text: &str) {
         if std::io::IsTerminal::is_terminal(&std::io::stdout()) {
             return self.line(text);
         }
-        // If the reader has gone, there is nobody to tell.
+        // A closed pipe is not an error.
         std::io::stdout().write_all(text.as_bytes()).ok();
     }
 
@@ -61,15 +62,15 @@ impl Out {
     pub(crate) fn picture(&mut self, lines: &str) {
         let style = AnsiColor::Black.on(AnsiColor::BrightWhite);
         for line in lines.lines() {
-            // If the reader has gone, there is nobody to tell.
+            // A closed pipe is not an error.
             writeln!(anstream::stdout(), "{style}{line}{style:#}").ok();
         }
     }
 
-    /// Writes one line of data that says how things are, in colour on a terminal that has any.
+    /// Writes a health summary, in colour if the terminal supports it.
     pub(crate) fn verdict(&mut self, mood: Mood, text: &str) {
         let style = colour(mood).on_default();
-        // If the reader has gone, there is nobody to tell.
+        // A closed pipe is not an error.
         writeln!(anstream::stdout(), "{style}{}{style:#}", escaped(text)).ok();
     }
 
@@ -81,11 +82,11 @@ impl Out {
         }
     }
 
-    /// Writes a table; cells lose their control characters, since they hold other people's text.
+    /// Writes a table. Control characters are removed, since cells hold untrusted text.
     pub(crate) fn table(&mut self, header: &[&str], rows: Vec<Vec<String>>) {
         let mut table = Table::new();
         table.load_style(presets::NOTHING);
-        // What is read by a program stays one line a row.
+        // Piped output keeps one line for each row.
         if let Some(width) = terminal_width() {
             table.set_content_arrangement(ContentArrangement::Dynamic).set_width(width);
         }
@@ -105,17 +106,17 @@ impl Out {
         if !self.waits {
             return console::stderr().send(format!("{text}\n").as_bytes());
         }
-        // What the log says comes first.
+        // Flushes the log first, to keep the order.
         console::stderr().finish();
         writeln!(std::io::stderr().lock(), "{text}").ok();
     }
 
-    /// Writes what to do next.
+    /// Writes a hint.
     pub fn hint(&mut self, text: &str) {
         self.note(&format!("hint: {text}"));
     }
 
-    /// Writes what the user should know.
+    /// Writes a warning.
     pub fn warning(&mut self, text: &str) {
         self.note(&format!("warning: {text}"));
     }
@@ -126,7 +127,7 @@ impl Out {
     }
 }
 
-/// Returns how many columns the terminal has to which standard output goes, if it does.
+/// Returns the width of the terminal, if standard output is one.
 fn terminal_width() -> Option<u16> {
     #[cfg(unix)]
     let columns = rustix::termios::tcgetwinsize(std::io::stdout()).ok()?.ws_col;

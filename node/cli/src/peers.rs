@@ -1,4 +1,4 @@
-//! `nexus peers`: the conversations on all machines. A query, so it needs no identity.
+//! `nexus peers`: lists the conversations on all machines. It only reads, so it needs no identity.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! As whom somebody speaks from the command line, and how they call a tool.
+//! The `--as` option, and tool calls on behalf of a person.
 
 use nexus_contract::Tool;
 use nexus_contract::browsers::PERSON;
@@ -18,12 +18,12 @@ pub struct PersonArgs {
 }
 
 impl PersonArgs {
-    /// Returns the name.
+    /// Returns the person's name.
     pub fn name(&self) -> String {
         self.name.clone().unwrap_or_else(nexus_node_config::person)
     }
 
-    /// Returns the id under which the others know this person.
+    /// Returns the person's id in the cluster.
     pub fn id(&self) -> String {
         format!("{PERSON}{}", self.name())
     }

@@ -1,4 +1,4 @@
-//! `nexus principles`: what finished tasks have taught.
+//! `nexus principles`: manages the lessons and principles that were learned from tasks.
 
 use nexus_contract::principles::{Action, Lesson, Principles, PrinciplesInput, Rank};
 
@@ -46,7 +46,7 @@ enum Verb {
     },
 }
 
-/// Runs the verb.
+/// Runs the command.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.

@@ -1,4 +1,4 @@
-//! How far long work has come, every few seconds.
+//! Progress notes for long operations.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -9,14 +9,13 @@ use tokio::sync::watch;
 use crate::Failure;
 use crate::out::Out;
 
-/// How often to say it: what is quicker than that needs no words.
-const EVERY: Duration = Duration::from_secs(3);
+/// The interval between notes. Shorter operations print none.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 
-/// Bytes that were dealt with, and of how many.
+/// The processed and the total number of bytes.
 pub type Bytes = (u64, u64);
 
-/// Runs work, and says now and then how far it is. Ctrl-C ends it, and what it has begun to write
-/// goes with it.
+/// Runs `work`, printing its progress. Ctrl-C drops the work, which removes its partial output.
 ///
 /// # Errors
 /// The error of the work.
@@ -33,7 +32,7 @@ pub async fn follow<T>(
             _ = tokio::signal::ctrl_c() => {
                 return Err(anyhow::anyhow!("{what}: interrupted, nothing was written").into());
             }
-            () = tokio::time::sleep(EVERY) => {}
+            () = tokio::time::sleep(PROGRESS_INTERVAL) => {}
         }
         let (done, total) = *seen.borrow();
         let shown = |bytes| ByteSize(bytes).display().iec();

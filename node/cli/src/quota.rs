@@ -20,7 +20,7 @@ pub struct QuotaArgs {
     pub json: bool,
 }
 
-/// Reads the limit. A small number without a unit is hardly meant as bytes.
+/// Parses the limit. A small number without a unit is refused as a likely mistake.
 fn limit(text: &str) -> Result<ByteSize, String> {
     let size = value::size(text)?;
     let is_bare = text.trim().chars().all(|letter| letter.is_ascii_digit());
@@ -30,7 +30,7 @@ fn limit(text: &str) -> Result<ByteSize, String> {
     Ok(size)
 }
 
-/// Runs the verb.
+/// Runs the command.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.

@@ -1,4 +1,4 @@
-//! `nexus receipts`: what has become of the direct messages that a conversation has sent.
+//! `nexus receipts`: shows the delivery status of a conversation's sent direct messages.
 
 use nexus_contract::conversations::PeersOutput;
 use nexus_contract::http::{PATH_PEERS, PATH_RECEIPTS, ReceiptList, ReceiptView};

@@ -1,4 +1,4 @@
-//! `nexus remind`: a text that comes as a direct message when its time has come.
+//! `nexus remind`: schedules a direct message for a later time.
 
 use nexus_contract::reminders::{Remind, RemindInput, Reminder};
 use nexus_node_format::time::{local_text, local_times};
@@ -31,7 +31,7 @@ pub struct RemindArgs {
     pub voice: Voice,
 }
 
-/// Runs the verb.
+/// Runs the command.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
@@ -56,7 +56,7 @@ pub async fn run(mut args: RemindArgs, out: &mut Out) -> Result<Exit, Failure> {
         .await
 }
 
-/// Reads the words: as many are the time as make one.
+/// Parses the recipient, the time and the text. The time is the longest valid run of words.
 fn read(words: &[String]) -> Result<RemindInput, Failure> {
     let Some((whom, rest)) = words.split_first() else { return Ok(RemindInput::default()) };
     let parts = (1..rest.len()).rev().map(|count| rest.split_at(count));

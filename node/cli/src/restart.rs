@@ -1,4 +1,4 @@
-//! `nexus restart`: has the node stop in order and start again, as the program that is on the disk.
+//! `nexus restart`: restarts the node gracefully with the installed binary.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use tokio::time::Instant;
 use crate::out::Out;
 use crate::{Exit, Failure, Local, end_it};
 
-/// How long a node may take to stop and to start: running calls end within ten seconds.
-const LIMIT: Duration = Duration::from_secs(60);
-/// How often to look whether it serves again.
-const LOOK: Duration = Duration::from_millis(50);
+/// The timeout for stopping and starting. Running calls end within ten seconds.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(60);
+/// The poll interval for the restarted node.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 const AFTER_HELP: &str = "\
 The node goes on as the same process, with the same arguments, whoever started it. Use it after a
@@ -31,7 +31,7 @@ pub struct RestartArgs {
     pub json: bool,
 }
 
-/// Starts the node again.
+/// Restarts the node.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
@@ -53,8 +53,8 @@ pub async fn run(args: RestartArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Starts the node again, waits until it serves, and returns what it says then. One that was given
-/// by its address is not waited for: nobody knows where it will serve.
+/// Restarts the node, waits until it is ready, and returns its health. Returns `None` without
+/// waiting if the node was given by address, because that address may change.
 pub(super) async fn restart(local: &Local) -> Result<Option<Health>, Failure> {
     let (folder, up) = (local.folder()?, local.source()?.up_command());
     let before = folder.read_endpoint().map(|endpoint| endpoint.started_at);
@@ -74,13 +74,13 @@ pub(super) async fn restart(local: &Local) -> Result<Option<Health>, Failure> {
     loop {
         let now = folder.read_endpoint().map(|endpoint| endpoint.started_at);
         if now.is_some() && now != before {
-            // Its address may be another one.
+            // The address may have changed.
             let health: Result<Health, _> = local.node()?.get(PATH_HEALTH).await;
             if let Ok(health) = health {
                 return Ok(Some(health));
             }
         }
-        if since.elapsed() >= LIMIT {
+        if since.elapsed() >= RESTART_TIMEOUT {
             let what = match folder.holder() {
                 Some(holder) => {
                     format!("does not serve yet: look at its log, or {}", end_it(&holder))
@@ -90,6 +90,6 @@ pub(super) async fn restart(local: &Local) -> Result<Option<Health>, Failure> {
             let text = format!("the node was told to start again, and {what}");
             return Err(anyhow::anyhow!(text).into());
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

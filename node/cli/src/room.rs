@@ -1,4 +1,4 @@
-//! `nexus room`: named rooms, and gates.
+//! `nexus room`: lists, joins and leaves named rooms, and switches their rate limits.
 
 use nexus_contract::chat::GLOBAL;
 use nexus_contract::rooms::{Action, RoomView, Rooms, RoomsInput};
@@ -50,7 +50,7 @@ enum Verb {
     },
 }
 
-/// Runs the verb.
+/// Runs the command.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.

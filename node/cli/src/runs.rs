@@ -1,4 +1,4 @@
-//! `nexus runs`: gives coding agents something to do, on any machine, and shows how it goes.
+//! `nexus runs`: starts, follows and stops runs of coding agents on any machine.
 
 use nexus_adapter::ClientError;
 use nexus_contract::agents::{Freedom, Phase, Run, RunEvent, RunEventKind, RunStatus, Session};
@@ -24,8 +24,8 @@ Examples:
 
 A run belongs to the node: it goes on when you press Ctrl-C.";
 
-/// How the ids of runs begin.
-const RUN: &str = "run_";
+/// The prefix of run ids.
+const RUN_ID_PREFIX: &str = "run_";
 
 /// Arguments of `nexus runs`.
 #[derive(Debug, clap::Args)]
@@ -92,7 +92,7 @@ struct RunArgs {
     machine: MachineArgs,
 }
 
-/// Lists the runs, or does something with one.
+/// Lists the runs, or starts, shows or stops one.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
@@ -176,7 +176,7 @@ async fn begin(args: StartArgs, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 async fn stop(args: StopArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let answer = if args.what.starts_with(RUN) && !args.close {
+    let answer = if args.what.starts_with(RUN_ID_PREFIX) && !args.close {
         let (run, device) = args.machine.find_run(&args.what).await?;
         let (device, by) = (Some(device), Some(args.machine.person.id()));
         let request = StopRequest { run, device, by };
@@ -198,7 +198,7 @@ async fn stop(args: StopArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Returns the request for `AGENT:ID --on MACHINE`: who may stop a turn need not see its session.
+/// Returns the request for `AGENT:ID --on MACHINE`, which needs no permission to list sessions.
 fn whole_name(args: &StopArgs) -> Option<InterruptRequest> {
     let (agent, id) = args.what.split_once(':')?;
     let (device, by) = (Some(args.machine.on.clone()?), Some(args.machine.person.id()));
@@ -206,7 +206,7 @@ fn whole_name(args: &StopArgs) -> Option<InterruptRequest> {
     Some(InterruptRequest { agent, session_id, close: args.close, device, by })
 }
 
-/// Ends the turn that goes on in a session.
+/// Stops a session's current turn.
 pub(super) async fn interrupt(
     machine: &MachineArgs,
     session: &Session,
@@ -224,7 +224,7 @@ fn lost(error: ClientError, id: &str) -> Failure {
     error.into_api_error_with(&consequence, None).into()
 }
 
-/// Prints what happens in a run until it ends.
+/// Prints a run's events until it ends.
 async fn follow(
     machine: &MachineArgs,
     id: &str,
@@ -232,7 +232,7 @@ async fn follow(
     out: &mut Out,
 ) -> Result<Exit, Failure> {
     let node = machine.local.node()?;
-    let mut said = Said::default();
+    let mut said = MessagePrinter::default();
     let mut after = 0_u64;
     loop {
         let number = after.to_string();
@@ -268,14 +268,14 @@ async fn follow(
     }
 }
 
-/// What an agent is saying, and how much of that was printed: whole lines.
+/// The agent's current message, which is printed line by line.
 #[derive(Default)]
-struct Said {
+struct MessagePrinter {
     text: String,
     printed: usize,
 }
 
-impl Said {
+impl MessagePrinter {
     fn show(&mut self, event: &RunEvent, out: &mut Out) {
         match event.kind {
             RunEventKind::Text if event.partial => {
@@ -283,7 +283,7 @@ impl Said {
                 self.print(false, out);
             }
             RunEventKind::Text => {
-                // Its beginning may have come in parts.
+                // The start of the message may already have been streamed.
                 if !event.text.starts_with(self.text.get(..self.printed).unwrap_or_default()) {
                     self.printed = 0;
                 }

@@ -1,4 +1,4 @@
-//! `nexus send`: writes to a conversation or a person.
+//! `nexus send`: sends a direct message to a conversation or a person.
 
 use std::io::{IsTerminal as _, Read as _};
 
@@ -67,7 +67,7 @@ pub async fn run(args: SendArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Returns the message: the words that were given, else what comes in.
+/// Returns the message from the arguments, or else from standard input.
 pub(super) fn text(words: Vec<String>) -> Result<String, Failure> {
     if !words.is_empty() && words != ["-"] {
         return Ok(words.join(" "));

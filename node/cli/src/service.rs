@@ -1,5 +1,5 @@
-//! `nexus service`: has the system start the node, with the machine or with its user's session; and
-//! `nexus logs`, which shows what that node logs.
+//! `nexus service`, which installs the node as a system or user service, and `nexus logs`, which
+//! shows the service's log.
 
 mod manager;
 mod unit;
@@ -17,10 +17,10 @@ use unit::Unit;
 use crate::out::Out;
 use crate::{Exit, Failure};
 
-/// How long the node may take until it serves.
-const START_LIMIT: Duration = Duration::from_secs(30);
-/// How often to look whether it does.
-const LOOK: Duration = Duration::from_millis(50);
+/// The timeout for the node to become ready.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+/// The poll interval during that wait.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 const AFTER_HELP: &str = "\
 A crash starts the node again, `nexus down` does not: it stays down until the next login or start of
@@ -106,7 +106,7 @@ impl Scope {
     }
 }
 
-/// Runs the verb.
+/// Runs the command.
 ///
 /// # Errors
 /// If the service manager is missing or fails.
@@ -149,7 +149,7 @@ async fn install(args: Install, out: &mut Out) -> Result<Exit, Failure> {
         ));
     } else {
         manager.start()?;
-        // The folder of another account is none of ours.
+        // Another account's data folder cannot be checked.
         if !manager.is_system() || (is_usual && user == nexus_node_config::os_user()) {
             await_node(&folder).await?;
         }
@@ -167,11 +167,11 @@ async fn install(args: Install, out: &mut Out) -> Result<Exit, Failure> {
 async fn await_node(folder: &Folder) -> Result<(), Failure> {
     let since = Instant::now();
     while folder.holder().is_none_or(|holder| holder.http.is_none()) {
-        if since.elapsed() >= START_LIMIT {
+        if since.elapsed() >= START_TIMEOUT {
             let text = "the service was started, and its node does not serve yet: nexus logs";
             return Err(anyhow::anyhow!(text).into());
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! `nexus sessions`: what coding agents have written down, on all machines.
+//! `nexus sessions`: lists and shows the stored sessions of coding agents on all machines.
 
 use nexus_contract::agents::{
     AgentKind, Changes, Role, Session, SessionMessage, SessionStatus, Transcript,
@@ -85,7 +85,7 @@ pub async fn run(args: SessionsArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
     let count = args.count.to_string();
     let agent = args.agent.map_or("", AgentKind::id);
-    // On this machine it is a path like any other; elsewhere it has to be whole.
+    // A local path may be relative; a remote one must be absolute.
     let whole =
         |folder: &String| std::fs::canonicalize(folder).ok().map(|it| it.display().to_string());
     let folder = args.folder.as_ref().map(|folder| whole(folder).unwrap_or_else(|| folder.clone()));
@@ -145,7 +145,7 @@ fn row(session: &Session) -> Vec<String> {
     ]
 }
 
-/// Reads what was said in a session.
+/// Fetches the transcript of a session.
 pub(super) async fn read(
     machine: &MachineArgs,
     session: &Session,

@@ -1,4 +1,4 @@
-//! `nexus status`: how the cluster is and who may go, or what is wrong if no node answers.
+//! `nexus status`: shows the cluster's health and members, or why no node answers.
 
 use std::time::Duration;
 
@@ -14,13 +14,13 @@ use tokio::time::Instant;
 use crate::out::Out;
 use crate::{Exit, Failure, Local, end_it};
 
-/// How long a node may take to answer: it asks the leader first, which may be about to change.
-const ANSWER_LIMIT: Duration = Duration::from_secs(5);
-/// How long to wait for a leader that may come in a moment, and how often to look.
-const SETTLE_LIMIT: Duration = Duration::from_millis(1_500);
-const LOOK: Duration = Duration::from_millis(50);
-/// How long `--wait` waits for an index.
-const WAIT_LIMIT: Duration = Duration::from_secs(60);
+/// The request timeout. The node asks the leader first, which may be about to change.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time to wait for an election to finish.
+const ELECTION_TIMEOUT: Duration = Duration::from_millis(1_500);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The timeout of `--wait`.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Arguments of `nexus status`.
 #[derive(Debug, clap::Args)]
@@ -46,8 +46,8 @@ pub struct StatusArgs {
 /// # Errors
 /// If the node is unreachable or refuses the request.
 pub async fn run(args: StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let waiting = args.wait.map_or(Duration::ZERO, |_index| WAIT_LIMIT);
-    let shown = tokio::time::timeout(waiting + ANSWER_LIMIT, show(&args, out)).await;
+    let waiting = args.wait.map_or(Duration::ZERO, |_index| WAIT_TIMEOUT);
+    let shown = tokio::time::timeout(waiting + REQUEST_TIMEOUT, show(&args, out)).await;
     let is_silent = match &shown {
         Err(_elapsed) => true,
         Ok(Err(Failure::Refused(error))) => error.code == ErrorCode::NodeUnreachable,
@@ -61,7 +61,7 @@ pub async fn run(args: StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
             Err(ApiError::new(ErrorCode::NodeUnreachable, text).into())
         }
         (Err(_elapsed), Some(url)) => {
-            let text = format!("{url} does not answer within {} s", ANSWER_LIMIT.as_secs());
+            let text = format!("{url} does not answer within {} s", REQUEST_TIMEOUT.as_secs());
             Err(ApiError::new(ErrorCode::NodeUnreachable, text).into())
         }
     }
@@ -76,10 +76,10 @@ async fn show(args: &StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
             if view.now.index >= index {
                 break;
             }
-            if since.elapsed() >= WAIT_LIMIT {
+            if since.elapsed() >= WAIT_TIMEOUT {
                 let text = format!(
                     "this node did not reach index {index} within {} s; it is at {}",
-                    WAIT_LIMIT.as_secs(),
+                    WAIT_TIMEOUT.as_secs(),
                     view.now.index
                 );
                 return Err(ApiError::new(ErrorCode::NoQuorum, text).into());
@@ -97,14 +97,14 @@ async fn show(args: &StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
     let mut view: ClusterView = node.get(PATH_CLUSTER).await?;
     let since = Instant::now();
-    // Right after a start, or a loss, the others are about to agree on a leader.
-    while !out.is_json() && health::may_pass(&view) && since.elapsed() < SETTLE_LIMIT {
-        tokio::time::sleep(LOOK).await;
+    // Right after a start or a failure, an election is in progress.
+    while !out.is_json() && health::may_pass(&view) && since.elapsed() < ELECTION_TIMEOUT {
+        tokio::time::sleep(POLL_INTERVAL).await;
         view = node.get(PATH_CLUSTER).await?;
     }
     let (mood, sentence) = health::verdict(&view);
     if out.is_json() {
-        // Programs see in it how the cluster is.
+        // Scripts read the cluster's health from the JSON, not from the exit code.
         out.value(&view);
         return Ok(Exit::Done);
     }
@@ -117,18 +117,18 @@ fn cluster_table(view: &ClusterView, verbose: bool, out: &mut Out) {
     if let Some(text) = health::who_may_go(view) {
         out.line(&text);
     }
-    // The one that was known may be gone.
+    // In a stale view, the last known leader may be gone.
     let leader = view.leader.as_deref().filter(|_| view.stale != Some(true)).unwrap_or("none");
     let more = if verbose {
         format!(", term {}, applied {}", view.term, view.applied)
     } else {
         String::new()
     };
-    // One that was removed has no name any more.
+    // A removed node has no name.
     let own = view.node.strip_prefix("node ").unwrap_or(&view.node);
     out.line(&format!("cluster {}, node {own}, leader {leader}{more}", view.cluster));
     out.line("");
-    // Few need to know how far the others are, unless one is behind.
+    // The lag is shown only if a member is behind.
     let has_lag = verbose || view.members.iter().any(|member| member.lag > Some(0));
     let shown = |column: &str| match column {
         "ID" => verbose,
@@ -182,7 +182,7 @@ fn digest_table(view: &DigestView, out: &mut Out) {
     out.table(&["", "INDEX", "CONTENT", "BOOKS"], rows);
 }
 
-/// Says why no node answers, and what to type.
+/// Explains why no node answers, with the command that fixes it.
 fn what_is_wrong(folder: &Folder, up: &str) -> String {
     let path = folder.path().display();
     if !folder.path().exists() {

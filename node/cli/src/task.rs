@@ -1,4 +1,4 @@
-//! `nexus task`: the board.
+//! `nexus task`: creates, shows and changes the tasks of the board.
 
 mod offer;
 mod show;
@@ -159,7 +159,7 @@ struct AddArgs {
     max_tokens: Option<u64>,
 }
 
-/// Runs the verb.
+/// Runs the command.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
@@ -222,7 +222,8 @@ async fn add(voice: &Voice, new: AddArgs, out: &mut Out) -> Result<Exit, Failure
     voice.call::<CreateTask>(&input, out, |done, out| out.line(&done.message)).await
 }
 
-/// Returns a text that was given, or what comes in for `-`. The end of a diff must stay as it is.
+/// Returns the given text, or reads standard input for `-`. Trailing whitespace is kept, because a
+/// diff needs it.
 fn piped(given: Option<String>) -> Result<Option<String>, Failure> {
     if given.as_deref() != Some("-") {
         return Ok(given);

@@ -1,4 +1,4 @@
-//! `nexus upgrade`: takes the newer program of another machine, and has the node go on with it.
+//! `nexus upgrade`: installs a newer binary from another machine, and restarts the node.
 
 mod staging;
 
@@ -22,12 +22,12 @@ use tokio::time::Instant;
 use crate::out::Out;
 use crate::{Exit, Failure, Local, progress, restart};
 
-/// How long to wait for machines that are just being started again.
-const OTHERS_LIMIT: Duration = Duration::from_secs(20);
-/// How long a machine may have been away to be one of them.
+/// The time to wait for other machines that are restarting.
+const PEER_RESTART_TIMEOUT: Duration = Duration::from_secs(20);
+/// The longest downtime for which a machine counts as restarting.
 const JUST_LEFT_MILLIS: u64 = 2 * 60 * 1_000;
-/// How often to look for them.
-const LOOK: Duration = Duration::from_millis(500);
+/// The poll interval during that wait.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 const AFTER_HELP: &str = "\
 Each machine upgrades itself: type this on one after the other, or on all at once, since each waits
@@ -67,7 +67,7 @@ pub struct UpgradeArgs {
     pub json: bool,
 }
 
-/// Runs the verb.
+/// Runs the command.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
@@ -125,7 +125,7 @@ pub async fn run(args: UpgradeArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Asks what there is.
+/// Asks the node for the available upgrade.
 async fn look(args: &UpgradeArgs) -> Result<ProgramView, Failure> {
     let query = args.from.as_ref().map(|from| format!("?from={}", encoded(from)));
     let path = format!("{PATH_PROGRAM}{}", query.unwrap_or_default());
@@ -179,7 +179,7 @@ fn confirm(
     Err(anyhow::anyhow!("the upgrade was declined, and nothing was changed").into())
 }
 
-/// Fetches the archive, and returns where it is.
+/// Downloads the archive, and returns its path.
 async fn fetch(
     local: &Local,
     offer: &ProgramOffer,
@@ -207,25 +207,24 @@ async fn fetch(
     Ok(path)
 }
 
-/// Waits for the machines that have just stopped, as they do for an upgrade: one after the other,
-/// the cluster goes on writing.
+/// Waits for machines that have just stopped. Restarting one at a time keeps the quorum.
 async fn await_others(local: &Local, out: &mut Out) -> Result<(), Failure> {
     let (since, node) = (Instant::now(), local.node()?);
     let mut said = false;
     loop {
         let view: ClusterView = node.get(PATH_CLUSTER).await?;
         let gone = just_left(&view, SystemClock.wall_millis());
-        if gone.is_empty() || since.elapsed() >= OTHERS_LIMIT {
+        if gone.is_empty() || since.elapsed() >= PEER_RESTART_TIMEOUT {
             return Ok(());
         }
         if !std::mem::replace(&mut said, true) {
             out.note(&format!(
                 "{} has just stopped: waiting up to {} s, to go one after the other",
                 join_names(&gone, "and"),
-                OTHERS_LIMIT.as_secs()
+                PEER_RESTART_TIMEOUT.as_secs()
             ));
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -18,8 +18,8 @@ Examples:
   nexus usage --by machine --days 1  today
   nexus usage --by day --on desk";
 
-/// How long the answer may take: the first one reads all sessions of these days.
-const LIMIT: Duration = Duration::from_secs(120);
+/// The request timeout. The first request reads all sessions of the period.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Arguments of `nexus usage`.
 #[derive(Debug, clap::Args)]
@@ -38,14 +38,14 @@ pub struct UsageArgs {
     pub json: bool,
 }
 
-/// Shows what was used.
+/// Shows the usage.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
 pub async fn run(args: UsageArgs, out: &mut Out) -> Result<Exit, Failure> {
     let (days, device) = (args.days.to_string(), args.machine.on.as_deref().unwrap_or_default());
     let query = [("per", args.by.word()), ("days", &days), ("device", device)];
-    let node = args.machine.local.node()?.with_limit(LIMIT);
+    let node = args.machine.local.node()?.with_limit(REQUEST_TIMEOUT);
     let report: UsageReport = node.get(&args.machine.path(PATH_USAGE, &query)).await?;
     if out.is_json() {
         out.value(&report);

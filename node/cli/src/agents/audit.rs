@@ -1,4 +1,4 @@
-//! `nexus agents audit`: who has used the agents of this machine, and those of others from here.
+//! `nexus agents audit`: shows the audit log of access to agents, on and from this machine.
 
 use nexus_contract::audit::{Audit, AuditEntry, PATH_AUDIT};
 use nexus_node_config::value;
@@ -7,7 +7,7 @@ use nexus_node_format::time::local_text;
 use crate::out::Out;
 use crate::{Exit, Failure, Local};
 
-/// How much of a message a row has.
+/// The maximum length of a message in a row.
 const TEXT_CHARS: usize = 40;
 
 /// Arguments of `nexus agents audit`.
@@ -21,7 +21,7 @@ pub(super) struct AuditArgs {
     local: Local,
 }
 
-/// Shows the last notes, the newest first.
+/// Shows the latest entries, newest first.
 pub(super) async fn show(args: &AuditArgs, out: &mut Out) -> Result<Exit, Failure> {
     let audit: Audit =
         args.local.node()?.get(&format!("{PATH_AUDIT}?limit={}", args.count)).await?;

@@ -1,4 +1,4 @@
-//! `nexus agents add` and `remove`: other models as agents of this machine.
+//! `nexus agents add` and `remove`: manage agents that use other models on this machine.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -10,7 +10,7 @@ use nexus_contract::endpoints::{Api, EndpointRequest, EndpointView, Key, PATH_EN
 use crate::out::Out;
 use crate::{Exit, Failure, Local, percent_encoded};
 
-/// How much is read for a key: more than the node takes.
+/// The maximum number of bytes to read for an API key, more than the node accepts.
 const KEY_BYTES_MAX: u64 = 10_000;
 
 /// Arguments of `nexus agents add`. None is the key itself: other users can read arguments.
@@ -91,7 +91,7 @@ pub(super) async fn remove(args: RemoveArgs, out: &mut Out) -> Result<Exit, Fail
     Ok(super::show_done(&args.local.node()?.delete(&path).await?, out))
 }
 
-/// Reads the key. An error does not say from where: somebody may have given the key in its place.
+/// Reads the API key. Errors omit the source's name, in case the key itself was given there.
 fn key(args: &AddArgs) -> Option<io::Result<String>> {
     let read = |from: &mut dyn Read| io::read_to_string(from.take(KEY_BYTES_MAX));
     match (&args.key_file, &args.key_env) {

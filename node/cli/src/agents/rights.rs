@@ -1,4 +1,4 @@
-//! `nexus agents allow` and `deny`: who may do what with the agents of a machine.
+//! `nexus agents allow` and `deny`: grant and revoke permissions for a machine's agents.
 
 use std::path::{Path, PathBuf};
 
@@ -64,11 +64,11 @@ pub(super) struct DenyArgs {
     machine: MachineArgs,
 }
 
-/// The rights in one word of the command line.
+/// The permissions in one command-line argument.
 #[derive(Debug, Clone)]
 struct Chosen(Vec<Access>);
 
-/// Gives somebody rights.
+/// Grants permissions.
 pub(super) async fn allow(args: AllowArgs, out: &mut Out) -> Result<Exit, Failure> {
     let whole = |folder: String| if args.machine.on.is_none() { whole(folder) } else { folder };
     let request = RightsRequest {
@@ -82,12 +82,12 @@ pub(super) async fn allow(args: AllowArgs, out: &mut Out) -> Result<Exit, Failur
     grant(&args.machine, request, out).await
 }
 
-/// Takes them back.
+/// Revokes all permissions of a grantee.
 pub(super) async fn deny(args: DenyArgs, out: &mut Out) -> Result<Exit, Failure> {
     grant(&args.machine, RightsRequest { who: args.who, ..RightsRequest::default() }, out).await
 }
 
-/// Shows what a machine allows, and who asks there; `place` is `here`, or says which one it is.
+/// Shows a machine's grants and access requests. `place` is `here`, or names the machine.
 pub(super) fn show(list: &GrantList, place: &str, out: &mut Out) {
     for grant in &list.grants {
         let end = match &grant.until {
@@ -115,7 +115,7 @@ pub(super) fn show(list: &GrantList, place: &str, out: &mut Out) {
     }
 }
 
-/// Warns of rights in the settings that hold for nobody, or nowhere.
+/// Warns of permissions in the settings that name an unknown machine or a missing folder.
 pub(super) fn warn_of_idle(list: &GrantList, machines: &[AgentMachine], out: &mut Out) {
     for Grant { who, terms, .. } in list.grants.iter().filter(|grant| grant.in_settings) {
         let is_known = machines.iter().any(|machine| machine.name.eq_ignore_ascii_case(who));
@@ -130,7 +130,7 @@ pub(super) fn warn_of_idle(list: &GrantList, machines: &[AgentMachine], out: &mu
     }
 }
 
-/// Shows what one may do on other machines, and whom one can let in there.
+/// Shows the user's permissions on other machines, and the access requests there.
 pub(super) fn show_elsewhere(machines: &[AgentMachine], out: &mut Out) {
     for there in machines.iter().filter(|machine| !machine.is_this) {
         let name = &there.name;
@@ -156,7 +156,7 @@ async fn grant(
     let request = RightsRequest { device: machine.on.clone(), by: by.clone(), ..request };
     let plain =
         GrantRequest { who: request.who.clone(), access: request.rights.first().copied(), by };
-    // A node that was not started again since the upgrade knows only this one.
+    // A node that has not restarted since an upgrade only has the older route.
     let list: GrantList = match RightsRequest::from(plain.clone()) == request {
         true => node.post(PATH_GRANTS, &plain).await?,
         false => node.post(PATH_RIGHTS, &request).await.map_err(too_old)?,
@@ -176,14 +176,14 @@ async fn grant(
     Ok(Exit::Done)
 }
 
-/// Returns the whole path of a folder of this machine; shells leave a `~` in quotes as it is.
+/// Returns the absolute path of a local folder, expanding a `~` that the shell left quoted.
 fn whole(folder: String) -> String {
     let in_home = Path::new(&folder).strip_prefix("~").ok().zip(nexus_node_config::home().ok());
     let path = in_home.map_or_else(|| PathBuf::from(&folder), |(below, home)| home.join(below));
     std::path::absolute(path).map_or(folder, |path| path.display().to_string())
 }
 
-/// Says what to do if the node lacks the path.
+/// Adds a hint to restart if the node does not have the route.
 fn too_old(error: ClientError) -> Failure {
     let error = error.into_api_error(None);
     if !error.is(Reason::UnknownRoute) {

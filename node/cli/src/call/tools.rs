@@ -1,4 +1,4 @@
-//! What `nexus call` says about the tools: a line for each, or one with its arguments.
+//! The help of `nexus call`: the list of tools, and the arguments of one.
 
 use std::collections::BTreeSet;
 
@@ -57,7 +57,7 @@ impl Argument<'_> {
     }
 }
 
-/// Returns a value that fits a schema, with no more than it needs.
+/// Returns a minimal value that fits a schema.
 fn sample(schema: &Value) -> Value {
     if let Some(first) = schema.pointer("/enum/0") {
         return first.clone();
@@ -75,7 +75,7 @@ fn sample(schema: &Value) -> Value {
     }
 }
 
-/// Returns a tool's arguments, those that it needs first.
+/// Returns a tool's arguments, required ones first.
 fn arguments(schema: &Map<String, Value>) -> Vec<Argument<'_>> {
     let required = schema.get("required").and_then(Value::as_array).into_iter().flatten();
     let required: BTreeSet<&str> = required.filter_map(Value::as_str).collect();
@@ -121,9 +121,9 @@ fn example(name: &str, arguments: &[Argument<'_>]) -> String {
 mod tests {
     use super::*;
 
-    /// Whoever copies the example gets an answer of the tool, or learns which value it knows.
+    /// A copied example must pass validation, or get an error that lists the valid values.
     #[test]
-    fn the_example_of_every_tool_has_what_it_needs() {
+    fn examples_have_all_required_arguments() {
         for tool in catalog::all() {
             let schema = tool.listed_input();
             let line = example(tool.name, &arguments(&schema));

@@ -1,4 +1,4 @@
-//! What the clients of this user lack, in words for somebody who has not installed anything yet.
+//! Checks that this user's AI clients are connected to nexus.
 
 use std::path::{Path, PathBuf};
 
@@ -22,7 +22,7 @@ fn folders(client: VendorRef, setup: &Setup) -> Vec<PathBuf> {
         return vec![chosen];
     }
     let mut folders = connected_folders(client, &setup.home);
-    // One that was left out on purpose lacks nothing.
+    // A folder that was deliberately left unconnected is not a problem.
     if folders.iter().any(|folder| has_any(client, folder, setup)) {
         folders.retain(|folder| has_any(client, folder, setup));
     }
@@ -53,7 +53,7 @@ fn look_in(client: VendorRef, folder: &Path, setup: &Setup, project: &Path) -> V
     found
 }
 
-/// Returns what `nexus install` would mend, if there is anything.
+/// Returns findings for the changes that `nexus install` would make, if any.
 fn missing(
     client: VendorRef,
     folder: &Path,
@@ -94,7 +94,7 @@ fn command(client: VendorRef, folder: &Path, setup: &Setup) -> String {
     format!("nexus install {word}{named}")
 }
 
-/// Says of each conversation what wakes it.
+/// Reports how each conversation can be woken.
 pub(super) fn conversations(status: &HookStatus, setup: &Setup) -> Vec<Finding> {
     status.conversations.iter().map(|heard| conversation(heard, setup)).collect()
 }

@@ -1,29 +1,28 @@
-//! The clocks of the members' machines, and the times that the cluster shows.
+//! Checks the members' clocks against each other and against the cluster's time.
 //!
-//! Nothing expires early by a wrong clock (decision 104). But its machine shows and stamps wrong
-//! times, keeps the cluster's time from being set right, and is refused once it is off by more than
-//! a certificate allows.
+//! A wrong clock makes nothing expire early (decision 104). But its machine shows and stamps wrong
+//! times, prevents corrections of the cluster's time, and is refused once the skew exceeds what its
+//! certificate allows.
 
 use nexus_adapter::doctor::Finding;
 use nexus_contract::http::{ClusterView, MemberState, MemberView};
 
-/// Clocks that differ by more than this do not agree: beyond it, the cluster asks the others before
+/// The maximum skew between clocks that agree. Beyond it, the cluster asks the other members before
 /// it follows a clock.
-const AGREE_MILLIS: u64 = 60_000;
-/// What has a machine ask a time server.
+const SKEW_MILLIS_MAX: u64 = 60_000;
+/// The command that enables time synchronization.
 const CURE: &str = "timedatectl set-ntp true";
 
 /// A member's machine, and by how many milliseconds its clock is ahead of the leader's.
-type Shown<'a> = (&'a MemberView, i64);
+type ClockOffset<'a> = (&'a MemberView, i64);
 
-/// Looks at the clocks that are known. The clock of the machine itself does not work if it is off;
-/// others are only worth a warning here.
+/// Checks the known clocks. A wrong local clock is a failure; a wrong remote one is a warning.
 pub(super) fn look(view: &ClusterView) -> Vec<Finding> {
     let up = view.members.iter().filter(|member| member.state == MemberState::Up);
-    let clocks: Vec<Shown<'_>> =
+    let clocks: Vec<ClockOffset<'_>> =
         up.filter_map(|member| Some((member, member.clock_ahead_millis?))).collect();
-    let is_right = |(_, ahead): &Shown<'_>| {
-        let agree = clocks.iter().filter(|(_, other)| other.abs_diff(*ahead) <= AGREE_MILLIS);
+    let is_right = |(_, ahead): &ClockOffset<'_>| {
+        let agree = clocks.iter().filter(|(_, other)| other.abs_diff(*ahead) <= SKEW_MILLIS_MAX);
         agree.count().saturating_mul(2) > clocks.len()
     };
     let Some((_, right)) = clocks.iter().find(|clock| is_right(clock)) else {
@@ -41,7 +40,7 @@ pub(super) fn look(view: &ClusterView) -> Vec<Finding> {
     found
 }
 
-/// Says whose clock differs from that of most.
+/// Reports a clock that differs from the majority.
 fn off(member: &MemberView, ahead: i64, view: &ClusterView) -> Finding {
     let span = span(ahead.unsigned_abs());
     let way = if ahead < 0 { "behind" } else { "ahead of" };
@@ -53,8 +52,8 @@ fn off(member: &MemberView, ahead: i64, view: &ClusterView) -> Finding {
     Finding::warning(text, format!("{CURE} there"))
 }
 
-/// With two machines, for example, nobody can tell which clock is wrong.
-fn nobody_is_right(clocks: &[Shown<'_>]) -> Option<Finding> {
+/// Reports a skew when no majority of clocks agrees, as with two machines.
+fn nobody_is_right(clocks: &[ClockOffset<'_>]) -> Option<Finding> {
     let (first, last) = (
         clocks.iter().min_by_key(|(_, ahead)| *ahead)?,
         clocks.iter().max_by_key(|(_, ahead)| *ahead)?,
@@ -68,11 +67,10 @@ fn nobody_is_right(clocks: &[Shown<'_>]) -> Option<Finding> {
     Some(Finding::bad(text, format!("{CURE} on both")))
 }
 
-/// Says whether the cluster's time is ahead of this machine's clock, though that agrees with all
-/// others that are known.
+/// Reports if the cluster's time is ahead of this machine's clock, although the clocks agree.
 fn behind(view: &ClusterView) -> Option<Finding> {
     let ahead = view.time_ahead_millis;
-    (ahead > AGREE_MILLIS).then(|| {
+    (ahead > SKEW_MILLIS_MAX).then(|| {
         let text = format!(
             "the clock of this machine is {} behind the times that the cluster shows, which never \
              go back: it is wrong now, or a clock was wrong before",
@@ -83,7 +81,7 @@ fn behind(view: &ClusterView) -> Option<Finding> {
     })
 }
 
-/// Returns a time in the largest unit of which there are two.
+/// Formats a duration in the largest unit that gives at least 2.
 fn span(millis: u64) -> String {
     let units = [("days", 86_400_000), ("hours", 3_600_000), ("minutes", 60_000)];
     let number = |size: u64| millis.checked_div(size).unwrap_or_default();
@@ -116,7 +114,7 @@ mod tests {
         }
     }
 
-    /// What `desk` finds with these clocks, and its own so far behind the cluster's time.
+    /// Returns the findings on `desk` for these clocks and this offset of the cluster's time.
     fn found(clocks: &[(&str, Option<i64>)], time_ahead_millis: u64) -> Vec<Finding> {
         look(&ClusterView {
             cluster: String::new(),

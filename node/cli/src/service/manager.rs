@@ -1,4 +1,4 @@
-//! What starts programs on this system: systemd, or launchd on macOS.
+//! The system's service manager: systemd, or launchd on macOS.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -10,7 +10,7 @@ use super::unit::{LABEL, Unit};
 /// The name of the unit.
 const UNIT: &str = "nexus.service";
 
-/// The system's manager of services, and the file by which it knows this one.
+/// The service manager, and the path of the service's definition file.
 #[derive(Debug)]
 pub(super) struct Manager {
     kind: Kind,
@@ -26,7 +26,7 @@ enum Kind {
 }
 
 impl Manager {
-    /// Finds it.
+    /// Detects the service manager.
     pub(super) fn find(is_system: bool) -> anyhow::Result<Self> {
         if cfg!(windows) {
             bail!("services are not set up on Windows: have the Task Scheduler run `nexus up`");
@@ -44,17 +44,17 @@ impl Manager {
         Ok(Self { kind: Kind::Systemd { is_system }, file: folder.join(UNIT) })
     }
 
-    /// Returns the file by which the system knows the service.
+    /// Returns the path of the definition file.
     pub(super) fn file(&self) -> &Path {
         &self.file
     }
 
-    /// Returns whether the service is one of the whole machine.
+    /// Returns whether the service is system-wide.
     pub(super) fn is_system(&self) -> bool {
         self.kind == Kind::Systemd { is_system: true }
     }
 
-    /// Returns what is written into the file.
+    /// Returns the contents of the definition file.
     pub(super) fn text(&self, unit: &Unit<'_>) -> String {
         match self.kind {
             Kind::Systemd { .. } => unit.systemd(),
@@ -62,7 +62,7 @@ impl Manager {
         }
     }
 
-    /// Writes the file, and has the service start with the machine or the user's session.
+    /// Writes the definition file, and enables the service.
     pub(super) fn install(&self, text: &str) -> anyhow::Result<()> {
         let folder = self.file.parent().unwrap_or_else(|| Path::new("/"));
         std::fs::create_dir_all(folder).with_context(|| folder.display().to_string())?;
@@ -72,7 +72,7 @@ impl Manager {
                 self.systemctl(&["daemon-reload"])?;
                 self.systemctl(&["enable", "--quiet", UNIT])?;
             }
-            // It reads the file when it starts the agent.
+            // launchd reads the file when it starts the agent.
             Kind::Launchd => {}
         }
         Ok(())
@@ -84,7 +84,7 @@ impl Manager {
             Kind::Systemd { .. } => self.systemctl(&["start", UNIT]).map(drop),
             Kind::Launchd if self.is_running() => Ok(()),
             Kind::Launchd => {
-                // One that has ended is still known, and cannot be made known again.
+                // An exited agent is still loaded, and must be unloaded before it is loaded again.
                 let _unknown = run("launchctl", &["bootout", &agent()]);
                 let file = self.file.display().to_string();
                 run("launchctl", &["bootstrap", &domain(), &file]).map(drop)
@@ -92,7 +92,7 @@ impl Manager {
         }
     }
 
-    /// Stops the service, and has the system forget it; returns whether it knew it.
+    /// Stops and removes the service. Returns whether it was installed.
     pub(super) fn uninstall(&self) -> anyhow::Result<bool> {
         if !self.file.exists() {
             return Ok(false);
@@ -123,7 +123,7 @@ impl Manager {
         }
     }
 
-    /// Returns when the service starts, and what to type if that should be earlier.
+    /// Describes when the service starts, with the command that makes it start at boot.
     pub(super) fn starts(&self, user: &str) -> String {
         let lingers = || Path::new("/var/lib/systemd/linger").join(user).exists();
         match self.kind {
@@ -177,7 +177,7 @@ fn agent() -> String {
     format!("{}/{LABEL}", domain())
 }
 
-/// Runs a program of the system to its end, and returns what it printed.
+/// Runs a system command, and returns its output.
 fn run(program: &str, arguments: &[&str]) -> anyhow::Result<String> {
     let mut command = Command::new(program);
     let ended = command.args(arguments).stdin(Stdio::null()).output();

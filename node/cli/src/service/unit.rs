@@ -1,17 +1,17 @@
-//! What the system is told to start, in the words of systemd and of launchd.
+//! The service definitions for systemd and launchd.
 
 use std::path::Path;
 
-/// What is to be started.
+/// The contents of a service definition.
 #[derive(Debug)]
 pub(super) struct Unit<'a> {
-    /// The program, at a path that outlives upgrades.
+    /// The binary, at a path that survives upgrades.
     pub(super) program: &'a Path,
     /// The data folder, if it is not the usual one.
     pub(super) data: Option<&'a Path>,
-    /// The account under which a service of the whole machine runs.
+    /// The account that a system-wide service runs as.
     pub(super) user: Option<&'a str>,
-    /// Where launchd puts the log.
+    /// The log file, for launchd.
     pub(super) log: &'a Path,
     /// Environment variables of the service, which reads no shell profile.
     pub(super) environment: Vec<(String, String)>,
@@ -122,8 +122,8 @@ impl Unit<'_> {
     }
 }
 
-/// When systemd starts the node again, and how long that may take to stop. Agents share the
-/// node's cgroup: the node outlives an out-of-memory kill of one of them, and stops them itself.
+/// The restart and stop policy for systemd. Agents share the node's cgroup: the node outlives an
+/// out-of-memory kill of one of them, and stops them itself.
 const RESTARTS: &str = "\
 Restart=on-failure
 RestartSec=2
@@ -136,7 +136,7 @@ KillMode=mixed
 /// The name by which launchd knows the agent.
 pub(super) const LABEL: &str = "nexus";
 
-/// Returns one word of a command of systemd, which knows `%` and `$` as its own.
+/// Quotes one argument for systemd, which gives `%` and `$` special meanings.
 fn quoted(word: &str) -> String {
     let mut quoted = String::from('"');
     for letter in word.chars() {
@@ -151,7 +151,7 @@ fn quoted(word: &str) -> String {
     quoted
 }
 
-/// Returns a text as XML has it.
+/// Escapes a text for XML.
 fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_stay_what_they_are() {
+    fn paths_are_escaped() {
         let unit = Unit {
             program: Path::new("/opt/my tools/nexus"),
             data: Some(Path::new("/data/100% \"mine\" & $HOME")),

@@ -1,4 +1,4 @@
-//! `nexus task offer`, `limit` and `machines`: what machines do for the board.
+//! `nexus task offer`, `limit` and `machines`: the worker settings of machines.
 
 use std::path::PathBuf;
 
@@ -25,7 +25,7 @@ pub(super) struct OfferArgs {
     full: bool,
 }
 
-/// Changes what is given, and shows what all machines do.
+/// Applies the given settings, and shows those of all machines.
 pub(super) async fn change(
     voice: &Voice,
     wanted: Option<OfferArgs>,

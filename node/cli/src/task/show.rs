@@ -1,4 +1,4 @@
-//! The board and its tasks in a terminal.
+//! Prints the board and its tasks.
 
 use nexus_contract::board::{BoardOutput, Stage};
 use nexus_contract::tasks::Task;
