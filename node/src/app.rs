@@ -1,8 +1,8 @@
-//! The node as a whole: what it is made of, in which order it starts, and in which it stops.
+//! Assembles a node, and defines the order in which it starts and stops.
 //!
 //! Start: lock → HTTP port → log and state → discovery → HTTP served → ready line. Stop: new calls
-//! are refused → running calls end or time out → goodbye on the LAN → leadership handed over, log
-//! closed → jobs end → folder free. Nothing but this file decides an order.
+//! are refused → running calls end or time out → LAN announcement withdrawn → leadership handed
+//! over, log closed → jobs end → folder unlocked. No other file defines this order.
 //!
 //! # In detail
 //!
@@ -53,20 +53,20 @@ use entry::EntryError;
 use port::PortError;
 pub(crate) use signals::{Signals, at_once};
 
-/// How long running calls may take after a stop was asked for: a write ends within ten seconds.
-const CALLS_LIMIT: Duration = Duration::from_secs(11);
-/// How long the goodbye on the LAN may take.
-const GOODBYE_LIMIT: Duration = Duration::from_secs(1);
-/// How long handing over and closing may take.
-const CLUSTER_LIMIT: Duration = Duration::from_secs(10);
-/// How long the remaining jobs may take.
-const JOBS_LIMIT: Duration = Duration::from_secs(5);
-/// How long closing the databases may take.
-const CLOSE_LIMIT: Duration = Duration::from_secs(3);
-/// How often metrics are tidied up.
-const UPKEEP: Duration = Duration::from_secs(30);
+/// The time for running calls to finish during a stop. A write ends within ten seconds.
+const CALLS_TIMEOUT: Duration = Duration::from_secs(11);
+/// The timeout for withdrawing the LAN announcement.
+const GOODBYE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The timeout for handing over leadership and closing the log.
+const CLUSTER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeout for the remaining jobs.
+const JOBS_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout for closing the databases.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The interval of the metrics recorder's upkeep.
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Why the node does not start.
+/// An error in starting the node.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StartError {
     #[error(transparent)]
@@ -86,7 +86,7 @@ pub(crate) enum StartError {
 }
 
 impl StartError {
-    /// Returns what the user can do, where there is something.
+    /// Returns a hint on how to fix the error, if there is one.
     pub(crate) fn hint(&self) -> Option<String> {
         match self {
             Self::Folder(FolderError::Held { .. }) => Some(
@@ -104,13 +104,13 @@ impl StartError {
         }
     }
 
-    /// Returns whether the command line asks for what cannot be.
+    /// Returns whether the error is in the command line.
     pub(crate) fn is_usage(&self) -> bool {
         matches!(self, Self::Entry(EntryError::Nowhere { .. }))
     }
 }
 
-/// A node that is whole and does not serve yet.
+/// A node that is assembled but not serving yet.
 #[derive(Debug)]
 pub(crate) struct App {
     listener: TcpListener,
@@ -126,10 +126,10 @@ pub(crate) struct App {
 }
 
 impl App {
-    /// Takes the folder and the ports, opens the log, and joins where the configuration says so.
+    /// Locks the folder, binds the ports, opens the log, and joins a cluster if configured.
     ///
-    /// When `stop` is cancelled, a join that waits is given up; anything else is short, and ends as
-    /// a node that was asked to stop.
+    /// Cancelling `stop` aborts a pending join. All other steps are short and run to completion,
+    /// and the node then stops normally.
     pub(crate) async fn build(
         config: Config,
         out: &mut Out,
@@ -170,7 +170,7 @@ impl App {
         Ok(Self { listener, bus, url, shared, web, config, lock, jobs, clock, started_at })
     }
 
-    /// Serves, and says where in the data folder.
+    /// Starts serving, and writes the address to the data folder.
     pub(crate) fn spawn(self) -> Result<Running, StartError> {
         let Self { listener, bus, url, shared, web, config, mut lock, jobs, clock, started_at } =
             self;
@@ -182,7 +182,7 @@ impl App {
         jobs.spawn("delivery", Arc::clone(&node.delivery).run(jobs.token()));
         jobs.spawn("outbox", posting::send_queued(node.context.clone(), jobs.token()));
         jobs.spawn("rights", node.grants.clone().keep_rights(jobs.token()));
-        // It ends before the runs do, so that it does not take them for stopped by a person.
+        // The worker stops before the runs do, so it does not treat them as stopped by a person.
         let data = config.folder.path().to_owned();
         jobs.spawn("board", node.worker.clone().follow_board(data, node.stopping.clone()));
         jobs.spawn("seeds", lan::check_seeds(config.seeds.clone(), jobs.token()));
@@ -216,7 +216,7 @@ async fn bind_bus(config: &Config) -> Result<Option<BusPort>, StartError> {
     BusPort::bind(bus).await.map(Some).map_err(|error| StartError::Bus(bus.address, error))
 }
 
-/// Puts together what all handlers share; the token and the URL are those for programs.
+/// Builds the state that all handlers share, with the API's token and URL.
 fn share(node: Node, config: &Config, (token, url): (String, &str), jobs: &Jobs) -> Arc<Shared> {
     let data = config.folder.path();
     Arc::new(Shared {
@@ -248,7 +248,7 @@ fn serve(node: &Node, listener: TcpListener, router: axum::Router) -> watch::Rec
     served
 }
 
-/// Brings this node back into touch after each sleep of its machine.
+/// Reconnects this node after each sleep of its machine.
 async fn follow_wakes(node: Arc<Node>, clock: Arc<dyn Clock>, token: CancellationToken) {
     let woke = |slept: Duration| {
         tracing::info!(seconds = slept.as_secs(), "this machine has slept: looking for the others");
@@ -261,21 +261,21 @@ async fn follow_wakes(node: Arc<Node>, clock: Arc<dyn Clock>, token: Cancellatio
 async fn upkeep(node: Arc<Node>, token: CancellationToken) {
     let work = async {
         loop {
-            tokio::time::sleep(UPKEEP).await;
+            tokio::time::sleep(UPKEEP_INTERVAL).await;
             node.metrics.run_upkeep();
         }
     };
     token.run_until_cancelled(work).await;
 }
 
-/// Why a node ended.
+/// The reason why a node stopped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Ended {
     /// A signal or `nexus down`.
     Asked,
-    /// `nexus restart` or `nexus upgrade`: it is to start again.
+    /// A restart, by `nexus restart` or `nexus upgrade`.
     Again,
-    /// It could not go on; the message says why.
+    /// A fatal error, with its message.
     Fatal(String),
 }
 
@@ -297,7 +297,7 @@ impl Running {
         format!("nexus ready http={} node={name} cluster={cluster}", self.url)
     }
 
-    /// Serves until somebody asks for the end, then stops in order.
+    /// Serves until a stop is requested, then stops gracefully.
     pub(crate) async fn wait(self, signals: &mut Signals) -> Ended {
         let mut fatal = self.node.cluster.fatal();
         let ended = tokio::select! {
@@ -323,7 +323,7 @@ impl Running {
         ended
     }
 
-    /// Stops in the order that this file's head tells.
+    /// Stops in the order that the module documentation gives.
     async fn stop(self) {
         let Self { url: _, node, config, mut lock, jobs, mut served } = self;
         tracing::info!("stopping: calls end, then the log is closed; a second signal ends at once");
@@ -336,26 +336,26 @@ impl Running {
                 port.wait_for(|ended| *ended).await.ok();
             }
         };
-        if tokio::time::timeout(CALLS_LIMIT, calls).await.is_err() {
+        if tokio::time::timeout(CALLS_TIMEOUT, calls).await.is_err() {
             tracing::warn!("some calls did not end in time and are cut off");
         }
         node.agents.shutdown().await;
-        node.lan.goodbye(GOODBYE_LIMIT).await;
-        if tokio::time::timeout(CLUSTER_LIMIT, node.cluster.shutdown()).await.is_err() {
+        node.lan.goodbye(GOODBYE_TIMEOUT).await;
+        if tokio::time::timeout(CLUSTER_TIMEOUT, node.cluster.shutdown()).await.is_err() {
             tracing::warn!("the log was not closed in time; the next start repairs it");
         }
-        let left = jobs.shutdown(JOBS_LIMIT).await;
+        let left = jobs.shutdown(JOBS_TIMEOUT).await;
         if !left.is_empty() {
             tracing::warn!(jobs = left.join(", "), "jobs did not end in time");
         }
         config.folder.remove_endpoint();
-        // Whoever waits for the lock opens the databases next. Closing them may block on the disk.
+        // The next lock holder opens the databases, so they are closed first. That may block.
         let closing = jobs.blocking("close databases", move || drop(node));
         let closed = async {
             closing.await.is_ok()
-                && nexus_raft::wait_until_closed(config.folder.path(), CLOSE_LIMIT).await
+                && nexus_raft::wait_until_closed(config.folder.path(), CLOSE_TIMEOUT).await
         };
-        if tokio::time::timeout(CLOSE_LIMIT, closed).await.unwrap_or(false) {
+        if tokio::time::timeout(CLOSE_TIMEOUT, closed).await.unwrap_or(false) {
             drop(lock);
             tracing::info!("stopped");
         } else {

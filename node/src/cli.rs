@@ -25,8 +25,8 @@ use nexus_rt::console;
 
 use crate::telemetry::{self, LogFormat};
 
-/// How long work that is still running may hold up the end of the process.
-const RUNTIME_LIMIT: Duration = Duration::from_secs(2);
+/// The time that remaining work may delay the exit.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -150,7 +150,7 @@ enum Verb {
     Completions(completions::CompletionsArgs),
 }
 
-/// Parses the command line, runs the verb, and returns the process's exit code.
+/// Parses the command line, runs the command, and returns the exit code.
 #[must_use]
 pub fn main() -> ExitCode {
     // A client waits for its hooks several times a turn.
@@ -164,7 +164,7 @@ pub fn main() -> ExitCode {
     let (cli, matches) = match parsed.and_then(|it| Ok((Cli::from_arg_matches(&it)?, it))) {
         Ok(parsed) => parsed,
         Err(error) => {
-            // Help and version are such errors too. If printing fails, there is nobody to tell.
+            // Help and version are also errors here. A failure to print cannot be reported.
             error.print().ok();
             if let Some(hint) = hint_for_former(&error) {
                 Out::new(false).note(hint);
@@ -196,18 +196,18 @@ pub fn main() -> ExitCode {
     exit.into()
 }
 
-/// Prints the help of a verb that has another use for the flag.
+/// Prints the help of a command that handles `--help` itself.
 fn print_help(verb: &str) -> ExitCode {
     let mut command = Cli::command();
     command.build();
-    // If printing fails, there is nobody to tell.
+    // A failure to print cannot be reported.
     if let Some(verb) = command.find_subcommand_mut(verb) {
         verb.print_help().ok();
     }
     Exit::Done.into()
 }
 
-/// Returns what takes the place of a command of n2n-nexus that does not exist here.
+/// Returns the replacement for a command of n2n-nexus that does not exist here.
 fn hint_for_former(error: &clap::Error) -> Option<&'static str> {
     let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else {
         return None;
@@ -219,8 +219,8 @@ fn hint_for_former(error: &clap::Error) -> Option<&'static str> {
     }
 }
 
-/// Has a thread of the allocator give back what has not been used for a second. Whatever ends soon
-/// does without it, since it takes time to start.
+/// Starts the allocator's background thread, which releases memory that has been unused for a
+/// second. Short commands skip it, because it slows the start.
 fn give_memory_back() {
     #[cfg(target_os = "linux")]
     if let Err(error) = tikv_jemalloc_ctl::background_thread::write(true) {
@@ -256,7 +256,7 @@ fn run(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         dispatch(verb, out).await
     });
     // Dropping the runtime would wait forever for work that is blocked, for example by a dead disk.
-    runtime.shutdown_timeout(RUNTIME_LIMIT);
+    runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     ended
 }
 

@@ -1,5 +1,5 @@
-//! The program `nexus-hook`: `nexus hook` without the node, whose tables take longer to fill at
-//! each start than the hook itself (decision 84).
+//! The `nexus-hook` binary: `nexus hook` without the node's code, which takes longer to load than
+//! the hook takes to run (decision 84).
 
 use std::process::ExitCode;
 

@@ -1,8 +1,8 @@
-//! The machine's sleep, as its system announces it: it waits a moment until the other machines can
-//! go on without this one.
+//! Handles system sleep. When a sleep is announced, the node delays it briefly to hand over, so
+//! that the other machines can continue without it.
 //!
-//! Where nobody announces it, this machine simply falls silent, and the others notice that. That it
-//! has slept shows in any case when it wakes: one clock went on, and the other stood still.
+//! Without an announcement, the other machines notice the silence. A past sleep is detected on
+//! waking, by comparing a clock that runs during sleep with one that stops.
 
 #[cfg(target_os = "linux")]
 mod logind;
@@ -17,10 +17,10 @@ use nexus_rt::{Clock, next_beat};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// How long handing over may take: Windows waits for two seconds, logind for five, macOS for 30.
+/// The timeout for handing over. Windows waits two seconds, logind five, and macOS 30.
 const LIMIT: Duration = Duration::from_millis(1_500);
-/// How often to compare the clocks.
-const COMPARE: Duration = Duration::from_secs(1);
+/// The interval between clock comparisons.
+const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The shortest sleep that counts. On a busy machine, some time may pass between reading one clock
 /// and the other.
 const SLEEP_MIN: Duration = Duration::from_secs(2);
@@ -34,7 +34,7 @@ pub(crate) async fn notice_wakes(
     let work = async {
         let mut before = (Instant::now(), clock.boot_millis());
         loop {
-            tokio::time::sleep_until(next_beat(COMPARE)).await;
+            tokio::time::sleep_until(next_beat(CLOCK_CHECK_INTERVAL)).await;
             let now = (Instant::now(), clock.boot_millis());
             if let Some(slept) = slept(before, now) {
                 woke(slept);
@@ -45,8 +45,8 @@ pub(crate) async fn notice_wakes(
     token.run_until_cancelled(work).await;
 }
 
-/// Returns for how long this machine has slept between two readings, if it has. Each is of the
-/// clock that stops during sleep, and of the one that goes on.
+/// Returns the time slept between two readings, if any. A reading has the clock that stops during
+/// sleep, and the one that keeps running.
 fn slept(before: (Instant, u64), now: (Instant, u64)) -> Option<Duration> {
     let passed = Duration::from_millis(now.1.saturating_sub(before.1));
     let slept = passed.saturating_sub(now.0.saturating_duration_since(before.0));
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sleep_shows_in_one_clock_and_a_busy_machine_in_both() {
+    fn sleep_is_detected_from_the_clock_difference() {
         let begun = Instant::now();
         let at = |awake, all: u64| (begun + Duration::from_secs(awake), all * 1_000);
         assert_eq!(slept(at(5, 5), at(6, 6)), None);

@@ -10,7 +10,7 @@ use nexus_rt::console;
 use tracing_subscriber::EnvFilter;
 
 /// Histogram buckets in seconds, from the flush of a fast disk to the timeout of a write.
-const SECONDS: &[f64] = &[
+const LATENCY_BUCKETS: &[f64] = &[
     0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5,
     5.0, 10.0,
 ];
@@ -25,19 +25,19 @@ pub(crate) enum LogFormat {
     Json,
 }
 
-/// Silences rmcp whatever the filter says, since it logs what clients send, including message
-/// texts; and lets through that lines were lost.
+/// Filters that always apply: rmcp is off, because it logs message texts, and warnings about lost
+/// log lines are on.
 const ALWAYS: &str = "rmcp=off,nexus_log=warn";
 
 /// Starts the log on standard error. If the given filter is invalid, that is logged, and the
 /// default is used.
 pub(crate) fn start_log(format: LogFormat, default: &str) {
     let given = nexus_node_config::log_filter();
-    // When Raft has stopped, what still arrives for it is no error.
+    // Errors about requests that arrive after Raft has stopped are only noise.
     let raft = "openraft=error,openraft::raft::raft_inner=off";
     let ours = format!("{default},{raft},quinn_udp=error,mdns_sd=error,{ALWAYS}");
     let parsed = given.map(|given| {
-        // It logs each heartbeat, which nobody means who does not name it.
+        // It logs every heartbeat, so it is enabled only if the filter names openraft.
         let raft = if given.contains("openraft") { "" } else { "openraft::core::raft_core=warn," };
         EnvFilter::try_new(format!("{given},{raft}{ALWAYS}"))
     });
@@ -60,8 +60,7 @@ pub(crate) fn start_log(format: LogFormat, default: &str) {
     }
 }
 
-/// Lets panics go the way of the log: the standard library would write them itself, and wait for
-/// whoever reads them.
+/// Sends panic messages through the log's queue. The default hook would block on a slow reader.
 pub(crate) fn log_panics() {
     std::panic::set_hook(Box::new(|panic| {
         let thread = std::thread::current();
@@ -71,7 +70,7 @@ pub(crate) fn log_panics() {
             text.push_str(&format!("{trace}\n"));
         }
         console::stderr().send(text.as_bytes());
-        // It may be the end of the process.
+        // The process may be about to exit.
         console::stderr().finish();
     }));
 }
@@ -79,7 +78,7 @@ pub(crate) fn log_panics() {
 /// Starts collecting metrics.
 pub(crate) fn start_metrics() -> Result<PrometheusHandle, BuildError> {
     let handle = PrometheusBuilder::new()
-        .set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), SECONDS)?
+        .set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), LATENCY_BUCKETS)?
         .install_recorder()?;
     describe();
     Ok(handle)

@@ -1,4 +1,4 @@
-//! Messages that waited for a majority in a cluster that this machine has left.
+//! Carries queued messages over from a cluster that this machine has left.
 
 use std::path::Path;
 use std::time::Duration;
@@ -8,13 +8,13 @@ use nexus_node_cli::out::Out;
 use nexus_node_core::outbox;
 use nexus_raft::Cluster;
 
-/// How long to wait until the new cluster's history is here.
-const LOOK_LIMIT: Duration = Duration::from_secs(10);
-/// How many recoveries are looked through.
+/// The time to wait for the new cluster's log.
+const READY_TIMEOUT: Duration = Duration::from_secs(10);
+/// The maximum number of recovery events to scan.
 const RECOVERIES_MAX: usize = 64;
 
-/// Takes them along if the new cluster goes on from the old one: they were meant for it. In any
-/// other, they may be nobody's business, so they stay, and the user is told where.
+/// Copies the outbox if the new cluster continues the old one. An unrelated cluster must not get
+/// the messages, so they then stay in the old folder, and the user is told where.
 pub(super) async fn take_along(
     cluster: &Cluster,
     before: &str,
@@ -28,7 +28,7 @@ pub(super) async fn take_along(
     }
     let count = left.iter().filter(|message| message.waits()).count();
     if goes_on_from(cluster, before).await {
-        // With those that have ended: their senders may not have been told yet.
+        // Finished messages are copied too: their senders may not have been notified yet.
         match outbox::copy(aside, data) {
             Ok(()) if count == 0 => {}
             Ok(()) => out.note("Messages that waited on this machine are sent now."),
@@ -53,7 +53,7 @@ async fn goes_on_from(cluster: &Cluster, before: &str) -> bool {
     if cluster.cluster_id() == before {
         return true;
     }
-    cluster.ready(LOOK_LIMIT).await;
+    cluster.ready(READY_TIMEOUT).await;
     let from = format!("from cluster {before} with ");
     let founded = cluster.read(|view| {
         let recovered = events::list(view, Some("cluster.recover"), RECOVERIES_MAX)?;

@@ -1,7 +1,7 @@
-//! Into which cluster this folder goes: found, resumed, joined, or refused (decision 117).
+//! Decides whether a data folder creates, resumes or joins a cluster (decision 117).
 //!
-//! What the folder is, what the settings expect and what the command line asks for are compared
-//! before anything is made. A folder is never emptied, only set aside.
+//! The folder, the settings and the command line are compared before anything is created. A folder
+//! is never emptied, only set aside.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -28,24 +28,24 @@ use tokio_util::sync::CancellationToken;
 use super::carried_messages::take_along;
 use super::port;
 
-/// How long to look for the inviting node before telling the user what may be wrong.
-const LOOK: Duration = Duration::from_secs(5);
-/// How long to wait after a failed attempt, unless a new address is found.
-const AGAIN: Duration = Duration::from_secs(3);
-/// How often to tell the user what is being tried, while it does not succeed.
-const TELL: Duration = Duration::from_secs(30);
-/// How long a node that is told to join its own cluster again waits to hear whether it was removed.
-const REFUSAL_LIMIT: Duration = Duration::from_secs(5);
-/// The same for one that is started with a code each time, as by a service manager.
-const REFUSAL_BRIEFLY: Duration = Duration::from_secs(2);
-/// What members say to one that was removed.
+/// The time to search for the inviting node before printing troubleshooting advice.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
+/// The delay after a failed attempt, unless a new address is found.
+const RETRY_DELAY: Duration = Duration::from_secs(3);
+/// The interval between progress notes during a join.
+const NOTE_INTERVAL: Duration = Duration::from_secs(30);
+/// The time that a node rejoining its own cluster waits to learn whether it was removed.
+const REFUSAL_WAIT: Duration = Duration::from_secs(5);
+/// The same wait for a node that gets a code at every start, as from a service manager.
+const REFUSAL_WAIT_SHORT: Duration = Duration::from_secs(2);
+/// The refusal that a removed member gets.
 const NOT_A_MEMBER: &str = "is not a member of this cluster";
-/// How often it looks.
-const REFUSAL_PAUSE: Duration = Duration::from_millis(100);
-/// What to say about a join that came to nothing.
+/// The poll interval for that refusal.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The note for a join that was undone.
 const TAKEN_BACK: &str = "this attempt was undone; `nexus up` works as before";
 
-/// Why the folder does not end up in a cluster.
+/// An error in creating, resuming or joining a cluster.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum EntryError {
     #[error(
@@ -66,13 +66,13 @@ pub(crate) enum EntryError {
     Open { path: PathBuf, address: SocketAddr, source: Box<OpenError> },
     #[error("the cluster cannot be joined")]
     Join {
-        /// Whether the folder is as it was before the attempt.
+        /// Set if the folder was restored to its earlier state.
         taken_back: bool,
         source: OpenError,
     },
     #[error("the cluster was not joined: told to stop before this machine was let in")]
     Stopped {
-        /// Whether the folder is as it was before the attempt.
+        /// Set if the folder was restored to its earlier state.
         taken_back: bool,
     },
     #[error(
@@ -89,7 +89,7 @@ pub(crate) enum EntryError {
 }
 
 impl EntryError {
-    /// Returns what the user can do, where there is something.
+    /// Returns a hint on how to fix the error, if there is one.
     pub(crate) fn hint(&self) -> Option<String> {
         match self {
             Self::Lost { cluster, .. } => Some(format!(
@@ -159,7 +159,7 @@ async fn refusal(cluster: &Cluster, limit: Duration) -> Option<String> {
         if status.refused.is_some() || !status.stale {
             return status.refused;
         }
-        tokio::time::sleep(REFUSAL_PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     None
 }
@@ -168,7 +168,7 @@ fn not_opened(path: &Path, address: SocketAddr, source: OpenError) -> EntryError
     EntryError::Open { path: path.to_owned(), address, source: Box::new(source) }
 }
 
-/// Says what to do about a cluster port that cannot be bound.
+/// Returns the hint for a cluster port that cannot be bound.
 fn port_hint(address: SocketAddr, kind: ErrorKind) -> String {
     if kind == ErrorKind::AddrNotAvailable {
         return format!(
@@ -189,7 +189,7 @@ fn port_hint(address: SocketAddr, kind: ErrorKind) -> String {
     )
 }
 
-/// Says what to do about a full disk, if that is what an error comes from.
+/// Returns a hint if the cause of an error is a full disk.
 fn full_hint(error: &(dyn std::error::Error + 'static)) -> Option<String> {
     use ErrorKind::{QuotaExceeded, StorageFull};
     let mut next = Some(error);
@@ -210,16 +210,16 @@ fn full_hint(error: &(dyn std::error::Error + 'static)) -> Option<String> {
     None
 }
 
-/// What to do with a folder.
+/// The action to take with a folder.
 #[derive(Debug, PartialEq, Eq)]
 enum Plan {
     /// Create a cluster of one.
     Found,
-    /// Go on as the member that it is.
+    /// Resume as a member.
     Resume,
     /// Join with the code.
     Join,
-    /// Go on, once it is known whether the code is from this cluster.
+    /// Resume if the code is from this cluster; otherwise join.
     ResumeOrJoin,
 }
 
@@ -255,13 +255,13 @@ pub(super) struct Entered {
     pub(super) lock: Lock,
 }
 
-/// What opening needs.
+/// The dependencies for opening a cluster.
 pub(super) struct Parts<'a> {
     pub(super) config: &'a Config,
     pub(super) discovery: &'a Discovery,
     pub(super) clock: &'a Arc<dyn Clock>,
     pub(super) jobs: &'a Jobs,
-    /// Cancelled when somebody asks for the end.
+    /// Cancelled when a stop is requested.
     pub(super) stop: &'a CancellationToken,
 }
 
@@ -309,7 +309,7 @@ impl Parts<'_> {
             name: config.name.clone(),
             host: config.host.clone(),
             bind,
-            // A port that is yet to be picked cannot be advertised; the log says which it becomes.
+            // Port 0 cannot be advertised. The port that is picked reaches the log later.
             advertise: match bind.port() {
                 0 => Vec::new(),
                 _ => advertised(config.place, bind, &config.advertise),
@@ -341,7 +341,7 @@ impl Parts<'_> {
         })
     }
 
-    /// Looks for a member that knows the code, and asks until one lets this machine in.
+    /// Searches for a member that knows the code, and retries until one admits this machine.
     async fn ask_to_join(&self, code: &InviteCode, out: &mut Out) -> Result<Cluster, EntryError> {
         let wanted = code.id().parse().map(Wanted::Invite).map_err(|error| {
             tracing::debug!(%error, "invite id cannot be searched for");
@@ -354,7 +354,7 @@ impl Parts<'_> {
         loop {
             let found = match &mut search {
                 Some(search) => {
-                    let limit = if words.is_silent() { LOOK } else { AGAIN };
+                    let limit = if words.is_silent() { SEARCH_TIMEOUT } else { RETRY_DELAY };
                     let first = search.next(limit).await;
                     if first.is_none() {
                         search.restart();
@@ -400,7 +400,7 @@ impl Parts<'_> {
     /// Returns whether another attempt may succeed.
     fn may_pass(&self, error: &OpenError) -> bool {
         match error {
-            // The node that the user named is of another cluster: the code or the address is wrong.
+            // The seed belongs to another cluster, so the code or the address is wrong.
             OpenError::Unreachable(JoinError::WrongAuthority { .. }) => {
                 self.config.seeds.is_empty()
             }
@@ -416,7 +416,7 @@ impl Parts<'_> {
         }
     }
 
-    /// Says what is being tried, since when, and what to do about it.
+    /// Describes the progress of the search, with troubleshooting advice.
     fn nobody_yet(&self, tried: &[SocketAddr], looked: Duration) -> String {
         let status = self.discovery.status();
         let seconds = looked.as_secs();
@@ -457,8 +457,8 @@ impl Parts<'_> {
         Ok(())
     }
 
-    /// Goes on in the folder's cluster if the code is from that cluster. Otherwise leaves it, if
-    /// nothing is lost by that or the user says so.
+    /// Resumes the folder's cluster if the code is from it. Otherwise leaves that cluster, if no
+    /// data is lost or the user passed `--discard`.
     async fn resume_or_join(
         &self,
         code: &InviteCode,
@@ -478,7 +478,7 @@ impl Parts<'_> {
         let (members, messages) = look.map_err(EntryError::Read)?;
         // With others, the cluster may have replaced its authority while this machine was away.
         let refusal = if members > 1 || is_of_code()? {
-            let limit = if self.config.discard { REFUSAL_LIMIT } else { REFUSAL_BRIEFLY };
+            let limit = if self.config.discard { REFUSAL_WAIT } else { REFUSAL_WAIT_SHORT };
             refusal(&cluster, limit).await
         } else {
             None
@@ -500,7 +500,7 @@ impl Parts<'_> {
         cluster.shutdown().await;
         drop(cluster);
         let folder = &self.config.folder;
-        // Whoever was removed has nothing here that the cluster does not have.
+        // A removed member holds no data that the cluster lacks.
         if !is_lone && !self.config.discard && !was_removed {
             let why = if members > 1 {
                 format!("this node is one of the {members} members of cluster {id}")
@@ -537,8 +537,8 @@ impl Parts<'_> {
         }
     }
 
-    /// Puts back the folder that was set aside for a join, if the join came to nothing. As long as
-    /// it may have succeeded, its key is needed where it is.
+    /// Restores the old folder after a failed join. If the join may have succeeded, the new folder
+    /// stays, because its key is needed.
     fn put_back(&self, aside: &Path, out: &mut Out) {
         let folder = &self.config.folder;
         if !matches!(nexus_raft::inspect(folder.path()), Ok(Held::Empty)) {
@@ -563,7 +563,7 @@ fn can_look(config: &Config) -> Result<(), EntryError> {
     Err(EntryError::Nowhere { off })
 }
 
-/// When to tell the user what is being tried: after the first look, and then now and again.
+/// Throttles the progress notes of a join.
 #[derive(Debug, Default)]
 struct Words {
     last: Option<Duration>,
@@ -574,9 +574,9 @@ impl Words {
         self.last.is_none()
     }
 
-    /// Returns whether to say something after looking for so long; if so, notes that it is said.
+    /// Returns whether a note is due after searching for `looked`, and records it if so.
     fn are_due(&mut self, looked: Duration) -> bool {
-        let due = self.last.is_none_or(|last| looked.saturating_sub(last) >= TELL);
+        let due = self.last.is_none_or(|last| looked.saturating_sub(last) >= NOTE_INTERVAL);
         if due {
             self.last = Some(looked);
         }

@@ -1,5 +1,4 @@
-//! The HTTP port, and what uses it if it is taken; and what to say about an address, for either
-//! port, that is not this machine's.
+//! Binds the HTTP port, and explains failures: a port in use, or an address of another machine.
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
@@ -8,12 +7,12 @@ use std::time::Duration;
 use nexus_discovery::interfaces::{self, Interface};
 use tokio::net::TcpListener;
 
-/// How long the program on the port may take to say what it is.
-const ASK_LIMIT: Duration = Duration::from_secs(2);
-/// How many addresses of this machine are named: a host with containers has hundreds.
+/// The timeout for identifying the process on a port.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The maximum number of local addresses in an error. A host with containers has hundreds.
 const NAMED_MAX: usize = 12;
 
-/// Why HTTP cannot be served at an address.
+/// An error in binding the HTTP port.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PortError {
     #[error("port {address} (--http) is taken by {holder}")]
@@ -22,12 +21,12 @@ pub(crate) enum PortError {
     Failed { address: SocketAddr, source: std::io::Error },
 }
 
-/// Who answers on a port.
+/// The kind of process that occupies a port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Holder {
-    /// A node of ours.
+    /// A nexus node.
     Nexus,
-    /// The program that nexus replaces.
+    /// The predecessor, n2n-nexus.
     N2nNexus,
     /// Anything else.
     Other,
@@ -44,7 +43,7 @@ impl std::fmt::Display for Holder {
 }
 
 impl PortError {
-    /// Returns what the user can do.
+    /// Returns a hint on how to fix the error.
     pub(crate) fn hint(&self) -> String {
         match self {
             Self::Taken { holder: Holder::Nexus, .. } => {
@@ -78,7 +77,7 @@ impl PortError {
     }
 }
 
-/// Says that an address is not one of this machine's, and which are.
+/// Explains that an address is not local, and lists the local ones.
 pub(super) fn foreign(address: SocketAddr) -> String {
     let own = interfaces::list().unwrap_or_else(|error| {
         tracing::debug!(%error, "this machine's addresses cannot be listed");
@@ -115,14 +114,14 @@ pub(crate) async fn bind(address: SocketAddr) -> Result<TcpListener, PortError> 
     }
 }
 
-/// Returns where the listener is.
+/// Returns the listener's bound address.
 pub(crate) fn address(listener: &TcpListener, asked: SocketAddr) -> Result<SocketAddr, PortError> {
     listener.local_addr().map_err(|source| PortError::Failed { address: asked, source })
 }
 
-/// Asks what is there: a nexus node says so, n2n-nexus is recognised by its tools.
+/// Identifies the process on a port: nexus by `/health`, n2n-nexus by its tools.
 async fn who_answers(address: SocketAddr) -> Holder {
-    let client = nexus_rt::http::plain_client().timeout(ASK_LIMIT).build();
+    let client = nexus_rt::http::plain_client().timeout(PROBE_TIMEOUT).build();
     let Ok(client) = client else { return Holder::Other };
     let ask = async |path: &str| {
         let answer = client.get(format!("http://{address}{path}")).send().await.ok()?;
@@ -174,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_address_is_told_with_those_of_this_machine() {
+    fn foreign_address_error_lists_local_addresses() {
         let own = |name: &str, address: &str, medium| Interface {
             name: name.to_owned(),
             index: None,
@@ -207,7 +206,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_has_the_port_is_named() {
+    async fn port_holder_is_identified() {
         let nexus = holder_of(r#"{"ok":true,"name":"nexus"}"#, "[]").await;
         assert_eq!(nexus, Holder::Nexus);
         let former = holder_of("ok", r#"{"tools":[{"name":"send_message"}]}"#).await;

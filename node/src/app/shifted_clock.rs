@@ -1,17 +1,16 @@
-//! The clock of a test build (feature `conformance`): the machine's, until a test sets it forward.
+//! The clock of a test build (feature `conformance`), which tests can set forward.
 //!
-//! A node sees that as it sees a machine that slept: both readings jump, while its own timers stood
-//! still.
+//! To the node, that looks like a sleep: wall time and boot time jump, while its timers do not.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use nexus_rt::{Clock, SystemClock};
 
-/// The file in the data folder that says by how many milliseconds.
+/// The file in the data folder that holds the offset in milliseconds.
 const FILE: &str = "clock-ahead";
 
-/// The machine's clock, and what the file adds to it.
+/// The system clock plus the offset from the file.
 #[derive(Debug)]
 pub(super) struct ShiftedClock {
     file: PathBuf,
@@ -27,7 +26,7 @@ impl ShiftedClock {
     fn ahead_millis(&self) -> u64 {
         let given = std::fs::read_to_string(&self.file).ok();
         let given = given.and_then(|text| text.parse().ok()).unwrap_or_default();
-        // Half of the file may be there, and time never goes back.
+        // The file may be partly written, and time must never go back.
         self.ahead_millis.fetch_max(given, Ordering::SeqCst).max(given)
     }
 }

@@ -1,9 +1,8 @@
-//! Ctrl-C, SIGTERM, and a terminal that closes: what asks this process to end.
+//! The signals that stop the process: Ctrl-C, SIGTERM and SIGHUP.
 //!
-//! One place listens for them, from before anything is made until the end: a signal that comes
-//! while nobody listens is lost.
+//! One listener lives for the whole process, because a signal without a listener is lost.
 
-/// Listens for what asks this process to end; keeps a signal that comes while nobody waits.
+/// Listens for stop signals, and buffers one that arrives between waits.
 #[derive(Debug)]
 pub(crate) struct Signals {
     #[cfg(unix)]
@@ -11,7 +10,7 @@ pub(crate) struct Signals {
 }
 
 impl Signals {
-    /// Begins to listen: from now on a signal does not end the process by itself.
+    /// Installs the handlers. From now on, a signal no longer ends the process by itself.
     pub(crate) fn listen() -> Self {
         #[cfg(unix)]
         {
@@ -59,7 +58,7 @@ async fn received(kind: &mut Option<tokio::signal::unix::Signal>) {
         None => None,
     };
     if next.is_none() {
-        // This one cannot be awaited, but the other one still can.
+        // This signal has no handler, but the others may.
         std::future::pending::<()>().await;
     }
 }

@@ -1,4 +1,4 @@
-//! `nexus bench`: how fast nodes run on this machine's disk and processors.
+//! `nexus bench`: measures the performance of nodes on this machine.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use nexus_ops::bench::{
     WakeOptions,
 };
 
-/// The hidden verb that a benchmark starts its nodes with.
+/// The hidden command with which a benchmark starts its nodes.
 pub(crate) const NODE_VERB: &str = "bench-node";
 
 const AFTER_HELP: &str = "\
@@ -96,7 +96,7 @@ struct Judged {
 }
 
 impl Judged {
-    /// Shows a report, and returns what it means for the shell.
+    /// Prints a report, and returns the exit code.
     fn show<T>(&self, report: &T, holds: bool, out: &mut Out) -> Exit
     where
         T: serde::Serialize + std::fmt::Display,
@@ -132,7 +132,7 @@ impl BenchArgs {
     }
 }
 
-/// Measures and reports. Ctrl-C ends it, and takes the nodes and their folders away.
+/// Measures and reports. Ctrl-C stops the nodes and removes their folders.
 pub(crate) async fn run(args: BenchArgs, out: &mut Out) -> Result<Exit, Failure> {
     tokio::select! {
         ended = measure(args, out) => ended,
@@ -192,13 +192,13 @@ fn folder(given: Option<&PathBuf>) -> anyhow::Result<PathBuf> {
     }
 }
 
-/// Returns how to start this program with another verb.
+/// Returns the command line that runs a command of this binary.
 fn program(verb: &str) -> anyhow::Result<Program> {
     let path = std::env::current_exe().context("this program's own file cannot be found")?;
     Ok(Program { path, arguments: vec![verb.to_owned()] })
 }
 
-/// Returns how Claude Code starts its hooks.
+/// Returns the command line with which Claude Code runs its hooks.
 fn hook() -> anyhow::Result<Program> {
     let nexus = program("hook")?;
     let claude = "claude".to_owned();

@@ -1,4 +1,4 @@
-//! `nexus export`: everything as plain files, for leaving, or for reading without nexus.
+//! `nexus export`: writes all user data as plain files that can be read without nexus.
 
 use std::path::{Path, PathBuf};
 
@@ -35,7 +35,7 @@ pub(crate) struct ExportArgs {
     pub(crate) json: bool,
 }
 
-/// What was written.
+/// The result of an export.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Written {
@@ -57,7 +57,7 @@ fn make_private(folder: &Path) -> std::io::Result<()> {
     builder.create(folder)
 }
 
-/// Runs the verb.
+/// Runs the command.
 pub(crate) async fn run(args: ExportArgs, out: &mut Out) -> Result<Exit, Failure> {
     let folder = &args.folder;
     nexus_node_cli::words::check_output_path("export", folder)?;
@@ -79,7 +79,7 @@ pub(crate) async fn run(args: ExportArgs, out: &mut Out) -> Result<Exit, Failure
     }
     let failed = || format!("{} cannot be written", folder.display());
     make_private(folder).with_context(failed)?;
-    // Beside what it becomes, where there is room for it.
+    // The temporary folder is next to the destination, on the same disk.
     let whole = std::path::absolute(folder).with_context(failed)?;
     let beside = whole.parent().unwrap_or(Path::new("/"));
     let scratch = tempfile::tempdir_in(beside).with_context(failed)?;

@@ -1,5 +1,5 @@
-//! `nexus restore` and `nexus recover`: a new cluster with what is left of another, while no node
-//! runs in the folder.
+//! `nexus restore` and `nexus recover`: create a new cluster from a backup, or from this machine's
+//! copy. No node may be running in the folder.
 
 use std::path::{Path, PathBuf};
 
@@ -16,8 +16,8 @@ use serde::Serialize;
 use serde_json::Value;
 use tokio::sync::watch;
 
-/// The list of entries that may never have been answered.
-const TAIL: &str = "recovered-tail.txt";
+/// The file that lists entries that may never have been acknowledged.
+const TAIL_FILE: &str = "recovered-tail.txt";
 
 /// Where the folder is, and how to answer.
 #[derive(Debug, clap::Args)]
@@ -88,20 +88,20 @@ impl RecoverArgs {
 /// The new cluster.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Made {
+struct NewCluster {
     cluster: String,
     from_cluster: String,
-    /// When its last entry was written.
+    /// The time of its last entry.
     up_to: String,
-    /// Whether nothing that was answered can be missing.
+    /// Set if no acknowledged write can be missing.
     #[serde(skip_serializing_if = "Option::is_none")]
     complete: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     complete_until: Option<String>,
-    /// How many entries may never have been answered.
+    /// The number of entries that may never have been acknowledged.
     #[serde(skip_serializing_if = "Option::is_none")]
     unconfirmed: Option<usize>,
-    /// Where the old folder is.
+    /// The path of the old folder.
     #[serde(skip_serializing_if = "Option::is_none")]
     kept: Option<PathBuf>,
 }
@@ -120,7 +120,7 @@ impl Made {
     }
 }
 
-/// What recovering would start from.
+/// The result of a dry run of `nexus recover`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Preview<'a> {
@@ -128,12 +128,12 @@ struct Preview<'a> {
     cluster: &'a str,
     members: &'a [String],
     voters: &'a [String],
-    /// When this machine's last entry was written.
+    /// The time of this machine's last entry.
     up_to: String,
 }
 
-/// The folder, held for this command.
-struct Site {
+/// The data folder, locked for this command.
+struct LockedFolder {
     folder: Folder,
     lock: Lock,
     name: String,
@@ -141,8 +141,8 @@ struct Site {
     host: String,
 }
 
-impl Site {
-    /// Takes the folder; `running` says what to do if a node runs there.
+impl LockedFolder {
+    /// Locks the folder. `running` is the hint for a folder in which a node runs.
     fn open(here: &Here, running: &str) -> Result<Self, Failure> {
         let folder = Folder::find(here.data.as_deref())?;
         folder.make()?;
@@ -172,7 +172,7 @@ impl Site {
         })
     }
 
-    /// Deletes what an attempt has left.
+    /// Deletes the staging folder of an earlier attempt.
     fn clear(&self) -> Result<(), Failure> {
         let data = self.folder.path().join(REFOUNDING);
         match std::fs::remove_dir_all(&data) {
@@ -184,7 +184,7 @@ impl Site {
         }
     }
 
-    /// Runs the work that begins there, and leaves nothing of it if it fails or is interrupted.
+    /// Runs `work`, and deletes the staging folder if it fails or is interrupted.
     async fn make<T>(
         &self,
         out: &mut Out,
@@ -202,7 +202,7 @@ impl Site {
         made
     }
 
-    /// Moves in what was made, and has the settings expect it.
+    /// Moves the new cluster into the data folder, and saves its id in the settings.
     fn adopt(&self, made: &Path, cluster: &str) -> Result<(), Failure> {
         nexus_raft::move_in(made, self.folder.path()).map_err(anyhow::Error::new)?;
         let expected = [("clusterId", Value::from(cluster))];
@@ -210,7 +210,7 @@ impl Site {
         Ok(())
     }
 
-    /// Returns how to start a node in this folder.
+    /// Returns the command that starts a node in this folder.
     fn up(&self, here: &Here) -> String {
         match &here.data {
             Some(_) => format!("nexus up --data '{}'", self.folder.path().display()),
@@ -221,11 +221,11 @@ impl Site {
 
 /// Runs `nexus restore`.
 pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Failure> {
-    // Before anything is made: a name that was mistyped needs no folder.
+    // Checked first, so that a mistyped name creates no folder.
     std::fs::metadata(&args.file)
         .with_context(|| format!("{} cannot be read", args.file.display()))?;
     let running = "a backup becomes a cluster of its own: give another --data DIR";
-    let site = Site::open(&args.here, running)?;
+    let site = LockedFolder::open(&args.here, running)?;
     let path = site.folder.path();
     let held = nexus_raft::inspect(path).map_err(anyhow::Error::new)?;
     if held != Held::Empty {
@@ -247,7 +247,7 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
     let up = site.up(&args.here);
     drop(site.lock);
     if out.is_json() {
-        out.value(&Made::new(&made));
+        out.value(&NewCluster::new(&made));
         return Ok(Exit::Done);
     }
     out.line(&format!(
@@ -262,7 +262,7 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
 
 /// Runs `nexus recover`.
 pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let mut site = Site::open(&args.here, "stop it first, with nexus down")?;
+    let mut site = LockedFolder::open(&args.here, "stop it first, with nexus down")?;
     let survey = nexus_raft::survey(site.folder.path()).await.map_err(anyhow::Error::new)?;
     let up = site.up(&args.here);
     if survey.decides_alone() {
@@ -293,20 +293,20 @@ pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Fa
     let (_sender, seen) = watch::channel((0, 0));
     let work = nexus_raft::recover(&beginning, site.folder.path(), args.drop_tail);
     let recovered = site.make(out, "recover", &seen, work).await?;
-    write_tail(&beginning.data.join(TAIL), &recovered)?;
-    // What waited for the lost machines is sent in the new cluster.
+    write_tail(&beginning.data.join(TAIL_FILE), &recovered)?;
+    // Queued messages are sent in the new cluster.
     outbox::copy(site.folder.path(), &beginning.data).context("queued messages are not kept")?;
     let stamp = file_timestamp(SystemClock.wall_millis());
     let aside = site.folder.set_aside("recover", &stamp)?;
     let made = &recovered.cluster;
     site.adopt(&aside.join(REFOUNDING), &made.cluster)?;
     if out.is_json() {
-        out.value(&Made {
+        out.value(&NewCluster {
             complete: Some(recovered.is_complete),
             complete_until: recovered.complete_until.map(time::text),
             unconfirmed: Some(recovered.unconfirmed.len()),
             kept: Some(aside),
-            ..Made::new(made)
+            ..NewCluster::new(made)
         });
         return Ok(Exit::Done);
     }
@@ -317,8 +317,8 @@ pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Fa
     Ok(Exit::Done)
 }
 
-/// Says how much of the old cluster is there. In `folder` is the list of entries that may never
-/// have been answered.
+/// Reports how much of the old cluster was recovered. `folder` holds the list of entries that may
+/// never have been acknowledged.
 fn say_what_was_saved(out: &mut Out, recovered: &Recovered, folder: Option<&Path>) {
     let made = &recovered.cluster;
     out.line(&format!(
@@ -339,7 +339,7 @@ fn say_what_was_saved(out: &mut Out, recovered: &Recovered, folder: Option<&Path
     }
     let count = recovered.unconfirmed.len();
     if let Some(folder) = folder.filter(|_| count > 0) {
-        let tail = folder.join(TAIL);
+        let tail = folder.join(TAIL_FILE);
         out.line(&format!(
             "{count} of the last entries may never have been answered, and count now: {}",
             tail.display()

@@ -1,4 +1,4 @@
-//! The command line's shape, and what ends mean for the shell.
+//! Tests of argument parsing, error hints and exit codes.
 
 use nexus_contract::ErrorCode;
 use nexus_node_cli::{end_it, percent_encoded};
@@ -12,7 +12,7 @@ fn parse(line: &str) -> Result<Cli, clap::Error> {
 }
 
 #[test]
-fn the_command_line_is_sound() {
+fn clap_definition_is_valid() {
     Cli::command().debug_assert();
 }
 
@@ -60,7 +60,7 @@ fn every_documented_form_is_read() {
 }
 
 #[test]
-fn what_excludes_each_other_is_refused() {
+fn invalid_command_lines_are_rejected() {
     for line in [
         "nexus",
         "nexus nothing",
@@ -83,7 +83,7 @@ fn what_excludes_each_other_is_refused() {
 }
 
 #[test]
-fn values_that_do_not_fit_say_what_is_right() {
+fn invalid_value_errors_name_valid_values() {
     for (line, right) in [
         ("nexus status --wait soon", "'--wait <INDEX>': give a whole number, 0 or more"),
         ("nexus status --wait -1", "'--wait <INDEX>': give a whole number, 0 or more"),
@@ -167,7 +167,7 @@ fn errors_of_nexus_call_keep_argument_names_and_request_ids() {
 }
 
 #[test]
-fn a_stale_answer_is_told_in_one_sentence_with_or_without_a_time() {
+fn stale_warning_works_with_and_without_a_time() {
     let time = "2026-12-01T04:00:00.007Z";
     let local = local_text(time);
     assert_ne!(local, time);
@@ -198,9 +198,9 @@ fn a_name_is_one_segment_of_a_path() {
     assert_eq!(percent_encoded("a/b c#@ü"), "a%2Fb%20c%23%40%C3%BC");
 }
 
-/// `kill 0` ends the shell of whoever types it.
+/// `kill 0` would end the user's shell.
 #[test]
-fn nobody_is_told_to_end_process_0() {
+fn never_suggests_killing_process_0() {
     let holder = |pid| Holder { pid, since: 0, http: None };
     assert!(end_it(&holder(7)).contains("kill -9 7 "));
     assert!(!end_it(&holder(0)).contains("kill"));

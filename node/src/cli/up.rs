@@ -1,4 +1,4 @@
-//! `nexus up`: starts the node and stays with it until it stops.
+//! `nexus up`: runs the node until it stops.
 
 use std::ffi::OsString;
 use std::pin::pin;
@@ -51,7 +51,7 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
     if args.detach {
         return detach::run(&folder, out).await;
     }
-    // Another program may have taken its place when the node starts again.
+    // Caches the binary's path before an upgrade can replace the file.
     binaries::own().map_err(anyhow::Error::new)?;
     let config = Config::load(folder, args.flags).map_err(|error| {
         if error.is_usage() {
@@ -95,7 +95,7 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
         }
     };
     let running = app.spawn().map_err(anyhow::Error::new)?;
-    // Whoever waits for this line takes it to mean that the node stays.
+    // Scripts take this line to mean that the node keeps running.
     if !stop.is_cancelled() {
         out.line(&running.ready_line());
     }
@@ -109,8 +109,8 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
 }
 
-/// Goes on as the program that is on the disk now, in the same process: whoever started this one,
-/// such as systemd, still has it. Returns only why that failed.
+/// Replaces this process with the installed binary, keeping the process id for supervisors such as
+/// systemd. Returns only on failure.
 fn start_again() -> Result<anyhow::Error, Failure> {
     let program = binaries::own().map_err(anyhow::Error::new)?;
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
@@ -129,7 +129,7 @@ fn start_again() -> Result<anyhow::Error, Failure> {
     Ok(anyhow::Error::new(error).context(text))
 }
 
-/// Leaves out how the node came into its cluster: it belongs there now.
+/// Removes `--join`, `--discard` and `--new`, which a restart must not repeat.
 fn without_entry(arguments: Vec<OsString>) -> Vec<OsString> {
     let mut kept = Vec::new();
     let mut arguments = arguments.into_iter();

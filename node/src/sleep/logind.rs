@@ -1,4 +1,4 @@
-//! A sleep that systemd-logind announces.
+//! Sleep announcements from systemd-logind.
 
 use std::time::Duration;
 
@@ -8,8 +8,8 @@ use zbus::OwnedFd;
 
 use super::LIMIT;
 
-/// How long to wait for a bus or logind that has gone, as after an upgrade of it.
-const AGAIN: Duration = Duration::from_secs(60);
+/// The delay before reconnecting to D-Bus or logind, for example after their upgrade.
+const RETRY_DELAY: Duration = Duration::from_secs(60);
 
 #[zbus::proxy(
     interface = "org.freedesktop.login1.Manager",
@@ -17,7 +17,7 @@ const AGAIN: Duration = Duration::from_secs(60);
     default_path = "/org/freedesktop/login1"
 )]
 trait Manager {
-    /// Has the machine wait before it sleeps, for as long as the file is open.
+    /// Delays sleep for as long as the returned file is open.
     fn inhibit(&self, what: &str, who: &str, why: &str, mode: &str) -> zbus::Result<OwnedFd>;
 
     /// The machine is about to sleep, or has woken.
@@ -31,7 +31,7 @@ pub(super) async fn follow(cluster: &Cluster) {
         if let Err(error) = hand_over_before_sleep(cluster).await {
             tracing::debug!("nobody announces when this machine sleeps: {error}");
         }
-        tokio::time::sleep(AGAIN).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 

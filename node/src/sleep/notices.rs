@@ -1,6 +1,6 @@
-//! A sleep that macOS or Windows announces: it calls, and waits until the call returns.
+//! Sleep announcements on macOS and Windows, where the system waits for a callback to return.
 //!
-//! Untested on both: only the compiler has checked it for them.
+//! Untested on both: it has only been compiled for them.
 
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
@@ -11,10 +11,10 @@ use tokio::sync::mpsc;
 
 use super::LIMIT;
 
-/// How many notices may wait. One comes at a time, so more mean that this node hangs; what is lost
-/// then is made up for when the clocks show that the machine has slept.
+/// The maximum number of queued notices. They come one at a time, so a backlog means that the node
+/// hangs. The clock comparison makes up for lost ones.
 const NOTICES_MAX: usize = 8;
-/// How long the system is kept waiting if this node hangs. Windows waits no longer anyway.
+/// The longest time that a hung node delays the system. Windows waits no longer anyway.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Follows the system's notices, if it gives any.
@@ -22,7 +22,7 @@ pub(super) async fn follow(cluster: &Cluster) {
     let (tell, mut notices) = mpsc::channel(NOTICES_MAX);
     let followed = nexus_sleep::follow(move |notice| {
         let (done, wait) = channel::<()>();
-        // Once the node has stopped, nobody takes the notice, and `done` is dropped at once.
+        // After the node has stopped, the send fails, and `done` is dropped at once.
         let taken = tell.try_send((notice, done)).is_ok();
         if taken && wait.recv_timeout(WAIT_MAX) == Err(RecvTimeoutError::Timeout) {
             tracing::warn!("the machine did not wait until the others can go on");

@@ -1,4 +1,4 @@
-//! What a folder, the settings and the command line make of each other.
+//! Tests of the plan for each combination of folder, settings and command line.
 
 use nexus_node_config::{Flags, Folder};
 
@@ -20,7 +20,7 @@ fn member(cluster: &str) -> Held {
 }
 
 #[test]
-fn an_empty_folder_makes_a_cluster_unless_one_is_expected() {
+fn empty_folder_creates_a_cluster_unless_one_is_expected() {
     let (_place, fresh) = config(None, Flags::default());
     assert_eq!(plan(&Held::Empty, &fresh).unwrap(), Plan::Found);
     let (_place, lost) = config(Some("c"), Flags::default());
@@ -35,7 +35,7 @@ fn an_empty_folder_makes_a_cluster_unless_one_is_expected() {
 }
 
 #[test]
-fn a_full_disk_is_told_however_deep_it_lies() {
+fn full_disk_is_found_in_nested_errors() {
     let full = || std::io::Error::from(ErrorKind::StorageFull);
     let deep = std::io::Error::other(anyhow::Error::new(full()).context("file cannot be written"));
     assert!(full_hint(&deep).unwrap().contains("free some space"));
@@ -45,7 +45,7 @@ fn a_full_disk_is_told_however_deep_it_lies() {
 }
 
 #[test]
-fn a_member_goes_on_only_in_the_cluster_that_is_expected() {
+fn member_resumes_only_in_the_expected_cluster() {
     let (_place, fresh) = config(None, Flags::default());
     assert_eq!(plan(&member("c"), &fresh).unwrap(), Plan::Resume);
     let (_place, same) = config(Some("c"), Flags::default());
@@ -55,7 +55,7 @@ fn a_member_goes_on_only_in_the_cluster_that_is_expected() {
 }
 
 #[test]
-fn the_user_is_told_at_first_and_then_now_and_again() {
+fn join_progress_is_reported_periodically() {
     let mut words = Words::default();
     assert!(words.is_silent());
     let told: Vec<u64> =
@@ -64,7 +64,7 @@ fn the_user_is_told_at_first_and_then_now_and_again() {
 }
 
 #[test]
-fn a_join_without_anywhere_to_look_is_refused() {
+fn join_needs_mdns_or_seeds() {
     for (settings, flags, off) in [
         ("{}", Flags { no_mdns: true, ..Flags::default() }, Some("--no-mdns")),
         (r#"{"mdns": false}"#, Flags::default(), Some("\"mdns\": false in settings.json")),
