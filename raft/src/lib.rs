@@ -10,7 +10,7 @@
 //! state), `calls` (writes and reads), `leader`, `membership`, `jobs` (background work), `server`
 //! (answers members), `start`, `recovery` (backup, restore and recover) and `cluster` (the handle).
 //!
-//! Floors: `cluster_tests`, `store_tests` → cluster → `recovery` → start, server → jobs → leader,
+//! Layers: `cluster_tests`, `store_tests` → cluster → `recovery` → start, server → jobs → leader,
 //! membership → calls → core → machine, network → peers → messages → snapshot → store, progress,
 //! timing → wire → types.
 

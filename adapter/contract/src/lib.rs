@@ -29,7 +29,7 @@
 //! 3. **The catalogue.** Add `ToolSpec::of::<Foo>` to the family's `TOOLS`; a new family also needs
 //!    a line in `FAMILIES` in `catalog.rs`. Nothing else lists tools: the command line, the MCP
 //!    server and the golden files all use this list.
-//! 4. **The service.** In `node/src/service/<family>.rs` add the function from `FooInput` to
+//! 4. **The handler.** In its family's module in `node/tools/src`, add the function from `FooInput` to
 //!    `FooOutput`, and a line for it in the table of `node/tools/src/dispatch.rs`. A test fails
 //!    while a tool has no handler.
 //! 5. **Tests.** Add a valid call with every field to `testing/calls.rs` (invalid calls are made

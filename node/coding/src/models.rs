@@ -1,16 +1,46 @@
 //! The models that were added to this machine. No other machine can add one, or learn its key.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use nexus_agents::endpoints::{Endpoint, EndpointError};
+use nexus_agents::programs::Programs;
+use nexus_agents::runs::Runs;
 use nexus_contract::agents::{AgentKind, Session};
 use nexus_contract::endpoints::{EndpointRequest, EndpointView};
 use nexus_contract::{ApiError, Reason};
+use nexus_node_core::Context;
 
-use crate::Agents;
+use crate::json_file::Persisted;
+use crate::peers::Peers;
 
 /// How many there are at most: each is a choice on the page. One more is refused.
 const ENDPOINTS_MAX: usize = 32;
 
-impl Agents {
+/// The added models and their API keys.
+#[derive(Debug)]
+pub struct Models {
+    runs: Runs,
+    programs: Arc<Programs>,
+    peers: Arc<Peers>,
+    endpoints: Persisted<BTreeMap<String, Endpoint>>,
+}
+
+impl Models {
+    pub(crate) fn new(
+        context: &Context,
+        runs: &Runs,
+        programs: &Arc<Programs>,
+        peers: &Arc<Peers>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            runs: runs.clone(),
+            programs: Arc::clone(programs),
+            peers: Arc::clone(peers),
+            endpoints: Persisted::open(context.data.join("coding/endpoints.json")),
+        })
+    }
+
     /// Adds an endpoint whose model answers, in the place of one with the same name.
     ///
     /// # Errors
@@ -98,7 +128,7 @@ impl Agents {
         }
         let Some(name) = own else { return Ok(None) };
         let found = self.endpoints.read().get(name).cloned();
-        Ok(Some(Box::new(found.ok_or_else(|| missing(name, &self.name()))?)))
+        Ok(Some(Box::new(found.ok_or_else(|| missing(name, &self.peers.name()))?)))
     }
 }
 

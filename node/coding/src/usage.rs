@@ -6,103 +6,85 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures::future::join_all;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
-use nexus_agents::sessions::{Abroad, Answer};
-use nexus_contract::agents::AgentKind;
-use nexus_contract::coding::AgentMachine;
+use nexus_agents::sessions::Abroad;
 use nexus_contract::usage::{Cost, DAYS_MAX, Per, UsageReport, UsageRow};
-use nexus_contract::{ApiError, Reason};
+use nexus_contract::ApiError;
 use nexus_domain::{Fault, Read, board, tasks};
+use nexus_node_core::Context;
 
-use crate::transfer::copies::key;
-use crate::{Agents, Question};
+use crate::peers::Peers;
+use crate::sessions::arrivals::Arrivals;
+use crate::sessions::ids::{key, session};
+use crate::sessions::store::SessionStore;
 
 /// How many conversations a machine names: those that have cost most. The rest is one row.
 const CONVERSATIONS_MAX: usize = 200;
 const OTHERS: &str = "others";
 
-impl Agents {
+/// Counts the tokens and time of this machine's agents.
+#[derive(Debug)]
+pub(crate) struct Usage {
+    context: Context,
+    arrivals: Arc<Arrivals>,
+    peers: Arc<Peers>,
+    store: Arc<SessionStore>,
+}
+
+impl Usage {
+    pub(crate) fn new(
+        context: &Context,
+        arrivals: &Arc<Arrivals>,
+        peers: &Arc<Peers>,
+        store: &Arc<SessionStore>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            context: context.clone(),
+            arrivals: Arc::clone(arrivals),
+            peers: Arc::clone(peers),
+            store: Arc::clone(store),
+        })
+    }
+
     /// Returns the tokens in and out, without those read from a cache, that a conversation of this
     /// machine has used since a time, also before it moved here; `None` if none are written down.
-    pub async fn spent(&self, conversation: &str, from_millis: u64) -> Option<u64> {
-        let spent = self.look(move |all, _| all.spent(from_millis, &Abroad::new())).await.ok()?;
+    pub(crate) async fn spent(&self, conversation: &str, from_millis: u64) -> Option<u64> {
+        let spent =
+            self.store.look(move |all, _| all.spent(from_millis, &Abroad::new())).await.ok()?;
         let own = spent.iter().flat_map(|((agent, id), answers)| {
-            let spoken = self.presence.spoken_for(&key(*agent, id));
+            let spoken = self.context.presence.spoken_for(&key(*agent, id));
             answers.iter().filter(move |answer| spoken.at(answer.at) == conversation)
         });
         let cost = sum(own.map(|answer| answer.cost));
         if cost.usage.is_some() || cost.incomplete {
             return cost.tokens();
         }
-        let (agent, id) = session(&self.written_as(conversation.to_owned()))?;
-        let earlier = self.answers_in(agent, &id).await.ok()?;
+        let (agent, id) = session(&self.store.written_as(conversation.to_owned()))?;
+        let earlier = self.store.answers_in(agent, &id).await.ok()?;
         earlier.iter().any(|answer| answer.cost.usage.is_some()).then_some(0)
     }
 
     /// Returns the same for all that was done on this machine since its midnight.
-    pub async fn spent_today(&self) -> u64 {
+    pub(crate) async fn spent_today(&self) -> u64 {
         // That fails only while the node stops.
         let rows = self.usage_here(Per::Machine, 1).await.unwrap_or_default();
         sum(rows.iter().map(|row| row.cost)).tokens().unwrap_or(0)
     }
 
-    /// Asks one machine or all what was used there in the last days, today included.
-    ///
-    /// # Errors
-    /// If the days are too many, or the machine that was named does not say.
-    pub async fn usage(
-        self: &Arc<Self>,
-        by: &str,
-        machine: Option<&str>,
-        per: Per,
-        days: u32,
-    ) -> Result<UsageReport, ApiError> {
-        if !(1..=DAYS_MAX).contains(&days) {
-            let text = format!("days is {days}: give 1 to {DAYS_MAX}");
-            return Err(ApiError::invalid(text));
-        }
-        if per == Per::Task {
-            return self.usage_of_tasks(days, machine);
-        }
-        let names = machine.map_or_else(|| self.members(), |name| vec![name.to_owned()]);
-        let asked = names.iter().map(|name| {
-            self.put::<Vec<UsageRow>>(
-                by,
-                Some(name),
-                Question::Usage { per, days },
-                machine.is_some(),
-            )
-        });
-        let answers = join_all(asked).await;
-        let (mut rows, mut machines) = (Vec::new(), Vec::new());
-        for (name, answer) in names.into_iter().zip(answers) {
-            let mut said =
-                AgentMachine { is_this: name == self.name(), name, ..Default::default() };
-            match answer {
-                Ok(more) => rows.extend(more),
-                Err(error) if machine.is_some() => return Err(error),
-                Err(error) => {
-                    said.is_refused = error.is(Reason::NotAllowed);
-                    said.trouble = Some(error.to_string());
-                }
-            }
-            machines.push(said);
-        }
-        let mut total = sum(rows.iter().map(|row| row.cost));
-        total.incomplete |= machines.iter().any(|machine| machine.trouble.is_some());
-        Ok(UsageReport { rows: merged(rows, per), total, machines })
-    }
-
     /// Returns what tasks have cost. The log has that, so no machine is asked.
-    fn usage_of_tasks(&self, days: u32, machine: Option<&str>) -> Result<UsageReport, ApiError> {
+    pub(crate) fn usage_of_tasks(
+        &self,
+        days: u32,
+        machine: Option<&str>,
+    ) -> Result<UsageReport, ApiError> {
         if machine.is_some() {
             let text = "a task may be worked on on several machines: name none";
             return Err(ApiError::invalid(text));
         }
-        let from = first_midnight(self.clock.wall_millis(), days, &TimeZone::system()).unwrap_or(0);
-        let found = self.cluster.read_local(|view| costs(view, from));
+        let from = first_midnight(self.context.clock.wall_millis(), days, &TimeZone::system())
+            .unwrap_or(0);
+        let found = self.context.cluster.read_local(|view| costs(view, from));
         let mut rows = merged(found.map_err(ApiError::internal)?, Per::Task);
         shorten(&mut rows);
         Ok(UsageReport { total: sum(rows.iter().map(|row| row.cost)), rows, machines: Vec::new() })
@@ -110,58 +92,46 @@ impl Agents {
 
     /// Returns what was used on this machine.
     pub(crate) async fn usage_here(&self, per: Per, days: u32) -> Result<Vec<UsageRow>, ApiError> {
-        let (zone, here) = (TimeZone::system(), self.name());
-        let from = first_midnight(self.clock.wall_millis(), days, &zone).unwrap_or(0);
-        let (abroad, presence) = (self.arrivals.abroad(), Arc::clone(&self.presence));
-        self.look(move |all, _| {
-            let spent = all.spent(from, &abroad);
-            let (here, zone) = (&here, &zone);
-            let rows = spent.iter().flat_map(|((agent, id), answers)| {
-                let spoken = presence.spoken_for(&key(*agent, id));
-                answers.iter().map(move |answer| {
-                    let name = match per {
-                        Per::Conversation => spoken.at(answer.at).to_owned(),
-                        Per::Machine | Per::Task => here.clone(),
-                        Per::Day => day(answer.at, zone).unwrap_or(Date::MAX).to_string(),
-                    };
-                    UsageRow { name, title: String::new(), cost: answer.cost }
-                })
-            });
-            let mut rows = merged(rows, per);
-            if per == Per::Conversation {
-                shorten(&mut rows);
-                let named: Vec<_> = rows.iter().map_while(|row| session(&row.name)).collect();
-                rows.iter_mut().zip(all.titles(&named)).for_each(|(row, title)| row.title = title);
-            }
-            rows
-        })
-        .await
-    }
-
-    /// Returns all answers in the files of a session.
-    pub(crate) async fn answers_in(
-        &self,
-        agent: AgentKind,
-        id: &str,
-    ) -> Result<Vec<Answer>, ApiError> {
-        let id = id.to_owned();
-        self.look(move |all, _| all.answers(agent, &id)).await
+        let (zone, here) = (TimeZone::system(), self.peers.name());
+        let from = first_midnight(self.context.clock.wall_millis(), days, &zone).unwrap_or(0);
+        let (abroad, presence) = (self.arrivals.abroad(), Arc::clone(&self.context.presence));
+        self.store
+            .look(move |all, _| {
+                let spent = all.spent(from, &abroad);
+                let (here, zone) = (&here, &zone);
+                let rows = spent.iter().flat_map(|((agent, id), answers)| {
+                    let spoken = presence.spoken_for(&key(*agent, id));
+                    answers.iter().map(move |answer| {
+                        let name = match per {
+                            Per::Conversation => spoken.at(answer.at).to_owned(),
+                            Per::Machine | Per::Task => here.clone(),
+                            Per::Day => day(answer.at, zone).unwrap_or(Date::MAX).to_string(),
+                        };
+                        UsageRow { name, title: String::new(), cost: answer.cost }
+                    })
+                });
+                let mut rows = merged(rows, per);
+                if per == Per::Conversation {
+                    shorten(&mut rows);
+                    let named: Vec<_> = rows.iter().map_while(|row| session(&row.name)).collect();
+                    rows.iter_mut()
+                        .zip(all.titles(&named))
+                        .for_each(|(row, title)| row.title = title);
+                }
+                rows
+            })
+            .await
     }
 }
 
-pub(crate) fn session(conversation: &str) -> Option<(AgentKind, String)> {
-    let (agent, id) = conversation.split_once(':')?;
-    Some((agent.parse().ok()?, id.to_owned()))
-}
-
-fn sum(costs: impl Iterator<Item = Cost>) -> Cost {
+pub(crate) fn sum(costs: impl Iterator<Item = Cost>) -> Cost {
     let mut sum = Cost::default();
     costs.for_each(|cost| sum.add(cost));
     sum
 }
 
 /// Makes one row of those with the same name, and puts them in order.
-fn merged(rows: impl IntoIterator<Item = UsageRow>, per: Per) -> Vec<UsageRow> {
+pub(crate) fn merged(rows: impl IntoIterator<Item = UsageRow>, per: Per) -> Vec<UsageRow> {
     let mut named = BTreeMap::<String, UsageRow>::new();
     for row in rows {
         let sum = named.entry(row.name).or_default();

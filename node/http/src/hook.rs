@@ -35,8 +35,8 @@ pub(super) async fn receive(
         agents.hear(&event);
     }
     shared.node.worker.note_progress(&event);
-    let remark = has_token.then(|| agents.approvals.take_untold(&event)).flatten();
-    let mut answer = match agents.gate(&event) {
+    let remark = has_token.then(|| agents.approvals.dialogs.take_untold(&event)).flatten();
+    let mut answer = match agents.terminals.gate(&event) {
         Some(answer) => answer,
         None => shared.node.delivery.handle_hook(event),
     };
@@ -60,7 +60,7 @@ pub(super) async fn ask(
 ) -> Result<Json<AskAnswer>, ErrorResponse> {
     let call: AskCall = parse_body(body)?;
     tokio::select! {
-        answer = shared.node.agents.hold(call) => Ok(Json(answer)),
+        answer = shared.node.agents.approvals.hold(call) => Ok(Json(answer)),
         () = shared.node.stops() => Ok(Json(AskAnswer::default())),
     }
 }

@@ -162,7 +162,7 @@ dispatch! {
     ListEvents => events::list_events,
     HostMaintenance => maintenance::host_maintenance,
     Receipts => receipts::receipts,
-    CodingAgents => nexus_node_coding::tool::coding_agents [agents],
+    CodingAgents => nexus_node_coding::agents::tool::coding_agents [agents],
     Board => board::board [worker],
     Rooms => rooms::room,
     Decide => decisions::decide,

@@ -27,7 +27,7 @@
 //!   call is sent again under the same id. `raft/src/calls/propose.rs`, `adapter/src/client.rs`;
 //!   `a_write_without_an_answer_is_asked_for_again_by_its_id`,
 //!   `an_answer_that_a_relay_lost_is_asked_for_again_with_the_same_id`
-//! - **An unknown outcome names the id to ask with.** `node/src/service/errors.rs`;
+//! - **An unknown outcome names the id to ask with.** `node/core/src/errors.rs`;
 //!   `a_call_to_a_node_that_hangs_is_repeated_by_the_id_that_the_error_names`
 //! - **A call's id is the client's:** `requestId` in HTTP; in `_meta`, `idempotencyKey`, Claude
 //!   Code's use of a tool or Codex's call. Otherwise `nexus mcp` makes one before the first
@@ -35,11 +35,11 @@
 //!   `request_ids_are_unique`
 //! - **At `/mcp`, a call without an id has no such promise, with one exception:** if its answer
 //!   could not be written, the next identical call to that node within 60 seconds takes over its
-//!   id, once. `adapter/src/lost_responses.rs`, `node/src/api/socket.rs`;
+//!   id, once. `adapter/src/lost_responses.rs`, `node/http/src/socket.rs`;
 //!   `the_next_identical_call_takes_over_what_was_lost`,
 //!   `a_lost_response_is_taken_over_once_within_a_minute`
 //! - **A long text or file that is sent in parts is written once, too.**
-//!   `node/src/service/uploads.rs`, decision 50;
+//!   `node/tools/src/content/uploads.rs`, decision 50;
 //!   `a_long_text_under_one_request_id_is_written_once_from_wherever_it_is_repeated`,
 //!   `a_request_id_stores_once_wherever_it_is_sent`
 

@@ -6,7 +6,7 @@
 //!
 //! # The way of a join
 //!
-//! 1. Member: `nexus invite` → `node/src/api/invites.rs` `make` → `service/invites.rs` `make`:
+//! 1. Member: `nexus invite` → `node/http/src/invites.rs` `make` → `node/admin/src/invites.rs` `make`:
 //!    opens the LAN (`lan.rs` `open`), tells the cluster how to reach this node (`describe`), and
 //!    has `Cluster::invite` propose the *hash* of a new secret. The code holds version, role,
 //!    fingerprint of the authority, public id, and secret.

@@ -11,7 +11,7 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use data_encoding::HEXLOWER;
 use nexus_contract::ApiError;
@@ -19,12 +19,14 @@ use nexus_contract::agents::{AgentKind, Run};
 use nexus_contract::audit::AuditEntry;
 use nexus_contract::error::coding::CodingCode;
 use nexus_contract::limits::FOLDER_CHARS_MAX;
+use nexus_node_core::Context;
 use nexus_node_format::time;
 use nexus_rt::state_file::StateFile;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-use crate::{Question, Step};
+use super::task_authors::TaskAuthors;
+use crate::protocol::{Question, Step, failed};
 
 /// How long the file gets; then it takes the place of the one before it.
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
@@ -42,13 +44,13 @@ const OK: &str = "ok";
 
 /// The notes of this machine.
 #[derive(Debug)]
-pub(crate) struct Audit {
+pub(crate) struct AuditFile {
     file: PathBuf,
     /// When which look or refusal was noted. Held while the file is written.
     recent: Mutex<BTreeMap<AuditEntry, u64>>,
 }
 
-impl Audit {
+impl AuditFile {
     /// Creates it; the file comes with the first note.
     pub(crate) fn new(folder: &Path) -> Self {
         Self { file: folder.join("audit.jsonl"), recent: Mutex::default() }
@@ -131,6 +133,39 @@ impl Audit {
 
 /// The action that stands for the end of a run.
 const END: &str = "end";
+
+/// Records who used whose agents.
+#[derive(Debug)]
+pub struct AuditLog {
+    context: Context,
+    file: AuditFile,
+    pub(crate) task_authors: TaskAuthors,
+}
+
+impl AuditLog {
+    pub(crate) fn new(context: &Context) -> Arc<Self> {
+        Arc::new(Self {
+            context: context.clone(),
+            file: AuditFile::new(&context.data.join("coding")),
+            task_authors: TaskAuthors::default(),
+        })
+    }
+
+    /// Returns the last notes of who has asked what, the newest first.
+    ///
+    /// # Errors
+    /// If the node stops.
+    pub async fn last(self: &Arc<Self>, limit: usize) -> Result<Vec<AuditEntry>, ApiError> {
+        let this = Arc::clone(self);
+        let read = self.context.jobs.blocking("read audit", move || this.file.last(limit));
+        read.await.map_err(failed)
+    }
+
+    pub(crate) fn note(&self, entry: AuditEntry, from: String, on: String) {
+        let entry = if from == on { self.task_authors.attribute(entry) } else { entry };
+        self.file.note(AuditEntry { from, on, ..entry }, self.context.clock.wall_millis());
+    }
+}
 
 /// Returns whether a note is about something that changes what agents do, or who may use them.
 pub(crate) fn is_order(entry: &AuditEntry) -> bool {
@@ -267,7 +302,7 @@ mod tests {
     #[test]
     fn each_order_is_noted_and_a_repeated_refusal_once_in_a_while() {
         let folder = tempfile::tempdir().unwrap();
-        let audit = Audit::new(&folder.path().join("coding"));
+        let audit = AuditFile::new(&folder.path().join("coding"));
         let refused = sent("x", &Err(ApiError::because(Reason::NotAllowed, "no")));
         for now in [0, AGAIN_MILLIS - 1, AGAIN_MILLIS] {
             audit.note(sent("x", &Ok(json!({}))), now);
@@ -282,7 +317,7 @@ mod tests {
     fn a_flood_of_refusals_hides_neither_orders_nor_other_machines() {
         let folder = tempfile::tempdir().unwrap();
         let (audit, no) =
-            (Audit::new(folder.path()), Err(ApiError::because(Reason::NotAllowed, "")));
+            (AuditFile::new(folder.path()), Err(ApiError::because(Reason::NotAllowed, "")));
         (0..500).for_each(|number| audit.note(sent(&number.to_string(), &no), 0));
         audit.note(AuditEntry { from: "other".into(), ..sent("x", &no) }, 0);
         audit.note(sent("x", &Ok(json!({}))), 0);
@@ -292,7 +327,7 @@ mod tests {
     #[test]
     fn two_files_are_kept_and_read_as_one() {
         let folder = tempfile::tempdir().unwrap();
-        let audit = Audit::new(folder.path());
+        let audit = AuditFile::new(folder.path());
         let long = "x".repeat((FILE_BYTES_MAX / 2).try_into().unwrap());
         for run in 1..=5 {
             let (run, workspace) = (run.to_string(), long.clone());

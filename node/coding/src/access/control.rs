@@ -17,11 +17,10 @@ use nexus_node_core::machines::Machines;
 use nexus_raft::{Cluster, ReadError};
 use nexus_rt::Clock;
 
-use super::grant_changes::Lent;
-use super::grants::{ALL, of_log};
-use super::permissions::Rights;
+use super::expiries::Lent;
+use super::permissions::{ALL, Rights, of_log};
 use super::requests::{Wish, Wishes};
-use crate::Asker;
+use crate::protocol::Asker;
 
 /// Who may see and steer the agents of this machine.
 #[derive(Debug)]
@@ -29,11 +28,11 @@ pub struct Door {
     cluster: Cluster,
     clock: Arc<dyn Clock>,
     /// What the settings allow, and to whom.
-    pub(super) settled: Vec<(String, Terms)>,
+    pub(crate) settled: Vec<(String, Terms)>,
     /// Expiries that are not in the log.
-    pub(super) lent: Lent,
+    pub(crate) lent: Lent,
     /// Who has asked for more.
-    pub(super) wishes: Wishes,
+    pub(crate) wishes: Wishes,
 }
 
 impl Door {
@@ -91,7 +90,7 @@ impl Door {
 
     /// Returns this machine's grants in the log that are in force, each with its expiry if it has
     /// one. The local clock decides, so a grant also expires without a quorum.
-    pub(super) fn in_force(&self) -> Result<BTreeMap<Who, (Terms, Option<u64>)>, ReadError> {
+    pub(crate) fn in_force(&self) -> Result<BTreeMap<Who, (Terms, Option<u64>)>, ReadError> {
         let (own, now) = (self.cluster.node(), self.clock.wall_millis());
         // Read first: an entry is removed from the file only after the log has replaced it.
         let local = self.lent.snapshot();
@@ -107,12 +106,12 @@ impl Door {
     }
 
     /// Returns when the next temporary grant expires.
-    pub(super) fn next_deadline(&self) -> Option<u64> {
+    pub(crate) fn next_deadline(&self) -> Option<u64> {
         self.in_force().ok()?.values().filter_map(|(_, deadline)| *deadline).min()
     }
 
     /// Parses `person:NAME@MACHINE`; `None` unless MACHINE is a member. Names can contain `@`.
-    pub(super) fn bound_person(&self, word: &str) -> Option<Who> {
+    pub(crate) fn bound_person(&self, word: &str) -> Option<Who> {
         let members = self.cluster.local_status().members;
         let bound = |(at, _): (usize, &str)| {
             let (person, machine) = (word.get(..at)?, word.get(at + 1..)?);

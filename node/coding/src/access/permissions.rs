@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 
 use nexus_contract::agents::{AgentKind, Freedom};
 use nexus_contract::rights::{Access, Terms};
+use nexus_domain::command::agents as logged;
+use nexus_domain::command::agents::Right;
 
 /// All that applies to somebody: as a machine, as a person, and as anybody.
 #[derive(Debug, Clone, Default)]
@@ -45,7 +47,7 @@ impl Rights {
     }
 
     /// Returns whether somebody has chosen them one by one.
-    pub(super) fn are_chosen(&self) -> bool {
+    pub(crate) fn are_chosen(&self) -> bool {
         self.0.iter().any(|terms| *terms != Terms::from(Access::Read))
     }
 
@@ -67,6 +69,32 @@ pub(crate) fn needed_for(freedom: Freedom) -> Access {
         Freedom::ReadOnly | Freedom::Edit => Access::Send,
         Freedom::Full => Access::Full,
     }
+}
+
+/// Means everybody.
+pub(crate) const ALL: &str = "all";
+
+/// Each right, and what the log calls it.
+pub(crate) const RIGHTS: [(Access, Right); 6] = [
+    (Access::Read, Right::Read),
+    (Access::Send, Right::Send),
+    (Access::Stop, Right::Stop),
+    (Access::Full, Right::Full),
+    (Access::Approve, Right::Approve),
+    (Access::Steer, Right::Steer),
+];
+
+/// Returns terms as the log has them.
+pub(crate) fn of_log(terms: &logged::Terms) -> Terms {
+    let rights = RIGHTS.into_iter().filter(|(_, right)| terms.rights.contains(right));
+    let agents = terms.agents.iter().filter_map(|agent| agent.parse().ok()).collect();
+    let read = Terms {
+        rights: rights.map(|(access, _)| access).collect(),
+        agents,
+        folders: terms.folders.clone(),
+    };
+    // Rights to agents that only a newer program knows are none to all the others.
+    if read.agents.is_empty() == terms.agents.is_empty() { read } else { Terms::default() }
 }
 
 #[cfg(test)]

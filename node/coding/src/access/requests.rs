@@ -18,11 +18,11 @@ const QUESTIONS_MAX: usize = 50;
 
 /// The questions, and the noes.
 #[derive(Debug, Default)]
-pub(super) struct Wishes(Mutex<BTreeMap<Wish, Word>>);
+pub(crate) struct Wishes(Mutex<BTreeMap<Wish, Word>>);
 
 /// What somebody wants.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Wish {
+pub(crate) struct Wish {
     pub(crate) node: NodeId,
     pub(crate) by: String,
     pub(crate) access: Access,
@@ -61,7 +61,7 @@ impl Wishes {
     }
 
     /// Says no, for a while.
-    pub(super) fn refuse(&self, wish: Wish) {
+    pub(crate) fn refuse(&self, wish: Wish) {
         nexus_rt::lock(&self.0).insert(wish, Word { is_no: true, until: Instant::now() + NO });
     }
 

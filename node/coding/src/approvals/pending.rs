@@ -1,7 +1,7 @@
 //! What the agents of this machine ask their user, while the dialog is on the screen.
 //!
 //! The log says that one waits, and which answer came first; what exactly it wants is only here. A
-//! hook of the client stands beside each dialog ([`Agents::hold`]) and passes the answer on. If
+//! hook of the client stands beside each dialog ([`Approvals::hold`]) and passes the answer on. If
 //! somebody answers at the keyboard, a later hook tells so; if the dialog goes away, so does the
 //! hook that stood beside it.
 
@@ -11,19 +11,22 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use nexus_adapter::hook::permission;
+use nexus_agents::runs::Runs;
+use nexus_agents::sessions::Sessions;
 use nexus_contract::approvals::{AskAnswer, AskCall, QUESTION_TOOL};
 use nexus_contract::hook::WAIT_SECONDS;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::agents;
 use nexus_domain::command::agents::{AgentCommand, End, Verdict};
+use nexus_node_core::Context;
 use nexus_node_core::hook::{Kind, ParsedHook};
 use nexus_raft::ProposeError;
 use serde_json::{Map, Value};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::Agents;
-use crate::runs::log_entries;
+use crate::log_entries;
+use crate::sessions::terminals::Terminals;
 
 /// How long a dialog counts as open after its hook was last heard: it asks again at once.
 const GONE: Duration = Duration::from_secs(3);
@@ -38,7 +41,7 @@ const OPEN_MAX: usize = 64;
 
 /// The dialogs that are open on this machine, by id.
 #[derive(Debug, Default)]
-pub struct Approvals {
+pub struct Dialogs {
     open: std::sync::Mutex<BTreeMap<String, Dialog>>,
     changes: watch::Sender<u64>,
     /// Whether the user of this machine has said that they are away.
@@ -62,7 +65,7 @@ struct Dialog {
 
 /// A request of a hook that waits.
 struct Held<'a> {
-    approvals: &'a Approvals,
+    approvals: &'a Dialogs,
     id: &'a str,
 }
 
@@ -75,7 +78,7 @@ impl Drop for Held<'_> {
     }
 }
 
-impl Approvals {
+impl Dialogs {
     /// Notes whether the user of this machine is away.
     pub fn set_away(&self, is_away: bool) {
         self.is_away.store(is_away, Ordering::Relaxed);
@@ -167,7 +170,33 @@ impl Approvals {
     }
 }
 
-impl Agents {
+/// Holds the permission prompts of this machine's agents until they are answered.
+#[derive(Debug)]
+pub struct Approvals {
+    context: Context,
+    sessions: Arc<Sessions>,
+    pub(super) runs: Runs,
+    terminals: Arc<Terminals>,
+    /// The open prompts.
+    pub dialogs: Dialogs,
+}
+
+impl Approvals {
+    pub(crate) fn new(
+        context: &Context,
+        sessions: &Arc<Sessions>,
+        runs: &Runs,
+        terminals: &Arc<Terminals>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            context: context.clone(),
+            sessions: Arc::clone(sessions),
+            runs: runs.clone(),
+            terminals: Arc::clone(terminals),
+            dialogs: Dialogs::default(),
+        })
+    }
+
     /// Holds a hook beside its dialog until there is an answer, or for a while.
     pub async fn hold(self: &Arc<Self>, call: AskCall) -> AskAnswer {
         let ended = AskAnswer { output: None, ended: true };
@@ -178,7 +207,7 @@ impl Agents {
         };
         let id = call.id.clone();
         let is_new = {
-            let mut open = nexus_rt::lock(&self.approvals.open);
+            let mut open = nexus_rt::lock(&self.dialogs.open);
             if open.len() >= OPEN_MAX && !open.contains_key(&id) {
                 return ended;
             }
@@ -188,20 +217,20 @@ impl Agents {
             open.entry(id.clone()).or_insert(dialog).held += 1;
             is_new
         };
-        let _held = Held { approvals: &self.approvals, id: &id };
+        let _held = Held { approvals: &self.dialogs, id: &id };
         if is_new {
-            let (agents, token, id) = (Arc::clone(self), self.jobs.token(), id.clone());
-            self.jobs.spawn("approval", async move {
-                token.run_until_cancelled(agents.follow_dialog(&id)).await;
+            let (this, token, id) = (Arc::clone(self), self.context.jobs.token(), id.clone());
+            self.context.jobs.spawn("approval", async move {
+                token.run_until_cancelled(this.follow_dialog(&id)).await;
             });
         }
         let answered = async {
-            let mut changes = self.approvals.changes.subscribe();
-            let mut hints = self.cluster.hints();
+            let mut changes = self.dialogs.changes.subscribe();
+            let mut hints = self.context.cluster.hints();
             loop {
-                let Some(dialog) = self.approvals.get(&id) else { return ended };
+                let Some(dialog) = self.dialogs.get(&id) else { return ended };
                 if let Some(output) = self.output(&dialog) {
-                    self.approvals.change(&id, |dialog| dialog.end = Some(End::Gone));
+                    self.dialogs.change(&id, |dialog| dialog.end = Some(End::Gone));
                     return AskAnswer { output: Some(output), ended: true };
                 }
                 if dialog.end.is_some() {
@@ -219,17 +248,18 @@ impl Agents {
 
     /// Returns whether a dialog may wait for its hook: nobody sits there, and no server tells it.
     async fn may_hold_back(&self, call: &AskCall, idle_seconds: u64) -> bool {
-        self.approvals.is_nobody_there(idle_seconds)
+        self.dialogs.is_nobody_there(idle_seconds)
             && !self.runs.shared(call.agent).await.contains(&call.session_id)
     }
 
     /// Returns what the hook prints, if the log has an answer, or the turn is to end.
     fn output(&self, dialog: &Dialog) -> Option<Value> {
-        if let Some(why) = self.held_back(dialog.call.agent, &dialog.call.session_id) {
+        if let Some(why) = self.terminals.held_back(dialog.call.agent, &dialog.call.session_id) {
             return Some(permission::deny(&why));
         }
-        let (id, node) = (&dialog.call.id, self.cluster.node());
-        let approval = self.cluster.read_local(|view| agents::approval(view, node, id)).ok()??;
+        let (id, node) = (&dialog.call.id, self.context.cluster.node());
+        let approval =
+            self.context.cluster.read_local(|view| agents::approval(view, node, id)).ok()??;
         let answer = approval.answer?;
         let name = answer.by.split_once(':').map_or(answer.by.as_str(), |(_, name)| name);
         let decision = match answer.verdict {
@@ -245,7 +275,7 @@ impl Agents {
             }
         };
         let line = format!("{name} has answered this through nexus: {}", dialog.call.tool);
-        let mut untold = nexus_rt::lock(&self.approvals.untold);
+        let mut untold = nexus_rt::lock(&self.dialogs.untold);
         untold.push_front((dialog.call.session_id.clone(), line));
         untold.truncate(OPEN_MAX);
         Some(decision)
@@ -253,19 +283,19 @@ impl Agents {
 
     /// Tells the log that a dialog is open, and when it is not any more.
     async fn follow_dialog(&self, id: &str) {
-        let Some(Dialog { call, .. }) = self.approvals.get(id) else { return };
+        let Some(Dialog { call, .. }) = self.dialogs.get(id) else { return };
         let asked = AgentCommand::Ask {
             id: id.to_owned(),
             agent: call.agent.id().to_owned(),
             session: call.session_id,
             tool: call.tool,
         };
-        let mut changes = self.approvals.changes.subscribe();
+        let mut changes = self.dialogs.changes.subscribe();
         let (mut tries, mut may_be_there) = (true, false);
         let mut was_shown = false;
         let end = loop {
             if tries {
-                let noted = log_entries::note(&self.cluster, asked.clone()).await;
+                let noted = log_entries::note(&self.context.cluster, asked.clone()).await;
                 // In a cluster with an older member, only its own screen has it.
                 let is_refused = matches!(noted, Err(ProposeError::Rejected(_)));
                 let is_lost = matches!(noted, Err(ProposeError::NoQuorum { .. }));
@@ -273,7 +303,7 @@ impl Agents {
                 may_be_there |= !is_refused && !is_lost;
             }
             changes.mark_unchanged();
-            let Some(dialog) = self.approvals.get(id) else { return };
+            let Some(dialog) = self.dialogs.get(id) else { return };
             if let Some(end) = dialog.end {
                 break end;
             }
@@ -291,10 +321,10 @@ impl Agents {
             tokio::time::timeout(pause, changes.changed()).await.ok();
         };
         let close = AgentCommand::Close { id: id.to_owned(), end };
-        nexus_rt::lock(&self.approvals.open).remove(id);
-        self.approvals.wake();
+        nexus_rt::lock(&self.dialogs.open).remove(id);
+        self.dialogs.wake();
         while may_be_there {
-            let closed = log_entries::note(&self.cluster, close.clone()).await;
+            let closed = log_entries::note(&self.context.cluster, close.clone()).await;
             may_be_there = closed.is_err_and(|error| !matches!(error, ProposeError::Rejected(_)));
             if may_be_there {
                 tokio::time::sleep(AGAIN).await;
@@ -304,7 +334,7 @@ impl Agents {
 }
 
 /// Returns how an answer is noted in the log.
-pub(super) fn verdict(tool: &str, allow: bool) -> Verdict {
+pub(crate) fn verdict(tool: &str, allow: bool) -> Verdict {
     match allow {
         true if tool == QUESTION_TOOL => Verdict::Answered,
         true => Verdict::Allow,
@@ -318,7 +348,7 @@ mod tests {
 
     #[test]
     fn somebody_is_away_after_five_minutes_without_a_key_or_by_their_word() {
-        let approvals = Approvals::default();
+        let approvals = Dialogs::default();
         let away = || [0, 299, 300].map(|seconds| approvals.is_nobody_there(seconds));
         assert_eq!(away(), [false, false, true]);
         approvals.set_away(true);

@@ -10,28 +10,28 @@ use nexus_contract::approvals::AskCall;
 use nexus_domain::command::agents::End;
 use serde_json::Value;
 
-use crate::Agents;
+use super::pending::Approvals;
 
 /// Has people answer the agents of this machine.
 #[derive(Debug)]
-pub(crate) struct People(pub(crate) Weak<Agents>);
+pub(crate) struct People(pub(crate) Weak<Approvals>);
 
 /// A question that is open. It is dropped when its program needs no answer any more.
 struct Asking<'a> {
-    agents: &'a Agents,
+    approvals: &'a Approvals,
     call: &'a AskCall,
 }
 
 impl Drop for Asking<'_> {
     fn drop(&mut self) {
-        let is_run = self.agents.runs.is_live(self.call.agent, &self.call.session_id);
-        self.agents.approvals.end(&self.call.id, if is_run { End::Gone } else { End::Keyboard });
+        let is_run = self.approvals.runs.is_live(self.call.agent, &self.call.session_id);
+        self.approvals.dialogs.end(&self.call.id, if is_run { End::Gone } else { End::Keyboard });
     }
 }
 
 impl Answers for People {
     fn answer(&self, asked: Asked) -> Pin<Box<dyn Future<Output = Decision> + Send>> {
-        let agents = self.0.upgrade();
+        let approvals = self.0.upgrade();
         let input = asked.input.clone();
         let call = AskCall {
             id: HEXLOWER.encode(&nexus_rt::unique_bytes::<8>()),
@@ -45,10 +45,10 @@ impl Answers for People {
             idle_seconds: None,
         };
         Box::pin(async move {
-            let Some(agents) = agents else { return refused("the node stops.") };
-            let _asking = Asking { agents: &agents, call: &call };
+            let Some(approvals) = approvals else { return refused("the node stops.") };
+            let _asking = Asking { approvals: &approvals, call: &call };
             loop {
-                let answer = agents.hold(call.clone()).await;
+                let answer = approvals.hold(call.clone()).await;
                 if let Some(output) = answer.output {
                     return decision(&output, input);
                 }

@@ -3,6 +3,7 @@
 //! Such a run has one id on both machines, so nothing can be mistranslated. Its record here follows
 //! the one there, and outlasts a link that drops.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,12 +12,13 @@ use nexus_contract::agents::{Run, RunStatus};
 use nexus_contract::coding::Followed;
 use nexus_contract::error::coding::CodingCode;
 use nexus_contract::{ApiError, Reason};
+use nexus_node_core::Context;
+use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::submit::remember;
-use crate::access::audit;
-use crate::queries::local::shortened;
-use crate::{Agents, Asked, Question};
+use crate::access::audit::{self, AuditLog};
+use crate::peers::Peers;
+use crate::protocol::{Asked, Question, read, remember, shortened};
 
 /// How long a machine may hold up a list.
 const LIST_LIMIT: Duration = Duration::from_secs(3);
@@ -34,7 +36,25 @@ pub(crate) struct Sent {
     pub(crate) run: Run,
 }
 
-impl Agents {
+/// Follows the runs that were started from here on other machines.
+#[derive(Debug)]
+pub struct RemoteRuns {
+    context: Context,
+    peers: Arc<Peers>,
+    audit: Arc<AuditLog>,
+    pub(crate) sent: watch::Sender<VecDeque<Sent>>,
+}
+
+impl RemoteRuns {
+    pub(crate) fn new(context: &Context, peers: &Arc<Peers>, audit: &Arc<AuditLog>) -> Arc<Self> {
+        Arc::new(Self {
+            context: context.clone(),
+            peers: Arc::clone(peers),
+            audit: Arc::clone(audit),
+            sent: watch::Sender::default(),
+        })
+    }
+
     /// Notes a run on another machine, and follows it: its id is enough here from now on.
     pub(crate) fn note_sent(self: &Arc<Self>, sent: Sent) {
         let id = sent.run.id.clone();
@@ -43,9 +63,9 @@ impl Agents {
             return;
         }
         self.sent.send_modify(|all| remember(all, sent));
-        let (agents, token) = (Arc::clone(self), self.jobs.token());
-        self.jobs.spawn("coding run elsewhere", async move {
-            token.run_until_cancelled(timeout(FOLLOW_LIMIT, agents.follow_sent(&id))).await;
+        let (this, token) = (Arc::clone(self), self.context.jobs.token());
+        self.context.jobs.spawn("coding run elsewhere", async move {
+            token.run_until_cancelled(timeout(FOLLOW_LIMIT, this.follow_sent(&id))).await;
         });
     }
 
@@ -72,7 +92,7 @@ impl Agents {
     async fn follow_sent(&self, id: &str) {
         while let Some(sent) = self.shadow(id) {
             if sent.run.ended_at.is_some() {
-                return self.note(audit::of_end(&sent.run), self.name(), sent.machine);
+                return self.audit.note(audit::of_end(&sent.run), self.peers.name(), sent.machine);
             }
             // No event comes after this one, so the answer comes with the end, or after a while.
             if !self.renew_sent(sent, Some(u64::MAX)).await {
@@ -86,13 +106,13 @@ impl Agents {
         let Sent { machine, by, run } = sent;
         let asked = Asked::new(&by, Question::Run { id: run.id.clone(), after }, false);
         let answer = async {
-            let member = self.member(Some(&machine))?;
+            let member = self.peers.member(Some(&machine))?;
             let member = member.ok_or_else(|| ApiError::because(Reason::NoDevice, "it is gone"))?;
-            crate::read::<Followed>(self.ask_member(&member, asked).await?)
+            read::<Followed>(self.peers.ask_member(&member, asked).await?)
         };
         let answer = answer.await.map(|found| found.run);
         let is_away = answer.as_ref().is_err_and(|error| error.is(Reason::DeviceOffline));
-        let now = Duration::from_millis(self.clock.wall_millis()).as_secs_f64();
+        let now = Duration::from_millis(self.context.clock.wall_millis()).as_secs_f64();
         self.sent.send_if_modified(|all| {
             if let Some(sent) = all.iter_mut().find(|sent| sent.run.id == run.id) {
                 take_in(&mut sent.run, answer, now);

@@ -1,15 +1,19 @@
 //! Machines that share a home have the same sessions, and must not go on with one at the same time.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::join_all;
+use nexus_agents::runs::Runs;
 use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, Session};
+use nexus_node_core::Context;
 use serde_json::Value;
 
-use crate::{Agents, Asked, Asker, Question};
+use crate::peers::Peers;
+use crate::protocol::{Asked, Asker, Question};
+use crate::sessions::owners::SessionOwners;
 
 /// How long the others may take to say whether they work in a session. One that is silent cannot
 /// be seen, and holds nothing up.
@@ -29,7 +33,32 @@ impl Drop for Claimed<'_> {
     }
 }
 
-impl Agents {
+/// Keeps two machines with one home from running the same session.
+#[derive(Debug)]
+pub(crate) struct Claims {
+    context: Context,
+    runs: Runs,
+    peers: Arc<Peers>,
+    owners: Arc<SessionOwners>,
+    claim: Claim,
+}
+
+impl Claims {
+    pub(crate) fn new(
+        context: &Context,
+        runs: &Runs,
+        peers: &Arc<Peers>,
+        owners: &Arc<SessionOwners>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            context: context.clone(),
+            runs: runs.clone(),
+            peers: Arc::clone(peers),
+            owners: Arc::clone(owners),
+            claim: Claim::default(),
+        })
+    }
+
     /// Returns whether a run of this machine works in a session, or is about to.
     pub(crate) fn is_at_work(&self, agent: AgentKind, id: &str) -> bool {
         // In this order: the claim ends when the run is there.
@@ -48,14 +77,15 @@ impl Agents {
         *nexus_rt::lock(&self.claim.0) = Some((agent, id.to_owned()));
         let claimed = Claimed(&self.claim);
         // Of a session that has moved, the log says whose it is.
-        if self.runs.is_live(agent, id) || self.holder(agent, id).is_some() {
+        if self.runs.is_live(agent, id) || self.owners.holder(agent, id).is_some() {
             return Ok(claimed);
         }
-        let mut others = self.cluster.local_status().members;
-        others.retain(|member| member.id != self.cluster.node());
+        let mut others = self.context.cluster.local_status().members;
+        others.retain(|member| member.id != self.context.cluster.node());
         let ask = async |member| {
             let asked = Asked::new(asker.by, Question::AtWork { agent, id: id.to_owned() }, false);
-            let answer = tokio::time::timeout(ANSWER_LIMIT, self.ask_member(member, asked)).await;
+            let answer =
+                tokio::time::timeout(ANSWER_LIMIT, self.peers.ask_member(member, asked)).await;
             matches!(answer, Ok(Ok(Value::Bool(true))))
         };
         let mut asking = Vec::new();

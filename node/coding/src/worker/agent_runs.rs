@@ -17,17 +17,17 @@ use nexus_raft::ProposeError;
 use tokio::time::{Instant, sleep};
 
 use super::assignments::{Assignment, LOOK, Worker};
-use crate::Question;
+use crate::protocol::Question;
 
 /// The pause before something is tried again that lacked a majority, or room for a run.
-pub(super) const PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const PAUSE: Duration = Duration::from_secs(1);
 /// What an agent is told that has worked on the task before.
 const AGAIN: &str = "\n\nIf your last turn was cut off, that was for a restart or a move to \
                      another machine: go on where you were, and do nothing twice.";
 
 impl Worker {
     /// Has an agent do an assignment, and writes how that has ended.
-    pub(super) async fn run_agent(&self, of: &Assignment, started: &Started, trees: &Path) {
+    pub(crate) async fn run_agent(&self, of: &Assignment, started: &Started, trees: &Path) {
         // After a sleep, this node may not know yet that somebody else has the task.
         let fresh = self.context.read(|view| of.stands(view)).await;
         if !fresh.is_ok_and(|fresh| fresh.value && fresh.stale.is_none()) {
@@ -173,7 +173,7 @@ impl Worker {
         if let Some(run) = known.runs.into_iter().find(is_it) {
             return Ok(Some(run));
         }
-        self.agents.task_authors.expect(&order.text, &of.task.created_by);
+        self.agents.audit.task_authors.expect(&order.text, &of.task.created_by);
         while self.stands(of) {
             match self.agents.ask(by, None, Question::send(None, order.clone())).await {
                 Err(error) if error.code == ErrorCode::Busy => sleep(PAUSE).await,

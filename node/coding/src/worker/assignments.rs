@@ -21,7 +21,7 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;
 
 use super::progress::Progress;
-use crate::Agents;
+use crate::agents::Agents;
 
 /// How often a run is looked at, and the board at most.
 pub(crate) const LOOK: Duration = Duration::from_millis(250);
@@ -31,21 +31,21 @@ const TELL_MILLIS_MAX: u64 = 60_000;
 const LIMITED_MILLIS_MAX: u64 = 5_000;
 
 /// A task as it was when one of its assignments was found here.
-pub(super) struct Assignment {
-    pub(super) task: Task,
-    pub(super) work: Work,
+pub(crate) struct Assignment {
+    pub(crate) task: Task,
+    pub(crate) work: Work,
 }
 
 impl Assignment {
     /// Returns how often its progress is written: a lease outlasts two that get lost.
-    pub(super) fn pace(&self) -> Duration {
+    pub(crate) fn pace(&self) -> Duration {
         let most =
             if self.work.tokens_max.is_some() { LIMITED_MILLIS_MAX } else { TELL_MILLIS_MAX };
         Duration::from_millis(most.min(self.work.lease_ticks / 4))
     }
 
     /// Returns whether it still stands.
-    pub(super) fn stands(&self, state: &impl Read) -> Result<bool, Fault> {
+    pub(crate) fn stands(&self, state: &impl Read) -> Result<bool, Fault> {
         let now = tasks::task(state, self.task.id)?.and_then(|task| task.work);
         Ok(now.is_some_and(|now| (now.stage, now.epoch) == (Stage::InProgress, self.work.epoch)))
     }
@@ -54,9 +54,9 @@ impl Assignment {
 /// Works on the tasks that are assigned to this machine.
 #[derive(Debug, Clone)]
 pub struct Worker {
-    pub(super) context: Context,
-    pub(super) agents: Arc<Agents>,
-    pub(super) progress: Arc<Progress>,
+    pub(crate) context: Context,
+    pub(crate) agents: Arc<Agents>,
+    pub(crate) progress: Arc<Progress>,
 }
 
 impl Worker {
@@ -111,7 +111,7 @@ impl Worker {
     }
 
     /// Returns a task's assignment, if an agent works on it on this machine.
-    pub(super) fn assignment(
+    pub(crate) fn assignment(
         &self,
         state: &impl Read,
         task: Task,
@@ -130,13 +130,13 @@ impl Worker {
     }
 
     /// Returns whether an assignment still stands, as far as this node knows.
-    pub(super) fn stands(&self, assignment: &Assignment) -> bool {
+    pub(crate) fn stands(&self, assignment: &Assignment) -> bool {
         self.context.cluster.read_local(|view| assignment.stands(view)).unwrap_or(false)
     }
 
     /// Writes what was seen of an assignment. Writing it twice does no harm, since its epoch ends
     /// with it.
-    pub(super) async fn tell(
+    pub(crate) async fn tell(
         &self,
         of: &Assignment,
         tokens: Option<u64>,
@@ -146,7 +146,7 @@ impl Worker {
             .await
     }
 
-    pub(super) async fn as_node(&self, command: BoardCommand) -> Result<(), ProposeError> {
+    pub(crate) async fn as_node(&self, command: BoardCommand) -> Result<(), ProposeError> {
         let request = Request { actor: Actor::Node, id: None, command: Command::Board(command) };
         self.context.cluster.propose(request).await.map(drop)
     }

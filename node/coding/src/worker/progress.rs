@@ -13,7 +13,7 @@ use super::assignments::{Assignment, Worker};
 /// The assignments that are followed, by owner, task and epoch: whether a tool was used since the
 /// last look.
 #[derive(Debug, Default)]
-pub(super) struct Progress(Mutex<BTreeMap<(String, u64, u64), bool>>);
+pub(crate) struct Progress(Mutex<BTreeMap<(String, u64, u64), bool>>);
 
 impl Worker {
     /// Learns from a hook that a conversation is at work.
@@ -26,7 +26,7 @@ impl Worker {
     }
 
     /// Renews the lease of an assignment while its owner uses tools, until it is over.
-    pub(super) async fn follow_progress(&self, of: &Assignment) {
+    pub(crate) async fn follow_progress(&self, of: &Assignment) {
         let owner = of.work.owner.clone().unwrap_or_default();
         let key = (owner.clone(), of.task.id, of.work.epoch);
         let mut is_untold = false;
@@ -57,9 +57,12 @@ impl Worker {
     }
 
     /// Returns the tokens that a conversation's program has written down since an assignment began.
-    pub(super) async fn cost(&self, of: &Assignment, conversation: &str) -> Option<u64> {
+    pub(crate) async fn cost(&self, of: &Assignment, conversation: &str) -> Option<u64> {
         // By ticks, since the cluster's clock and this machine's may differ.
         let age = self.context.cluster.tick().saturating_sub(of.work.began_tick);
-        self.agents.spent(conversation, self.context.clock.wall_millis().saturating_sub(age)).await
+        self.agents
+            .usage
+            .spent(conversation, self.context.clock.wall_millis().saturating_sub(age))
+            .await
     }
 }

@@ -95,7 +95,7 @@ impl Worker {
             }
         };
         if most > 0 {
-            self.agents.check_installed(&agent)?;
+            self.agents.models.check_installed(&agent)?;
         }
         let project = names::composed(&root.file_name().unwrap_or_default().to_string_lossy());
         Ok(command::Offer {
@@ -108,14 +108,14 @@ impl Worker {
     }
 
     /// Returns what this machine does for the board.
-    pub(super) fn workshop(&self) -> board::Workshop {
+    pub(crate) fn workshop(&self) -> board::Workshop {
         let mut all =
             self.context.cluster.read_local(|view| board::workshops(view)).unwrap_or_default();
         all.remove(&self.context.cluster.node()).unwrap_or_default()
     }
 
     /// Counts the day's tokens now and then, while there is a limit.
-    pub(super) async fn follow_day(&self) {
+    pub(crate) async fn follow_day(&self) {
         let mut hints = self.context.cluster.hints();
         loop {
             if self.workshop().tokens_a_day.is_some() {
@@ -128,11 +128,11 @@ impl Worker {
     }
 
     /// Writes whether the day's tokens are used up, if that has changed.
-    pub(super) async fn count_day(&self) {
+    pub(crate) async fn count_day(&self) {
         let board::Workshop { tokens_a_day: Some(most), rests, .. } = self.workshop() else {
             return;
         };
-        let is_used_up = self.agents.spent_today().await >= most;
+        let is_used_up = self.agents.usage.spent_today().await >= most;
         if is_used_up != rests {
             // If it cannot be written, the next count does that.
             self.as_node(BoardCommand::Rest(is_used_up)).await.ok();

@@ -46,7 +46,7 @@ fn groundwork(state: &impl Read, work: &Work, here: NodeId) -> Result<Vec<Ground
 impl Worker {
     /// Returns the folder of an assignment's agent, and the names of earlier results that it lacks;
     /// `None` if that has to be tried again.
-    pub(super) async fn workplace(
+    pub(crate) async fn workplace(
         &self,
         of: &Assignment,
         offer: &Offer,
@@ -72,7 +72,7 @@ impl Worker {
     }
 
     /// Returns whether an assignment's agent has come from another machine.
-    pub(super) fn has_moved(&self, of: &Assignment) -> bool {
+    pub(crate) fn has_moved(&self, of: &Assignment) -> bool {
         matches!(
             self.context.cluster.read_local(|view| board::moved_to(view, &of.work)),
             Ok(Some(_))
@@ -87,14 +87,15 @@ impl Worker {
     ) -> Result<Option<Worktree>, String> {
         let known = of.work.owner.as_ref().zip(of.work.base.clone());
         let (owner, base) = known.ok_or("where its agent began is not known")?;
-        let folder = self.agents.arrived_in(owner).await.map_err(|error| error.to_string())?;
+        let folder =
+            self.agents.owners.arrived_in(owner).await.map_err(|error| error.to_string())?;
         let Some(folder) = folder else { return Ok(None) };
         let tree = Worktree { folder, ..tree };
         self.with_git(move || tree.adopt(&base).map(|()| Some(tree))).await
     }
 
     /// Removes the worktrees of tasks when they are finished; their branches stay.
-    pub(super) async fn clear_worktrees(&self, trees: &Path) {
+    pub(crate) async fn clear_worktrees(&self, trees: &Path) {
         let (mut hints, mut failed) = (self.context.cluster.hints(), BTreeSet::new());
         loop {
             for tree in self.finished(trees) {
@@ -134,12 +135,12 @@ impl Worker {
     }
 
     /// Returns a worktree whose commits are of now.
-    pub(super) fn dated(&self, tree: Worktree) -> Worktree {
+    pub(crate) fn dated(&self, tree: Worktree) -> Worktree {
         Worktree { now: self.context.clock.wall_millis() / 1_000, ..tree }
     }
 
     /// Runs git where it holds up nothing else.
-    pub(super) async fn with_git<T: Send + 'static>(
+    pub(crate) async fn with_git<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, GitError> + Send + 'static,
     ) -> Result<T, String> {

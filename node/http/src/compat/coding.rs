@@ -202,7 +202,7 @@ async fn overview(
     let agents = &shared.node.agents;
     let mut view: AgentsView = agents.ask(&by, device.as_deref(), question).await?;
     if params.elsewhere && device.is_none() {
-        view.runs.extend(agents.sent_by(&by, RUNS).await);
+        view.runs.extend(agents.remote_runs.sent_by(&by, RUNS).await);
         view.runs.sort_by(|one, other| other.started_at.total_cmp(&one.started_at));
         view.runs.truncate(RUNS);
     }
@@ -389,7 +389,7 @@ async fn audit(
         return Err(ApiError::invalid(text).with_field("device").into());
     }
     let limit = params.limit.unwrap_or(SESSIONS_DEFAULT).min(AUDIT_MAX);
-    Ok(Json(Audit { entries: shared.node.agents.audit(limit).await? }))
+    Ok(Json(Audit { entries: shared.node.agents.audit.last(limit).await? }))
 }
 
 async fn unknown_action() -> Refusal {
@@ -452,7 +452,7 @@ async fn away(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<Done>, ErrorResponse> {
     let AwayRequest { away } = parse_general(body)?;
-    shared.node.agents.approvals.set_away(away);
+    shared.node.agents.approvals.dialogs.set_away(away);
     Ok(Json(Done::new(match away {
         true => "Codex asks on the pages first, until `nexus agents back`; a key shows its dialog",
         false => "Codex asks at its keyboard, unless no key was pressed there for five minutes",
@@ -463,7 +463,7 @@ async fn add_endpoint(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<EndpointView>, Refusal> {
-    Ok(Json(shared.node.agents.add_endpoint(parse_general(body)?).await?))
+    Ok(Json(shared.node.agents.models.add_endpoint(parse_general(body)?).await?))
 }
 
 async fn remove_endpoint(
@@ -471,7 +471,7 @@ async fn remove_endpoint(
     path: Result<Path<String>, PathRejection>,
 ) -> Result<Json<Done>, Refusal> {
     let name = crate::respond::path_segment(path, "name").map_err(ErrorResponse)?;
-    shared.node.agents.remove_endpoint(&name)?;
+    shared.node.agents.models.remove_endpoint(&name)?;
     shared.node.worker.end_offers(&name).await.map_err(ErrorResponse)?;
     Ok(Json(Done::new(format!("{name} is removed; its sessions can still be read"))))
 }

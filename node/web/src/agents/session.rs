@@ -136,7 +136,7 @@ async fn session(
 fn tools(visit: &Visit<'_>, session: &Session, machine: &str) -> Markup {
     // The page may be that of a run.
     let place = &format!("{}:{}@{machine}", session.agent.id(), session.id);
-    let members = visit.node().agents.members();
+    let members = visit.node().agents.peers.members();
     let others: Vec<_> = members.into_iter().filter(|name| name != machine).collect();
     let here = super::link(&["agents", place]);
     let is_working = session.status == SessionStatus::Running && session.run.is_none();

@@ -1,6 +1,6 @@
 //! Modules of one crate stand on floors, and know only those below: no circles.
 //!
-//! A crate that wants this says so in its `lib.rs`: `//! Floors: a → b, c → d.` A method that a
+//! A crate that wants this says so in its `lib.rs`: `//! Layers: a → b, c → d.` A method that a
 //! module gives to a type from below would be a way around that: it is for its own module, and
 //! those above.
 
@@ -98,7 +98,7 @@ fn is_part(letter: char) -> bool {
 /// Returns how deep each module stands, as the crate's documentation says it.
 fn floors(text: &str) -> Option<BTreeMap<&str, usize>> {
     let (_, floors) =
-        text.split_once("//! Floors: ").or_else(|| text.split_once("//! Layers: "))?;
+        text.split_once("//! Layers: ").or_else(|| text.split_once("//! Layers: "))?;
     let (floors, _) = floors.split_once('.')?;
     let floors = floors.split('→').enumerate();
     Some(

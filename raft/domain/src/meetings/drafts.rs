@@ -7,7 +7,7 @@
 //!    posts the draft and makes it the meeting's current one; `schedule_reminder` sets the timer of
 //!    the reminder. The required approvers are not stored: `meetings/approvals.rs` `of_draft`
 //!    derives them from the members' rows.
-//! 2. `stance` goes through `node/src/service/meetings/stances.rs` to `drafts.rs` `stance`.
+//! 2. `stance` goes through `node/tools/src/messaging/meetings/stances.rs` to `drafts.rs` `stance`.
 //!    `follow_stance` posts an objection, and `agree` checks whether all endorse and nobody
 //!    objects. The last missing stance, or the departure of the member that owed it, posts the
 //!    `DECISION` and closes the meeting (`meetings/lifecycle.rs` `close`) in the same entry. So

@@ -11,22 +11,18 @@ use nexus_contract::audit::AuditEntry;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::{AgentMachine, AgentsView, SearchResult, SessionList};
 use nexus_contract::error::coding::PeerError;
-use nexus_contract::moving::MOVE_LIMIT;
-use nexus_contract::{ApiError, Hint, Reason};
+use nexus_contract::{ApiError, Reason};
 use nexus_domain::{NodeId, agents};
-use nexus_node_core::peer;
-use nexus_node_format::{join_names, time};
-use nexus_raft::{AskError, MemberState, MemberStatus};
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use nexus_node_format::time;
+use nexus_raft::{AskError, MemberStatus};
 
-use super::local::own_part;
+use super::Agents;
 use crate::access::audit;
+use crate::peers::{ANSWER_LIMIT, called};
+use crate::protocol::{Asked, Asker, Question, Wanted};
 use crate::runs::shared_home;
-use crate::{Agents, Asker, Question, Wanted};
+use crate::sessions::ids::own_part;
 
-/// How long a machine may take for an answer: some wait for news.
-const ANSWER_LIMIT: Duration = Duration::from_secs(25);
 /// How long one may hold up a list of all.
 const LIST_LIMIT: Duration = Duration::from_secs(3);
 
@@ -60,68 +56,7 @@ impl Said {
     }
 }
 
-/// A question, as one member sends it to another.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Asked {
-    by: String,
-    question: Question,
-    #[serde(default)]
-    insists: bool,
-}
-
-impl Asked {
-    pub fn new(by: &str, question: Question, insists: bool) -> Self {
-        Self { by: by.to_owned(), question, insists }
-    }
-}
-
 impl Agents {
-    /// Returns the machine of this name or id; `None` if it is this one.
-    pub(crate) fn member(&self, name: Option<&str>) -> Result<Option<MemberStatus>, ApiError> {
-        let Some(name) = name.filter(|name| !name.is_empty()) else { return Ok(None) };
-        let members = self.cluster.local_status().members;
-        if let Some(member) = called(&members, name) {
-            return Ok((member.id != self.cluster.node()).then(|| member.clone()));
-        }
-        let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
-        let names = join_names(&names, "and");
-        let text = format!("there is no machine {name:?}: there are {names}");
-        Err(ApiError::because(Reason::NoDevice, text))
-    }
-
-    /// Asks another machine.
-    pub(crate) async fn ask_member(
-        &self,
-        member: &MemberStatus,
-        asked: Asked,
-    ) -> Result<Value, ApiError> {
-        let name = &member.name;
-        if matches!(member.state, MemberState::Asleep | MemberState::Down) {
-            let word = if member.state == MemberState::Asleep { "asleep" } else { "away" };
-            let text = format!("{name} is {word}: wake it, or start its node, first");
-            return Err(ApiError::because(Reason::DeviceOffline, text));
-        }
-        let is_order = matches!(asked.question, Question::Send { .. });
-        // A machine that goes away meanwhile ends its connection long before.
-        let is_long = matches!(asked.question, Question::Move(_));
-        let limit = if is_long { MOVE_LIMIT } else { ANSWER_LIMIT };
-        let asked = PeerRequest::Agents(asked);
-        let put = || peer::put(&self.cluster, member.id, &asked, limit);
-        let mut answer = put().await;
-        if is_order && answer.is_err() {
-            // It may have arrived; under the same id it is done once.
-            answer = put().await;
-        }
-        let answer = answer.map_err(|error| unanswered(name, &error))?;
-        let answer: Result<Value, PeerError> =
-            serde_json::from_slice(&answer).map_err(|error| {
-                let text = format!("the answer of {name} cannot be read: {error}");
-                ApiError::because(Reason::NotSupported, text)
-            })?;
-        Ok(answer?)
-    }
-
     /// Answers what another member asks.
     ///
     /// # Errors
@@ -138,7 +73,7 @@ impl Agents {
         let answer = self.answer(Asker { node: from, by: &by, insists }, question).await;
         if let Some(entry) = entry {
             let entry = AuditEntry { by, ..audit::answered(entry, &answer) };
-            self.note(entry, self.door.name(from), self.name());
+            self.audit.note(entry, self.door.name(from), self.peers.name());
         }
         serde_json::to_vec(&answer.map_err(PeerError::from))
             .map(Bytes::from)
@@ -158,7 +93,7 @@ impl Agents {
         wanted: &Wanted,
         only: Option<&str>,
     ) -> SessionList {
-        let mut machines = self.machines();
+        let mut machines = self.peers.machines();
         if let Some(name) = only {
             machines = called(&machines, name).cloned().into_iter().collect();
         }
@@ -198,7 +133,7 @@ impl Agents {
             by_time.then_with(|| (one.agent, &one.id).cmp(&(other.agent, &other.id)))
         };
         leave_out_moved(&mut list.sessions, |session| session);
-        shared_home::mark(&mut list.sessions, &self.name());
+        shared_home::mark(&mut list.sessions, &self.peers.name());
         list.sessions.sort_by(newest_first);
         list.more |= list.sessions.len() > wanted.limit;
         list.sessions.truncate(wanted.limit);
@@ -252,7 +187,7 @@ impl Agents {
             Some(name) => *name == member.name,
             None => is_own,
         };
-        self.note_moves(member.id, list.sessions.iter_mut().filter(of_member));
+        self.owners.note_moves(member.id, list.sessions.iter_mut().filter(of_member));
         list.machines.push(AgentMachine {
             is_this: is_own,
             as_of: (trouble.is_some() && said.at > 0).then(|| time::text(said.at)),
@@ -295,7 +230,7 @@ impl Agents {
             (member, found)
         };
         let mut result = SearchResult::default();
-        for (member, found) in join_all(self.machines().into_iter().map(ask)).await {
+        for (member, found) in join_all(self.peers.machines().into_iter().map(ask)).await {
             let is_own = member.id == self.cluster.node();
             let trouble = found.as_ref().err().map(ToString::to_string);
             let (hits, left_out) = found.unwrap_or_default();
@@ -320,38 +255,6 @@ impl Agents {
         result.hits.truncate(limit);
         result
     }
-
-    /// Returns the names of all machines, this one first.
-    pub fn members(&self) -> Vec<String> {
-        self.machines().into_iter().map(|member| member.name).collect()
-    }
-
-    /// Returns all machines, this one first.
-    fn machines(&self) -> Vec<MemberStatus> {
-        let mut members = self.cluster.local_status().members;
-        members.sort_by_key(|member| (member.id != self.cluster.node(), member.id));
-        members
-    }
-}
-
-fn called<'a>(members: &'a [MemberStatus], name: &str) -> Option<&'a MemberStatus> {
-    let by_name = members.iter().find(|member| member.name.eq_ignore_ascii_case(name));
-    by_name.or_else(|| members.iter().find(|member| name.parse() == Ok(member.id)))
-}
-
-/// Returns the error for a machine that did not answer.
-fn unanswered(name: &str, error: &AskError) -> ApiError {
-    tracing::debug!(name, "no answer about agents: {error}");
-    let text = format!("{name} does not answer now");
-    match error {
-        AskError::Unsupported(why) => {
-            ApiError::because(Reason::NotSupported, format!("{text}: {why}"))
-                .with_hint(Hint::Upgrade { machine: name.to_owned() })
-        }
-        AskError::Failed(_) => {
-            ApiError::because(Reason::DeviceOffline, format!("{text}: try again"))
-        }
-    }
 }
 
 /// Leaves out what stayed behind of sessions that have moved, if they are listed where they go on.
@@ -360,21 +263,6 @@ fn leave_out_moved<T>(found: &mut Vec<T>, session: impl Fn(&T) -> &Session) {
     let goes_on: BTreeSet<_> =
         found.iter().filter(|found| session(found).moved_to.is_none()).map(key).collect();
     found.retain(|found| session(found).moved_to.is_none() || !goes_on.contains(&key(found)));
-}
-
-/// A request of another node to this node's coding agents.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum PeerRequest {
-    /// A query or a command.
-    Agents(Asked),
-    /// Send the next part of a session archive.
-    Parcel {
-        /// The archive's ticket.
-        ticket: String,
-        /// The number of bytes that were already received.
-        from: u64,
-    },
 }
 
 #[cfg(test)]

@@ -17,8 +17,9 @@ use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use crate::Agents;
+use super::Agents;
 use crate::approvals::prompts::People;
+use crate::sessions::ids::session;
 
 /// How long a question stands.
 const STANDS: Duration = Duration::from_secs(600);
@@ -54,9 +55,9 @@ impl Agents {
         request: Option<&str>,
         input: CodingAgentsInput,
     ) -> Outcome {
-        let words = sentence(by, &input, &self.name());
+        let words = sentence(by, &input, &self.peers.name());
         let Some((consents, words)) = self.consents.as_ref().zip(words) else {
-            return crate::tool::act(self, by, request, input).await;
+            return super::tool::act(self, by, request, input).await;
         };
         let action = input.action;
         let is_same = |consent: &Consent| {
@@ -94,17 +95,17 @@ impl Agents {
         words: &str,
     ) -> Consent {
         // The question is shown with the session that asks, if that is one.
-        let (agent, session_id) = crate::usage::session(by).unwrap_or_else(|| {
+        let (agent, session_id) = session(by).unwrap_or_else(|| {
             (input.agent.unwrap_or_else(nexus_vendors::default_agent), by.to_owned())
         });
         let (tool, wish) = (CodingAgents::NAME.to_owned(), json!({"command": words}));
         let asked = Asked { agent, session_id, folder: PathBuf::new(), tool, input: wish };
-        let asking = People(Arc::downgrade(self)).answer(asked);
+        let asking = People(Arc::downgrade(&self.approvals)).answer(asked);
         let (agents, by, request) = (Arc::clone(self), by.to_owned(), request.map(str::to_owned));
         let work = async move {
             let why = match timeout(STANDS, asking).await {
                 Ok(Decision::Allow(_)) => {
-                    return crate::tool::act(&agents, &by, request.as_deref(), input).await;
+                    return super::tool::act(&agents, &by, request.as_deref(), input).await;
                 }
                 Ok(Decision::Deny(why)) => why,
                 Err(_elapsed) => "nobody has allowed this in time, and nothing was done".to_owned(),

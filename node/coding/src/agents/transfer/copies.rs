@@ -19,12 +19,11 @@ use nexus_node_format::time;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::archives::{Packed, fetch};
-use crate::access::revocation::Sender;
+use super::archives::fetch;
+use crate::agents::Agents;
 use crate::json_file::Persisted;
-use crate::queries::local::{no_session, own_part};
-use crate::queries::question::Step;
-use crate::{Agents, Asker, Question};
+use crate::protocol::{Asker, Packed, Question, Sender, Step};
+use crate::sessions::ids::{key, no_session, own_part};
 
 /// How long after the end of a turn its program may still write it down.
 const SETTLE: Duration = Duration::from_secs(1);
@@ -32,7 +31,7 @@ const SETTLE: Duration = Duration::from_secs(1);
 /// refused.
 const COPIES_MAX: usize = 200;
 /// Where they are noted.
-pub(super) const FILE: &str = "copies.json";
+pub(crate) const FILE: &str = "copies.json";
 
 /// What a machine notes of copies.
 #[derive(Debug)]
@@ -88,11 +87,6 @@ struct Kept {
     at: u64,
 }
 
-/// Returns the name of a session among those of all programs.
-pub(crate) fn key(agent: AgentKind, id: &str) -> String {
-    format!("{}:{id}", agent.id())
-}
-
 impl Copies {
     /// Reads what was noted before the last stop.
     pub(crate) fn open(folder: PathBuf) -> Self {
@@ -120,7 +114,7 @@ impl Copies {
 impl Agents {
     /// Returns the copies that others keep for this machine, and those that it keeps.
     pub fn copies(&self) -> CopyList {
-        let (here, noted) = (self.name(), self.copies.noted.read().clone());
+        let (here, noted) = (self.peers.name(), self.copies.noted.read().clone());
         let view = |key: &str, title: String, from: String, on: String, at: Option<u64>| {
             let (agent, id) = key.split_once(':')?;
             let (session_id, as_of) = (id.to_owned(), at.map(time::text));
@@ -129,7 +123,7 @@ impl Agents {
         };
         let sent = noted.sent.into_iter().filter_map(|(key, sent)| {
             let view = view(&key, sent.title, here.clone(), sent.on, sent.at)?;
-            let is_here = self.elsewhere(view.agent, &view.session_id).is_none();
+            let is_here = self.owners.elsewhere(view.agent, &view.session_id).is_none();
             is_here.then_some(CopyView { trouble: sent.trouble, ..view })
         });
         let kept = noted.kept.into_iter().filter_map(|(key, kept)| {
@@ -139,7 +133,7 @@ impl Agents {
     }
 
     /// Has another machine keep a copy of a session from now on, or no longer.
-    pub(super) async fn copy_to(
+    pub(crate) async fn copy_to(
         self: &Arc<Self>,
         asker: Asker<'_>,
         (agent, id): (AgentKind, &str),
@@ -159,24 +153,24 @@ impl Agents {
             }
             return Ok(());
         };
-        let Some(member) = self.member(Some(&on))? else {
+        let Some(member) = self.peers.member(Some(&on))? else {
             let text = "the session is on that machine: name another one for the copy";
             return Err(ApiError::invalid(text));
         };
-        if let Some(why) = self.closed(agent, id) {
+        if let Some(why) = self.owners.closed(agent, id) {
             return Err(ApiError::busy(why));
         }
         // Once this machine is away, nobody could allow that any more.
         if self.door.check(Asker { node: member.id, by, insists: false }, &[Access::Steer]).is_err()
         {
-            let (here, there) = (self.name(), &member.name);
+            let (here, there) = (self.peers.name(), &member.name);
             let text = format!(
                 "{there} could not take the session over while {here} is away. Type on {here} \
                  first: nexus agents allow {there} steer"
             );
             return Err(ApiError::because(Reason::NotAllowed, text));
         }
-        let title = self.origin_of(agent, id).await?.session.title;
+        let title = self.store.origin_of(agent, id).await?.session.title;
         let sent = Sent {
             title,
             on: member.name,
@@ -215,14 +209,14 @@ impl Agents {
         else {
             return Ok(());
         };
-        if self.elsewhere(agent, id).is_some() {
+        if self.owners.elsewhere(agent, id).is_some() {
             return Ok(());
         }
         let now = self.clock.wall_millis();
         let sent = async {
             let known = self.known_there(&by, &on, agent, id).await?;
-            let session = Box::new(self.origin_of(agent, id).await?.session);
-            let node = self.member(Some(&on))?.ok_or_else(own_parcel)?.id;
+            let session = Box::new(self.store.origin_of(agent, id).await?.session);
+            let node = self.peers.member(Some(&on))?.ok_or_else(own_parcel)?.id;
             let keeper = Sender { node, by: by.clone() };
             let packed = Box::new(self.pack(keeper.asker(), agent, id.to_owned(), known).await?);
             // An older node would keep a copy that it cannot open when it is needed.
@@ -230,7 +224,7 @@ impl Agents {
                 self.ask::<Value>(&by, Some(&on), Question::Move(Step::Supports { format }))
                     .await?;
             }
-            let keep = Step::Keep { from: self.name(), packed, session };
+            let keep = Step::Keep { from: self.peers.name(), packed, session };
             self.ask::<Value>(&by, Some(&on), Question::Move(keep)).await
         };
         let sent = sent.await;
@@ -249,7 +243,7 @@ impl Agents {
     pub(crate) fn end_forbidden_copies(&self) {
         let sent = self.copies.noted.read().sent.clone();
         for (key, copy) in sent.into_iter().filter(|(_, copy)| copy.state == CopyState::Active) {
-            let keeper = self.member(Some(&copy.on)).ok().flatten().map(|member| member.id);
+            let keeper = self.peers.member(Some(&copy.on)).ok().flatten().map(|member| member.id);
             let is_revoked = |node: &NodeId| {
                 let rights = self.door.rights(Asker { node: *node, by: &copy.by, insists: false });
                 rights.is_ok_and(|rights| !rights.has(Access::Steer))
@@ -257,8 +251,11 @@ impl Agents {
             let Some(node) = keeper.into_iter().chain(copy.from_node).find(is_revoked) else {
                 continue;
             };
-            let why =
-                format!("ended: {} may no longer steer {}", self.door.name(node), self.name());
+            let why = format!(
+                "ended: {} may no longer steer {}",
+                self.door.name(node),
+                self.peers.name()
+            );
             self.copies.noted.change(|noted| {
                 if let Some(copy) = noted.sent.get_mut(&key) {
                     (copy.state, copy.trouble) = (CopyState::Revoked, Some(why));
@@ -290,7 +287,7 @@ impl Agents {
             };
             // The copy of a session that has moved away may now come from its new machine.
             let delete = Question::Move(Step::Drop { agent, id: id.to_owned() });
-            if self.elsewhere(agent, id).is_none()
+            if self.owners.elsewhere(agent, id).is_none()
                 && self.put::<Value>(&by, Some(&on), delete, false).await.is_ok()
             {
                 self.copies.noted.change(|noted| {
@@ -332,7 +329,7 @@ impl Agents {
         session: Session,
     ) -> Result<(), ApiError> {
         let key = key(session.agent, &session.id);
-        let member = self.member(Some(from))?.ok_or_else(own_parcel)?;
+        let member = self.peers.member(Some(from))?.ok_or_else(own_parcel)?;
         check_room(&self.copies.noted.read().kept, &key)?;
         fetch(&self.cluster, member.id, packed, &self.copies.file(&key)).await?;
         let (conversation, from, at) =
@@ -350,13 +347,13 @@ impl Agents {
             if let Ok(agent) = agent.parse()
                 && !closed::file(&self.data, id).exists()
             {
-                self.mark(agent, id);
+                self.owners.mark(agent, id);
             }
         }
     }
 
     /// Forgets a copy.
-    pub(super) fn forget_copy(&self, agent: AgentKind, id: &str) {
+    pub(crate) fn forget_copy(&self, agent: AgentKind, id: &str) {
         let key = key(agent, id);
         if self.copies.noted.change(|noted| noted.kept.remove(&key)).is_some() {
             std::fs::remove_file(self.copies.file(&key)).ok();
@@ -364,7 +361,7 @@ impl Agents {
     }
 
     /// Puts a copy where its session goes on.
-    pub(super) async fn take_copy(
+    pub(crate) async fn take_copy(
         &self,
         (agent, id): (AgentKind, &str),
         folder: Option<String>,
@@ -379,7 +376,7 @@ impl Agents {
 }
 
 /// The answer to a machine that offers its own sessions to itself.
-pub(super) fn own_parcel() -> ApiError {
+pub(crate) fn own_parcel() -> ApiError {
     ApiError::invalid("the session is on this machine already")
 }
 

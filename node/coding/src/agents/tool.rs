@@ -11,7 +11,8 @@ use nexus_contract::{ApiError, ReadMarks};
 use nexus_node_core::{Call, Context, ToolResult};
 use nexus_node_format::time;
 
-use crate::{Agents, Question, Wanted};
+use super::Agents;
+use crate::protocol::{Question, Wanted};
 
 /// How many sessions a model is shown, if it does not say.
 const SESSIONS: u32 = 15;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
-use nexus_agents::handover::{self, Manifest};
+use nexus_agents::handover::{self};
 use nexus_agents::sessions::Sessions;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::{ApiError, Reason};
@@ -20,10 +20,9 @@ use nexus_node_core::peer;
 use nexus_node_format::to_u64;
 use nexus_raft::Cluster;
 use nexus_rt::Jobs;
-use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::queries::remote::PeerRequest;
+use crate::protocol::{Packed, PeerRequest, failed};
 
 /// How much is sent at a time.
 const PART_BYTES: u64 = 1 << 20;
@@ -35,18 +34,6 @@ const KEEP: Duration = Duration::from_secs(120);
 const RESERVE_BYTES: u64 = 256 * 1024 * 1024;
 /// An archive is stored, unpacked, read into a repository and checked out.
 const COPIES: u64 = 4;
-
-/// A parcel that can be fetched.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Packed {
-    /// Lets its holder fetch it.
-    pub ticket: String,
-    pub bytes: u64,
-    pub manifest: Manifest,
-    /// The conversation that the session speaks for, whose inbox, meetings and tasks go along.
-    pub conversation: String,
-}
 
 /// The parcels that others may fetch, by their tickets.
 #[derive(Debug, Clone)]
@@ -66,7 +53,7 @@ impl Parcels {
     }
 
     /// Packs a session.
-    pub(super) async fn pack(
+    pub(crate) async fn pack(
         &self,
         sessions: Arc<Sessions>,
         (agent, id): (AgentKind, String),
@@ -111,7 +98,7 @@ impl Parcels {
     }
 
     /// Returns where a parcel of another machine is put until its session is in place.
-    pub(super) fn arriving(&self, packed: &Packed) -> PathBuf {
+    pub(crate) fn arriving(&self, packed: &Packed) -> PathBuf {
         let name: String = packed.ticket.chars().filter(char::is_ascii_alphanumeric).collect();
         self.folder.join(format!("from-{name}"))
     }
@@ -136,7 +123,7 @@ impl Parcels {
 }
 
 /// Fetches a parcel from another machine into a new file.
-pub(super) async fn fetch(
+pub(crate) async fn fetch(
     cluster: &Cluster,
     node: NodeId,
     packed: &Packed,
@@ -179,11 +166,6 @@ fn check_space(free: Option<u64>, bytes: u64) -> Result<(), ApiError> {
         needed.div_ceil(1_000_000),
     );
     Err(ApiError::internal(text))
-}
-
-/// Says why something cannot be packed or put into place.
-pub(crate) fn failed(error: impl std::error::Error) -> ApiError {
-    ApiError::internal(nexus_rt::error_chain(&error))
 }
 
 #[cfg(test)]

@@ -19,8 +19,9 @@ use nexus_node_format::time;
 use nexus_raft::MemberState;
 use serde_json::Value;
 
-use super::pending::verdict;
-use crate::{Agents, Question};
+use crate::agents::Agents;
+use crate::approvals::pending::verdict;
+use crate::protocol::Question;
 
 /// How long the machine of an agent may take to say what exactly that wants.
 const CONTENTS_LIMIT: Duration = Duration::from_secs(2);

@@ -9,8 +9,8 @@ use nexus_contract::rights::{Access, GrantList, GrantQuestion, RightsRequest};
 use nexus_contract::{ApiError, ErrorCode, Reason};
 use tokio::sync::{mpsc, oneshot};
 
-use super::grants::Grants;
-use crate::{Agents, Asker};
+use super::Agents;
+use crate::protocol::Asker;
 
 /// How many answers wait to be written; further ones wait for room.
 const WAITING_MAX: usize = 8;
@@ -18,16 +18,16 @@ const WAITING_MAX: usize = 8;
 /// Answers on their way to the log: only the service can write there for a person.
 #[derive(Debug)]
 pub(crate) struct Admissions {
-    sender: mpsc::Sender<Admission>,
-    receiver: Mutex<Option<mpsc::Receiver<Admission>>>,
+    pub(crate) sender: mpsc::Sender<Admission>,
+    pub(crate) receiver: Mutex<Option<mpsc::Receiver<Admission>>>,
 }
 
 #[derive(Debug)]
-struct Admission {
-    by: String,
+pub(crate) struct Admission {
+    pub(crate) by: String,
     /// What is allowed; nothing for a no.
-    request: Option<RightsRequest>,
-    done: oneshot::Sender<Result<GrantList, ApiError>>,
+    pub(crate) request: Option<RightsRequest>,
+    pub(crate) done: oneshot::Sender<Result<GrantList, ApiError>>,
 }
 
 impl Default for Admissions {
@@ -61,7 +61,7 @@ impl Agents {
     ) -> Result<GrantList, ApiError> {
         let mut guests = self.guests_for(asker);
         guests.retain(|guest| guest.machine.eq_ignore_ascii_case(request.who.trim()));
-        let (here, who) = (self.name(), &request.who);
+        let (here, who) = (self.peers.name(), &request.who);
         let Some(asked) = guests.iter().map(|guest| guest.access).max() else {
             let text = format!(
                 "from elsewhere, {here} lets in only other machines that have just asked there, \
@@ -85,21 +85,5 @@ impl Agents {
             let is_wrong = error.code == ErrorCode::InvalidArguments;
             if is_wrong { error } else { error.with_code(ErrorCode::Busy) }
         })
-    }
-}
-
-impl Grants {
-    /// Writes such answers until the node stops.
-    pub(super) async fn write_admissions(&self) {
-        let receiver = nexus_rt::lock(&self.agents.admissions.receiver).take();
-        let Some(mut receiver) = receiver else { return };
-        while let Some(Admission { by, request, done }) = receiver.recv().await {
-            let list = match request {
-                Some(request) => Box::pin(self.grant_here(&by, &request, None)).await,
-                None => self.grants(),
-            };
-            // Who has answered may be gone.
-            done.send(list).ok();
-        }
     }
 }

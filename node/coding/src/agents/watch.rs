@@ -7,7 +7,8 @@ use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, Transcript};
 use nexus_contract::coding::Followed;
 
-use crate::{Agents, Question};
+use super::Agents;
+use crate::protocol::Question;
 
 /// How often a list of all sessions is looked at, while somebody sees it.
 const LIST: Duration = Duration::from_secs(5);

@@ -1,6 +1,5 @@
 //! Orders for the agents of this machine: who may give which, and who has given which run.
 
-use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,14 +14,13 @@ use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_domain::NodeId;
 use nexus_node_format::time;
 
-use super::log_entries;
+use super::Agents;
 use crate::access::audit;
 use crate::access::permissions::{Rights, needed_for};
-use crate::transfer::copies::key;
-use crate::{Agents, Asker};
+use crate::log_entries;
+use crate::protocol::{Asker, remember};
+use crate::sessions::ids::key;
 
-/// How many orders are remembered of either kind: more than can work and wait on a machine.
-const ORDERS_MAX: usize = 200;
 /// How many runs a guest may have on a machine, so that there is room for those who steer it.
 const OF_GUEST_MAX: usize = 2;
 /// How many orders a machine that may only send has in a minute; fewer than runs are kept.
@@ -138,7 +136,7 @@ impl Agents {
         rights: &Rights,
         request: SendRequest,
     ) -> Result<Run, ApiError> {
-        let (agent, endpoint) = self.called(&request.agent)?;
+        let (agent, endpoint) = self.models.called(&request.agent)?;
         let session_id = request.session_id.filter(|id| !id.is_empty());
         // An agent that reads only must not have another one do more.
         let freedom = if asker.is_person() { request.freedom } else { Freedom::ReadOnly };
@@ -164,9 +162,10 @@ impl Agents {
             stays_held = !covers(Access::Full);
         }
         let (_claimed, prior) = match &session_id {
-            Some(id) => {
-                (Some(self.claim(asker, agent, id).await?), Some(self.origin(agent, id).await?))
-            }
+            Some(id) => (
+                Some(self.claims.claim(asker, agent, id).await?),
+                Some(self.origin(agent, id).await?),
+            ),
             None => (None, None),
         };
         let lacks_folder = freedom == Freedom::Edit && stays_held && within.is_empty();
@@ -175,9 +174,11 @@ impl Agents {
             protected: self.protected(asker, rights, freedom, workspace.as_deref(), &request.text),
             remark: lacks_folder.then_some(NO_FOLDER_GRANTED),
             agent,
-            endpoint: self.endpoint_for(endpoint, prior.as_ref().map(|prior| &prior.session))?,
+            endpoint: self
+                .models
+                .endpoint_for(endpoint, prior.as_ref().map(|prior| &prior.session))?,
             text: request.text,
-            session_id: session_id.map(|id| self.successor(agent, &id).unwrap_or(id)),
+            session_id: session_id.map(|id| self.store.successor(agent, &id).unwrap_or(id)),
             workspace: workspace.map(PathBuf::from),
             within,
             freedom,
@@ -213,7 +214,7 @@ impl Agents {
         let data = real(&self.data);
         let worktrees = real(&data.join(nexus_domain::board::WORKTREES));
         // A task that has moved here works in a folder outside the worktrees.
-        let is_task = self.task_authors.is_expected(prompt)
+        let is_task = self.audit.task_authors.is_expected(prompt)
             || workspace.is_some_and(|it| real(Path::new(it)).starts_with(&worktrees));
         let is_sender_trusted = !is_task && asker.is_person() && rights.has(Access::Steer);
         let is_owner =
@@ -237,7 +238,7 @@ impl Agents {
             folders.push(there.display().to_string());
         }
         match session {
-            Some(id) => folders.push(self.origin_of(agent, id).await?.session.workspace),
+            Some(id) => folders.push(self.store.origin_of(agent, id).await?.session.workspace),
             None if folders.is_empty() => folders.push(String::new()),
             None => {}
         }
@@ -246,10 +247,10 @@ impl Agents {
 
     /// Returns where a session comes from, if it can go on here.
     async fn origin(&self, agent: AgentKind, id: &str) -> Result<Origin, ApiError> {
-        if let Some(why) = self.closed(agent, &self.latest(agent, id.to_owned())) {
+        if let Some(why) = self.owners.closed(agent, &self.store.latest(agent, id.to_owned())) {
             return Err(ApiError::busy(why));
         }
-        let mut origin = self.origin_of(agent, id).await?;
+        let mut origin = self.store.origin_of(agent, id).await?;
         self.note_present(vec![&mut origin.session]).await?;
         if origin.session.open {
             let text = format!(
@@ -268,7 +269,7 @@ impl Agents {
             && self.age(session.updated_at) < FRESH
             && !self.runs.is_live(session.agent, &session.id)
             // One that has moved here was stopped in the middle of its turn.
-            && self.holder(session.agent, &session.id).is_none()
+            && self.owners.holder(session.agent, &session.id).is_none()
     }
 
     /// Tells the log and the audit of a run, and renews the copy of its session at its end.
@@ -282,7 +283,11 @@ impl Agents {
                 let is_live = || agents.runs.get(&id).is_some_and(|run| run.ended_at.is_none());
                 while is_live() && changes.changed().await.is_ok() {}
                 if let Some(run) = agents.runs.get(&id) {
-                    agents.note(audit::of_end(&run), agents.door.name(from), agents.name());
+                    agents.audit.note(
+                        audit::of_end(&run),
+                        agents.door.name(from),
+                        agents.peers.name(),
+                    );
                 }
             };
             Box::pin(token.run_until_cancelled(async { tokio::join!(log, audit) })).await;
@@ -291,12 +296,6 @@ impl Agents {
             }
         });
     }
-}
-
-/// Adds the newest, and forgets the oldest.
-pub(crate) fn remember<T>(all: &mut VecDeque<T>, new: T) {
-    all.push_front(new);
-    all.truncate(ORDERS_MAX);
 }
 
 fn refused(error: RunError) -> ApiError {

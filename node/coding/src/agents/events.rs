@@ -10,8 +10,9 @@ use nexus_contract::coding::Followed;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
-use super::remote::Sent;
-use crate::{Agents, Question};
+use super::Agents;
+use crate::protocol::Question;
+use crate::runs::remote::Sent;
 
 /// How many messages wait for a slow reader; then the runs' followers wait for it.
 const WAITING_MAX: usize = 64;
@@ -32,7 +33,7 @@ impl Agents {
     }
 
     async fn tell(self: Arc<Self>, sender: mpsc::Sender<Value>) {
-        let (mut changes, mut sent) = (self.runs.changes(), self.sent.subscribe());
+        let (mut changes, mut sent) = (self.runs.changes(), self.remote_runs.sent.subscribe());
         let mut known = BTreeSet::new();
         // Of what was there before the reader, only the rest is told.
         let mut is_new = false;

@@ -6,19 +6,23 @@
 //! further tools.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nexus_adapter::{hook as client, process};
+use nexus_agents::runs::Runs;
+use nexus_agents::sessions::Sessions;
 use nexus_agents::terminals;
 use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, SessionStatus};
-use nexus_contract::coding::Stopped;
 use nexus_contract::hook::{HookAnswer, POST_TOOL_USE_FAILURE, Process};
+use nexus_node_core::Context;
 use nexus_node_core::hook::{Kind, ParsedHook};
 use tokio::time::Instant;
 
-use crate::{Agents, Asker};
+use super::ids::key;
+use super::owners::SessionOwners;
+use super::store::SessionStore;
 
 /// How long a turn is ended that was to end: longer than most answers of a model take.
 const HALT: Duration = Duration::from_secs(600);
@@ -31,7 +35,7 @@ const TRACKED_MAX: usize = 1_000;
 
 /// What is known of the terminals of this machine, by their sessions.
 #[derive(Debug, Default)]
-pub(crate) struct Terminals {
+pub(crate) struct TerminalState {
     /// The turns that somebody has stopped.
     halts: Mutex<BTreeMap<String, Halt>>,
     /// The open sessions of agents whose hooks are the only source of their process.
@@ -44,7 +48,7 @@ struct Halt {
     until: Instant,
 }
 
-impl Terminals {
+impl TerminalState {
     /// Learns from a hook that a turn is over, and who has a session open.
     pub(crate) fn hear(&self, event: &ParsedHook) {
         let session = event.session();
@@ -75,7 +79,7 @@ impl Terminals {
         all
     }
 
-    fn halt(&self, session: &str, by: &str) {
+    pub(crate) fn halt(&self, session: &str, by: &str) {
         let until = Instant::now() + HALT;
         nexus_rt::lock(&self.halts).insert(session.to_owned(), Halt { by: by.to_owned(), until });
     }
@@ -90,7 +94,35 @@ impl Terminals {
     }
 }
 
-impl Agents {
+/// Controls the sessions that are open in a terminal.
+#[derive(Debug)]
+pub struct Terminals {
+    context: Context,
+    sessions: Arc<Sessions>,
+    runs: Runs,
+    store: Arc<SessionStore>,
+    owners: Arc<SessionOwners>,
+    pub(crate) state: TerminalState,
+}
+
+impl Terminals {
+    pub(crate) fn new(
+        context: &Context,
+        sessions: &Arc<Sessions>,
+        runs: &Runs,
+        store: &Arc<SessionStore>,
+        owners: &Arc<SessionOwners>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            context: context.clone(),
+            sessions: Arc::clone(sessions),
+            runs: runs.clone(),
+            store: Arc::clone(store),
+            owners: Arc::clone(owners),
+            state: TerminalState::default(),
+        })
+    }
+
     /// Returns what a hook is told instead of everything else: that its session has moved, or that
     /// somebody has stopped its turn. The conversation is elsewhere then, or rests.
     pub fn gate(&self, event: &ParsedHook) -> Option<HookAnswer> {
@@ -110,15 +142,16 @@ impl Agents {
 
     /// Returns why the turn in a session must not go on, if that is so.
     pub(crate) fn held_back(&self, agent: AgentKind, session: &str) -> Option<String> {
-        self.closed(agent, session).or_else(|| self.terminals.halted(session))
+        self.owners.closed(agent, session).or_else(|| self.state.halted(session))
     }
 
     /// Returns the sessions that are open where nobody else can write as their user.
     pub(crate) async fn in_terminals(&self) -> Result<BTreeSet<String>, ApiError> {
-        let (mut open, shared) = self.look(|all, _| (all.open(), all.in_background())).await?;
+        let (mut open, shared) =
+            self.store.look(|all, _| (all.open(), all.in_background())).await?;
         open.retain(|session| !shared.contains_key(session));
         let mut by_agent = BTreeMap::<_, BTreeSet<_>>::new();
-        for (session, (agent, _)) in self.terminals.tracked() {
+        for (session, (agent, _)) in self.state.tracked() {
             by_agent.entry(agent).or_default().insert(session);
         }
         for (agent, sessions) in by_agent {
@@ -134,29 +167,14 @@ impl Agents {
         }
         // Of one that no program has open, what was written may end in the middle of a turn.
         Ok(nexus_vendors::hooks_of(agent).is_some_and(|hooks| hooks.info().tracks_processes)
-            && self.origin_of(agent, id).await?.session.status == SessionStatus::Running
-            && (self.terminals.tracked().contains_key(id)
+            && self.store.origin_of(agent, id).await?.session.status == SessionStatus::Running
+            && (self.state.tracked().contains_key(id)
                 || self.runs.shared(agent).await.contains(id)))
-    }
-
-    /// Ends the turn that goes on in a session.
-    pub(crate) async fn interrupt(
-        &self,
-        asker: Asker<'_>,
-        (agent, id): (AgentKind, &str),
-    ) -> Result<Stopped, ApiError> {
-        let stopped = self.is_working(agent, id).await?;
-        if stopped && !self.runs.interrupt(agent, id).await {
-            self.terminals.halt(id, asker.by);
-            self.approvals.wake();
-            terminals::end_commands(&self.sessions, agent, id).await;
-        }
-        Ok(Stopped { stopped })
     }
 
     /// Ends the program that has a session open, but no server; returns whether there was one.
     pub async fn close(&self, agent: AgentKind, id: &str) -> bool {
-        let tracked = self.terminals.tracked().remove(id).map(|(_, process)| process);
+        let tracked = self.state.tracked().remove(id).map(|(_, process)| process);
         let published = self.sessions.processes(id).into_keys();
         let published = published.filter_map(|process| process::find(process.try_into().ok()?));
         let programs: Vec<_> = published.chain(tracked.clone()).collect();
@@ -177,5 +195,17 @@ impl Agents {
             tokio::time::sleep(LOOK).await;
         }
         is_asked
+    }
+
+    /// Has a session that is to move get its conversation back, if nothing was said since.
+    pub(crate) async fn recall(&self, agent: AgentKind, id: &str) -> Result<(), ApiError> {
+        let Some(next) = self.store.successor(agent, id) else { return Ok(()) };
+        if self.store.is_written(&next) {
+            let text = format!("this conversation goes on in the background as {next}: move that");
+            return Err(ApiError::invalid(text));
+        }
+        self.context.presence.assign(&key(agent, id), &key(agent, id));
+        self.close(agent, &next).await;
+        Ok(())
     }
 }

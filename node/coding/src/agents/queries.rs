@@ -14,19 +14,15 @@ use nexus_contract::agents::{
 use nexus_contract::coding::{AgentsView, Followed, Stopped};
 use nexus_contract::rights::Access;
 use nexus_contract::{ApiError, Reason};
-use serde::Serialize;
 use serde_json::Value;
 use tokio::time::{Instant, timeout};
 
+use super::Agents;
 use super::paging::{PAGE_MAX, Reply};
 use crate::access::permissions::Rights;
-use crate::transfer::archives::failed;
-use crate::{Agents, Asker, Question, Wanted};
+use crate::protocol::{Asker, Question, RUNS, Wanted, failed, json, shortened};
+use crate::sessions::ids::{no_session, own_part};
 
-/// How many runs a list has.
-pub const RUNS: usize = 20;
-/// How much of a run's output a list shows.
-const OUTPUT_CHARS: usize = 4_000;
 /// How many messages of a session are sent at a time.
 const MESSAGES: usize = 400;
 /// How long a question waits for news; whoever wants to know more asks again.
@@ -53,12 +49,12 @@ impl Agents {
             Question::Session { agent, id, before, limit, since } => {
                 let page = Page { before, limit: limit.unwrap_or(MESSAGES).min(MESSAGES) };
                 if let Some(since) = since {
-                    let id = self.latest(agent, id.clone());
+                    let id = self.store.latest(agent, id.clone());
                     self.check_session(asker, Access::Read, agent, &id).await?;
                     self.wait_for_change(agent, &id, since).await;
                 }
                 // It may have been taken back meanwhile.
-                let id = self.latest(agent, id);
+                let id = self.store.latest(agent, id);
                 let rights = self.check_session(asker, Access::Read, agent, &id).await?;
                 let mut found = self.transcript(agent, id, page).await?;
                 found.runs.retain(|run| rights.covers(Access::Read, run.agent, &run.workspace));
@@ -77,8 +73,12 @@ impl Agents {
                 json(&Followed { run, events })
             }
             Question::Send { id, order } => json(&self.take_order(asker, id, order).await?),
-            Question::Approval { id } => json(&self.approvals.contents(&id).unwrap_or_default()),
-            Question::Choose { id, answers } => json(&self.approvals.keep(&id, asker.by, answers)?),
+            Question::Approval { id } => {
+                json(&self.approvals.dialogs.contents(&id).unwrap_or_default())
+            }
+            Question::Choose { id, answers } => {
+                json(&self.approvals.dialogs.keep(&id, asker.by, answers)?)
+            }
             Question::Stop { run } => json(&self.stop(asker, &run)?),
             Question::Interrupt { agent, id, close } => {
                 json(&self.stop_turn(asker, agent, id, close).await?)
@@ -87,10 +87,10 @@ impl Agents {
             Question::Usage { .. } if !rights.has_everywhere(Access::Read) => {
                 Err(self.door.beyond(asker, &rights, Access::Read))
             }
-            Question::Usage { per, days } => json(&self.usage_here(per, days).await?),
+            Question::Usage { per, days } => json(&self.usage.usage_here(per, days).await?),
             Question::Move(step) => self.step(asker, step).await,
             Question::Admit(request) => json(&self.admit(asker, request).await?),
-            Question::AtWork { agent, id } => json(&self.is_at_work(agent, &id)),
+            Question::AtWork { agent, id } => json(&self.claims.is_at_work(agent, &id)),
         }
     }
 
@@ -98,7 +98,7 @@ impl Agents {
         let runs = self.runs.list(usize::MAX).into_iter();
         let runs = runs.filter(|run| reaches(asker, &rights, Access::Read, run));
         let runs = runs.take(RUNS).map(shortened).collect();
-        let (agents, endpoints) = (self.programs.agents(fresh).await, self.endpoint_views());
+        let (agents, endpoints) = (self.programs.agents(fresh).await, self.models.endpoint_views());
         let requests = self.guests_for(asker);
         AgentsView { agents, endpoints, runs, may: rights.0, requests, device: None }
     }
@@ -113,7 +113,11 @@ impl Agents {
     ) -> Result<Rights, ApiError> {
         let rights = self.door.check(asker, &[access])?;
         let is_covered = rights.has_everywhere(access)
-            || rights.covers(access, agent, &self.origin_of(agent, id).await?.session.workspace);
+            || rights.covers(
+                access,
+                agent,
+                &self.store.origin_of(agent, id).await?.session.workspace,
+            );
         if is_covered { Ok(rights) } else { Err(self.door.beyond(asker, &rights, access)) }
     }
 
@@ -141,15 +145,15 @@ impl Agents {
         id: String,
         close: bool,
     ) -> Result<Stopped, ApiError> {
-        self.origin_of(agent, &id).await?;
+        self.store.origin_of(agent, &id).await?;
         self.check_session(asker, Access::Stop, agent, &id).await?;
         if !asker.is_person() {
             let text = "only people may stop what somebody else has begun";
             return Err(ApiError::because(Reason::NotAllowed, text));
         }
-        let id = self.successor(agent, &id).unwrap_or(id);
+        let id = self.store.successor(agent, &id).unwrap_or(id);
         let Stopped { stopped } = self.interrupt(asker, (agent, &id)).await?;
-        let is_closed = close && self.close(agent, &id).await;
+        let is_closed = close && self.terminals.close(agent, &id).await;
         Ok(Stopped { stopped: stopped || is_closed })
     }
 
@@ -162,7 +166,7 @@ impl Agents {
     ) -> Result<Changes, ApiError> {
         let rights = self.check_session(asker, Access::Read, agent, id).await?;
         let beyond = self.door.beyond(asker, &rights, Access::Read);
-        let folder = self.origin_of(agent, id).await?.folder;
+        let folder = self.store.origin_of(agent, id).await?.folder;
         let look = move || {
             let text = "nobody knows the folder of this session";
             let folder = folder.ok_or_else(|| ApiError::internal(text))?;
@@ -183,19 +187,8 @@ impl Agents {
         self.jobs.blocking("read changes", look).await.map_err(failed).flatten()
     }
 
-    /// Reads what the programs have written down.
-    pub(crate) async fn look<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&Sessions, SystemTime) -> T + Send + 'static,
-    ) -> Result<T, ApiError> {
-        let sessions = Arc::clone(&self.sessions);
-        let now = SystemTime::UNIX_EPOCH + Duration::from_millis(self.clock.wall_millis());
-        let read = self.jobs.blocking("read sessions", move || work(&sessions, now)).await;
-        read.map_err(ApiError::internal)
-    }
-
     async fn list(&self, rights: Rights, wanted: Wanted) -> Result<Reply<Session>, ApiError> {
-        let (id, skip) = (wanted.id.map(|id| self.written_as(id)), wanted.skip);
+        let (id, skip) = (wanted.id.map(|id| self.store.written_as(id)), wanted.skip);
         let wanted = sessions::Wanted {
             agent: wanted.agent,
             workspace: wanted.workspace.map(PathBuf::from),
@@ -206,7 +199,7 @@ impl Agents {
             let visible = Some(visible).filter(|_| !rights.has_everywhere(Access::Read));
             all.list_named(own_part(id.as_deref()), &wanted, visible, now)
         };
-        let mut found = self.look(list).await?;
+        let mut found = self.store.look(list).await?;
         self.note_present(found.found.iter_mut().collect()).await?;
         Ok(Reply::new(found, skip))
     }
@@ -223,7 +216,7 @@ impl Agents {
             let visible: Visible<'_> = &|agent, folder| rights.covers(Access::Read, agent, folder);
             all.search_visible(&words, agent, limit, visible, now)
         };
-        let mut hits = self.look(search).await?;
+        let mut hits = self.store.look(search).await?;
         self.note_present(hits.found.iter_mut().map(|hit| &mut hit.session).collect()).await?;
         Ok(Reply::new(hits, skip))
     }
@@ -233,7 +226,8 @@ impl Agents {
         &self,
         mut sessions: Vec<&mut Session>,
     ) -> Result<(), ApiError> {
-        let (open, turns) = (self.in_terminals().await?, self.look(|all, _| all.turns()).await?);
+        let (open, turns) =
+            (self.terminals.in_terminals().await?, self.store.look(|all, _| all.turns()).await?);
         let runs = self.runs.list(usize::MAX);
         for session in &mut sessions {
             session.status = match (turns.get(&session.id), session.status) {
@@ -243,7 +237,7 @@ impl Agents {
             };
             note_work(session, &runs, &open);
         }
-        self.note_moves(self.cluster.node(), sessions.into_iter());
+        self.owners.note_moves(self.cluster.node(), sessions.into_iter());
         Ok(())
     }
 
@@ -254,7 +248,7 @@ impl Agents {
         page: Page,
     ) -> Result<Transcript, ApiError> {
         let wanted = id.clone();
-        let found = self.look(move |all, now| all.read(agent, &wanted, page, now)).await?;
+        let found = self.store.look(move |all, now| all.read(agent, &wanted, page, now)).await?;
         let mut found = found.ok_or_else(|| no_session(agent, &id))?;
         self.note_present(vec![&mut found.session]).await?;
         let of_session = |run: &Run| run.agent == agent && is_about(run, &id);
@@ -271,7 +265,8 @@ impl Agents {
         let was_busy = self.sessions.is_busy(agent, id);
         while Instant::now() < until && self.sessions.is_busy(agent, id) == was_busy {
             let id = id.to_owned();
-            let written = self.look(move |all, _| all.changed(agent, &id)).await.ok().flatten();
+            let written =
+                self.store.look(move |all, _| all.changed(agent, &id)).await.ok().flatten();
             let is_new = |at: SystemTime| {
                 let at = at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
                 (at.as_secs_f64() - since).abs() > 0.000_5
@@ -290,11 +285,6 @@ impl Agents {
 fn reaches(asker: Asker<'_>, rights: &Rights, access: Access, run: &Run) -> bool {
     let is_own = run.from_node == Some(asker.node) && run.by == asker.by;
     (is_own && rights.has(Access::Send)) || rights.covers(access, run.agent, &run.workspace)
-}
-
-/// Returns an id without the program's name that conversations have before it.
-pub(crate) fn own_part(id: Option<&str>) -> &str {
-    id.and_then(|id| id.rsplit(':').next()).unwrap_or_default()
 }
 
 fn is_about(run: &Run, session: &str) -> bool {
@@ -324,24 +314,6 @@ fn note_work(session: &mut Session, runs: &[Run], open: &BTreeSet<String>) {
     {
         session.status = SessionStatus::Active;
     }
-}
-
-/// Returns a run with the end of its output only.
-pub(crate) fn shortened(mut run: Run) -> Run {
-    let count = run.output.chars().count();
-    if count > OUTPUT_CHARS {
-        run.output = run.output.chars().skip(count - OUTPUT_CHARS).collect();
-    }
-    run
-}
-
-pub(crate) fn json(answer: &impl Serialize) -> Result<Value, ApiError> {
-    serde_json::to_value(answer).map_err(ApiError::internal)
-}
-
-pub(crate) fn no_session(agent: AgentKind, id: &str) -> ApiError {
-    let id: String = id.chars().take(64).collect();
-    ApiError::because(Reason::NoSession, format!("{agent} has no session {id:?} on this machine"))
 }
 
 fn no_run(id: &str) -> ApiError {

@@ -20,12 +20,10 @@ use nexus_raft::MemberStatus;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
-use super::archives::Packed;
-use super::steps::{Left, Work};
-use crate::access::revocation::Sender;
+use crate::agents::Agents;
+use crate::agents::transfer::steps::{Left, Work};
 use crate::models::missing;
-use crate::queries::question::Step;
-use crate::{Agents, Question};
+use crate::protocol::{Packed, Question, Sender, Step};
 
 /// What an agent is told that was at work.
 const GO_ON: &str = "You were interrupted because this conversation has moved to another machine, \
@@ -85,7 +83,7 @@ impl Mover {
         self.agents.catch_up().await?;
         let members = self.context.cluster.local_status().members;
         let member = |id: Option<NodeId>| members.iter().find(|it| Some(it.id) == id).cloned();
-        let holder = member(self.agents.holder(agent, id));
+        let holder = member(self.agents.owners.holder(agent, id));
         let awaited = match &holder {
             Some(holder) => {
                 let awaited = Question::Move(Step::Awaited { agent, id: id.to_owned() });
@@ -100,7 +98,7 @@ impl Mover {
     }
 
     fn machine(&self, name: Option<&str>) -> Result<MemberStatus, ApiError> {
-        if let Some(member) = self.agents.member(name)? {
+        if let Some(member) = self.agents.peers.member(name)? {
             return Ok(member);
         }
         let members = self.context.cluster.local_status().members;
@@ -312,7 +310,7 @@ impl Move<'_> {
             // Programs know every failure of this step as `busy`; the reason tells them apart.
             let error = failed.error.with_code(ErrorCode::Busy);
             if error.is(Reason::NotAllowed) && error.field() == Some("node") {
-                return error.with_hint(Hint::GrantSteer { to: self.mover.agents.name() });
+                return error.with_hint(Hint::GrantSteer { to: self.mover.agents.peers.name() });
             }
             error
         })

@@ -14,7 +14,7 @@ pub(crate) async fn note(cluster: &Cluster, command: AgentCommand) -> Result<(),
 }
 
 /// Notes who had an agent do something, and later how that ended.
-pub(super) async fn follow_run(cluster: Cluster, runs: Runs, run: Run) {
+pub(crate) async fn follow_run(cluster: Cluster, runs: Runs, run: Run) {
     let Run { id, agent, .. } = run;
     let agent = agent.id().to_owned();
     let (session, by) = (run.asked_session_id, run.by);

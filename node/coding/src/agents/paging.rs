@@ -9,17 +9,18 @@ use nexus_contract::coding::SessionList;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::{Agents, Question, Wanted};
+use super::Agents;
+use crate::protocol::{Question, Wanted};
 
 /// Maximum number of sessions in one answer.
-pub(super) const PAGE_MAX: usize = 500;
+pub(crate) const PAGE_MAX: usize = 500;
 /// Maximum number of unreadable sessions that a note names.
 const NAMED_MAX: usize = 10;
 
 /// One machine's answer to a list or a search.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(untagged)]
-pub(super) enum Reply<T> {
+pub(crate) enum Reply<T> {
     /// The form of versions up to 0.5, and the answer to them.
     Plain(Vec<T>),
     Page(Listing<T>),
@@ -37,13 +38,13 @@ impl<T> Reply<T> {
 impl Agents {
     /// Fetches one more entry than `limit`, if there is one, with notes about what may be missing.
     /// `question` builds the question from the number of entries to skip and to return.
-    pub(super) async fn fetch_pages<T: DeserializeOwned>(
+    pub(crate) async fn fetch_pages<T: DeserializeOwned>(
         self: &Arc<Self>,
         (by, machine, insists): (&str, Option<&str>, bool),
         limit: usize,
         question: impl Fn(usize, usize) -> Question,
     ) -> Result<(Vec<T>, Vec<String>), ApiError> {
-        let name = machine.map_or_else(|| self.name(), str::to_owned);
+        let name = machine.map_or_else(|| self.peers.name(), str::to_owned);
         let (mut found, wanted) = (Vec::new(), limit.saturating_add(1));
         loop {
             let count = (wanted - found.len()).min(PAGE_MAX);

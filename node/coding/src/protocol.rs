@@ -1,17 +1,20 @@
 //! What can be asked about the agents of a machine. Members send it to each other as JSON.
 
+use std::collections::VecDeque;
+
 use data_encoding::HEXLOWER;
-use nexus_agents::handover::Offer;
-use nexus_contract::agents::{AgentKind, Session};
+use nexus_agents::handover::{Manifest, Offer};
+use nexus_contract::agents::{AgentKind, Run, Session};
+use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::SendRequest;
 use nexus_contract::rights::{Access, RightsRequest};
 use nexus_contract::usage::Per;
+use nexus_contract::{ApiError, Reason};
 use nexus_domain::NodeId;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::access::revocation::Sender;
-use crate::transfer::archives::Packed;
 
 /// What can be asked; the answer of each is a type of the contract.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -273,4 +276,119 @@ impl Question {
             Self::AtWork { .. } => &[],
         }
     }
+}
+
+/// Who asks for something.
+#[derive(Debug, Clone, Copy)]
+pub struct Asker<'a> {
+    /// Whether the owner of the machine is to be asked, if they have not allowed it yet: not for a
+    /// mere list of all machines.
+    pub(crate) insists: bool,
+    /// The machine from which they ask.
+    pub(crate) node: NodeId,
+    /// Who asks there: a person, or a conversation.
+    pub(crate) by: &'a str,
+}
+
+impl Asker<'_> {
+    /// Returns whether it is a person. An agent that has another one do something must not come to
+    /// more than it may do itself: that one can only read, unless people allow it more.
+    pub(crate) fn is_person(&self) -> bool {
+        self.by.starts_with(PERSON)
+    }
+}
+
+pub(crate) fn read<T: DeserializeOwned>(answer: Value) -> Result<T, ApiError> {
+    serde_json::from_value(answer).map_err(|error| {
+        ApiError::because(Reason::NotSupported, format!("the answer cannot be read: {error}"))
+    })
+}
+
+/// A question, as one member sends it to another.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Asked {
+    pub(crate) by: String,
+    pub(crate) question: Question,
+    #[serde(default)]
+    pub(crate) insists: bool,
+}
+
+impl Asked {
+    pub fn new(by: &str, question: Question, insists: bool) -> Self {
+        Self { by: by.to_owned(), question, insists }
+    }
+}
+
+/// A request of another node to this node's coding agents.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum PeerRequest {
+    /// A query or a command.
+    Agents(Asked),
+    /// Send the next part of a session archive.
+    Parcel {
+        /// The archive's ticket.
+        ticket: String,
+        /// The number of bytes that were already received.
+        from: u64,
+    },
+}
+
+/// A caller whose permissions are checked again after the call.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sender {
+    pub node: NodeId,
+    pub by: String,
+}
+
+impl Sender {
+    pub(crate) fn asker(&self) -> Asker<'_> {
+        Asker { node: self.node, by: &self.by, insists: false }
+    }
+}
+
+/// A parcel that can be fetched.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Packed {
+    /// Lets its holder fetch it.
+    pub ticket: String,
+    pub bytes: u64,
+    pub manifest: Manifest,
+    /// The conversation that the session speaks for, whose inbox, meetings and tasks go along.
+    pub conversation: String,
+}
+
+pub(crate) fn json(answer: &impl Serialize) -> Result<Value, ApiError> {
+    serde_json::to_value(answer).map_err(ApiError::internal)
+}
+
+/// Returns a run with the end of its output only.
+pub(crate) fn shortened(mut run: Run) -> Run {
+    let count = run.output.chars().count();
+    if count > OUTPUT_CHARS {
+        run.output = run.output.chars().skip(count - OUTPUT_CHARS).collect();
+    }
+    run
+}
+
+/// How much of a run's output a list shows.
+pub(crate) const OUTPUT_CHARS: usize = 4_000;
+
+/// How many runs a list has.
+pub const RUNS: usize = 20;
+
+/// Adds the newest, and forgets the oldest.
+pub(crate) fn remember<T>(all: &mut VecDeque<T>, new: T) {
+    all.push_front(new);
+    all.truncate(ORDERS_MAX);
+}
+
+/// How many orders are remembered of either kind: more than can work and wait on a machine.
+pub(crate) const ORDERS_MAX: usize = 200;
+
+/// Says why something cannot be packed or put into place.
+pub(crate) fn failed(error: impl std::error::Error) -> ApiError {
+    ApiError::internal(nexus_rt::error_chain(&error))
 }

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use nexus_agents::handover::{self, Offer, Placed};
-use nexus_agents::sessions::Origin;
 use nexus_agents::terminals;
 use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, Freedom, Run, RunStatus};
@@ -14,13 +13,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::archives::{Packed, failed, fetch};
-use super::copies::{key, own_parcel};
+use super::archives::fetch;
+use super::copies::own_parcel;
 use crate::access::audit;
-use crate::access::revocation::Sender;
-use crate::queries::local::{json, no_session};
-use crate::queries::question::Step;
-use crate::{Agents, Asker, Question};
+use crate::agents::Agents;
+use crate::protocol::{Asker, Packed, Question, Sender, Step, failed, json, remember, shortened};
+use crate::sessions::ids::key;
 
 /// How long a turn may take to end before its session moves: a model may be thinking.
 const REST_LIMIT: Duration = Duration::from_secs(180);
@@ -42,10 +40,10 @@ pub(crate) struct Left {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Work {
     /// The turn that was ended, by what it might do.
-    pub(super) turn: Option<Freedom>,
+    pub(crate) turn: Option<Freedom>,
     /// The run of that turn, if nexus started it.
     #[serde(default)]
-    pub(super) turn_run: Option<Run>,
+    pub(crate) turn_run: Option<Run>,
     /// The messages that waited for it, oldest first.
     pub(crate) waiting: Vec<Run>,
 }
@@ -64,7 +62,7 @@ impl Agents {
                     json(&self.await_session(agent, &id, from).await?)
                 }
                 Step::Stay { agent, id } => {
-                    json(&self.catch_up().await.map(|()| self.mark(agent, &id))?)
+                    json(&self.catch_up().await.map(|()| self.owners.mark(agent, &id))?)
                 }
                 Step::Awaited { agent, id } => json(&self.arrivals.awaited(agent, &id)),
                 Step::Leave { agent, id, keeps_senders } => {
@@ -107,10 +105,10 @@ impl Agents {
         from: NodeId,
     ) -> Result<(), ApiError> {
         self.catch_up().await?;
-        if self.closed(agent, id).is_some() {
-            self.close(agent, id).await;
+        if self.owners.closed(agent, id).is_some() {
+            self.terminals.close(agent, id).await;
         }
-        if self.holder(agent, id) != Some(self.cluster.node()) {
+        if self.owners.holder(agent, id) != Some(self.cluster.node()) {
             self.arrivals.note_awaited(agent, id, from)?;
         }
         Ok(())
@@ -121,7 +119,8 @@ impl Agents {
         if self.cluster.ready(LOG_LIMIT).await {
             return Ok(());
         }
-        let text = format!("{} reaches no majority: `nexus status` says whom to wake", self.name());
+        let text =
+            format!("{} reaches no majority: `nexus status` says whom to wake", self.peers.name());
         Err(ApiError::busy(text))
     }
 
@@ -132,7 +131,7 @@ impl Agents {
         packed: &Packed,
         folder: Option<String>,
     ) -> Result<Placed, ApiError> {
-        let member = self.member(Some(from))?.ok_or_else(own_parcel)?;
+        let member = self.peers.member(Some(from))?.ok_or_else(own_parcel)?;
         let file = self.parcels.arriving(packed);
         fetch(&self.cluster, member.id, packed, &file).await?;
         let session = (packed.manifest.agent, packed.manifest.session.as_str());
@@ -150,8 +149,8 @@ impl Agents {
         keeps_senders: bool,
     ) -> Result<Left, ApiError> {
         self.catch_up().await?;
-        self.mark(agent, id);
-        self.recall(agent, id).await?;
+        self.owners.mark(agent, id);
+        self.terminals.recall(agent, id).await?;
         let mut waiting = {
             // An order that was let in before has its run by then.
             let _no_order = self.begun.lock().await;
@@ -160,7 +159,7 @@ impl Agents {
         waiting.retain(|run| run.agent == agent && run.session_id == id);
         let at_work = waiting.iter().find(|run| run.status == RunStatus::Running);
         let freedom = at_work.map_or(Freedom::Edit, |run| run.freedom);
-        let turn_run = at_work.cloned().map(crate::queries::local::shortened);
+        let turn_run = at_work.cloned().map(shortened);
         // An older node would send a guest's prompts in its own name.
         let is_carried =
             |run: &Run| keeps_senders || run.from_node.is_none_or(|it| it == asker.node);
@@ -183,7 +182,7 @@ impl Agents {
         let until = Instant::now() + REST_LIMIT;
         let mut written = None;
         while Instant::now() < until {
-            if self.is_working(agent, id).await? {
+            if self.terminals.is_working(agent, id).await? {
                 // The model may have thought of another one meanwhile.
                 terminals::end_commands(&self.sessions, agent, id).await;
                 written = None;
@@ -200,7 +199,7 @@ impl Agents {
     }
 
     async fn offer(&self, agent: AgentKind, id: &str) -> Result<Offer, ApiError> {
-        let folder = self.origin_of(agent, id).await?.folder;
+        let folder = self.store.origin_of(agent, id).await?.folder;
         let sessions = Arc::clone(&self.sessions);
         let offer = move || {
             let homes = sessions.homes();
@@ -210,7 +209,7 @@ impl Agents {
     }
 
     /// Returns which commits of a session's folder another machine has.
-    pub(super) async fn known_there(
+    pub(crate) async fn known_there(
         self: &Arc<Self>,
         by: &str,
         on: &str,
@@ -239,10 +238,7 @@ impl Agents {
         let packed =
             self.parcels.pack(Arc::clone(&self.sessions), (agent, id), conversation, known).await?;
         let owner = Sender { node: owner.node, by: owner.by.to_owned() };
-        crate::runs::submit::remember(
-            &mut nexus_rt::lock(&self.archives),
-            (packed.ticket.clone(), owner),
-        );
+        remember(&mut nexus_rt::lock(&self.archives), (packed.ticket.clone(), owner));
         Ok(packed)
     }
 
@@ -256,15 +252,12 @@ impl Agents {
         let answer = Box::pin(self.answer(sender.asker(), question)).await;
         if let Some(mut entry) = entry {
             entry.by.clone_from(&sender.by);
-            self.note(audit::answered(entry, &answer), self.door.name(sender.node), self.name());
+            self.audit.note(
+                audit::answered(entry, &answer),
+                self.door.name(sender.node),
+                self.peers.name(),
+            );
         }
         answer
-    }
-
-    /// Returns where a session comes from, whoever has it open.
-    pub(crate) async fn origin_of(&self, agent: AgentKind, id: &str) -> Result<Origin, ApiError> {
-        let wanted = id.to_owned();
-        let found = self.look(move |all, _| all.origin(agent, &wanted)).await?;
-        found.ok_or_else(|| no_session(agent, id))
     }
 }

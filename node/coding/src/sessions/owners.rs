@@ -1,17 +1,45 @@
 //! Which machine may write into a session that has moved (decision 133).
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use nexus_adapter::hook::closed;
 use nexus_contract::agents::{AgentKind, Session};
 use nexus_contract::{ApiError, Reason};
 use nexus_domain::{NodeId, agents};
 use nexus_node_config::folder::write_whole;
+use nexus_node_core::Context;
 use nexus_node_core::machines::Machines;
 
-use crate::Agents;
+use super::arrivals::Arrivals;
+use super::ids::session;
+use super::store::SessionStore;
+use crate::peers::Peers;
 
-impl Agents {
+/// Tracks which machine may write to a session that has moved.
+#[derive(Debug)]
+pub(crate) struct SessionOwners {
+    context: Context,
+    arrivals: Arc<Arrivals>,
+    peers: Arc<Peers>,
+    store: Arc<SessionStore>,
+}
+
+impl SessionOwners {
+    pub(crate) fn new(
+        context: &Context,
+        arrivals: &Arc<Arrivals>,
+        peers: &Arc<Peers>,
+        store: &Arc<SessionStore>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            context: context.clone(),
+            arrivals: Arc::clone(arrivals),
+            peers: Arc::clone(peers),
+            store: Arc::clone(store),
+        })
+    }
+
     /// Returns why nobody may write into a session on this machine, and what to do, if that is so.
     pub(crate) fn closed(&self, agent: AgentKind, session: &str) -> Option<String> {
         let why = match self.elsewhere(agent, session) {
@@ -21,44 +49,45 @@ impl Agents {
                 "this session is on its way to this machine; if it does not come".to_owned()
             }
         };
-        Some(format!("{why}: nexus move {session} --to {}", self.name()))
+        Some(format!("{why}: nexus move {session} --to {}", self.peers.name()))
     }
 
     /// Returns the folder of a conversation that was moved here; `None` while it is on its way.
     pub(crate) async fn arrived_in(&self, id: &str) -> Result<Option<PathBuf>, ApiError> {
         let lost = || ApiError::because(Reason::NoSession, format!("{id} has no folder here"));
-        let (agent, session) = crate::usage::session(id).ok_or_else(lost)?;
+        let (agent, session) = session(id).ok_or_else(lost)?;
         if self.closed(agent, &session).is_some() {
             return Ok(None);
         }
-        self.origin_of(agent, &session).await?.folder.ok_or_else(lost).map(Some)
+        self.store.origin_of(agent, &session).await?.folder.ok_or_else(lost).map(Some)
     }
 
     /// Writes down whether a session is closed here, for hooks that find no node.
-    pub fn mark(&self, agent: AgentKind, session: &str) {
-        let file = closed::file(&self.data, session);
+    pub(crate) fn mark(&self, agent: AgentKind, session: &str) {
+        let file = closed::file(&self.context.data, session);
         let Some(why) = self.closed(agent, session) else {
             // Most never had one.
             std::fs::remove_file(file).ok();
             return;
         };
         // If the folder cannot be made, the next line says so.
-        std::fs::create_dir_all(self.data.join(closed::FOLDER)).ok();
+        std::fs::create_dir_all(self.context.data.join(closed::FOLDER)).ok();
         if let Err(error) = write_whole(&file, why.as_bytes(), 0o600) {
             tracing::warn!(%error, session, "a moved session is closed only while this node runs");
         }
     }
 
     /// Returns the machine that the log names for a session: it has one once the session has moved.
-    pub fn holder(&self, agent: AgentKind, session: &str) -> Option<NodeId> {
-        let read = self.cluster.read_local(|view| agents::holder(view, agent.id(), session));
+    pub(crate) fn holder(&self, agent: AgentKind, session: &str) -> Option<NodeId> {
+        let read =
+            self.context.cluster.read_local(|view| agents::holder(view, agent.id(), session));
         read.ok().flatten().map(|holder| holder.node)
     }
 
     /// Returns the machine on which a session goes on, if that is not this one.
-    pub fn elsewhere(&self, agent: AgentKind, session: &str) -> Option<String> {
-        let own = self.cluster.node();
-        let read = self.cluster.read_local(|view| {
+    pub(crate) fn elsewhere(&self, agent: AgentKind, session: &str) -> Option<String> {
+        let own = self.context.cluster.node();
+        let read = self.context.cluster.read_local(|view| {
             let holder = agents::holder(view, agent.id(), session)?;
             let other = holder.filter(|holder| holder.node != own);
             other.map(|holder| Ok(Machines::load(view)?.name(holder.node))).transpose()
@@ -73,7 +102,7 @@ impl Agents {
         machine: NodeId,
         sessions: impl Iterator<Item = &'a mut Session>,
     ) {
-        let noted = self.cluster.read_local(|view| {
+        let noted = self.context.cluster.read_local(|view| {
             let mut machines = None;
             for session in sessions {
                 let holder = agents::holder(view, session.agent.id(), &session.id)?;
@@ -90,10 +119,5 @@ impl Agents {
         if let Err(error) = noted {
             tracing::warn!(%error, "where sessions go on cannot be read");
         }
-    }
-
-    /// Returns this machine's name.
-    pub fn name(&self) -> String {
-        self.door.name(self.cluster.node())
     }
 }

@@ -1,5 +1,8 @@
 //! What the owner of a machine lets others do with its coding agents.
 
+mod changes;
+mod enforcement;
+
 use std::path::Path;
 use std::sync::Arc;
 
@@ -7,32 +10,21 @@ use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::{Access, Grant, GrantList, RightsRequest, Terms};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::agents as logged;
-use nexus_domain::command::agents::{AgentCommand, Level, Right, Who};
+use nexus_domain::command::agents::{AgentCommand, Level, Who};
 use nexus_domain::{Command, conversations};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context, errors};
 use nexus_node_format::time;
 
-use crate::{Agents, Question};
-
-/// Means everybody.
-pub(super) const ALL: &str = "all";
-
-/// Each right, and what the log calls it.
-const RIGHTS: [(Access, Right); 6] = [
-    (Access::Read, Right::Read),
-    (Access::Send, Right::Send),
-    (Access::Stop, Right::Stop),
-    (Access::Full, Right::Full),
-    (Access::Approve, Right::Approve),
-    (Access::Steer, Right::Steer),
-];
+use crate::access::permissions::{ALL, RIGHTS};
+use crate::agents::Agents;
+use crate::protocol::Question;
 
 /// Grants, revokes and expires permissions for this machine's agents.
 #[derive(Debug, Clone)]
 pub struct Grants {
-    pub(super) context: Context,
-    pub(super) agents: Arc<Agents>,
+    pub(crate) context: Context,
+    pub(crate) agents: Arc<Agents>,
 }
 
 impl Grants {
@@ -79,13 +71,13 @@ impl Grants {
         mut request: RightsRequest,
         request_id: Option<&str>,
     ) -> Result<GrantList, ApiError> {
-        if let Some(member) = self.agents.member(request.device.take().as_deref())? {
+        if let Some(member) = self.agents.peers.member(request.device.take().as_deref())? {
             return self.agents.ask(by, Some(&member.name), Question::Admit(request)).await;
         }
         self.grant_here(by, &request, request_id).await
     }
 
-    pub(super) async fn grant_here(
+    pub(crate) async fn grant_here(
         &self,
         by: &str,
         request: &RightsRequest,
@@ -113,7 +105,7 @@ impl Grants {
     }
 
     /// Writes down what somebody may do from now on.
-    pub(super) async fn write_grant(
+    pub(crate) async fn write_grant(
         &self,
         by: &str,
         who: &Who,
@@ -142,7 +134,7 @@ impl Grants {
             let bound = self.agents.door.bound_person(&lower).filter(|_| !is_name);
             return Ok(bound.unwrap_or(Who::Person(lower)));
         }
-        match self.agents.member(Some(word.trim())) {
+        match self.agents.peers.member(Some(word.trim())) {
             Ok(Some(member)) => Ok(Who::Member(member.id)),
             Ok(None) => {
                 let text = format!("{word} is this machine: its own people may do everything here");
@@ -154,19 +146,6 @@ impl Grants {
             }
         }
     }
-}
-
-/// Returns terms as the log has them.
-pub(super) fn of_log(terms: &logged::Terms) -> Terms {
-    let rights = RIGHTS.into_iter().filter(|(_, right)| terms.rights.contains(right));
-    let agents = terms.agents.iter().filter_map(|agent| agent.parse().ok()).collect();
-    let read = Terms {
-        rights: rights.map(|(access, _)| access).collect(),
-        agents,
-        folders: terms.folders.clone(),
-    };
-    // Rights to agents that only a newer program knows are none to all the others.
-    if read.agents.is_empty() == terms.agents.is_empty() { read } else { Terms::default() }
 }
 
 /// Returns the command for terms: one that older clusters know, where there is one.
@@ -184,7 +163,7 @@ pub(crate) fn command(who: Who, terms: &Terms) -> AgentCommand {
 }
 
 /// Converts terms for the log.
-pub(super) fn to_log(terms: &Terms) -> logged::Terms {
+pub(crate) fn to_log(terms: &Terms) -> logged::Terms {
     let rights = RIGHTS.into_iter().filter(|(access, _)| terms.rights.contains(access));
     logged::Terms {
         rights: rights.map(|(_, right)| right).collect(),

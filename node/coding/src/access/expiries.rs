@@ -1,0 +1,175 @@
+//! Expiries of grants in `lent.json`, for clusters below state version 7.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use nexus_contract::ApiError;
+use nexus_contract::rights::{Access, Terms};
+use nexus_domain::command::agents::Who;
+use nexus_rt::state_file::StateFile;
+use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
+
+use super::permissions::ALL;
+use crate::json_file::Persisted;
+
+/// The expiries that are not in the log, by grantee: a node id, a person, or all.
+#[derive(Debug)]
+pub(crate) struct Lent {
+    pub(crate) all: Persisted<BTreeMap<String, Loan>>,
+    /// Set from finding a damaged file until the grants it may have limited are revoked.
+    pub(crate) is_lost: AtomicBool,
+    /// Keeps `is_lost` across a restart.
+    pub(crate) lost_marker: StateFile,
+    pub(crate) changed: Notify,
+    /// Held while grants change, so that an expiry undoes nothing that came later.
+    pub(crate) changing: tokio::sync::Mutex<()>,
+}
+
+impl Lent {
+    /// Loads the expiries from a data folder.
+    pub(crate) fn open(folder: &Path) -> Self {
+        let lost_marker = StateFile::new(folder.join("lent.lost"));
+        let mut is_lost = lost_marker.path().exists();
+        let all = Persisted::open_or_else(folder.join("lent.json"), || {
+            is_lost = true;
+            if let Err(error) = lost_marker.save(b"") {
+                tracing::error!("cannot write {}: {error}", lost_marker.path().display());
+            }
+        });
+        let (is_lost, changing) = (is_lost.into(), tokio::sync::Mutex::default());
+        Self { all, is_lost, lost_marker, changed: Notify::new(), changing }
+    }
+
+    /// Returns the current expiries.
+    pub(crate) fn snapshot(&self) -> Expiries {
+        Expiries((!self.is_lost.load(Ordering::SeqCst)).then(|| self.all.read().clone()))
+    }
+
+    /// Stores or removes an expiry; nothing changes if the file cannot be written.
+    pub(crate) fn set(&self, who: &Who, loan: Option<Loan>) -> Result<(), ApiError> {
+        if loan.is_none() && self.get(who).is_none() {
+            return Ok(());
+        }
+        self.all.try_change(|all| {
+            all.remove(&key(who));
+            all.extend(loan.map(|loan| (key(who), loan)));
+            Ok(())
+        })?;
+        self.changed.notify_one();
+        Ok(())
+    }
+
+    pub(crate) fn get(&self, who: &Who) -> Option<Loan> {
+        self.all.read().get(&key(who)).cloned()
+    }
+}
+
+/// The expiries at one moment; `None` if they are lost.
+pub(crate) struct Expiries(Option<BTreeMap<String, Loan>>);
+
+impl Expiries {
+    /// Returns the current terms and the expiry of a grant that is permanent in the log.
+    pub(crate) fn apply(&self, who: &Who, logged: Terms, now: u64) -> (Terms, Option<u64>) {
+        match self.0.as_ref().map(|all| all.get(&key(who))) {
+            None => (Terms::default(), None),
+            Some(None) => (logged, None),
+            Some(Some(loan)) if loan.until <= now => (loan.before(), None),
+            Some(Some(loan)) => (logged, Some(loan.until)),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Loan {
+    /// Until when, milliseconds since 1970.
+    pub(crate) until: u64,
+    /// What they may do afterwards, as before.
+    pub(crate) before: Option<Before>,
+    /// Who has allowed it.
+    pub(crate) by: String,
+}
+
+impl Loan {
+    pub(crate) fn before(&self) -> Terms {
+        match self.before.clone() {
+            Some(Before::Level(access)) => access.into(),
+            Some(Before::Terms(terms)) => terms,
+            None => Terms::default(),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(untagged)]
+pub(crate) enum Before {
+    /// As nexus 0.3 and 0.4 write it.
+    Level(Access),
+    Terms(Terms),
+}
+
+pub(crate) fn key(who: &Who) -> String {
+    match who {
+        Who::Everybody => ALL.to_owned(),
+        Who::Member(node) => node.to_string(),
+        Who::Person(person) => person.clone(),
+        Who::PersonAt(person, node) => format!("{person}/{node}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_loan_outlives_the_node_and_ends() {
+        let folder = tempfile::tempdir().unwrap();
+        let before = Terms { folders: vec!["/srv".into()], ..Access::Send.into() };
+        let loan = |until| {
+            let before = Some(Before::Terms(before.clone()));
+            Some(Loan { until, before, by: "person:anna".to_owned() })
+        };
+        let guests = [Who::Member(1), Who::Person("person:ben".into()), Who::Everybody];
+        let lent = Lent::open(folder.path());
+        for (who, until) in guests.iter().zip([50, 55, 70]) {
+            lent.set(who, loan(until)).unwrap();
+        }
+        let (lent, steer) = (Lent::open(folder.path()), Terms::from(Access::Steer));
+        let at = |lent: &Lent, now| lent.snapshot().apply(&guests[0], steer.clone(), now);
+        assert_eq!(at(&lent, 49), (steer.clone(), Some(50)));
+        assert_eq!(at(&lent, 50), (before.clone(), None));
+        lent.set(&guests[0], None).unwrap();
+        assert_eq!(at(&Lent::open(folder.path()), 50), (steer.clone(), None));
+        std::fs::write(folder.path().join("lent.json"), "{").unwrap();
+        for _start in 0..2 {
+            assert_eq!(at(&Lent::open(folder.path()), 0), (Terms::default(), None));
+        }
+    }
+
+    #[test]
+    fn a_write_that_may_be_lost_prolongs_no_loan_and_brings_back_nothing_that_was_denied() {
+        let (read, steer) = (Terms::from(Access::Read), Terms::from(Access::Steer));
+        let shown = |(meanwhile, afterwards): (Option<Loan>, Option<Loan>)| {
+            [meanwhile, afterwards].map(|loan| loan.map(|loan| (loan.until, loan.before())))
+        };
+        let (_, hour) = loans(None, Some(read.clone()), (&steer, Some(60)), "anna");
+        let next =
+            |terms, until| shown(loans(hour.as_ref(), Some(steer.clone()), (terms, until), "anna"));
+        assert_eq!(next(&read, Some(900)), [Some((60, read.clone())), Some((900, read.clone()))]);
+        let nothing = Terms::default();
+        assert_eq!(next(&nothing, None), [Some((60, Terms::default())), None]);
+        assert_eq!(shown(loans(None, None, (&steer, None), "anna")), [None, None]);
+    }
+
+    #[test]
+    fn loans_of_older_programs_are_read() {
+        let folder = tempfile::tempdir().unwrap();
+        let written = r#"{"7":{"until":5,"before":"read","by":"person:anna"},
+            "9":{"until":5,"before":null,"by":"person:anna"}}"#;
+        std::fs::write(folder.path().join("lent.json"), written).unwrap();
+        let lent = Lent::open(folder.path());
+        let after = |node| lent.snapshot().apply(&Who::Member(node), Access::Steer.into(), 5).0;
+        assert_eq!([after(7), after(9)], [Access::Read.into(), Terms::default()]);
+    }
+}

@@ -1,0 +1,242 @@
+//! Routes requests about coding agents, and executes those for this machine.
+//!
+//! The modules here implement the requests, with the state that the lower layers own.
+
+mod confirmation;
+mod events;
+mod interrupts;
+mod lists;
+mod paging;
+mod queries;
+pub(crate) mod remote_approval;
+mod revocation;
+mod submit;
+pub mod tool;
+pub(crate) mod transfer;
+mod usage;
+pub(crate) mod watch;
+
+use std::collections::VecDeque;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+
+use confirmation::Consents;
+use lists::Known;
+use nexus_agents::programs::Programs;
+use nexus_agents::runs::Runs;
+use nexus_agents::sessions::Sessions;
+use nexus_contract::audit::AuditEntry;
+use nexus_contract::ApiError;
+use nexus_node_config::AgentRules;
+use nexus_node_core::Context;
+use nexus_node_core::hook::{Kind, ParsedHook};
+use nexus_node_core::presence::Presence;
+use nexus_raft::Cluster;
+use nexus_rt::{Clock, Jobs};
+use remote_approval::Admissions;
+use serde::de::DeserializeOwned;
+use submit::Begun;
+use transfer::archives::Parcels;
+use transfer::copies::Copies;
+
+use crate::access::audit::{self, AuditLog};
+use crate::access::control::Door;
+use crate::approvals::pending::Approvals;
+use crate::approvals::prompts::People;
+use crate::models::Models;
+use crate::peers::Peers;
+use crate::protocol::{Asked, Asker, Question, Sender, read};
+use crate::runs::remote::{RemoteRuns, Sent};
+use crate::runs::shared_home::Claims;
+use crate::sessions::arrivals::Arrivals;
+use crate::sessions::owners::SessionOwners;
+use crate::sessions::store::SessionStore;
+use crate::sessions::terminals::Terminals;
+use crate::usage::Usage;
+
+/// Routes requests about coding agents to their machine, and executes those for this one.
+#[derive(Debug)]
+pub struct Agents {
+    cluster: Cluster,
+    clock: Arc<dyn Clock>,
+    jobs: Jobs,
+    /// The data folder.
+    data: PathBuf,
+    presence: Arc<Presence>,
+    sessions: Arc<Sessions>,
+    programs: Arc<Programs>,
+    runs: Runs,
+    store: Arc<SessionStore>,
+    arrivals: Arc<Arrivals>,
+    claims: Arc<Claims>,
+    /// The cluster's machines.
+    pub peers: Arc<Peers>,
+    /// The permissions for this machine's agents.
+    pub door: Door,
+    /// The audit log.
+    pub audit: Arc<AuditLog>,
+    /// The open permission prompts.
+    pub approvals: Arc<Approvals>,
+    /// The sessions that are open in terminals.
+    pub terminals: Arc<Terminals>,
+    /// The added models.
+    pub models: Arc<Models>,
+    /// The runs that were started from here on other machines.
+    pub remote_runs: Arc<RemoteRuns>,
+    pub(crate) owners: Arc<SessionOwners>,
+    pub(crate) usage: Arc<Usage>,
+    /// The latest requests for runs, each with its run.
+    begun: tokio::sync::Mutex<VecDeque<Begun>>,
+    /// Decisions on access requests that approvers on other machines have made.
+    pub(crate) admissions: Admissions,
+    /// People's confirmations of agents' requests, if `confirmOrders` is set.
+    consents: Option<Consents>,
+    /// The last session list of each other machine.
+    known: Mutex<Known>,
+    /// Session archives that wait to be fetched.
+    parcels: Parcels,
+    /// The tickets of the latest session archives, each with the caller it was packed for.
+    archives: Mutex<VecDeque<(String, Sender)>>,
+    /// Copies of sessions on other machines.
+    copies: Copies,
+    /// Held while a copy is sent.
+    copying: tokio::sync::Mutex<()>,
+}
+
+impl Agents {
+    /// Creates it; nothing of the agents is read before somebody asks.
+    pub fn new(context: &Context, rules: &AgentRules) -> Arc<Self> {
+        let Context { cluster, clock, jobs, presence, data, .. } = context.clone();
+        let data = &*data;
+        let (homes, home) =
+            (nexus_node_config::agent_homes(), nexus_node_config::home().unwrap_or_default());
+        let sessions = Arc::new(Sessions::new(homes.clone()));
+        let programs =
+            Arc::new(Programs::new(homes, Some(nexus_node_config::search_path()), &home));
+        let runs = Runs::with_limits(
+            data.join("coding"),
+            Arc::clone(&programs),
+            jobs.clone(),
+            Arc::clone(&clock),
+            rules.limits(),
+        );
+        let door = Door::new(cluster.clone(), Arc::clone(&clock), data, rules.rights.clone());
+        let parcels = Parcels::new(data.join("coding/parcels"), jobs.clone());
+        let arrivals = Arc::new(Arrivals::open(&data.join("coding")));
+        sessions.restore_folders(arrivals.placed());
+        let peers = Peers::new(context);
+        let store = SessionStore::new(context, &sessions);
+        let owners = SessionOwners::new(context, &arrivals, &peers, &store);
+        let terminals = Terminals::new(context, &sessions, &runs, &store, &owners);
+        let approvals = Approvals::new(context, &sessions, &runs, &terminals);
+        let models = Models::new(context, &runs, &programs, &peers);
+        let usage = Usage::new(context, &arrivals, &peers, &store);
+        let audit = AuditLog::new(context);
+        let remote_runs = RemoteRuns::new(context, &peers, &audit);
+        let claims = Claims::new(context, &runs, &peers, &owners);
+        runs.answer_with(Arc::new(People(Arc::downgrade(&approvals))));
+        Arc::new(Self {
+            cluster,
+            clock,
+            jobs,
+            data: data.to_owned(),
+            presence,
+            sessions,
+            programs,
+            runs,
+            store,
+            arrivals,
+            claims,
+            peers,
+            door,
+            audit,
+            approvals,
+            terminals,
+            models,
+            remote_runs,
+            owners,
+            usage,
+            begun: tokio::sync::Mutex::default(),
+            admissions: Admissions::default(),
+            consents: rules.confirms_orders.then(Consents::default),
+            known: Mutex::default(),
+            parcels,
+            archives: Mutex::default(),
+            copies: Copies::open(data.join("coding/copies")),
+            copying: tokio::sync::Mutex::default(),
+        })
+    }
+
+    /// Asks a machine about its agents; without a name, this one.
+    ///
+    /// # Errors
+    /// If the machine refuses, or does not answer.
+    pub async fn ask<T: DeserializeOwned>(
+        self: &Arc<Self>,
+        by: &str,
+        machine: Option<&str>,
+        question: Question,
+    ) -> Result<T, ApiError> {
+        self.put(by, machine, question, true).await
+    }
+
+    async fn put<T: DeserializeOwned>(
+        self: &Arc<Self>,
+        by: &str,
+        machine: Option<&str>,
+        question: Question,
+        insists: bool,
+    ) -> Result<T, ApiError> {
+        let sent_to = question.run().and_then(|run| self.remote_runs.sent_to(run));
+        let machine = machine.filter(|name| !name.is_empty()).or(sent_to.as_deref());
+        let member = self.peers.member(machine)?;
+        let is_send = matches!(question, Question::Send { .. });
+        // What a machine's own people look at is nobody's concern.
+        let entry = audit::of_question(&question);
+        let entry = entry.filter(|entry| member.is_some() || audit::is_order(entry));
+        let answer = match &member {
+            Some(member) => self.peers.ask_member(member, Asked::new(by, question, insists)).await,
+            None => {
+                let asker = Asker { node: self.cluster.node(), by, insists };
+                Box::pin(self.answer(asker, question)).await
+            }
+        };
+        let machine = member.map(|member| member.name);
+        if let Some(entry) = entry {
+            let entry = AuditEntry { by: by.to_owned(), ..audit::answered(entry, &answer) };
+            self.audit.note(
+                entry,
+                self.peers.name(),
+                machine.clone().unwrap_or_else(|| self.peers.name()),
+            );
+        }
+        let answer = answer?;
+        if let Some(machine) = machine.filter(|_| is_send) {
+            self.remote_runs.note_sent(Sent {
+                machine,
+                by: by.to_owned(),
+                run: read(answer.clone())?,
+            });
+        }
+        read(answer)
+    }
+
+    /// Learns from a hook what a conversation does.
+    pub fn hear(self: &Arc<Self>, event: &ParsedHook) {
+        self.approvals.dialogs.hear(event);
+        self.terminals.state.hear(event);
+        let agent = event.agent();
+        if event.kind() == Kind::Prompt {
+            self.owners.mark(agent, event.session());
+        }
+        self.runs.watch_approvals(agent);
+        if matches!(event.kind(), Kind::Stop | Kind::Interrupted | Kind::End) {
+            self.renew_soon(agent, event.session());
+        }
+    }
+
+    /// Stops every run: the node stops.
+    pub async fn shutdown(&self) {
+        self.runs.shutdown().await;
+    }
+}

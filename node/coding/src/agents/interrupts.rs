@@ -1,0 +1,26 @@
+//! Interrupts the current turn of a session.
+
+use nexus_agents::terminals;
+use nexus_contract::ApiError;
+use nexus_contract::agents::AgentKind;
+use nexus_contract::coding::Stopped;
+
+use super::Agents;
+use crate::protocol::Asker;
+
+impl Agents {
+    /// Ends the turn that goes on in a session.
+    pub(crate) async fn interrupt(
+        &self,
+        asker: Asker<'_>,
+        (agent, id): (AgentKind, &str),
+    ) -> Result<Stopped, ApiError> {
+        let stopped = self.terminals.is_working(agent, id).await?;
+        if stopped && !self.runs.interrupt(agent, id).await {
+            self.terminals.state.halt(id, asker.by);
+            self.approvals.dialogs.wake();
+            terminals::end_commands(&self.sessions, agent, id).await;
+        }
+        Ok(Stopped { stopped })
+    }
+}

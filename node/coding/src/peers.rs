@@ -1,0 +1,114 @@
+//! The cluster's machines, and requests to their coding agents.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_contract::error::coding::PeerError;
+use nexus_contract::moving::MOVE_LIMIT;
+use nexus_contract::{ApiError, Hint, Reason};
+use nexus_node_core::machines::Machines;
+use nexus_node_core::{Context, peer};
+use nexus_node_format::join_names;
+use nexus_raft::{AskError, MemberState, MemberStatus};
+use serde_json::Value;
+
+use crate::protocol::{Asked, PeerRequest, Question};
+
+/// How long a machine may take for an answer: some wait for news.
+pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(25);
+
+/// Finds the cluster's machines, and sends requests to them.
+#[derive(Debug)]
+pub struct Peers {
+    context: Context,
+}
+
+impl Peers {
+    pub(crate) fn new(context: &Context) -> Arc<Self> {
+        Arc::new(Self { context: context.clone() })
+    }
+
+    /// Returns this machine's name.
+    pub fn name(&self) -> String {
+        let node = self.context.cluster.node();
+        let name = self.context.cluster.read_local(|view| Ok(Machines::load(view)?.name(node)));
+        name.unwrap_or_else(|_unreadable| format!("node {node}"))
+    }
+
+    /// Returns the machine of this name or id; `None` if it is this one.
+    pub(crate) fn member(&self, name: Option<&str>) -> Result<Option<MemberStatus>, ApiError> {
+        let Some(name) = name.filter(|name| !name.is_empty()) else { return Ok(None) };
+        let members = self.context.cluster.local_status().members;
+        if let Some(member) = called(&members, name) {
+            return Ok((member.id != self.context.cluster.node()).then(|| member.clone()));
+        }
+        let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
+        let names = join_names(&names, "and");
+        let text = format!("there is no machine {name:?}: there are {names}");
+        Err(ApiError::because(Reason::NoDevice, text))
+    }
+
+    /// Asks another machine.
+    pub(crate) async fn ask_member(
+        &self,
+        member: &MemberStatus,
+        asked: Asked,
+    ) -> Result<Value, ApiError> {
+        let name = &member.name;
+        if matches!(member.state, MemberState::Asleep | MemberState::Down) {
+            let word = if member.state == MemberState::Asleep { "asleep" } else { "away" };
+            let text = format!("{name} is {word}: wake it, or start its node, first");
+            return Err(ApiError::because(Reason::DeviceOffline, text));
+        }
+        let is_order = matches!(asked.question, Question::Send { .. });
+        // A machine that goes away meanwhile ends its connection long before.
+        let is_long = matches!(asked.question, Question::Move(_));
+        let limit = if is_long { MOVE_LIMIT } else { ANSWER_LIMIT };
+        let asked = PeerRequest::Agents(asked);
+        let put = || peer::put(&self.context.cluster, member.id, &asked, limit);
+        let mut answer = put().await;
+        if is_order && answer.is_err() {
+            // It may have arrived; under the same id it is done once.
+            answer = put().await;
+        }
+        let answer = answer.map_err(|error| unanswered(name, &error))?;
+        let answer: Result<Value, PeerError> =
+            serde_json::from_slice(&answer).map_err(|error| {
+                let text = format!("the answer of {name} cannot be read: {error}");
+                ApiError::because(Reason::NotSupported, text)
+            })?;
+        Ok(answer?)
+    }
+
+    /// Returns the names of all machines, this one first.
+    pub fn members(&self) -> Vec<String> {
+        self.machines().into_iter().map(|member| member.name).collect()
+    }
+
+    /// Returns all machines, this one first.
+    pub(crate) fn machines(&self) -> Vec<MemberStatus> {
+        let mut members = self.context.cluster.local_status().members;
+        members.sort_by_key(|member| (member.id != self.context.cluster.node(), member.id));
+        members
+    }
+}
+
+pub(crate) fn called<'a>(members: &'a [MemberStatus], name: &str) -> Option<&'a MemberStatus> {
+    let by_name = members.iter().find(|member| member.name.eq_ignore_ascii_case(name));
+    by_name.or_else(|| members.iter().find(|member| name.parse() == Ok(member.id)))
+}
+
+/// Returns the error for a machine that did not answer.
+pub(crate) fn unanswered(name: &str, error: &AskError) -> ApiError {
+    tracing::debug!(name, "no answer about agents: {error}");
+    let text = format!("{name} does not answer now");
+    match error {
+        AskError::Unsupported(why) => {
+            ApiError::because(Reason::NotSupported, format!("{text}: {why}"))
+                .with_hint(Hint::Upgrade { machine: name.to_owned() })
+        }
+        AskError::Failed(_) => {
+            ApiError::because(Reason::DeviceOffline, format!("{text}: try again"))
+        }
+    }
+}
