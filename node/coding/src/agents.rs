@@ -21,12 +21,12 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use confirmation::Consents;
-use lists::Known;
+use lists::ListCache;
 use nexus_agents::programs::Programs;
 use nexus_agents::runs::Runs;
 use nexus_agents::sessions::Sessions;
-use nexus_contract::audit::AuditEntry;
 use nexus_contract::ApiError;
+use nexus_contract::audit::AuditEntry;
 use nexus_node_config::AgentRules;
 use nexus_node_core::Context;
 use nexus_node_core::hook::{Kind, ParsedHook};
@@ -35,18 +35,18 @@ use nexus_raft::Cluster;
 use nexus_rt::{Clock, Jobs};
 use remote_approval::Admissions;
 use serde::de::DeserializeOwned;
-use submit::Begun;
-use transfer::archives::Parcels;
+use submit::Submission;
+use transfer::archives::ArchiveStore;
 use transfer::copies::Copies;
 
 use crate::access::audit::{self, AuditLog};
-use crate::access::control::Door;
+use crate::access::control::AccessControl;
 use crate::approvals::pending::Approvals;
-use crate::approvals::prompts::People;
+use crate::approvals::prompts::HumanAnswers;
 use crate::models::Models;
 use crate::peers::Peers;
-use crate::protocol::{Asked, Asker, Question, Sender, read};
-use crate::runs::remote::{RemoteRuns, Sent};
+use crate::protocol::{Asked, Question, Requester, Sender, read};
+use crate::runs::remote::{RemoteRun, RemoteRuns};
 use crate::runs::shared_home::Claims;
 use crate::sessions::arrivals::Arrivals;
 use crate::sessions::owners::SessionOwners;
@@ -72,7 +72,7 @@ pub struct Agents {
     /// The cluster's machines.
     pub peers: Arc<Peers>,
     /// The permissions for this machine's agents.
-    pub door: Door,
+    pub control: AccessControl,
     /// The audit log.
     pub audit: Arc<AuditLog>,
     /// The open permission prompts.
@@ -84,17 +84,18 @@ pub struct Agents {
     /// The runs that were started from here on other machines.
     pub remote_runs: Arc<RemoteRuns>,
     pub(crate) owners: Arc<SessionOwners>,
-    pub(crate) usage: Arc<Usage>,
+    /// The tokens and time that were used.
+    pub usage: Arc<Usage>,
     /// The latest requests for runs, each with its run.
-    begun: tokio::sync::Mutex<VecDeque<Begun>>,
+    submissions: tokio::sync::Mutex<VecDeque<Submission>>,
     /// Decisions on access requests that approvers on other machines have made.
     pub(crate) admissions: Admissions,
     /// People's confirmations of agents' requests, if `confirmOrders` is set.
     consents: Option<Consents>,
     /// The last session list of each other machine.
-    known: Mutex<Known>,
+    known: Mutex<ListCache>,
     /// Session archives that wait to be fetched.
-    parcels: Parcels,
+    archive_store: ArchiveStore,
     /// The tickets of the latest session archives, each with the caller it was packed for.
     archives: Mutex<VecDeque<(String, Sender)>>,
     /// Copies of sessions on other machines.
@@ -120,8 +121,9 @@ impl Agents {
             Arc::clone(&clock),
             rules.limits(),
         );
-        let door = Door::new(cluster.clone(), Arc::clone(&clock), data, rules.rights.clone());
-        let parcels = Parcels::new(data.join("coding/parcels"), jobs.clone());
+        let control =
+            AccessControl::new(cluster.clone(), Arc::clone(&clock), data, rules.rights.clone());
+        let archive_store = ArchiveStore::new(data.join("coding/parcels"), jobs.clone());
         let arrivals = Arc::new(Arrivals::open(&data.join("coding")));
         sessions.restore_folders(arrivals.placed());
         let peers = Peers::new(context);
@@ -134,7 +136,7 @@ impl Agents {
         let audit = AuditLog::new(context);
         let remote_runs = RemoteRuns::new(context, &peers, &audit);
         let claims = Claims::new(context, &runs, &peers, &owners);
-        runs.answer_with(Arc::new(People(Arc::downgrade(&approvals))));
+        runs.answer_with(Arc::new(HumanAnswers(Arc::downgrade(&approvals))));
         Arc::new(Self {
             cluster,
             clock,
@@ -148,7 +150,7 @@ impl Agents {
             arrivals,
             claims,
             peers,
-            door,
+            control,
             audit,
             approvals,
             terminals,
@@ -156,11 +158,11 @@ impl Agents {
             remote_runs,
             owners,
             usage,
-            begun: tokio::sync::Mutex::default(),
+            submissions: tokio::sync::Mutex::default(),
             admissions: Admissions::default(),
             consents: rules.confirms_orders.then(Consents::default),
             known: Mutex::default(),
-            parcels,
+            archive_store,
             archives: Mutex::default(),
             copies: Copies::open(data.join("coding/copies")),
             copying: tokio::sync::Mutex::default(),
@@ -187,8 +189,8 @@ impl Agents {
         question: Question,
         insists: bool,
     ) -> Result<T, ApiError> {
-        let sent_to = question.run().and_then(|run| self.remote_runs.sent_to(run));
-        let machine = machine.filter(|name| !name.is_empty()).or(sent_to.as_deref());
+        let machine_of = question.run().and_then(|run| self.remote_runs.machine_of(run));
+        let machine = machine.filter(|name| !name.is_empty()).or(machine_of.as_deref());
         let member = self.peers.member(machine)?;
         let is_send = matches!(question, Question::Send { .. });
         // What a machine's own people look at is nobody's concern.
@@ -197,8 +199,8 @@ impl Agents {
         let answer = match &member {
             Some(member) => self.peers.ask_member(member, Asked::new(by, question, insists)).await,
             None => {
-                let asker = Asker { node: self.cluster.node(), by, insists };
-                Box::pin(self.answer(asker, question)).await
+                let requester = Requester { node: self.cluster.node(), by, insists };
+                Box::pin(self.answer(requester, question)).await
             }
         };
         let machine = member.map(|member| member.name);
@@ -212,7 +214,7 @@ impl Agents {
         }
         let answer = answer?;
         if let Some(machine) = machine.filter(|_| is_send) {
-            self.remote_runs.note_sent(Sent {
+            self.remote_runs.follow(RemoteRun {
                 machine,
                 by: by.to_owned(),
                 run: read(answer.clone())?,

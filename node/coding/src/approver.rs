@@ -46,7 +46,7 @@ impl Approver {
 
     /// Returns the open requests for access to this machine's agents.
     pub fn access_requests(&self) -> Vec<GrantQuestion> {
-        self.agents.door.questions()
+        self.agents.control.questions()
     }
 
     /// Returns what became of the last questions, the newest first.

@@ -38,26 +38,26 @@ impl Grants {
     /// # Errors
     /// If the local state cannot be read.
     pub fn grants(&self) -> Result<GrantList, ApiError> {
-        let door = &self.agents.door;
+        let control = &self.agents.control;
         let named = |(who, (terms, deadline)): (Who, (Terms, Option<u64>))| {
             let (is_unbound, until) = (matches!(who, Who::Person(_)), deadline.map(time::text));
             let who = match who {
                 Who::Everybody => ALL.to_owned(),
-                Who::Member(node) => door.name(node),
+                Who::Member(node) => control.name(node),
                 Who::Person(person) => person,
-                Who::PersonAt(person, node) => format!("{person}@{}", door.name(node)),
+                Who::PersonAt(person, node) => format!("{person}@{}", control.name(node)),
             };
             Some(Grant { until, any_machine: is_unbound, ..Grant::new(who, terms)? })
         };
-        let in_force = door.in_force().map_err(errors::read_failed)?;
+        let in_force = control.in_force().map_err(errors::read_failed)?;
         let mut grants: Vec<Grant> = in_force.into_iter().filter_map(named).collect();
-        let settled = door.settled.iter().cloned().filter_map(|(who, may)| Grant::new(who, may));
+        let settled = control.settled.iter().cloned().filter_map(|(who, may)| Grant::new(who, may));
         grants.extend(settled.map(|grant| {
             let any_machine =
-                grant.who.starts_with(PERSON) && door.bound_person(&grant.who).is_none();
+                grant.who.starts_with(PERSON) && control.bound_person(&grant.who).is_none();
             Grant { in_settings: true, any_machine, ..grant }
         }));
-        Ok(GrantList { grants, requests: door.questions() })
+        Ok(GrantList { grants, requests: control.questions() })
     }
 
     /// Says what somebody may do with the agents of this machine, or answers what they have asked
@@ -96,7 +96,7 @@ impl Grants {
             Who::PersonAt(person, _) => terms.rights.is_empty() && *person == id,
             Who::Everybody | Who::Member(_) => false,
         };
-        let in_force = self.agents.door.in_force().map_err(errors::read_failed)?;
+        let in_force = self.agents.control.in_force().map_err(errors::read_failed)?;
         for other in in_force.into_keys().filter(is_replaced) {
             self.change_rights(by, &other, &Terms::default(), None, None).await?;
         }
@@ -116,7 +116,7 @@ impl Grants {
         let call =
             Call { request_id, id_is_optional: true, ..Call::new("nexus agents allow", caller) };
         self.context.propose(&call, Command::Agents(command)).await?;
-        self.agents.door.wishes.forget(who);
+        self.agents.control.requests.forget(who);
         Ok(())
     }
 
@@ -131,7 +131,7 @@ impl Grants {
             let known =
                 self.context.cluster.read_local(|view| conversations::caller_row(view, &lower));
             let is_name = !self.has_logged_expiry()? && known.is_ok_and(|row| row.is_some());
-            let bound = self.agents.door.bound_person(&lower).filter(|_| !is_name);
+            let bound = self.agents.control.bound_person(&lower).filter(|_| !is_name);
             return Ok(bound.unwrap_or(Who::Person(lower)));
         }
         match self.agents.peers.member(Some(word.trim())) {

@@ -274,7 +274,7 @@ impl Move<'_> {
             let (name, question) =
                 match sender.filter(|it| it.by != self.by || !trusted.contains(&it.node)) {
                     Some(sender) => {
-                        let name = format!("{} on {}", sender.by, agents.door.name(sender.node));
+                        let name = format!("{} on {}", sender.by, agents.control.name(sender.node));
                         (name, Question::Move(Step::Resume { sender, order }))
                     }
                     None => (self.by.to_owned(), Question::send(None, order)),

@@ -112,3 +112,16 @@ pub(crate) fn unanswered(name: &str, error: &AskError) -> ApiError {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_machine_that_lacks_a_question_is_told_from_one_that_is_silent() {
+        let older = unanswered("desk", &AskError::Unsupported("it runs nexus 0.4.0".into()));
+        assert!(older.is(Reason::NotSupported) && older.to_string().contains("nexus upgrade"));
+        let silent = unanswered("desk", &AskError::Failed("the connection was lost".into()));
+        assert!(silent.is(Reason::DeviceOffline));
+    }
+}

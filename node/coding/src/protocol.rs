@@ -15,7 +15,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-
 /// What can be asked; the answer of each is a type of the contract.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -280,7 +279,7 @@ impl Question {
 
 /// Who asks for something.
 #[derive(Debug, Clone, Copy)]
-pub struct Asker<'a> {
+pub struct Requester<'a> {
     /// Whether the owner of the machine is to be asked, if they have not allowed it yet: not for a
     /// mere list of all machines.
     pub(crate) insists: bool,
@@ -290,7 +289,7 @@ pub struct Asker<'a> {
     pub(crate) by: &'a str,
 }
 
-impl Asker<'_> {
+impl Requester<'_> {
     /// Returns whether it is a person. An agent that has another one do something must not come to
     /// more than it may do itself: that one can only read, unless people allow it more.
     pub(crate) fn is_person(&self) -> bool {
@@ -343,8 +342,8 @@ pub struct Sender {
 }
 
 impl Sender {
-    pub(crate) fn asker(&self) -> Asker<'_> {
-        Asker { node: self.node, by: &self.by, insists: false }
+    pub(crate) fn requester(&self) -> Requester<'_> {
+        Requester { node: self.node, by: &self.by, insists: false }
     }
 }
 

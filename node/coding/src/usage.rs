@@ -9,8 +9,8 @@ use std::sync::Arc;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use nexus_agents::sessions::Abroad;
-use nexus_contract::usage::{Cost, DAYS_MAX, Per, UsageReport, UsageRow};
 use nexus_contract::ApiError;
+use nexus_contract::usage::{Cost, DAYS_MAX, Per, UsageReport, UsageRow};
 use nexus_domain::{Fault, Read, board, tasks};
 use nexus_node_core::Context;
 
@@ -25,7 +25,7 @@ const OTHERS: &str = "others";
 
 /// Counts the tokens and time of this machine's agents.
 #[derive(Debug)]
-pub(crate) struct Usage {
+pub struct Usage {
     context: Context,
     arrivals: Arc<Arrivals>,
     peers: Arc<Peers>,
@@ -49,7 +49,7 @@ impl Usage {
 
     /// Returns the tokens in and out, without those read from a cache, that a conversation of this
     /// machine has used since a time, also before it moved here; `None` if none are written down.
-    pub(crate) async fn spent(&self, conversation: &str, from_millis: u64) -> Option<u64> {
+    pub async fn spent(&self, conversation: &str, from_millis: u64) -> Option<u64> {
         let spent =
             self.store.look(move |all, _| all.spent(from_millis, &Abroad::new())).await.ok()?;
         let own = spent.iter().flat_map(|((agent, id), answers)| {
@@ -66,7 +66,7 @@ impl Usage {
     }
 
     /// Returns the same for all that was done on this machine since its midnight.
-    pub(crate) async fn spent_today(&self) -> u64 {
+    pub async fn spent_today(&self) -> u64 {
         // That fails only while the node stops.
         let rows = self.usage_here(Per::Machine, 1).await.unwrap_or_default();
         sum(rows.iter().map(|row| row.cost)).tokens().unwrap_or(0)

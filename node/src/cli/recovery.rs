@@ -106,7 +106,7 @@ struct NewCluster {
     kept: Option<PathBuf>,
 }
 
-impl Made {
+impl NewCluster {
     fn new(made: &Rebuilt) -> Self {
         Self {
             cluster: made.cluster.clone(),

@@ -184,7 +184,7 @@ impl LocalStatus {
             leader: status.leader,
             members: status.members.iter().map(|member| (member.id, member.state)).collect(),
             waiting: posting::waiting(&node.context),
-            asking: node.agents.door.questions().len(),
+            asking: node.agents.control.questions().len(),
         }
     }
 }

@@ -17,25 +17,25 @@ use nexus_node_core::machines::Machines;
 use nexus_raft::{Cluster, ReadError};
 use nexus_rt::Clock;
 
-use super::expiries::Lent;
+use super::expiries::LocalExpiries;
 use super::permissions::{ALL, Rights, of_log};
-use super::requests::{Wish, Wishes};
-use crate::protocol::Asker;
+use super::requests::{AccessRequest, AccessRequests};
+use crate::protocol::Requester;
 
 /// Who may see and steer the agents of this machine.
 #[derive(Debug)]
-pub struct Door {
+pub struct AccessControl {
     cluster: Cluster,
     clock: Arc<dyn Clock>,
     /// What the settings allow, and to whom.
     pub(crate) settled: Vec<(String, Terms)>,
     /// Expiries that are not in the log.
-    pub(crate) lent: Lent,
+    pub(crate) expiries: LocalExpiries,
     /// Who has asked for more.
-    pub(crate) wishes: Wishes,
+    pub(crate) requests: AccessRequests,
 }
 
-impl Door {
+impl AccessControl {
     /// Creates it, with what the settings allow.
     pub fn new(
         cluster: Cluster,
@@ -43,38 +43,44 @@ impl Door {
         data: &Path,
         settled: Vec<(String, Terms)>,
     ) -> Self {
-        Self { cluster, clock, settled, lent: Lent::open(data), wishes: Wishes::default() }
+        Self {
+            cluster,
+            clock,
+            settled,
+            expiries: LocalExpiries::open(data),
+            requests: AccessRequests::default(),
+        }
     }
 
     /// Returns what somebody may do here now.
-    pub fn rights(&self, asker: Asker<'_>) -> Result<Rights, ApiError> {
-        self.granted(asker, true)
+    pub fn rights(&self, requester: Requester<'_>) -> Result<Rights, ApiError> {
+        self.granted(requester, true)
     }
 
     /// Returns the same, with or without what everybody may do.
-    fn granted(&self, asker: Asker<'_>, as_anybody: bool) -> Result<Rights, ApiError> {
+    fn granted(&self, requester: Requester<'_>, as_anybody: bool) -> Result<Rights, ApiError> {
         let own = self.cluster.node();
-        if asker.node == own {
+        if requester.node == own {
             return Ok(Rights::all());
         }
-        let person = Some(asker.by).filter(|by| by.starts_with(PERSON));
+        let person = Some(requester.by).filter(|by| by.starts_with(PERSON));
         let failed = |error: ReadError| ApiError::internal(error);
-        let member = self.cluster.read_local(|view| cluster::member(view, asker.node));
+        let member = self.cluster.read_local(|view| cluster::member(view, requester.node));
         if member.map_err(failed)?.is_none() {
             // Grants to everybody or to a person do not outlive the removal of the machine.
             return Ok(Rights::default());
         }
         let mut granted = self.in_force().map_err(failed)?;
         granted.retain(|who, _| {
-            who.includes(asker.node, person) && (as_anybody || *who != Who::Everybody)
+            who.includes(requester.node, person) && (as_anybody || *who != Who::Everybody)
         });
         let mut all: Vec<Terms> = granted.into_values().map(|(terms, _)| terms).collect();
         if !self.settled.is_empty() {
-            let machine = self.name(asker.node).to_lowercase();
+            let machine = self.name(requester.node).to_lowercase();
             let is_bound_here = |who: &str| {
                 let id = who.strip_suffix(&machine).and_then(|id| id.strip_suffix('@'));
                 id.is_some_and(|id| {
-                    Who::PersonAt(id.into(), asker.node).includes(asker.node, person)
+                    Who::PersonAt(id.into(), requester.node).includes(requester.node, person)
                 })
             };
             let applies = |who: &str| match self.bound_person(who) {
@@ -93,7 +99,7 @@ impl Door {
     pub(crate) fn in_force(&self) -> Result<BTreeMap<Who, (Terms, Option<u64>)>, ReadError> {
         let (own, now) = (self.cluster.node(), self.clock.wall_millis());
         // Read first: an entry is removed from the file only after the log has replaced it.
-        let local = self.lent.snapshot();
+        let local = self.expiries.snapshot();
         let logged = self.cluster.read_local(|view| agents::grants(view, own, now))?;
         let current = |(who, grant): (Who, agents::Grant)| {
             let current = match grant.deadline {
@@ -123,25 +129,27 @@ impl Door {
 
     /// Returns the rights of somebody who has one of these, or needs none. If nobody has said yet
     /// whether they may have the first, notes the question.
-    pub fn check(&self, asker: Asker<'_>, any: &[Access]) -> Result<Rights, ApiError> {
-        let rights = self.rights(asker)?;
+    pub fn check(&self, requester: Requester<'_>, any: &[Access]) -> Result<Rights, ApiError> {
+        let rights = self.rights(requester)?;
         let is_missing = |_: &&Access| !any.iter().any(|access| rights.has(*access));
         let Some(&missing) = any.first().filter(is_missing) else { return Ok(rights) };
         // The owner has thought about this guest, and a hasty yes would replace that.
-        if missing == Access::Approve || self.granted(asker, false)?.are_chosen() {
-            return Err(self.beyond(asker, &rights, missing));
+        if missing == Access::Approve || self.granted(requester, false)?.are_chosen() {
+            return Err(self.beyond(requester, &rights, missing));
         }
-        let (here, there) = (self.name(self.cluster.node()), self.name(asker.node));
+        let (here, there) = (self.name(self.cluster.node()), self.name(requester.node));
         let (access, verb) =
             if missing == Access::Read { (missing, "see") } else { (Access::Steer, "steer") };
-        let wish = Wish { node: asker.node, by: asker.by.to_owned(), access };
+        let wish = AccessRequest { node: requester.node, by: requester.by.to_owned(), access };
         let narrower = match missing {
             Access::Send => " (or only `read,send --folder DIR` in place of `steer`)",
             Access::Read | Access::Stop | Access::Full | Access::Steer | Access::Approve => "",
         };
-        let refused = match self.wishes.is_refused(&wish, asker.insists) {
+        let refused = match self.requests.is_refused(&wish, requester.insists) {
             true => format!("whoever uses {here} does not let you {verb} its coding agents"),
-            false if !asker.insists => format!("{here} has not let you {verb} its coding agents"),
+            false if !requester.insists => {
+                format!("{here} has not let you {verb} its coding agents")
+            }
             false => format!(
                 "{here} has not let you {verb} its coding agents. Its pages ask for that now: \
                  answer there, or type there: nexus agents allow {there} {}{narrower}",
@@ -152,8 +160,13 @@ impl Door {
     }
 
     /// Returns the refusal for somebody whose rights do not reach so far.
-    pub(crate) fn beyond(&self, asker: Asker<'_>, rights: &Rights, needed: Access) -> ApiError {
-        let (here, there) = (self.name(self.cluster.node()), self.name(asker.node));
+    pub(crate) fn beyond(
+        &self,
+        requester: Requester<'_>,
+        rights: &Rights,
+        needed: Access,
+    ) -> ApiError {
+        let (here, there) = (self.name(self.cluster.node()), self.name(requester.node));
         let has = if rights.0.is_empty() { "none".to_owned() } else { rights.to_string() };
         let further = if rights.has(needed) { " for other agents or folders" } else { "" };
         let text = format!(
@@ -172,9 +185,12 @@ impl Door {
 
     /// Returns who asks, and was not answered yet.
     pub fn questions(&self) -> Vec<GrantQuestion> {
-        let named =
-            |Wish { node, by, access }| GrantQuestion { machine: self.name(node), by, access };
-        self.wishes.open().into_iter().map(named).collect()
+        let named = |AccessRequest { node, by, access }| GrantQuestion {
+            machine: self.name(node),
+            by,
+            access,
+        };
+        self.requests.open().into_iter().map(named).collect()
     }
 
     /// Says no to a question, for a while.
@@ -182,7 +198,7 @@ impl Door {
         let members = self.cluster.local_status().members;
         if let Some(member) = members.iter().find(|member| member.name == question.machine) {
             let (node, by, access) = (member.id, question.by.clone(), question.access);
-            self.wishes.refuse(Wish { node, by, access });
+            self.requests.refuse(AccessRequest { node, by, access });
         }
     }
 }

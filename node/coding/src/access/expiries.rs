@@ -16,8 +16,8 @@ use crate::json_file::Persisted;
 
 /// The expiries that are not in the log, by grantee: a node id, a person, or all.
 #[derive(Debug)]
-pub(crate) struct Lent {
-    pub(crate) all: Persisted<BTreeMap<String, Loan>>,
+pub(crate) struct LocalExpiries {
+    pub(crate) all: Persisted<BTreeMap<String, Expiry>>,
     /// Set from finding a damaged file until the grants it may have limited are revoked.
     pub(crate) is_lost: AtomicBool,
     /// Keeps `is_lost` across a restart.
@@ -27,7 +27,7 @@ pub(crate) struct Lent {
     pub(crate) changing: tokio::sync::Mutex<()>,
 }
 
-impl Lent {
+impl LocalExpiries {
     /// Loads the expiries from a data folder.
     pub(crate) fn open(folder: &Path) -> Self {
         let lost_marker = StateFile::new(folder.join("lent.lost"));
@@ -48,7 +48,7 @@ impl Lent {
     }
 
     /// Stores or removes an expiry; nothing changes if the file cannot be written.
-    pub(crate) fn set(&self, who: &Who, loan: Option<Loan>) -> Result<(), ApiError> {
+    pub(crate) fn set(&self, who: &Who, loan: Option<Expiry>) -> Result<(), ApiError> {
         if loan.is_none() && self.get(who).is_none() {
             return Ok(());
         }
@@ -61,13 +61,13 @@ impl Lent {
         Ok(())
     }
 
-    pub(crate) fn get(&self, who: &Who) -> Option<Loan> {
+    pub(crate) fn get(&self, who: &Who) -> Option<Expiry> {
         self.all.read().get(&key(who)).cloned()
     }
 }
 
 /// The expiries at one moment; `None` if they are lost.
-pub(crate) struct Expiries(Option<BTreeMap<String, Loan>>);
+pub(crate) struct Expiries(Option<BTreeMap<String, Expiry>>);
 
 impl Expiries {
     /// Returns the current terms and the expiry of a grant that is permanent in the log.
@@ -82,7 +82,7 @@ impl Expiries {
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Loan {
+pub(crate) struct Expiry {
     /// Until when, milliseconds since 1970.
     pub(crate) until: u64,
     /// What they may do afterwards, as before.
@@ -91,7 +91,7 @@ pub(crate) struct Loan {
     pub(crate) by: String,
 }
 
-impl Loan {
+impl Expiry {
     pub(crate) fn before(&self) -> Terms {
         match self.before.clone() {
             Some(Before::Level(access)) => access.into(),
@@ -118,6 +118,29 @@ pub(crate) fn key(who: &Who) -> String {
     }
 }
 
+/// Returns what is noted while new terms are written to the log, and what when they are there.
+///
+/// The first is right whether or not the write arrives: nothing lent lasts longer than it was to,
+/// and nothing that was taken back returns.
+pub(crate) fn loans(
+    earlier: Option<&Expiry>,
+    in_log: Option<Terms>,
+    (terms, until): (&Terms, Option<u64>),
+    by: &str,
+) -> (Option<Expiry>, Option<Expiry>) {
+    let loan = |until, before: Option<Terms>| Expiry {
+        until,
+        before: before.map(Before::Terms),
+        by: by.to_owned(),
+    };
+    let Some(until) = until else {
+        return (earlier.map(|earlier| loan(earlier.until, Some(terms.clone()))), None);
+    };
+    let before = earlier.map(Expiry::before).or(in_log);
+    let sooner = earlier.map_or(until, |earlier| earlier.until.min(until));
+    (Some(loan(sooner, before.clone())), Some(loan(until, before)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -128,29 +151,31 @@ mod tests {
         let before = Terms { folders: vec!["/srv".into()], ..Access::Send.into() };
         let loan = |until| {
             let before = Some(Before::Terms(before.clone()));
-            Some(Loan { until, before, by: "person:anna".to_owned() })
+            Some(Expiry { until, before, by: "person:anna".to_owned() })
         };
         let guests = [Who::Member(1), Who::Person("person:ben".into()), Who::Everybody];
-        let lent = Lent::open(folder.path());
+        let expiries = LocalExpiries::open(folder.path());
         for (who, until) in guests.iter().zip([50, 55, 70]) {
-            lent.set(who, loan(until)).unwrap();
+            expiries.set(who, loan(until)).unwrap();
         }
-        let (lent, steer) = (Lent::open(folder.path()), Terms::from(Access::Steer));
-        let at = |lent: &Lent, now| lent.snapshot().apply(&guests[0], steer.clone(), now);
-        assert_eq!(at(&lent, 49), (steer.clone(), Some(50)));
-        assert_eq!(at(&lent, 50), (before.clone(), None));
-        lent.set(&guests[0], None).unwrap();
-        assert_eq!(at(&Lent::open(folder.path()), 50), (steer.clone(), None));
+        let (expiries, steer) = (LocalExpiries::open(folder.path()), Terms::from(Access::Steer));
+        let at = |expiries: &LocalExpiries, now| {
+            expiries.snapshot().apply(&guests[0], steer.clone(), now)
+        };
+        assert_eq!(at(&expiries, 49), (steer.clone(), Some(50)));
+        assert_eq!(at(&expiries, 50), (before.clone(), None));
+        expiries.set(&guests[0], None).unwrap();
+        assert_eq!(at(&LocalExpiries::open(folder.path()), 50), (steer.clone(), None));
         std::fs::write(folder.path().join("lent.json"), "{").unwrap();
         for _start in 0..2 {
-            assert_eq!(at(&Lent::open(folder.path()), 0), (Terms::default(), None));
+            assert_eq!(at(&LocalExpiries::open(folder.path()), 0), (Terms::default(), None));
         }
     }
 
     #[test]
     fn a_write_that_may_be_lost_prolongs_no_loan_and_brings_back_nothing_that_was_denied() {
         let (read, steer) = (Terms::from(Access::Read), Terms::from(Access::Steer));
-        let shown = |(meanwhile, afterwards): (Option<Loan>, Option<Loan>)| {
+        let shown = |(meanwhile, afterwards): (Option<Expiry>, Option<Expiry>)| {
             [meanwhile, afterwards].map(|loan| loan.map(|loan| (loan.until, loan.before())))
         };
         let (_, hour) = loans(None, Some(read.clone()), (&steer, Some(60)), "anna");
@@ -168,8 +193,8 @@ mod tests {
         let written = r#"{"7":{"until":5,"before":"read","by":"person:anna"},
             "9":{"until":5,"before":null,"by":"person:anna"}}"#;
         std::fs::write(folder.path().join("lent.json"), written).unwrap();
-        let lent = Lent::open(folder.path());
-        let after = |node| lent.snapshot().apply(&Who::Member(node), Access::Steer.into(), 5).0;
+        let expiries = LocalExpiries::open(folder.path());
+        let after = |node| expiries.snapshot().apply(&Who::Member(node), Access::Steer.into(), 5).0;
         assert_eq!([after(7), after(9)], [Access::Read.into(), Terms::default()]);
     }
 }

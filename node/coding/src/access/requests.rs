@@ -18,11 +18,11 @@ const QUESTIONS_MAX: usize = 50;
 
 /// The questions, and the noes.
 #[derive(Debug, Default)]
-pub(crate) struct Wishes(Mutex<BTreeMap<Wish, Word>>);
+pub(crate) struct AccessRequests(Mutex<BTreeMap<AccessRequest, Word>>);
 
 /// What somebody wants.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Wish {
+pub(crate) struct AccessRequest {
     pub(crate) node: NodeId,
     pub(crate) by: String,
     pub(crate) access: Access,
@@ -35,9 +35,9 @@ struct Word {
     until: Instant,
 }
 
-impl Wishes {
+impl AccessRequests {
     /// Returns whether somebody has said no; if nobody has said anything, it is asked.
-    pub(crate) fn is_refused(&self, wish: &Wish, insists: bool) -> bool {
+    pub(crate) fn is_refused(&self, wish: &AccessRequest, insists: bool) -> bool {
         let mut asked = nexus_rt::lock(&self.0);
         let now = Instant::now();
         asked.retain(|_, word| word.until > now);
@@ -54,20 +54,20 @@ impl Wishes {
     }
 
     /// Returns those that were not answered yet.
-    pub(crate) fn open(&self) -> Vec<Wish> {
+    pub(crate) fn open(&self) -> Vec<AccessRequest> {
         let (asked, now) = (nexus_rt::lock(&self.0), Instant::now());
         let open = asked.iter().filter(|(_, word)| !word.is_no && word.until > now);
         open.map(|(wish, _)| wish.clone()).collect()
     }
 
     /// Says no, for a while.
-    pub(crate) fn refuse(&self, wish: Wish) {
+    pub(crate) fn refuse(&self, wish: AccessRequest) {
         nexus_rt::lock(&self.0).insert(wish, Word { is_no: true, until: Instant::now() + NO });
     }
 
     /// Forgets the questions of those about whom something was decided.
     pub(crate) fn forget(&self, who: &Who) {
-        let concerns = |wish: &Wish| match who {
+        let concerns = |wish: &AccessRequest| match who {
             Who::Everybody => true,
             Who::Member(node) => wish.node == *node,
             Who::Person(_) | Who::PersonAt(..) => who.includes(wish.node, Some(&wish.by)),
@@ -84,18 +84,18 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_question_without_an_answer_goes_and_a_no_lasts_longer() {
-        let (wishes, second) = (Wishes::default(), Duration::from_secs(1));
-        let wish = Wish { node: 2, by: "person:anna".into(), access: Access::Read };
-        assert!(!wishes.is_refused(&wish, false) && wishes.open().is_empty());
-        assert!(!wishes.is_refused(&wish, true));
+        let (requests, second) = (AccessRequests::default(), Duration::from_secs(1));
+        let wish = AccessRequest { node: 2, by: "person:anna".into(), access: Access::Read };
+        assert!(!requests.is_refused(&wish, false) && requests.open().is_empty());
+        assert!(!requests.is_refused(&wish, true));
         advance(second * 119).await;
-        assert_eq!(wishes.open(), std::slice::from_ref(&wish));
+        assert_eq!(requests.open(), std::slice::from_ref(&wish));
         advance(second).await;
-        assert!(wishes.open().is_empty());
-        wishes.refuse(wish.clone());
+        assert!(requests.open().is_empty());
+        requests.refuse(wish.clone());
         advance(second * 599).await;
-        assert!(wishes.is_refused(&wish, true) && wishes.open().is_empty());
+        assert!(requests.is_refused(&wish, true) && requests.open().is_empty());
         advance(second).await;
-        assert!(!wishes.is_refused(&wish, true) && wishes.open().len() == 1);
+        assert!(!requests.is_refused(&wish, true) && requests.open().len() == 1);
     }
 }

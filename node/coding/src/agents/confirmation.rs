@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use super::Agents;
-use crate::approvals::prompts::People;
+use crate::approvals::prompts::HumanAnswers;
 use crate::sessions::ids::session;
 
 /// How long a question stands.
@@ -100,7 +100,7 @@ impl Agents {
         });
         let (tool, wish) = (CodingAgents::NAME.to_owned(), json!({"command": words}));
         let asked = Asked { agent, session_id, folder: PathBuf::new(), tool, input: wish };
-        let asking = People(Arc::downgrade(&self.approvals)).answer(asked);
+        let asking = HumanAnswers(Arc::downgrade(&self.approvals)).answer(asked);
         let (agents, by, request) = (Arc::clone(self), by.to_owned(), request.map(str::to_owned));
         let work = async move {
             let why = match timeout(STANDS, asking).await {

@@ -12,14 +12,14 @@ use tokio::sync::mpsc;
 
 use super::Agents;
 use crate::protocol::Question;
-use crate::runs::remote::Sent;
+use crate::runs::remote::RemoteRun;
 
 /// How many messages wait for a slow reader; then the runs' followers wait for it.
 const WAITING_MAX: usize = 64;
 /// How many of the newest runs are looked at.
 const RUNS: usize = 50;
 /// How long to wait for a machine that does not answer, for as long as somebody reads.
-const AGAIN: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 impl Agents {
     /// Begins to tell what happens in the runs of this machine, until the receiver is dropped.
@@ -38,7 +38,7 @@ impl Agents {
         // Of what was there before the reader, only the rest is told.
         let mut is_new = false;
         loop {
-            let own = |run: Run| Sent { machine: String::new(), by: run.by.clone(), run };
+            let own = |run: Run| RemoteRun { machine: String::new(), by: run.by.clone(), run };
             let mut runs: Vec<_> = self.runs.list(RUNS).into_iter().map(own).collect();
             runs.extend(sent.borrow_and_update().iter().take(RUNS).cloned());
             known.retain(|known| runs.iter().any(|run| run.run.id == *known));
@@ -61,16 +61,16 @@ impl Agents {
     /// Tells one run; `None` if that ends before the run does.
     async fn tell_run(
         self: Arc<Self>,
-        of: Sent,
+        of: RemoteRun,
         is_new: bool,
         sender: mpsc::Sender<Value>,
     ) -> Option<()> {
-        let begun = self.next_of(&of, None, &sender).await?.run;
-        if !is_new && begun.ended_at.is_some() {
+        let submissions = self.next_of(&of, None, &sender).await?.run;
+        if !is_new && submissions.ended_at.is_some() {
             return Some(());
         }
-        sender.send(message(&begun, None, true)).await.ok()?;
-        let mut after = if is_new { 0 } else { begun.seq };
+        sender.send(message(&submissions, None, true)).await.ok()?;
+        let mut after = if is_new { 0 } else { submissions.seq };
         loop {
             let Followed { run, events } = self.next_of(&of, Some(after), &sender).await?;
             if events.is_empty() && run.ended_at.is_some() {
@@ -88,7 +88,7 @@ impl Agents {
     /// Asks for a run until its machine answers; `None` if that refuses, or the reader is gone.
     async fn next_of(
         self: &Arc<Self>,
-        of: &Sent,
+        of: &RemoteRun,
         after: Option<u64>,
         sender: &mpsc::Sender<Value>,
     ) -> Option<Followed> {
@@ -100,7 +100,7 @@ impl Agents {
                     return Some(found);
                 }
                 Err(error) if error.is(Reason::DeviceOffline) => {
-                    tokio::time::sleep(AGAIN).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
                 Err(_refused) => break,
             }

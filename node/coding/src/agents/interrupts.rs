@@ -6,18 +6,18 @@ use nexus_contract::agents::AgentKind;
 use nexus_contract::coding::Stopped;
 
 use super::Agents;
-use crate::protocol::Asker;
+use crate::protocol::Requester;
 
 impl Agents {
     /// Ends the turn that goes on in a session.
     pub(crate) async fn interrupt(
         &self,
-        asker: Asker<'_>,
+        requester: Requester<'_>,
         (agent, id): (AgentKind, &str),
     ) -> Result<Stopped, ApiError> {
         let stopped = self.terminals.is_working(agent, id).await?;
         if stopped && !self.runs.interrupt(agent, id).await {
-            self.terminals.state.halt(id, asker.by);
+            self.terminals.state.halt(id, requester.by);
             self.approvals.dialogs.wake();
             terminals::end_commands(&self.sessions, agent, id).await;
         }

@@ -14,12 +14,12 @@ use nexus_contract::error::coding::PeerError;
 use nexus_contract::{ApiError, Reason};
 use nexus_domain::{NodeId, agents};
 use nexus_node_format::time;
-use nexus_raft::{AskError, MemberStatus};
+use nexus_raft::MemberStatus;
 
 use super::Agents;
 use crate::access::audit;
 use crate::peers::{ANSWER_LIMIT, called};
-use crate::protocol::{Asked, Asker, Question, Wanted};
+use crate::protocol::{Asked, Question, Requester, Wanted};
 use crate::runs::shared_home;
 use crate::sessions::ids::own_part;
 
@@ -33,16 +33,16 @@ const BY_CHARS: usize = 200;
 
 /// What the other machines said last about their agents.
 #[derive(Debug, Default)]
-pub(crate) struct Known(BTreeMap<NodeId, Said>);
+pub(crate) struct ListCache(BTreeMap<NodeId, CachedList>);
 
 #[derive(Debug, Clone, Default)]
-struct Said {
+struct CachedList {
     at: u64,
     view: AgentsView,
     sessions: Vec<Session>,
 }
 
-impl Said {
+impl CachedList {
     /// Takes in what a machine says now. It may have been asked for a few sessions only.
     fn renew(&mut self, now: &Self) {
         let is_same =
@@ -70,10 +70,10 @@ impl Agents {
         // It is kept, and shown.
         let by: String = by.chars().take(BY_CHARS).collect();
         let entry = audit::of_question(&question);
-        let answer = self.answer(Asker { node: from, by: &by, insists }, question).await;
+        let answer = self.answer(Requester { node: from, by: &by, insists }, question).await;
         if let Some(entry) = entry {
             let entry = AuditEntry { by, ..audit::answered(entry, &answer) };
-            self.audit.note(entry, self.door.name(from), self.peers.name());
+            self.audit.note(entry, self.control.name(from), self.peers.name());
         }
         serde_json::to_vec(&answer.map_err(PeerError::from))
             .map(Bytes::from)
@@ -152,7 +152,7 @@ impl Agents {
         let mut known = nexus_rt::lock(&self.known);
         let (said, trouble) = match said {
             Ok((view, sessions)) => {
-                let said = Said { at: self.clock.wall_millis(), view, sessions };
+                let said = CachedList { at: self.clock.wall_millis(), view, sessions };
                 if !is_own {
                     known.0.entry(member.id).or_default().renew(&said);
                 }
@@ -172,7 +172,7 @@ impl Agents {
                 said.sessions.iter_mut().for_each(|session| session.status = SessionStatus::Idle);
                 (said, Some(error))
             }
-            Err(error) => (Said::default(), Some(error)),
+            Err(error) => (CachedList::default(), Some(error)),
         };
         let is_wanted = |session: &Session| {
             wanted.agent.is_none_or(|agent| agent == session.agent)
@@ -263,17 +263,4 @@ fn leave_out_moved<T>(found: &mut Vec<T>, session: impl Fn(&T) -> &Session) {
     let goes_on: BTreeSet<_> =
         found.iter().filter(|found| session(found).moved_to.is_none()).map(key).collect();
     found.retain(|found| session(found).moved_to.is_none() || !goes_on.contains(&key(found)));
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_machine_that_lacks_a_question_is_told_from_one_that_is_silent() {
-        let older = unanswered("desk", &AskError::Unsupported("it runs nexus 0.4.0".into()));
-        assert!(older.is(Reason::NotSupported) && older.to_string().contains("nexus upgrade"));
-        let silent = unanswered("desk", &AskError::Failed("the connection was lost".into()));
-        assert!(silent.is(Reason::DeviceOffline));
-    }
 }

@@ -75,13 +75,13 @@ impl Agents {
     /// If the machine refuses, or does not answer.
     pub async fn sessions_of(
         self: &Arc<Self>,
-        asker: (&str, Option<&str>, bool),
+        requester: (&str, Option<&str>, bool),
         wanted: &Wanted,
     ) -> Result<SessionList, ApiError> {
         let page =
             |skip, limit| Question::Sessions(Wanted { skip: Some(skip), limit, ..wanted.clone() });
         let (mut sessions, left_out) =
-            self.fetch_pages::<Session>(asker, wanted.limit, page).await?;
+            self.fetch_pages::<Session>(requester, wanted.limit, page).await?;
         let more = sessions.len() > wanted.limit;
         sessions.truncate(wanted.limit);
         Ok(SessionList { sessions, machines: Vec::new(), more, left_out })

@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout};
 use super::Agents;
 use super::paging::{PAGE_MAX, Reply};
 use crate::access::permissions::Rights;
-use crate::protocol::{Asker, Question, RUNS, Wanted, failed, json, shortened};
+use crate::protocol::{Question, RUNS, Requester, Wanted, failed, json, shortened};
 use crate::sessions::ids::{no_session, own_part};
 
 /// How many messages of a session are sent at a time.
@@ -30,7 +30,7 @@ const WAIT: Duration = Duration::from_secs(10);
 /// How much later than the end of its run a program may write something, in seconds.
 const JUST_NOW: f64 = 2.0;
 /// How often to look whether a program has written something, while somebody waits for it.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Agents {
     /// Answers a question, if whoever asks may know.
@@ -39,23 +39,23 @@ impl Agents {
     /// Why not.
     pub async fn answer(
         self: &Arc<Self>,
-        asker: Asker<'_>,
+        requester: Requester<'_>,
         question: Question,
     ) -> Result<Value, ApiError> {
-        let rights = self.door.check(asker, question.needs())?;
+        let rights = self.control.check(requester, question.needs())?;
         match question {
-            Question::Overview { fresh } => json(&self.overview(asker, rights, fresh).await),
+            Question::Overview { fresh } => json(&self.overview(requester, rights, fresh).await),
             Question::Sessions(wanted) => json(&self.list(rights, wanted).await?),
             Question::Session { agent, id, before, limit, since } => {
                 let page = Page { before, limit: limit.unwrap_or(MESSAGES).min(MESSAGES) };
                 if let Some(since) = since {
                     let id = self.store.latest(agent, id.clone());
-                    self.check_session(asker, Access::Read, agent, &id).await?;
+                    self.check_session(requester, Access::Read, agent, &id).await?;
                     self.wait_for_change(agent, &id, since).await;
                 }
                 // It may have been taken back meanwhile.
                 let id = self.store.latest(agent, id);
-                let rights = self.check_session(asker, Access::Read, agent, &id).await?;
+                let rights = self.check_session(requester, Access::Read, agent, &id).await?;
                 let mut found = self.transcript(agent, id, page).await?;
                 found.runs.retain(|run| rights.covers(Access::Read, run.agent, &run.workspace));
                 json(&found)
@@ -69,69 +69,74 @@ impl Agents {
                     None => Vec::new(),
                 };
                 let run = self.runs.get(&id).ok_or_else(|| no_run(&id))?;
-                self.check_run(asker, Access::Read, &run)?;
+                self.check_run(requester, Access::Read, &run)?;
                 json(&Followed { run, events })
             }
-            Question::Send { id, order } => json(&self.take_order(asker, id, order).await?),
+            Question::Send { id, order } => json(&self.take_order(requester, id, order).await?),
             Question::Approval { id } => {
                 json(&self.approvals.dialogs.contents(&id).unwrap_or_default())
             }
             Question::Choose { id, answers } => {
-                json(&self.approvals.dialogs.keep(&id, asker.by, answers)?)
+                json(&self.approvals.dialogs.keep(&id, requester.by, answers)?)
             }
-            Question::Stop { run } => json(&self.stop(asker, &run)?),
+            Question::Stop { run } => json(&self.stop(requester, &run)?),
             Question::Interrupt { agent, id, close } => {
-                json(&self.stop_turn(asker, agent, id, close).await?)
+                json(&self.stop_turn(requester, agent, id, close).await?)
             }
-            Question::Changes { agent, id } => json(&self.changes(asker, agent, &id).await?),
+            Question::Changes { agent, id } => json(&self.changes(requester, agent, &id).await?),
             Question::Usage { .. } if !rights.has_everywhere(Access::Read) => {
-                Err(self.door.beyond(asker, &rights, Access::Read))
+                Err(self.control.beyond(requester, &rights, Access::Read))
             }
             Question::Usage { per, days } => json(&self.usage.usage_here(per, days).await?),
-            Question::Move(step) => self.step(asker, step).await,
-            Question::Admit(request) => json(&self.admit(asker, request).await?),
+            Question::Move(step) => self.step(requester, step).await,
+            Question::Admit(request) => json(&self.admit(requester, request).await?),
             Question::AtWork { agent, id } => json(&self.claims.is_at_work(agent, &id)),
         }
     }
 
-    async fn overview(&self, asker: Asker<'_>, rights: Rights, fresh: bool) -> AgentsView {
+    async fn overview(&self, requester: Requester<'_>, rights: Rights, fresh: bool) -> AgentsView {
         let runs = self.runs.list(usize::MAX).into_iter();
-        let runs = runs.filter(|run| reaches(asker, &rights, Access::Read, run));
+        let runs = runs.filter(|run| reaches(requester, &rights, Access::Read, run));
         let runs = runs.take(RUNS).map(shortened).collect();
         let (agents, endpoints) = (self.programs.agents(fresh).await, self.models.endpoint_views());
-        let requests = self.guests_for(asker);
+        let requests = self.guests_for(requester);
         AgentsView { agents, endpoints, runs, may: rights.0, requests, device: None }
     }
 
     /// Returns the rights of somebody who has this one with a session.
     async fn check_session(
         &self,
-        asker: Asker<'_>,
+        requester: Requester<'_>,
         access: Access,
         agent: AgentKind,
         id: &str,
     ) -> Result<Rights, ApiError> {
-        let rights = self.door.check(asker, &[access])?;
+        let rights = self.control.check(requester, &[access])?;
         let is_covered = rights.has_everywhere(access)
             || rights.covers(
                 access,
                 agent,
                 &self.store.origin_of(agent, id).await?.session.workspace,
             );
-        if is_covered { Ok(rights) } else { Err(self.door.beyond(asker, &rights, access)) }
+        if is_covered { Ok(rights) } else { Err(self.control.beyond(requester, &rights, access)) }
     }
 
     /// Checks that somebody has a right with a run now.
-    fn check_run(&self, asker: Asker<'_>, access: Access, run: &Run) -> Result<(), ApiError> {
-        let rights = self.door.check(asker, &[access, Access::Send])?;
-        let is_covered = reaches(asker, &rights, access, run);
-        if is_covered { Ok(()) } else { Err(self.door.beyond(asker, &rights, access)) }
+    fn check_run(
+        &self,
+        requester: Requester<'_>,
+        access: Access,
+        run: &Run,
+    ) -> Result<(), ApiError> {
+        let rights = self.control.check(requester, &[access, Access::Send])?;
+        let is_covered = reaches(requester, &rights, access, run);
+        if is_covered { Ok(()) } else { Err(self.control.beyond(requester, &rights, access)) }
     }
 
-    fn stop(&self, asker: Asker<'_>, id: &str) -> Result<Stopped, ApiError> {
+    fn stop(&self, requester: Requester<'_>, id: &str) -> Result<Stopped, ApiError> {
         let Some(run) = self.runs.get(id) else { return Ok(Stopped { stopped: false }) };
-        self.check_run(asker, Access::Stop, &run)?;
-        if run.by != asker.by && !asker.is_person() {
+        self.check_run(requester, Access::Stop, &run)?;
+        if run.by != requester.by && !requester.is_person() {
             let text = "somebody else has begun this run: only people may stop it";
             return Err(ApiError::because(Reason::NotAllowed, text));
         }
@@ -140,19 +145,19 @@ impl Agents {
 
     async fn stop_turn(
         &self,
-        asker: Asker<'_>,
+        requester: Requester<'_>,
         agent: AgentKind,
         id: String,
         close: bool,
     ) -> Result<Stopped, ApiError> {
         self.store.origin_of(agent, &id).await?;
-        self.check_session(asker, Access::Stop, agent, &id).await?;
-        if !asker.is_person() {
+        self.check_session(requester, Access::Stop, agent, &id).await?;
+        if !requester.is_person() {
             let text = "only people may stop what somebody else has begun";
             return Err(ApiError::because(Reason::NotAllowed, text));
         }
         let id = self.store.successor(agent, &id).unwrap_or(id);
-        let Stopped { stopped } = self.interrupt(asker, (agent, &id)).await?;
+        let Stopped { stopped } = self.interrupt(requester, (agent, &id)).await?;
         let is_closed = close && self.terminals.close(agent, &id).await;
         Ok(Stopped { stopped: stopped || is_closed })
     }
@@ -160,12 +165,12 @@ impl Agents {
     /// Returns what has changed in the folder of a session since its last commit.
     async fn changes(
         &self,
-        asker: Asker<'_>,
+        requester: Requester<'_>,
         agent: AgentKind,
         id: &str,
     ) -> Result<Changes, ApiError> {
-        let rights = self.check_session(asker, Access::Read, agent, id).await?;
-        let beyond = self.door.beyond(asker, &rights, Access::Read);
+        let rights = self.check_session(requester, Access::Read, agent, id).await?;
+        let beyond = self.control.beyond(requester, &rights, Access::Read);
         let folder = self.store.origin_of(agent, id).await?.folder;
         let look = move || {
             let text = "nobody knows the folder of this session";
@@ -274,7 +279,7 @@ impl Agents {
             if written.is_none_or(|(_, at)| is_new(at)) {
                 return;
             }
-            if timeout(LOOK, runs.changed()).await.is_ok() {
+            if timeout(POLL_INTERVAL, runs.changed()).await.is_ok() {
                 return;
             }
         }
@@ -282,8 +287,8 @@ impl Agents {
 }
 
 /// Returns whether rights reach a run: who may send also follows and stops their own.
-fn reaches(asker: Asker<'_>, rights: &Rights, access: Access, run: &Run) -> bool {
-    let is_own = run.from_node == Some(asker.node) && run.by == asker.by;
+fn reaches(requester: Requester<'_>, rights: &Rights, access: Access, run: &Run) -> bool {
+    let is_own = run.from_node == Some(requester.node) && run.by == requester.by;
     (is_own && rights.has(Access::Send)) || rights.covers(access, run.agent, &run.workspace)
 }
 

@@ -10,7 +10,7 @@ use nexus_contract::{ApiError, ErrorCode, Reason};
 use tokio::sync::{mpsc, oneshot};
 
 use super::Agents;
-use crate::protocol::Asker;
+use crate::protocol::Requester;
 
 /// How many answers wait to be written; further ones wait for room.
 const WAITING_MAX: usize = 8;
@@ -39,27 +39,29 @@ impl Default for Admissions {
 
 impl Agents {
     /// Returns the questions here that somebody elsewhere may answer.
-    pub(crate) fn guests_for(&self, asker: Asker<'_>) -> Vec<GrantQuestion> {
+    pub(crate) fn guests_for(&self, requester: Requester<'_>) -> Vec<GrantQuestion> {
         let approves = |by| {
-            self.door.rights(Asker { by, ..asker }).is_ok_and(|rights| rights.has(Access::Approve))
+            self.control
+                .rights(Requester { by, ..requester })
+                .is_ok_and(|rights| rights.has(Access::Approve))
         };
-        if !asker.is_person() || !approves(asker.by) {
+        if !requester.is_person() || !approves(requester.by) {
             return Vec::new();
         }
         // One owner may have the same name everywhere: then it is the machine that is trusted.
-        let (own, is_trusted) = (self.door.name(asker.node), approves(""));
-        let mut guests = self.door.questions();
-        guests.retain(|guest| guest.machine != own && (is_trusted || guest.by != asker.by));
+        let (own, is_trusted) = (self.control.name(requester.node), approves(""));
+        let mut guests = self.control.questions();
+        guests.retain(|guest| guest.machine != own && (is_trusted || guest.by != requester.by));
         guests
     }
 
     /// Answers what a machine has asked here.
     pub(crate) async fn admit(
         &self,
-        asker: Asker<'_>,
+        requester: Requester<'_>,
         request: RightsRequest,
     ) -> Result<GrantList, ApiError> {
-        let mut guests = self.guests_for(asker);
+        let mut guests = self.guests_for(requester);
         guests.retain(|guest| guest.machine.eq_ignore_ascii_case(request.who.trim()));
         let (here, who) = (self.peers.name(), &request.who);
         let Some(asked) = guests.iter().map(|guest| guest.access).max() else {
@@ -75,11 +77,11 @@ impl Agents {
         }
         let request = Some(request).filter(|request| !request.rights.is_empty());
         if request.is_none() {
-            guests.iter().for_each(|guest| self.door.refuse(guest));
+            guests.iter().for_each(|guest| self.control.refuse(guest));
         }
         let stops = || ApiError::busy(format!("{here} stops: try again"));
         let (done, is_done) = oneshot::channel();
-        let admission = Admission { by: asker.by.to_owned(), request, done };
+        let admission = Admission { by: requester.by.to_owned(), request, done };
         self.admissions.sender.send(admission).await.map_err(|_closed| stops())?;
         is_done.await.map_err(|_closed| stops())?.map_err(|error| {
             let is_wrong = error.code == ErrorCode::InvalidArguments;

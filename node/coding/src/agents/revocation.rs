@@ -24,8 +24,10 @@ impl Agents {
     pub async fn archive_part(&self, ticket: &str, from: u64) -> Result<Bytes, String> {
         let owner = nexus_rt::lock(&self.archives).iter().find(|it| it.0 == ticket).cloned();
         let (_, owner) = owner.ok_or("the session archive is gone: pack the session again")?;
-        self.door.check(owner.asker(), &[Access::Steer]).map_err(|error| error.to_string())?;
-        self.parcels.part(ticket, from).await
+        self.control
+            .check(owner.requester(), &[Access::Steer])
+            .map_err(|error| error.to_string())?;
+        self.archive_store.part(ticket, from).await
     }
 
     /// Returns when the next temporary grant has expired; never if there is none.

@@ -18,7 +18,7 @@ use super::Agents;
 use crate::access::audit;
 use crate::access::permissions::{Rights, needed_for};
 use crate::log_entries;
-use crate::protocol::{Asker, remember};
+use crate::protocol::{Requester, remember};
 use crate::sessions::ids::key;
 
 /// How many runs a guest may have on a machine, so that there is room for those who steer it.
@@ -33,7 +33,7 @@ const NO_FOLDER_GRANTED: &str = "read-only, because the permission names no fold
 
 /// An order that this machine has taken.
 #[derive(Debug)]
-pub(crate) struct Begun {
+pub(crate) struct Submission {
     order: String,
     run: String,
     by: String,
@@ -43,28 +43,31 @@ impl Agents {
     /// Begins the run of an order, unless the same order has come before.
     pub(crate) async fn take_order(
         self: &Arc<Self>,
-        asker: Asker<'_>,
+        requester: Requester<'_>,
         id: String,
         order: SendRequest,
     ) -> Result<Run, ApiError> {
         // One at a time, so that an order that comes again finds its run.
-        let mut begun = self.begun.lock().await;
-        let rights = self.door.check(asker, &[Access::Send])?;
-        let known = begun.iter().find(|known| known.order == id && known.by == asker.by);
+        let mut submissions = self.submissions.lock().await;
+        let rights = self.control.check(requester, &[Access::Send])?;
+        let known = submissions.iter().find(|known| known.order == id && known.by == requester.by);
         if let Some(run) = known.and_then(|known| self.runs.get(&known.run)) {
             return Ok(run);
         }
-        self.check_room(asker, &rights)?;
-        let run = self.send(asker, &rights, order).await?;
-        begun.retain(|known| self.runs.get(&known.run).is_some());
-        remember(&mut begun, Begun { order: id, run: run.id.clone(), by: asker.by.to_owned() });
+        self.check_room(requester, &rights)?;
+        let run = self.send(requester, &rights, order).await?;
+        submissions.retain(|known| self.runs.get(&known.run).is_some());
+        remember(
+            &mut submissions,
+            Submission { order: id, run: run.id.clone(), by: requester.by.to_owned() },
+        );
         Ok(run)
     }
 
     /// Stops the runs that those who have ordered them could not order any more.
     pub(crate) async fn stop_forbidden(&self) {
         // An order that was let in before has its run by then.
-        let _no_order = self.begun.lock().await;
+        let _no_order = self.submissions.lock().await;
         for (run, rights) in self.of_others() {
             if !rights.covers(needed_for(run.freedom), run.agent, &run.workspace) {
                 self.runs.stop(&run.id);
@@ -96,23 +99,23 @@ impl Agents {
     fn of_others(&self) -> impl Iterator<Item = (Run, Rights)> {
         let live = self.runs.list(usize::MAX).into_iter().filter(|run| run.ended_at.is_none());
         live.filter_map(|run| {
-            let asker = Asker { node: run.from_node?, by: &run.by, insists: false };
-            let rights = self.door.rights(asker).unwrap_or_default();
+            let requester = Requester { node: run.from_node?, by: &run.by, insists: false };
+            let rights = self.control.rights(requester).unwrap_or_default();
             Some((run, rights))
         })
     }
 
     /// Checks the limits of guests: conversations, and machines that do not steer here. Such a
     /// machine counts as one, whatever names it gives.
-    fn check_room(&self, asker: Asker<'_>, rights: &Rights) -> Result<(), ApiError> {
+    fn check_room(&self, requester: Requester<'_>, rights: &Rights) -> Result<(), ApiError> {
         let steers = rights.has(Access::Steer);
-        if steers && asker.is_person() {
+        if steers && requester.is_person() {
             return Ok(());
         }
         let mut own = self.runs.list(usize::MAX);
-        own.retain(
-            |run| if steers { run.by == asker.by } else { run.from_node == Some(asker.node) },
-        );
+        own.retain(|run| {
+            if steers { run.by == requester.by } else { run.from_node == Some(requester.node) }
+        });
         let lately = own.iter().filter(|run| self.age(run.started_at) < RATE_SPAN);
         let text = if own.iter().filter(|run| run.ended_at.is_none()).count() >= OF_GUEST_MAX {
             format!("you have {OF_GUEST_MAX} runs there: wait for one, or stop it")
@@ -132,16 +135,16 @@ impl Agents {
     /// Gives an agent a message.
     async fn send(
         self: &Arc<Self>,
-        asker: Asker<'_>,
+        requester: Requester<'_>,
         rights: &Rights,
         request: SendRequest,
     ) -> Result<Run, ApiError> {
         let (agent, endpoint) = self.models.called(&request.agent)?;
         let session_id = request.session_id.filter(|id| !id.is_empty());
         // An agent that reads only must not have another one do more.
-        let freedom = if asker.is_person() { request.freedom } else { Freedom::ReadOnly };
+        let freedom = if requester.is_person() { request.freedom } else { Freedom::ReadOnly };
         // The turn that goes on has the freedom of whoever began it.
-        let may_join = request.now && asker.is_person() && rights.has(Access::Steer);
+        let may_join = request.now && requester.is_person() && rights.has(Access::Steer);
         if let Some(session) = session_id.as_ref().filter(|_| may_join)
             && let Some(run) = self.runs.add(agent, session, &request.text).await
         {
@@ -157,13 +160,13 @@ impl Agents {
             let folders = self.touched(agent, session_id.as_deref(), workspace.as_deref()).await?;
             let covers = |access| folders.iter().all(|folder| rights.covers(access, agent, folder));
             if !covers(needed_for(freedom)) {
-                return Err(self.door.beyond(asker, rights, needed_for(freedom)));
+                return Err(self.control.beyond(requester, rights, needed_for(freedom)));
             }
             stays_held = !covers(Access::Full);
         }
         let (_claimed, prior) = match &session_id {
             Some(id) => (
-                Some(self.claims.claim(asker, agent, id).await?),
+                Some(self.claims.claim(requester, agent, id).await?),
                 Some(self.origin(agent, id).await?),
             ),
             None => (None, None),
@@ -171,7 +174,13 @@ impl Agents {
         let lacks_folder = freedom == Freedom::Edit && stays_held && within.is_empty();
         let freedom = if lacks_folder { Freedom::ReadOnly } else { freedom };
         let order = Order {
-            protected: self.protected(asker, rights, freedom, workspace.as_deref(), &request.text),
+            protected: self.protected(
+                requester,
+                rights,
+                freedom,
+                workspace.as_deref(),
+                &request.text,
+            ),
             remark: lacks_folder.then_some(NO_FOLDER_GRANTED),
             agent,
             endpoint: self
@@ -183,8 +192,8 @@ impl Agents {
             within,
             freedom,
             stays_held,
-            by: asker.by.to_owned(),
-            from_node: Some(asker.node).filter(|node| *node != self.cluster.node()),
+            by: requester.by.to_owned(),
+            from_node: Some(requester.node).filter(|node| *node != self.cluster.node()),
             prior: prior.map(|origin| Prior {
                 is_in_turn: self.is_in_turn(&origin.session),
                 folder: origin.folder,
@@ -196,7 +205,7 @@ impl Agents {
         // A program that others call so too is asked first whose it is.
         self.programs.find(agent).await;
         let run = self.runs.start(order).map_err(refused)?;
-        self.follow_to_end(run.clone(), asker.node);
+        self.follow_to_end(run.clone(), requester.node);
         Ok(run)
     }
 
@@ -204,7 +213,7 @@ impl Agents {
     /// may steer and asks for full access is treated like the owner.
     fn protected(
         &self,
-        asker: Asker<'_>,
+        requester: Requester<'_>,
         rights: &Rights,
         freedom: Freedom,
         workspace: Option<&str>,
@@ -216,9 +225,9 @@ impl Agents {
         // A task that has moved here works in a folder outside the worktrees.
         let is_task = self.audit.task_authors.is_expected(prompt)
             || workspace.is_some_and(|it| real(Path::new(it)).starts_with(&worktrees));
-        let is_sender_trusted = !is_task && asker.is_person() && rights.has(Access::Steer);
-        let is_owner =
-            is_sender_trusted && (asker.node == self.cluster.node() || freedom == Freedom::Full);
+        let is_sender_trusted = !is_task && requester.is_person() && rights.has(Access::Steer);
+        let is_owner = is_sender_trusted
+            && (requester.node == self.cluster.node() || freedom == Freedom::Full);
         (!is_owner).then_some(Protected { data, worktrees, is_sender_trusted })
     }
 
@@ -285,7 +294,7 @@ impl Agents {
                 if let Some(run) = agents.runs.get(&id) {
                     agents.audit.note(
                         audit::of_end(&run),
-                        agents.door.name(from),
+                        agents.control.name(from),
                         agents.peers.name(),
                     );
                 }

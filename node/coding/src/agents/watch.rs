@@ -13,7 +13,7 @@ use crate::protocol::Question;
 /// How often a list of all sessions is looked at, while somebody sees it.
 const LIST: Duration = Duration::from_secs(5);
 /// How long to wait after a machine did not answer.
-const AGAIN: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// What a page shows.
 #[derive(Debug, Clone, PartialEq)]
@@ -63,7 +63,7 @@ impl Agents {
             }
         };
         if asked.is_err() {
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 }

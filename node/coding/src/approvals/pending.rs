@@ -31,11 +31,11 @@ use crate::sessions::terminals::Terminals;
 /// How long a dialog counts as open after its hook was last heard: it asks again at once.
 const GONE: Duration = Duration::from_secs(3);
 /// The pause after the log did not take something.
-const AGAIN: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// After how many seconds without a key somebody counts as away.
 const AWAY_SECONDS: u64 = 300;
 /// How often to look whether somebody at the keyboard has done something about a dialog.
-const GLANCE: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How many dialogs are kept at most; others are only on their own screen.
 const OPEN_MAX: usize = 64;
 
@@ -202,7 +202,7 @@ impl Approvals {
         let ended = AskAnswer { output: None, ended: true };
         let limit = match call.idle_seconds {
             None => Duration::from_secs(WAIT_SECONDS),
-            Some(idle) if self.may_hold_back(&call, idle).await => GLANCE,
+            Some(idle) if self.may_hold_back(&call, idle).await => POLL_INTERVAL,
             Some(_) => return ended,
         };
         let id = call.id.clone();
@@ -316,7 +316,7 @@ impl Approvals {
             if std::mem::replace(&mut was_shown, is_shown) && !is_shown {
                 break End::Keyboard;
             }
-            let pause = if tries { AGAIN } else { GLANCE };
+            let pause = if tries { RETRY_DELAY } else { POLL_INTERVAL };
             // Without a change, it is time to look whether the hook is still there.
             tokio::time::timeout(pause, changes.changed()).await.ok();
         };
@@ -327,7 +327,7 @@ impl Approvals {
             let closed = log_entries::note(&self.context.cluster, close.clone()).await;
             may_be_there = closed.is_err_and(|error| !matches!(error, ProposeError::Rejected(_)));
             if may_be_there {
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }

@@ -14,7 +14,7 @@ use super::pending::Approvals;
 
 /// Has people answer the agents of this machine.
 #[derive(Debug)]
-pub(crate) struct People(pub(crate) Weak<Approvals>);
+pub(crate) struct HumanAnswers(pub(crate) Weak<Approvals>);
 
 /// A question that is open. It is dropped when its program needs no answer any more.
 struct Asking<'a> {
@@ -29,7 +29,7 @@ impl Drop for Asking<'_> {
     }
 }
 
-impl Answers for People {
+impl Answers for HumanAnswers {
     fn answer(&self, asked: Asked) -> Pin<Box<dyn Future<Output = Decision> + Send>> {
         let approvals = self.0.upgrade();
         let input = asked.input.clone();

@@ -10,7 +10,7 @@ use nexus_domain::{VERSION_TEMPORARY_GRANTS, agents, limits, system};
 use nexus_node_core::errors;
 
 use super::{Grants, command, to_log};
-use crate::access::expiries::{Before, Loan, key};
+use crate::access::expiries::{Expiry, key, loans};
 use crate::access::permissions::of_log;
 use crate::protocol::failed;
 
@@ -24,8 +24,8 @@ impl Grants {
         seconds: Option<u32>,
         request_id: Option<&str>,
     ) -> Result<(), ApiError> {
-        let (lent, own) = (&self.agents.door.lent, self.context.cluster.node());
-        let _one_at_a_time = lent.changing.lock().await;
+        let (expiries, own) = (&self.agents.control.expiries, self.context.cluster.node());
+        let _one_at_a_time = expiries.changing.lock().await;
         let is_logged = self.has_logged_expiry()?;
         // A full disk must not prevent a revocation.
         let required =
@@ -46,14 +46,14 @@ impl Grants {
         }
         let allowed = self.context.cluster.read_local(|view| agents::permits(view, own));
         let lasting = allowed.map_err(errors::read_failed)?.get(who).map(of_log);
-        let earlier = lent.get(who);
+        let earlier = expiries.get(who);
         let (meanwhile, afterwards) = loans(earlier.as_ref(), lasting, (terms, until), by);
-        required(lent.set(who, meanwhile))?;
+        required(expiries.set(who, meanwhile))?;
         let written = self.write_grant(by, who, command(who.clone(), terms), request_id).await;
         let stored = match &written {
-            Ok(()) => lent.set(who, afterwards),
+            Ok(()) => expiries.set(who, afterwards),
             Err(error) if error.code == ErrorCode::UnknownOutcome => Ok(()),
-            Err(_) => lent.set(who, earlier),
+            Err(_) => expiries.set(who, earlier),
         };
         written.and(required(stored))
     }
@@ -66,7 +66,7 @@ impl Grants {
 
     /// Brings the log in line with the local expiries; a failure is retried by the next call.
     pub(crate) async fn settle_local_expiries(&self) {
-        let _one_at_a_time = self.agents.door.lent.changing.lock().await;
+        let _one_at_a_time = self.agents.control.expiries.changing.lock().await;
         if let Err(error) = self.settle(self.has_logged_expiry().unwrap_or(false)).await {
             tracing::warn!(%error, "local expiries of grants are not in the log yet");
         }
@@ -74,10 +74,10 @@ impl Grants {
 
     /// Replaces expired grants, and moves the other expiries into the log if it can hold them.
     async fn settle(&self, is_logged: bool) -> Result<(), ApiError> {
-        let (lent, own) = (&self.agents.door.lent, self.context.cluster.node());
-        let mut due = lent.all.read().clone();
+        let (expiries, own) = (&self.agents.control.expiries, self.context.cluster.node());
+        let mut due = expiries.all.read().clone();
         due.retain(|_, loan| is_logged || loan.until <= self.context.clock.wall_millis());
-        let is_lost = lent.is_lost.load(Ordering::SeqCst);
+        let is_lost = expiries.is_lost.load(Ordering::SeqCst);
         if is_lost || !due.is_empty() {
             self.agents.catch_up().await?;
             let read = self.context.cluster.read_local(|view| {
@@ -95,22 +95,22 @@ impl Grants {
                 };
                 self.write_grant(&by, &who, change, None).await?;
             }
-            lent.all.try_change(|all| {
+            expiries.all.try_change(|all| {
                 all.retain(|key, _| !due.contains_key(key));
                 Ok(())
             })?;
-            lent.lost_marker.remove().map_err(failed)?;
-            lent.is_lost.store(false, Ordering::SeqCst);
+            expiries.lost_marker.remove().map_err(failed)?;
+            expiries.is_lost.store(false, Ordering::SeqCst);
         }
         if is_logged {
             // An empty file that stays is harmless.
-            lent.all.remove_file().ok();
+            expiries.all.remove_file().ok();
         }
         Ok(())
     }
 
     /// Returns the command that makes a local expiry unnecessary.
-    fn replacement(&self, who: &Who, terms: &Terms, loan: &Loan) -> AgentCommand {
+    fn replacement(&self, who: &Who, terms: &Terms, loan: &Expiry) -> AgentCommand {
         let millis = loan.until.saturating_sub(self.context.clock.wall_millis());
         if millis == 0 || terms.rights.is_empty() {
             return command(who.clone(), &loan.before());
@@ -123,27 +123,4 @@ impl Grants {
             afterwards: Some(to_log(&loan.before())),
         }
     }
-}
-
-/// Returns what is noted while new terms are written to the log, and what when they are there.
-///
-/// The first is right whether or not the write arrives: nothing lent lasts longer than it was to,
-/// and nothing that was taken back returns.
-fn loans(
-    earlier: Option<&Loan>,
-    in_log: Option<Terms>,
-    (terms, until): (&Terms, Option<u64>),
-    by: &str,
-) -> (Option<Loan>, Option<Loan>) {
-    let loan = |until, before: Option<Terms>| Loan {
-        until,
-        before: before.map(Before::Terms),
-        by: by.to_owned(),
-    };
-    let Some(until) = until else {
-        return (earlier.map(|earlier| loan(earlier.until, Some(terms.clone()))), None);
-    };
-    let before = earlier.map(Loan::before).or(in_log);
-    let sooner = earlier.map_or(until, |earlier| earlier.until.min(until));
-    (Some(loan(sooner, before.clone())), Some(loan(until, before)))
 }

@@ -19,7 +19,7 @@ impl Grants {
         let enforce = async {
             let mut hints = self.context.cluster.hints();
             loop {
-                let deadline = agents.door.next_deadline();
+                let deadline = agents.control.next_deadline();
                 agents.enforce_grants().await;
                 agents.mark_taken_over();
                 cleanup.notify_one();
@@ -27,7 +27,7 @@ impl Grants {
                     async { while hints.recv().await.is_ok_and(|it| !affects_grants(&it)) {} };
                 tokio::select! {
                     () = changed => {}
-                    () = agents.door.lent.changed.notified() => {}
+                    () = agents.control.expiries.changed.notified() => {}
                     () = agents.expiry(deadline) => {}
                     () = tokio::time::sleep_until(next_beat(RETRY_INTERVAL)) => {}
                 }

@@ -23,13 +23,13 @@ use crate::protocol::{Asked, Question, read, remember, shortened};
 /// How long a machine may hold up a list.
 const LIST_LIMIT: Duration = Duration::from_secs(3);
 /// How long to wait for one that does not answer.
-const AGAIN: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// How long a run is followed: as long as the settings let one take.
 const FOLLOW_LIMIT: Duration = Duration::from_secs(7 * 86_400);
 
 /// A run that was ordered from here on another machine.
 #[derive(Debug, Clone)]
-pub(crate) struct Sent {
+pub(crate) struct RemoteRun {
     pub(crate) machine: String,
     pub(crate) by: String,
     /// As it was seen last.
@@ -42,7 +42,7 @@ pub struct RemoteRuns {
     context: Context,
     peers: Arc<Peers>,
     audit: Arc<AuditLog>,
-    pub(crate) sent: watch::Sender<VecDeque<Sent>>,
+    pub(crate) sent: watch::Sender<VecDeque<RemoteRun>>,
 }
 
 impl RemoteRuns {
@@ -56,54 +56,54 @@ impl RemoteRuns {
     }
 
     /// Notes a run on another machine, and follows it: its id is enough here from now on.
-    pub(crate) fn note_sent(self: &Arc<Self>, sent: Sent) {
+    pub(crate) fn follow(self: &Arc<Self>, sent: RemoteRun) {
         let id = sent.run.id.clone();
         // The same order has the same run.
-        if self.sent_to(&id).is_some() {
+        if self.machine_of(&id).is_some() {
             return;
         }
         self.sent.send_modify(|all| remember(all, sent));
         let (this, token) = (Arc::clone(self), self.context.jobs.token());
         self.context.jobs.spawn("coding run elsewhere", async move {
-            token.run_until_cancelled(timeout(FOLLOW_LIMIT, this.follow_sent(&id))).await;
+            token.run_until_cancelled(timeout(FOLLOW_LIMIT, this.follow_to_end(&id))).await;
         });
     }
 
     /// Returns the machine of a run that was ordered from here.
-    pub(crate) fn sent_to(&self, run: &str) -> Option<String> {
-        self.shadow(run).map(|sent| sent.machine)
+    pub(crate) fn machine_of(&self, run: &str) -> Option<String> {
+        self.find(run).map(|sent| sent.machine)
     }
 
     /// Returns the newest runs that somebody has ordered from here, each with its machine.
-    pub async fn sent_by(&self, by: &str, limit: usize) -> Vec<Run> {
+    pub async fn started_by(&self, by: &str, limit: usize) -> Vec<Run> {
         let own = || {
             let all = self.sent.borrow();
             all.iter().filter(|sent| sent.by == by).take(limit).cloned().collect::<Vec<_>>()
         };
         let live = own().into_iter().filter(|sent| sent.run.ended_at.is_none());
-        join_all(live.map(|sent| timeout(LIST_LIMIT, self.renew_sent(sent, None)))).await;
+        join_all(live.map(|sent| timeout(LIST_LIMIT, self.refresh(sent, None)))).await;
         own().into_iter().map(|sent| Run { device: Some(sent.machine), ..sent.run }).collect()
     }
 
-    fn shadow(&self, run: &str) -> Option<Sent> {
+    fn find(&self, run: &str) -> Option<RemoteRun> {
         self.sent.borrow().iter().find(|sent| sent.run.id == run).cloned()
     }
 
-    async fn follow_sent(&self, id: &str) {
-        while let Some(sent) = self.shadow(id) {
+    async fn follow_to_end(&self, id: &str) {
+        while let Some(sent) = self.find(id) {
             if sent.run.ended_at.is_some() {
                 return self.audit.note(audit::of_end(&sent.run), self.peers.name(), sent.machine);
             }
             // No event comes after this one, so the answer comes with the end, or after a while.
-            if !self.renew_sent(sent, Some(u64::MAX)).await {
-                tokio::time::sleep(AGAIN).await;
+            if !self.refresh(sent, Some(u64::MAX)).await {
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }
 
     /// Asks for a run, and notes what is said; returns whether its machine has answered.
-    async fn renew_sent(&self, sent: Sent, after: Option<u64>) -> bool {
-        let Sent { machine, by, run } = sent;
+    async fn refresh(&self, sent: RemoteRun, after: Option<u64>) -> bool {
+        let RemoteRun { machine, by, run } = sent;
         let asked = Asked::new(&by, Question::Run { id: run.id.clone(), after }, false);
         let answer = async {
             let member = self.peers.member(Some(&machine))?;

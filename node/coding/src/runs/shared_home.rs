@@ -12,7 +12,7 @@ use nexus_node_core::Context;
 use serde_json::Value;
 
 use crate::peers::Peers;
-use crate::protocol::{Asked, Asker, Question};
+use crate::protocol::{Asked, Question, Requester};
 use crate::sessions::owners::SessionOwners;
 
 /// How long the others may take to say whether they work in a session. One that is silent cannot
@@ -70,7 +70,7 @@ impl Claims {
     /// ask each other in the same moment, never both go on.
     pub(crate) async fn claim(
         &self,
-        asker: Asker<'_>,
+        requester: Requester<'_>,
         agent: AgentKind,
         id: &str,
     ) -> Result<Claimed<'_>, ApiError> {
@@ -83,7 +83,8 @@ impl Claims {
         let mut others = self.context.cluster.local_status().members;
         others.retain(|member| member.id != self.context.cluster.node());
         let ask = async |member| {
-            let asked = Asked::new(asker.by, Question::AtWork { agent, id: id.to_owned() }, false);
+            let asked =
+                Asked::new(requester.by, Question::AtWork { agent, id: id.to_owned() }, false);
             let answer =
                 tokio::time::timeout(ANSWER_LIMIT, self.peers.ask_member(member, asked)).await;
             matches!(answer, Ok(Ok(Value::Bool(true))))

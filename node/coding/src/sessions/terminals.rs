@@ -29,7 +29,7 @@ const HALT: Duration = Duration::from_secs(600);
 /// How long a program may take to end.
 const CLOSE_LIMIT: Duration = Duration::from_secs(10);
 /// How often to look whether it has.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of tracked sessions. Further ones count as closed.
 const TRACKED_MAX: usize = 1_000;
 
@@ -192,7 +192,7 @@ impl Terminals {
         };
         let until = Instant::now() + CLOSE_LIMIT;
         while is_asked && is_open() && Instant::now() < until {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         is_asked
     }

@@ -16,7 +16,7 @@ use nexus_domain::limits::team;
 use nexus_raft::ProposeError;
 use tokio::time::{Instant, sleep};
 
-use super::assignments::{Assignment, LOOK, Worker};
+use super::assignments::{Assignment, POLL_INTERVAL, Worker};
 use crate::protocol::Question;
 
 /// The pause before something is tried again that lacked a majority, or room for a run.
@@ -149,7 +149,7 @@ impl Worker {
                 let written = self.tell(of, self.cost(of, &id).await, Sighting::Progress).await;
                 told = (written.map_or(told.0, |()| run.seq), Instant::now());
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
             let question = Question::Run { id: run.id, after: None };
             run = self.agents.ask::<Followed>(by, None, question).await?.run;
         }
@@ -183,7 +183,7 @@ impl Worker {
                     // endpoint of its own.
                     (order.session_id, order.agent) = (None, agent.to_owned());
                 }
-                begun => return begun.map(Some),
+                submissions => return submissions.map(Some),
             }
         }
         Ok(None)

@@ -24,7 +24,7 @@ use super::progress::Progress;
 use crate::agents::Agents;
 
 /// How often a run is looked at, and the board at most.
-pub(crate) const LOOK: Duration = Duration::from_millis(250);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How often progress is written at least, in milliseconds.
 const TELL_MILLIS_MAX: u64 = 60_000;
 /// The same for a task with a limit, which is exceeded by what is spent meanwhile.
@@ -95,7 +95,7 @@ impl Worker {
                             Some(started) => Box::pin(self.run_agent(&found, started, trees)).await,
                             None => self.follow_progress(&found).await,
                         }
-                        tokio::time::sleep(LOOK).await;
+                        tokio::time::sleep(POLL_INTERVAL).await;
                         key
                     });
                 }
@@ -163,6 +163,6 @@ pub(crate) async fn change(hints: &mut Receiver<Hint>, matters: impl Fn(&Event) 
             Err(RecvError::Closed) => std::future::pending().await,
         }
     }
-    tokio::time::sleep(LOOK).await;
+    tokio::time::sleep(POLL_INTERVAL).await;
     *hints = hints.resubscribe();
 }

@@ -202,7 +202,7 @@ async fn overview(
     let agents = &shared.node.agents;
     let mut view: AgentsView = agents.ask(&by, device.as_deref(), question).await?;
     if params.elsewhere && device.is_none() {
-        view.runs.extend(agents.remote_runs.sent_by(&by, RUNS).await);
+        view.runs.extend(agents.remote_runs.started_by(&by, RUNS).await);
         view.runs.sort_by(|one, other| other.started_at.total_cmp(&one.started_at));
         view.runs.truncate(RUNS);
     }
@@ -281,10 +281,10 @@ async fn usage(
 async fn spent(State(shared): State<Arc<Shared>>, Query(params): Query<Params>) -> Json<Spent> {
     let agents = &shared.node.agents;
     let conversation = match &params.id {
-        Some(id) => agents.spent(id, params.since.map_or(0, time::from_seconds)).await,
+        Some(id) => agents.usage.spent(id, params.since.map_or(0, time::from_seconds)).await,
         None => None,
     };
-    Json(Spent { today: agents.spent_today().await, conversation })
+    Json(Spent { today: agents.usage.spent_today().await, conversation })
 }
 
 async fn send(

@@ -201,7 +201,7 @@ pub(crate) async fn let_in(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
         "once" => (vec![access], Some(ONCE_SECONDS)),
         "never" if device.is_some() => (Vec::new(), None),
         "never" => {
-            node.agents.door.refuse(&GrantQuestion { machine, by, access });
+            node.agents.control.refuse(&GrantQuestion { machine, by, access });
             return Ok(());
         }
         what => return Err(unknown(what)),

@@ -37,13 +37,13 @@ const COPIES: u64 = 4;
 
 /// The parcels that others may fetch, by their tickets.
 #[derive(Debug, Clone)]
-pub(crate) struct Parcels {
+pub(crate) struct ArchiveStore {
     folder: PathBuf,
     jobs: Jobs,
     open: Arc<Mutex<BTreeMap<String, Instant>>>,
 }
 
-impl Parcels {
+impl ArchiveStore {
     /// Creates it; what an earlier node has left is gone.
     pub(crate) fn new(folder: PathBuf, jobs: Jobs) -> Self {
         // There is none at the first start.

@@ -22,7 +22,7 @@ use serde_json::Value;
 use super::archives::fetch;
 use crate::agents::Agents;
 use crate::json_file::Persisted;
-use crate::protocol::{Asker, Packed, Question, Sender, Step};
+use crate::protocol::{Packed, Question, Requester, Sender, Step};
 use crate::sessions::ids::{key, no_session, own_part};
 
 /// How long after the end of a turn its program may still write it down.
@@ -45,13 +45,13 @@ pub(crate) struct Copies {
 #[serde(default)]
 struct Noted {
     /// Own sessions of which others keep a copy.
-    sent: BTreeMap<String, Sent>,
+    sent: BTreeMap<String, SentCopy>,
     /// Sessions of others whose copies are here.
     kept: BTreeMap<String, Kept>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-struct Sent {
+struct SentCopy {
     title: String,
     /// The machine that keeps it.
     on: String,
@@ -106,7 +106,7 @@ impl Copies {
         kept.map(|kept| Session { status: SessionStatus::Idle, ..kept.session.clone() }).collect()
     }
 
-    fn sent(&self, agent: AgentKind, id: &str) -> Option<Sent> {
+    fn sent(&self, agent: AgentKind, id: &str) -> Option<SentCopy> {
         self.noted.read().sent.get(&key(agent, id)).cloned()
     }
 }
@@ -135,11 +135,11 @@ impl Agents {
     /// Has another machine keep a copy of a session from now on, or no longer.
     pub(crate) async fn copy_to(
         self: &Arc<Self>,
-        asker: Asker<'_>,
+        requester: Requester<'_>,
         (agent, id): (AgentKind, &str),
         on: Option<String>,
     ) -> Result<(), ApiError> {
-        let by = asker.by;
+        let by = requester.by;
         let before = self.copies.sent(agent, id);
         let Some(on) = on.filter(|on| !on.is_empty()) else {
             self.copies.noted.try_change(|noted| {
@@ -161,7 +161,10 @@ impl Agents {
             return Err(ApiError::busy(why));
         }
         // Once this machine is away, nobody could allow that any more.
-        if self.door.check(Asker { node: member.id, by, insists: false }, &[Access::Steer]).is_err()
+        if self
+            .control
+            .check(Requester { node: member.id, by, insists: false }, &[Access::Steer])
+            .is_err()
         {
             let (here, there) = (self.peers.name(), &member.name);
             let text = format!(
@@ -171,13 +174,13 @@ impl Agents {
             return Err(ApiError::because(Reason::NotAllowed, text));
         }
         let title = self.store.origin_of(agent, id).await?.session.title;
-        let sent = Sent {
+        let sent = SentCopy {
             title,
             on: member.name,
             by: by.to_owned(),
             at: None,
             trouble: None,
-            from_node: Some(asker.node),
+            from_node: Some(requester.node),
             state: CopyState::Active,
         };
         self.copies.noted.try_change(|noted| {
@@ -205,7 +208,7 @@ impl Agents {
     ) -> Result<(), ApiError> {
         let _one_at_a_time = self.copying.lock().await;
         self.end_forbidden_copies();
-        let Some(Sent { on, by, state: CopyState::Active, .. }) = self.copies.sent(agent, id)
+        let Some(SentCopy { on, by, state: CopyState::Active, .. }) = self.copies.sent(agent, id)
         else {
             return Ok(());
         };
@@ -218,7 +221,8 @@ impl Agents {
             let session = Box::new(self.store.origin_of(agent, id).await?.session);
             let node = self.peers.member(Some(&on))?.ok_or_else(own_parcel)?.id;
             let keeper = Sender { node, by: by.clone() };
-            let packed = Box::new(self.pack(keeper.asker(), agent, id.to_owned(), known).await?);
+            let packed =
+                Box::new(self.pack(keeper.requester(), agent, id.to_owned(), known).await?);
             // An older node would keep a copy that it cannot open when it is needed.
             if let Some(format) = packed.manifest.newer_format() {
                 self.ask::<Value>(&by, Some(&on), Question::Move(Step::Supports { format }))
@@ -245,7 +249,8 @@ impl Agents {
         for (key, copy) in sent.into_iter().filter(|(_, copy)| copy.state == CopyState::Active) {
             let keeper = self.peers.member(Some(&copy.on)).ok().flatten().map(|member| member.id);
             let is_revoked = |node: &NodeId| {
-                let rights = self.door.rights(Asker { node: *node, by: &copy.by, insists: false });
+                let rights =
+                    self.control.rights(Requester { node: *node, by: &copy.by, insists: false });
                 rights.is_ok_and(|rights| !rights.has(Access::Steer))
             };
             let Some(node) = keeper.into_iter().chain(copy.from_node).find(is_revoked) else {
@@ -253,7 +258,7 @@ impl Agents {
             };
             let why = format!(
                 "ended: {} may no longer steer {}",
-                self.door.name(node),
+                self.control.name(node),
                 self.peers.name()
             );
             self.copies.noted.change(|noted| {
@@ -281,7 +286,8 @@ impl Agents {
             else {
                 continue;
             };
-            let Some(Sent { on, by, state: CopyState::Revoked, .. }) = self.copies.sent(agent, id)
+            let Some(SentCopy { on, by, state: CopyState::Revoked, .. }) =
+                self.copies.sent(agent, id)
             else {
                 continue;
             };

@@ -17,13 +17,15 @@ use super::archives::fetch;
 use super::copies::own_parcel;
 use crate::access::audit;
 use crate::agents::Agents;
-use crate::protocol::{Asker, Packed, Question, Sender, Step, failed, json, remember, shortened};
+use crate::protocol::{
+    Packed, Question, Requester, Sender, Step, failed, json, remember, shortened,
+};
 use crate::sessions::ids::key;
 
 /// How long a turn may take to end before its session moves: a model may be thinking.
 const REST_LIMIT: Duration = Duration::from_secs(180);
 /// How often to look whether it has.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long this machine may take to have all that the log has.
 const LOG_LIMIT: Duration = Duration::from_secs(10);
 
@@ -53,7 +55,7 @@ impl Agents {
     /// boxed.
     pub fn step<'a>(
         self: &'a Arc<Self>,
-        asker: Asker<'a>,
+        requester: Requester<'a>,
         step: Step,
     ) -> BoxFuture<'a, Result<Value, ApiError>> {
         Box::pin(async move {
@@ -66,13 +68,17 @@ impl Agents {
                 }
                 Step::Awaited { agent, id } => json(&self.arrivals.awaited(agent, &id)),
                 Step::Leave { agent, id, keeps_senders } => {
-                    json(&self.leave(asker, agent, &id, keeps_senders).await?)
+                    json(&self.leave(requester, agent, &id, keeps_senders).await?)
                 }
                 Step::Resume { sender, order } => {
                     self.answer_as(&sender, Question::send(None, order)).await
                 }
-                Step::Pack { agent, id, known } => json(&self.pack(asker, agent, id, known).await?),
-                Step::Copy { agent, id, on } => json(&self.copy_to(asker, (agent, &id), on).await?),
+                Step::Pack { agent, id, known } => {
+                    json(&self.pack(requester, agent, id, known).await?)
+                }
+                Step::Copy { agent, id, on } => {
+                    json(&self.copy_to(requester, (agent, &id), on).await?)
+                }
                 Step::Supports { format } if format > handover::FORMAT => {
                     Err(failed(handover::HandoverError::Newer(format)))
                 }
@@ -132,7 +138,7 @@ impl Agents {
         folder: Option<String>,
     ) -> Result<Placed, ApiError> {
         let member = self.peers.member(Some(from))?.ok_or_else(own_parcel)?;
-        let file = self.parcels.arriving(packed);
+        let file = self.archive_store.arriving(packed);
         fetch(&self.cluster, member.id, packed, &file).await?;
         let session = (packed.manifest.agent, packed.manifest.session.as_str());
         let placed = self.put_in_place(session, file.clone(), folder, &packed.conversation).await;
@@ -143,7 +149,7 @@ impl Agents {
     /// Ends the turn that goes on in a session, and waits until it rests.
     async fn leave(
         &self,
-        asker: Asker<'_>,
+        requester: Requester<'_>,
         agent: AgentKind,
         id: &str,
         keeps_senders: bool,
@@ -153,7 +159,7 @@ impl Agents {
         self.terminals.recall(agent, id).await?;
         let mut waiting = {
             // An order that was let in before has its run by then.
-            let _no_order = self.begun.lock().await;
+            let _no_order = self.submissions.lock().await;
             self.runs.list(usize::MAX)
         };
         waiting.retain(|run| run.agent == agent && run.session_id == id);
@@ -162,12 +168,12 @@ impl Agents {
         let turn_run = at_work.cloned().map(shortened);
         // An older node would send a guest's prompts in its own name.
         let is_carried =
-            |run: &Run| keeps_senders || run.from_node.is_none_or(|it| it == asker.node);
+            |run: &Run| keeps_senders || run.from_node.is_none_or(|it| it == requester.node);
         waiting.retain(|run| {
             run.status == RunStatus::Queued && self.runs.stop(&run.id) && is_carried(run)
         });
         waiting.reverse();
-        let turn = self.interrupt(asker, (agent, id)).await?.stopped.then_some(freedom);
+        let turn = self.interrupt(requester, (agent, id)).await?.stopped.then_some(freedom);
         if turn.is_some() {
             // Else they would finish here what the agent does again there.
             self.runs.end_commands(agent, id).await;
@@ -192,7 +198,7 @@ impl Agents {
                     return Ok(());
                 }
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         let text = "the agent does not end its turn: stop it at its keyboard, then try again";
         Err(ApiError::busy(text))
@@ -229,14 +235,16 @@ impl Agents {
 
     pub(crate) async fn pack(
         &self,
-        owner: Asker<'_>,
+        owner: Requester<'_>,
         agent: AgentKind,
         id: String,
         known: Vec<String>,
     ) -> Result<Packed, ApiError> {
         let conversation = self.presence.speaks_for(&key(agent, &id));
-        let packed =
-            self.parcels.pack(Arc::clone(&self.sessions), (agent, id), conversation, known).await?;
+        let packed = self
+            .archive_store
+            .pack(Arc::clone(&self.sessions), (agent, id), conversation, known)
+            .await?;
         let owner = Sender { node: owner.node, by: owner.by.to_owned() };
         remember(&mut nexus_rt::lock(&self.archives), (packed.ticket.clone(), owner));
         Ok(packed)
@@ -249,12 +257,12 @@ impl Agents {
         question: Question,
     ) -> Result<Value, ApiError> {
         let entry = audit::of_question(&question);
-        let answer = Box::pin(self.answer(sender.asker(), question)).await;
+        let answer = Box::pin(self.answer(sender.requester(), question)).await;
         if let Some(mut entry) = entry {
             entry.by.clone_from(&sender.by);
             self.audit.note(
                 audit::answered(entry, &answer),
-                self.door.name(sender.node),
+                self.control.name(sender.node),
                 self.peers.name(),
             );
         }

@@ -16,7 +16,7 @@ use super::Delivery;
 /// but a tool may take long.
 const SILENT_MILLIS: u64 = 2 * 1_000;
 /// How long reading such a file may take: the user's home may be on another machine.
-const READ_LIMIT: Duration = Duration::from_secs(1);
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// How many bytes at its end are read: it may hold the whole conversation.
 const TAIL_BYTES: u64 = 64 * 1024;
 
