@@ -15,7 +15,8 @@ fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     if std::env::var_os("CARGO_CFG_TARGET_OS").is_some_and(|system| system == "macos") {
         // macOS shows this file's text when it asks the user to allow access to the local network.
-        let plist = concat!(env!("CARGO_MANIFEST_DIR"), "/Info.plist");
+        let package = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default());
+        let plist = &package.join("Info.plist").display().to_string();
         println!("cargo::rerun-if-changed={plist}");
         for argument in ["-sectcreate", "__TEXT", "__info_plist", plist] {
             println!("cargo::rustc-link-arg-bin=nexus=-Xlinker");

@@ -300,14 +300,21 @@ mod tests {
     #[test]
     fn errors_are_rendered_with_tool_and_argument_names() {
         let texts = nexus_contract::testing::sample_errors().map(|error| error_text(&error));
-        insta::assert_snapshot!(texts.join("\n"), @r"
-        not_found: taskId: task 7 does not exist; list_tasks shows the existing tasks
-        not_found: depends_on: board task 9 does not exist; board with action list shows them
-        Invalid arguments for create_task: criteria[1]: is empty; title: is missing
-        busy: node: you may not steer the agents of desk; `nexus agents allow laptop steer` on that machine grants the permission
-        unknown_outcome: no answer came in time; repeat it with request id r-1, which has one effect, or check whether it was done
-        no_quorum: no majority of the voters answers (request id r-2); retry after 2s
-        conflict: desk runs an older nexus; type `nexus upgrade` on desk
+        insta::assert_snapshot!(texts.join("\n").replace("; ", ";\n  "), @r"
+        not_found: taskId: task 7 does not exist;
+          list_tasks shows the existing tasks
+        not_found: depends_on: board task 9 does not exist;
+          board with action list shows them
+        Invalid arguments for create_task: criteria[1]: is empty;
+          title: is missing
+        busy: node: you may not steer the agents of desk;
+          `nexus agents allow laptop steer` on that machine grants the permission
+        unknown_outcome: no answer came in time;
+          repeat it with request id r-1, which has one effect, or check whether it was done
+        no_quorum: no majority of the voters answers (request id r-2);
+          retry after 2s
+        conflict: desk runs an older nexus;
+          type `nexus upgrade` on desk
         Rate limit exceeded: retry after 3s
         ");
     }

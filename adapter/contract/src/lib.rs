@@ -29,14 +29,15 @@
 //! 3. **The catalogue.** Add `ToolSpec::of::<Foo>` to the family's `TOOLS`; a new family also needs
 //!    a line in `FAMILIES` in `catalog.rs`. Nothing else lists tools: the command line, the MCP
 //!    server and the golden files all use this list.
-//! 4. **The handler.** In its family's module in `node/tools/src`, add the function from `FooInput` to
-//!    `FooOutput`, and a line for it in the table of `node/tools/src/dispatch.rs`. A test fails
+//! 4. **The handler.** In its family's module in `node/tools/src`, add the function from `FooInput`
+//!    to `FooOutput`, and a line for it in the table of `node/tools/src/dispatch.rs`. A test fails
 //!    while a tool has no handler.
 //! 5. **Tests.** Add a valid call with every field to `testing/calls.rs` (invalid calls are made
 //!    from it), the rules of `check` to `tests/contract/families/rules.rs`, results to
-//!    `tests/contract/families/results.rs`, and the tool to the table in `tests/contract/golden.rs`. Then run
-//!    `UPDATE_GOLDENFILES=1 cargo test -p nexus-contract`, and read the diff. What running nodes
-//!    must refuse goes into a table in `tests/tests/api/bad_input/`.
+//!    `tests/contract/families/results.rs`, and the tool to the table in
+//!    `tests/contract/golden.rs`. Then run `UPDATE_GOLDENFILES=1 cargo test -p nexus-contract`, and
+//!    read the diff. What running nodes must refuse goes into a table in
+//!    `tests/tests/api/bad_input/`.
 //!
 //! Good reading order: [`tool`], [`catalog`], [`chat`], [`validate`], [`error`], [`http`].
 

@@ -148,12 +148,14 @@ fn errors_are_rendered_with_commands_and_flags() {
 
 #[test]
 fn errors_of_nexus_call_keep_argument_names_and_request_ids() {
-    insta::assert_snapshot!(rendered_errors("nexus call create_task"), @r"
+    let errors = rendered_errors("nexus call create_task");
+    insta::assert_snapshot!(errors.replace("; ", ";\n  "), @r"
     error: taskId: task 7 does not exist (not_found)
     hint: list_tasks shows the existing tasks
     error: depends_on: board task 9 does not exist (not_found)
     hint: board with action list shows them
-    error: Invalid arguments for create_task: criteria[1]: is empty; title: is missing (invalid_arguments)
+    error: Invalid arguments for create_task: criteria[1]: is empty;
+      title: is missing (invalid_arguments)
     error: permission denied: node: you may not steer the agents of desk
     hint: `nexus agents allow laptop steer` on that machine grants the permission
     error: no answer came in time (unknown_outcome)

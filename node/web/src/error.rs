@@ -101,7 +101,8 @@ mod tests {
     fn errors_are_rendered_with_form_labels_and_links() {
         let address = Address::of(&"/tasks".parse().unwrap());
         let rendered = sample_errors().map(|error| render(&error, &address).into_string());
-        insta::assert_snapshot!(rendered.join("\n").replace("</p><p", "</p>\n  <p"), @r#"
+        let lines = rendered.join("\n").replace("</p><p", "</p>\n  <p");
+        insta::assert_snapshot!(lines.replace(" <a", "\n    <a"), @r#"
         <p class="bad">Task 7 does not exist</p>
           <p class="quiet"><a href="/tasks">All tasks</a></p>
         <p class="bad">After the tasks: board task 9 does not exist</p>
@@ -113,7 +114,8 @@ mod tests {
           <p class="quiet">Check whether it was done before you try again.</p>
         <p class="bad">No majority of the voters answers</p>
         <p class="bad">Desk runs an older nexus</p>
-          <p class="quiet">Run <code>nexus upgrade</code> on desk. <a href="/machines">All machines</a></p>
+          <p class="quiet">Run <code>nexus upgrade</code> on desk.
+            <a href="/machines">All machines</a></p>
         <p class="bad">Rate limit exceeded: retry after 3s</p>
         "#);
     }

@@ -3,7 +3,7 @@
 //! | The file is | Loading | Saving |
 //! | --- | --- | --- |
 //! | missing | returns `None` | creates it and its folder |
-//! | unreadable or invalid | renames it to `NAME.damaged-N`, logs that, returns `None` | creates it |
+//! | unreadable or invalid | moves it to `NAME.damaged-N`, logs, returns `None` | creates it |
 //! | damaged, and cannot be renamed | logs that, returns `None` | fails |
 //!
 //! Damaged content is therefore never overwritten. A caller for which an empty state is unsafe uses

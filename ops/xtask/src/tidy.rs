@@ -3,7 +3,7 @@
 mod contract;
 mod data;
 mod docs;
-mod floors;
+mod layers;
 mod manifests;
 mod modules;
 mod security;
@@ -24,7 +24,7 @@ pub fn check(tree: &Tree) -> Vec<Finding> {
         text::no_std_domain,
         text::compiler_settings,
         modules::unreached,
-        floors::check,
+        layers::check,
         data::unread,
         manifests::check,
         docs::modules,

@@ -6,10 +6,10 @@
 //!
 //! # The way of a join
 //!
-//! 1. Member: `nexus invite` → `node/http/src/invites.rs` `make` → `node/admin/src/invites.rs` `make`:
-//!    opens the LAN (`lan.rs` `open`), tells the cluster how to reach this node (`describe`), and
-//!    has `Cluster::invite` propose the *hash* of a new secret. The code holds version, role,
-//!    fingerprint of the authority, public id, and secret.
+//! 1. Member: `nexus invite` → `node/http/src/invites.rs` `make` → `node/admin/src/invites.rs`
+//!    `make`: opens the LAN (`lan.rs` `open`), tells the cluster how to reach this node
+//!    (`describe`), and has `Cluster::invite` propose the *hash* of a new secret. The code holds
+//!    version, role, fingerprint of the authority, public id, and secret.
 //! 2. Newcomer: `nexus up --join` → `app/entry.rs` `plan` and `Parts::join`, which looks for the id
 //!    on the LAN and at the seeds → `Cluster::open` → `raft/src/start/open.rs` `join`: writes its
 //!    key and `joining` first, then dials; `joining` notes when the secret is about to leave. If

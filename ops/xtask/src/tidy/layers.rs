@@ -1,31 +1,30 @@
-//! Modules of one crate stand on floors, and know only those below: no circles.
+//! Import cycles inside a crate.
 //!
-//! A crate that wants this says so in its `lib.rs`: `//! Layers: a → b, c → d.` A method that a
-//! module gives to a type from below would be a way around that: it is for its own module, and
-//! those above.
+//! A crate opts in with a line in its `lib.rs`: `//! Layers: a → b, c → d.` A module may then use
+//! only the modules in later layers, and only the methods that those define.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::modules::declared_module;
 use crate::{Finding, Tree};
 
-/// Finds modules that know one on their own floor or above.
+/// Finds modules that use one in their own layer or a higher one.
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     tree.rust().flat_map(|(path, text)| of_crate(tree, path, text)).collect()
 }
 
-/// Checks the crate whose root this file is, if it is one that has floors.
+/// Checks the crate whose root this file is, if it is one that has layers.
 fn of_crate(tree: &Tree, root: &str, text: &str) -> Vec<Finding> {
     let Some(sources) = root.strip_suffix("lib.rs") else { return Vec::new() };
-    let Some(floors) = floors(text) else { return Vec::new() };
+    let Some(layers) = layers(text) else { return Vec::new() };
     let mut findings = Vec::new();
     for (line, module) in (1..).zip(text.lines().map(declared_module)) {
-        if let Some(module) = module.filter(|module| !floors.contains_key(module)) {
+        if let Some(module) = module.filter(|module| !layers.contains_key(module)) {
             findings.push(Finding::new(
                 root,
                 line,
-                format!("the module {module} stands on no floor"),
-                "name it in the line that begins with `//! Floors:`",
+                format!("the module {module} is in no layer"),
+                "name it in the line that begins with `//! Layers:`",
             ));
         }
     }
@@ -33,7 +32,7 @@ fn of_crate(tree: &Tree, root: &str, text: &str) -> Vec<Finding> {
         tree.rust().filter_map(|(path, text)| {
             let inside = path.strip_prefix(sources)?;
             let module = inside.split('/').next().unwrap_or_default().trim_end_matches(".rs");
-            Some((path, text, module, floors.get(module)?))
+            Some((path, text, module, layers.get(module)?))
         })
     };
     let mut defined: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
@@ -42,9 +41,9 @@ fn of_crate(tree: &Tree, root: &str, text: &str) -> Vec<Finding> {
             defined.entry(name).or_default().insert(module);
         }
     }
-    for (path, text, module, floor) in modules() {
+    for (path, text, module, layer) in modules() {
         for (line, text) in (1..).zip(text.lines()) {
-            let is_above = |other: &&str| **other != *module && floors.get(*other) <= Some(floor);
+            let is_above = |other: &&str| **other != *module && layers.get(*other) <= Some(layer);
             for name in called_on_self(text) {
                 let Some(all) = defined.get(name).filter(|all| all.iter().all(&is_above)) else {
                     continue;
@@ -53,16 +52,16 @@ fn of_crate(tree: &Tree, root: &str, text: &str) -> Vec<Finding> {
                     path,
                     line,
                     format!("{module} calls {name}, a method of {}", join(all)),
-                    "move the method to this module, or to a lower floor",
+                    "move the method to this module, or to a lower layer",
                 ));
             }
             for other in named(text).filter(|other| *other != module) {
-                if floors.get(other).is_some_and(|other| other <= floor) {
+                if layers.get(other).is_some_and(|other| other <= layer) {
                     findings.push(Finding::new(
                         path,
                         line,
-                        format!("{module} knows {other}, which is not on a floor below"),
-                        "move what both need to a lower floor",
+                        format!("{module} uses {other}, which is not in a lower layer"),
+                        "move what both need to a lower layer",
                     ));
                 }
             }
@@ -95,15 +94,14 @@ fn is_part(letter: char) -> bool {
     letter == '_' || letter.is_alphanumeric()
 }
 
-/// Returns how deep each module stands, as the crate's documentation says it.
-fn floors(text: &str) -> Option<BTreeMap<&str, usize>> {
-    let (_, floors) =
-        text.split_once("//! Layers: ").or_else(|| text.split_once("//! Layers: "))?;
-    let (floors, _) = floors.split_once('.')?;
-    let floors = floors.split('→').enumerate();
+/// Returns the layer of each module, from the crate's documentation.
+fn layers(text: &str) -> Option<BTreeMap<&str, usize>> {
+    let (_, layers) = text.split_once("//! Layers: ")?;
+    let (layers, _) = layers.split_once('.')?;
+    let layers = layers.split('→').enumerate();
     Some(
-        floors
-            .flat_map(|(depth, floor)| floor.split(',').map(move |name| (bare(name), depth)))
+        layers
+            .flat_map(|(depth, layer)| layer.split(',').map(move |name| (bare(name), depth)))
             .collect(),
     )
 }
