@@ -33,7 +33,7 @@ const IN_TURN: &str = "a turn in this session had not ended: if a program still 
 
 /// Shown when a run that keeps the owner's settings cannot be kept from the node's keys.
 const NO_SANDBOX: &str = "no sandbox is available for this agent here: its commands can read the \
-                          node's keys (on Linux, install bubblewrap)";
+                          node's keys (Claude Code needs bubblewrap, and Codex a current version)";
 
 /// Runs a task. Falls back to a new session if the agent does not have the requested one.
 pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {

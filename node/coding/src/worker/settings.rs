@@ -95,6 +95,15 @@ impl Worker {
             }
         };
         if most > 0 {
+            let (kind, _) = self.agents.models.called(&agent)?;
+            let is_unconfined =
+                nexus_vendors::of(kind).is_some_and(|it| !it.driver().can_confine());
+            if is_unconfined && !free {
+                return Err(wrong(format!(
+                    "{kind} cannot be restricted to a task's worktree: choose another agent, or \
+                     give it full access (--full)"
+                )));
+            }
             self.agents.models.check_installed(&agent)?;
         }
         let project = names::composed(&root.file_name().unwrap_or_default().to_string_lossy());

@@ -31,6 +31,8 @@ async fn a_machine_starts_as_many_as_it_offers_and_goes_on_after_a_restart() {
     let offer = ["task", "offer", shop.to_str().unwrap()];
     has(&node.nexus(&offer).await.stderr, "is in no git repository");
     repository(&shop).await;
+    let cursor = node.nexus(&[&offer[..], &["--agent", "cursor"]].concat()).await;
+    has(&cursor.stderr, "cannot be restricted to a task's worktree");
     anna(&node, &offer).await;
     let unasked = json!({"title": "Of an agent", "criteria": ["x"]});
     Agent(&node, "one").call("create_task", unasked).await;
