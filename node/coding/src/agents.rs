@@ -1,6 +1,6 @@
 //! Routes requests about coding agents, and executes those for this machine.
 //!
-//! The modules here implement the requests, with the state that the lower layers own.
+//! The submodules implement the requests, using state that the lower layers own.
 
 mod confirmation;
 mod events;
@@ -105,7 +105,7 @@ pub struct Agents {
 }
 
 impl Agents {
-    /// Creates it; nothing of the agents is read before somebody asks.
+    /// Builds the components. Agents' files are not read until a request needs them.
     pub fn new(context: &Context, rules: &AgentRules) -> Arc<Self> {
         let Context { cluster, clock, jobs, presence, data, .. } = context.clone();
         let data = &*data;
@@ -169,7 +169,7 @@ impl Agents {
         })
     }
 
-    /// Asks a machine about its agents; without a name, this one.
+    /// Sends a request to the named machine, or to this one if none is named.
     ///
     /// # Errors
     /// If the machine refuses, or does not answer.
@@ -193,7 +193,7 @@ impl Agents {
         let machine = machine.filter(|name| !name.is_empty()).or(machine_of.as_deref());
         let member = self.peers.member(machine)?;
         let is_send = matches!(question, Question::Send { .. });
-        // What a machine's own people look at is nobody's concern.
+        // Local reads are not audited.
         let entry = audit::of_question(&question);
         let entry = entry.filter(|entry| member.is_some() || audit::is_order(entry));
         let answer = match &member {
@@ -223,7 +223,7 @@ impl Agents {
         read(answer)
     }
 
-    /// Learns from a hook what a conversation does.
+    /// Updates prompts, terminal state and session copies from a hook event.
     pub fn hear(self: &Arc<Self>, event: &ParsedHook) {
         self.approvals.dialogs.hear(event);
         self.terminals.state.hear(event);
@@ -237,7 +237,7 @@ impl Agents {
         }
     }
 
-    /// Stops every run: the node stops.
+    /// Stops every run when the node shuts down.
     pub async fn shutdown(&self) {
         self.runs.shutdown().await;
     }

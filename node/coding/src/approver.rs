@@ -1,4 +1,4 @@
-//! What agents wait for, on all machines whose agents somebody may steer, and the answers.
+//! Lists and answers pending approvals on all machines that a person may steer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,12 +23,12 @@ use crate::agents::Agents;
 use crate::approvals::pending::verdict;
 use crate::protocol::Question;
 
-/// How long the machine of an agent may take to say what exactly that wants.
+/// The timeout for fetching an approval's details from its machine.
 const CONTENTS_LIMIT: Duration = Duration::from_secs(2);
-/// How long it is shown what became of a question, and of how many.
+/// Maximum age and number of resolved approvals to show.
 const SETTLED_MILLIS: u64 = 3_600_000;
 const SETTLED_MAX: usize = 5;
-/// The events that end a question.
+/// The events that resolve an approval.
 const ENDS: [&str; 3] = ["approval.answer", "approval.close", "approval.expire"];
 
 /// Lists and answers the approvals of all machines.
@@ -39,7 +39,7 @@ pub struct Approver {
 }
 
 impl Approver {
-    /// Creates it for this node.
+    /// Creates the approver for this node.
     pub fn new(context: Context, agents: Arc<Agents>) -> Self {
         Self { context, agents }
     }
@@ -49,7 +49,7 @@ impl Approver {
         self.agents.control.questions()
     }
 
-    /// Returns what became of the last questions, the newest first.
+    /// Returns the recently resolved approvals, newest first.
     ///
     /// # Errors
     /// If the local state cannot be read.
@@ -69,7 +69,7 @@ impl Approver {
         Ok(ends)
     }
 
-    /// Returns what waits for somebody who may answer it, the oldest first.
+    /// Returns the pending approvals that a caller may answer, oldest first.
     ///
     /// # Errors
     /// If the local state cannot be read.
@@ -96,7 +96,7 @@ impl Approver {
         Ok(found)
     }
 
-    /// Adds what exactly the agents want, as far as their machines say.
+    /// Adds each approval's folder and tool input, if its machine answers in time.
     pub async fn with_contents(&self, by: &str, approvals: Vec<ApprovalView>) -> Vec<ApprovalView> {
         let asked = approvals.into_iter().map(|mut approval| async move {
             let question = Question::Approval { id: approval.id.clone() };
@@ -110,10 +110,10 @@ impl Approver {
         join_all(asked).await
     }
 
-    /// Answers an agent; the first answer counts, wherever it is given.
+    /// Answers an approval. The first answer from any machine wins.
     ///
     /// # Errors
-    /// If nothing of that id waits, or somebody else was first.
+    /// If no single pending approval matches the id, or another answer came first.
     pub async fn answer(
         &self,
         by: &str,

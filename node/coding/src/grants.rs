@@ -1,4 +1,4 @@
-//! What the owner of a machine lets others do with its coding agents.
+//! Grants of access to this machine's coding agents.
 
 mod changes;
 mod enforcement;
@@ -28,12 +28,12 @@ pub struct Grants {
 }
 
 impl Grants {
-    /// Creates it for this node.
+    /// Creates the grant manager for this node.
     pub fn new(context: Context, agents: Arc<Agents>) -> Self {
         Self { context, agents }
     }
 
-    /// Returns who may do what with the agents of this machine, and who asks now.
+    /// Returns this machine's grants and pending access requests.
     ///
     /// # Errors
     /// If the local state cannot be read.
@@ -60,11 +60,11 @@ impl Grants {
         Ok(GrantList { grants, requests: control.questions() })
     }
 
-    /// Says what somebody may do with the agents of this machine, or answers what they have asked
-    /// on another one. Returns what holds there then.
+    /// Sets a grantee's permissions on this machine, or decides an access request on another one.
+    /// Returns that machine's resulting grants.
     ///
     /// # Errors
-    /// If nobody is called so, if the terms are none, or if it cannot be written.
+    /// If the grantee is unknown, the terms are invalid, or the write fails.
     pub async fn grant(
         &self,
         by: &str,
@@ -104,7 +104,7 @@ impl Grants {
         self.grants()
     }
 
-    /// Writes down what somebody may do from now on.
+    /// Writes a grant to the log, and clears the grantee's access requests.
     pub(crate) async fn write_grant(
         &self,
         by: &str,
@@ -120,7 +120,7 @@ impl Grants {
         Ok(())
     }
 
-    /// Returns whom a word means: everybody, a person, or a machine.
+    /// Parses a grantee: everybody, a person, or a machine.
     fn who(&self, word: &str) -> Result<Who, ApiError> {
         let lower = word.trim().to_lowercase();
         if lower == ALL {
@@ -148,7 +148,7 @@ impl Grants {
     }
 }
 
-/// Returns the command for terms: one that older clusters know, where there is one.
+/// Returns the log command for terms, preferring one that older clusters support.
 pub(crate) fn command(who: Who, terms: &Terms) -> AgentCommand {
     if terms.rights.is_empty() {
         return AgentCommand::Deny { who };
@@ -172,7 +172,7 @@ pub(crate) fn to_log(terms: &Terms) -> logged::Terms {
     }
 }
 
-/// Checks terms, and follows the links in their folders.
+/// Validates terms, and resolves symlinks in their folders.
 fn resolved(mut terms: Terms) -> Result<Terms, ApiError> {
     terms.check().map_err(|text| ApiError::invalid(text).with_field("rights"))?;
     for folder in &mut terms.folders {

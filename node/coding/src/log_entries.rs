@@ -1,4 +1,4 @@
-//! What the log is told of the agents of this machine: no word of what they say.
+//! Writes agent activity to the replicated log, without prompts or output.
 
 use nexus_agents::runs::Runs;
 use nexus_contract::agents::{Run, RunStatus};
@@ -6,14 +6,14 @@ use nexus_domain::command::agents::{AgentCommand, Outcome};
 use nexus_domain::{Actor, Command};
 use nexus_raft::{Cluster, ProposeError, Request};
 
-/// Writes something about an agent of this machine to the log.
+/// Proposes an agent command as this node.
 pub(crate) async fn note(cluster: &Cluster, command: AgentCommand) -> Result<(), ProposeError> {
     let request = Request { actor: Actor::Node, id: None, command: Command::Agents(command) };
     let noted = cluster.propose(request).await.map(drop);
     noted.inspect_err(|error| tracing::debug!(%error, "the log did not take what an agent does"))
 }
 
-/// Notes who had an agent do something, and later how that ended.
+/// Records the start of a run with its sender, and later its outcome.
 pub(crate) async fn follow_run(cluster: Cluster, runs: Runs, run: Run) {
     let Run { id, agent, .. } = run;
     let agent = agent.id().to_owned();

@@ -1,4 +1,4 @@
-//! The models that were added to this machine. No other machine can add one, or learn its key.
+//! Models added to this machine. Other machines can neither add one nor read its API key.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use nexus_node_core::Context;
 use crate::json_file::Persisted;
 use crate::peers::Peers;
 
-/// How many there are at most: each is a choice on the page. One more is refused.
+/// Maximum number of added models; the web UI lists them all. Further ones are refused.
 const ENDPOINTS_MAX: usize = 32;
 
 /// The added models and their API keys.
@@ -41,10 +41,11 @@ impl Models {
         })
     }
 
-    /// Adds an endpoint whose model answers, in the place of one with the same name.
+    /// Probes an endpoint and adds it, replacing any with the same name.
     ///
     /// # Errors
-    /// Why not; then nothing has changed.
+    /// If the host agent is not installed, the probe fails, the limit is reached, or the file
+    /// cannot be written. Nothing changes in that case.
     pub async fn add_endpoint(&self, request: EndpointRequest) -> Result<EndpointView, ApiError> {
         let host = nexus_vendors::endpoint_host();
         if self.programs.cli(host.kind()).is_none() {
@@ -71,7 +72,7 @@ impl Models {
         Ok(view)
     }
 
-    /// Forgets an endpoint and its key, and stops the runs that use it.
+    /// Removes an endpoint and its API key, and stops the runs that use it.
     ///
     /// # Errors
     /// If there is none of this name.
@@ -88,12 +89,12 @@ impl Models {
         Ok(())
     }
 
-    /// Returns what may be shown of them.
+    /// Returns the endpoints without their API keys.
     pub(crate) fn endpoint_views(&self) -> Vec<EndpointView> {
         self.endpoints.read().values().map(|endpoint| endpoint.view.clone()).collect()
     }
 
-    /// Returns the program that the name of an agent stands for, and the endpoint if it is one's.
+    /// Resolves a name to an agent, and to an endpoint if it names an added model.
     pub(crate) fn called(&self, name: &str) -> Result<(AgentKind, Option<String>), ApiError> {
         let (all, endpoint) = (self.endpoints.read(), name.trim().to_lowercase());
         if all.contains_key(&endpoint) {
@@ -132,7 +133,7 @@ impl Models {
     }
 }
 
-/// The answer if a machine does not have the endpoint of a session.
+/// Returns the error for a machine that lacks a session's endpoint.
 pub(crate) fn missing(name: &str, machine: &str) -> ApiError {
     let text = format!(
         "this session is one of {name}, which {machine} does not have. Type there: nexus agents \

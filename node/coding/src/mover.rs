@@ -1,9 +1,9 @@
-//! A session moves to another machine, and goes on there with its history.
+//! Moves a session to another machine, where it resumes with its history.
 //!
-//! From the moment in which the log has the new machine, nobody writes on the old one: its hooks
-//! hold back what is typed there, and its node begins no run. Nobody writes on the new one either
-//! until the session has come. If it does not, the log has the old machine again; and a move that
-//! broke off before that is finished or undone by the next one.
+//! Once the log names the new owner, the old machine stops writing: its hooks block prompts, and
+//! its node starts no runs. The new machine does not write until the session has arrived. If the
+//! transfer fails, ownership returns to the old machine. An interrupted move is finished or undone
+//! by the next one.
 
 use std::sync::Arc;
 
@@ -25,10 +25,10 @@ use crate::agents::transfer::steps::{Left, Work};
 use crate::models::missing;
 use crate::protocol::{Packed, Question, Sender, Step};
 
-/// What an agent is told that was at work.
+/// The prompt that resumes an interrupted turn after a move.
 const GO_ON: &str = "You were interrupted because this conversation has moved to another machine, \
                      with the files of its folder. Look at what is done already, and go on.";
-/// The same, if it stays.
+/// The prompt that resumes an interrupted turn after a failed move.
 const STAY: &str = "You were interrupted for a move to another machine, which did not take place. \
                     Look at what is done already, and go on.";
 
@@ -53,22 +53,22 @@ pub struct Mover {
 }
 
 impl Mover {
-    /// Creates it for this node.
+    /// Creates the mover for this node.
     pub fn new(context: Context, agents: Arc<Agents>) -> Self {
         Self { context, agents }
     }
 
-    /// Has a session go on on another machine. That goes on if whoever wants it does not wait.
+    /// Moves a session to another machine. The move continues if the caller disconnects.
     ///
     /// # Errors
-    /// If it cannot; then it goes on where it was.
+    /// If the move fails. Ownership then returns to the source, or the error says how to return it.
     pub async fn move_session(&self, by: &str, request: MoveRequest) -> Result<Moved, ApiError> {
         let (mover, by, token) = (self.clone(), by.to_owned(), self.context.jobs.token());
         let (answer, answered) = oneshot::channel();
         self.context.jobs.spawn("move of a session", async move {
             let work = Box::pin(mover.move_now(&by, &request));
             if let Some(moved) = token.run_until_cancelled(work).await {
-                // Nobody may wait any more.
+                // The caller may have disconnected.
                 answer.send(moved).ok();
             }
         });
@@ -87,7 +87,7 @@ impl Mover {
         let awaited = match &holder {
             Some(holder) => {
                 let awaited = Question::Move(Step::Awaited { agent, id: id.to_owned() });
-                // One that does not answer says so again at the next question.
+                // Ignore a failure here: the next request reports it.
                 member(self.agents.ask(by, Some(&holder.name), awaited).await.ok().flatten())
             }
             None => None,
@@ -109,7 +109,7 @@ impl Mover {
 }
 
 impl Move<'_> {
-    /// Does it; `holder` is the machine that the log names, or that has always had the session.
+    /// Runs the move. `holder` is the owner in the log, or the original machine if there is none.
     async fn run(&self, holder: NodeId) -> Result<Moved, ApiError> {
         let (agent, id) = self.session();
         let (from, to) = (&self.from, &self.to);
@@ -143,22 +143,22 @@ impl Move<'_> {
             Some(copy) => self.take_copy(copy).await,
             None => self.bring(&mut work).await,
         };
-        // An older node does not say whose turn it has ended.
+        // An older node does not report which run it interrupted.
         work.turn_run = work.turn_run.take().or(running);
-        // The board has its own agents go on.
+        // The worker resumes agents that work on tasks.
         work.turn = work.turn.filter(|_| !has_task);
         match brought {
             Ok(moved) => {
                 let (run, trouble) = self.go_on(to, GO_ON, work).await;
                 Ok(Moved { trouble, run, ..moved })
             }
-            // Another move may be bringing it: only the one that has changed the log undoes that.
+            // A concurrent move may be in progress. Only the move that changed the owner undoes it.
             Err(error) if holder == to.id => Err(error),
             Err(error) => Err(self.undo(&error, work).await),
         }
     }
 
-    /// Checks that the session can go on there with the model that it has: no key goes along.
+    /// Checks that the target has the session's model, because API keys are not transferred.
     async fn check_endpoint(&self, endpoint: Option<String>) -> Result<(), ApiError> {
         let Some(name) = endpoint else { return Ok(()) };
         let (to, question) = (&self.to.name, Question::Overview { fresh: false });
@@ -170,8 +170,8 @@ impl Move<'_> {
         }
     }
 
-    /// Returns whether the session was started for a task in progress, and checks that this can go
-    /// along.
+    /// Returns whether the session belongs to a task in progress. Fails if the target is not a
+    /// worker for that task's project.
     fn check_task(&self) -> Result<bool, ApiError> {
         let (agent, id) = self.session();
         let read = self.mover.context.cluster.read_local(|view| {
@@ -190,7 +190,7 @@ impl Move<'_> {
         Err(ApiError::invalid(text))
     }
 
-    /// Finds the copy from which a session goes on whose machine is away.
+    /// Finds the target's copy of a session whose machine is offline.
     async fn copy(&self, away: &ApiError) -> Result<CopyView, ApiError> {
         let (from, to) = (&self.from.name, &self.to.name);
         let list: CopyList = self.ask(&self.to, Step::Copies).await?;
@@ -212,7 +212,7 @@ impl Move<'_> {
         Ok(Moved { as_of: copy.as_of, ..moved })
     }
 
-    /// Has the session rest, and brings it over; `work` gets what was ended for that.
+    /// Stops the session and transfers it. Stores the interrupted work in `work`.
     async fn bring(&self, work: &mut Work) -> Result<Moved, ApiError> {
         let (agent, id) = self.session();
         let left: Left = self
@@ -220,7 +220,7 @@ impl Move<'_> {
             .await?;
         *work = left.work;
         let known = match self.request.folder {
-            // What the usual folder has is of no use in another one.
+            // Commits in the default folder do not help when another folder is named.
             Some(_) => Vec::new(),
             None => self.ask(&self.to, Step::Know(left.offer)).await?,
         };
@@ -237,7 +237,7 @@ impl Move<'_> {
         Ok(Moved { set_aside, notes, left_out, ..self.moved(placed.folder.display().to_string()) })
     }
 
-    /// Gives the session back, and returns the error with where the session is now.
+    /// Returns the session to its source, and adds its current location to the error.
     async fn undo(&self, error: &ApiError, work: Work) -> ApiError {
         let (from, id) = (&self.from.name, &self.request.session_id);
         let now = if self.give_back(self.to.id).await.is_err() {
@@ -289,16 +289,16 @@ impl Move<'_> {
         (first, (!dropped.is_empty()).then(|| dropped.join("; ")))
     }
 
-    /// Has the session go on where its files are.
+    /// Returns ownership to the machine that has the session's files.
     async fn give_back(&self, holder: NodeId) -> Result<(), ApiError> {
         let (agent, id) = self.session();
         self.hand_over(holder, self.from.id).await?;
-        // One that is away reads it in the log.
+        // An offline machine learns this from the log.
         self.ask::<()>(&self.from, Step::Stay { agent, id }).await.ok();
         Ok(())
     }
 
-    /// Has the log say where the session goes on.
+    /// Records the session's new owner in the log.
     async fn hand_over(&self, from: NodeId, to: NodeId) -> Result<(), ApiError> {
         let (agent, session) = self.session();
         let agent = agent.id().to_owned();
@@ -307,7 +307,7 @@ impl Move<'_> {
         let call = Call { id_is_optional: true, ..Call::new("nexus move", caller) };
         let done = self.mover.context.propose(&call, command).await;
         done.map(drop).map_err(|failed| {
-            // Programs know every failure of this step as `busy`; the reason tells them apart.
+            // Clients expect `busy` for every failure of this step; the reason distinguishes them.
             let error = failed.error.with_code(ErrorCode::Busy);
             if error.is(Reason::NotAllowed) && error.field() == Some("node") {
                 return error.with_hint(Hint::GrantSteer { to: self.mover.agents.peers.name() });

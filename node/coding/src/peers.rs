@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use crate::protocol::{Asked, PeerRequest, Question};
 
-/// How long a machine may take for an answer: some wait for news.
+/// The timeout for a request. It must exceed that of long polls.
 pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(25);
 
 /// Finds the cluster's machines, and sends requests to them.
@@ -48,7 +48,7 @@ impl Peers {
         Err(ApiError::because(Reason::NoDevice, text))
     }
 
-    /// Asks another machine.
+    /// Sends a request to another machine.
     pub(crate) async fn ask_member(
         &self,
         member: &MemberStatus,
@@ -61,14 +61,14 @@ impl Peers {
             return Err(ApiError::because(Reason::DeviceOffline, text));
         }
         let is_order = matches!(asked.question, Question::Send { .. });
-        // A machine that goes away meanwhile ends its connection long before.
+        // The long timeout is safe: the connection fails much earlier if the machine goes offline.
         let is_long = matches!(asked.question, Question::Move(_));
         let limit = if is_long { MOVE_LIMIT } else { ANSWER_LIMIT };
         let asked = PeerRequest::Agents(asked);
         let put = || peer::put(&self.context.cluster, member.id, &asked, limit);
         let mut answer = put().await;
         if is_order && answer.is_err() {
-            // It may have arrived; under the same id it is done once.
+            // The first attempt may have arrived; the request id deduplicates the retry.
             answer = put().await;
         }
         let answer = answer.map_err(|error| unanswered(name, &error))?;
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_machine_that_lacks_a_question_is_told_from_one_that_is_silent() {
+    fn unsupported_request_is_distinguished_from_an_offline_machine() {
         let older = unanswered("desk", &AskError::Unsupported("it runs nexus 0.4.0".into()));
         assert!(older.is(Reason::NotSupported) && older.to_string().contains("nexus upgrade"));
         let silent = unanswered("desk", &AskError::Failed("the connection was lost".into()));

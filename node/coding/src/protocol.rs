@@ -1,4 +1,4 @@
-//! What can be asked about the agents of a machine. Members send it to each other as JSON.
+//! Requests about a machine's coding agents, which nodes exchange as JSON.
 
 use std::collections::VecDeque;
 
@@ -15,121 +15,122 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// What can be asked; the answer of each is a type of the contract.
+/// A request about coding agents. Each variant names its response type.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Question {
-    /// Which agents and runs there are: [`nexus_contract::coding::AgentsView`].
+    /// Lists agents and runs: [`nexus_contract::coding::AgentsView`].
     Overview {
-        /// Whether to look for the programs anew.
+        /// Searches for installed agents again instead of using the cache.
         fresh: bool,
     },
-    /// Which sessions there are: a list of [`nexus_contract::agents::Session`].
+    /// Lists sessions: a list of [`nexus_contract::agents::Session`].
     Sessions(Wanted),
-    /// What was said in one: [`nexus_contract::agents::Transcript`].
+    /// Reads a session: [`nexus_contract::agents::Transcript`].
     Session {
-        /// Whose it is.
+        /// The session's agent.
         agent: AgentKind,
-        /// Its id.
+        /// The session id.
         id: String,
-        /// The messages before this one; else the last ones.
+        /// Returns the messages before this index; by default the latest.
         before: Option<u32>,
-        /// How many messages at most.
+        /// Maximum number of messages.
         limit: Option<usize>,
-        /// Answer when it has changed since then, or after a moment.
+        /// Long-polls until the session's modification time differs from this one.
         since: Option<f64>,
     },
-    /// Where something was said: a list of [`nexus_contract::agents::Hit`].
+    /// Searches sessions: a list of [`nexus_contract::agents::Hit`].
     Search {
-        /// The words.
+        /// The search terms.
         words: String,
-        /// Only in the sessions of this one.
+        /// Restricts the search to this agent.
         agent: Option<AgentKind>,
-        /// How many places at most.
+        /// Maximum number of hits.
         limit: usize,
         /// Asks for a page, as [`Wanted::skip`] does.
         #[serde(default)]
         skip: Option<usize>,
     },
-    /// A run: [`nexus_contract::coding::Followed`].
+    /// Reads a run: [`nexus_contract::coding::Followed`].
     Run {
-        /// Which one.
+        /// The run id.
         id: String,
-        /// Answer when there is an event after this one, or after a moment.
+        /// Long-polls for events after this sequence number.
         after: Option<u64>,
     },
-    /// Gives an agent something to do: [`nexus_contract::agents::Run`].
+    /// Sends a prompt to an agent: [`nexus_contract::agents::Run`].
     Send {
-        /// The same order has the same id, and is done once.
+        /// The request id, which deduplicates retries.
         id: String,
-        /// What is to be done.
+        /// The prompt and its options.
         order: SendRequest,
     },
-    /// What exactly an agent asks for: its folder, and the tool's input.
+    /// Reads an approval's details: its folder and the tool's input.
     Approval {
-        /// Which one.
+        /// The approval id.
         id: String,
     },
-    /// Keeps what somebody has chosen, before the log says whose answer counts.
+    /// Stores a person's answers until the log decides which answer came first.
     Choose {
-        /// For what.
+        /// The approval id.
         id: String,
-        /// The question of the agent, and what is chosen.
+        /// The answers, keyed by question.
         answers: Map<String, Value>,
     },
-    /// Ends a run: [`nexus_contract::coding::Stopped`].
+    /// Stops a run: [`nexus_contract::coding::Stopped`].
     Stop {
-        /// Which one.
+        /// The run id.
         run: String,
     },
-    /// Ends the turn that goes on in a session: [`nexus_contract::coding::Stopped`].
+    /// Interrupts a session's current turn: [`nexus_contract::coding::Stopped`].
     Interrupt {
-        /// Whose session it is.
+        /// The session's agent.
         agent: AgentKind,
-        /// The session.
+        /// The session id.
         id: String,
-        /// Whether the program ends, too, that has it open.
+        /// Also ends the process that has the session open.
         close: bool,
     },
-    /// What has changed in the folder of a session: [`nexus_contract::agents::Changes`].
+    /// Reads the changes in a session's folder: [`nexus_contract::agents::Changes`].
     Changes {
-        /// Whose session it is.
+        /// The session's agent.
         agent: AgentKind,
-        /// The session.
+        /// The session id.
         id: String,
     },
-    /// What was used: a list of [`nexus_contract::usage::UsageRow`].
+    /// Reads usage: a list of [`nexus_contract::usage::UsageRow`].
     Usage {
-        /// What a row is about.
+        /// The grouping of the rows.
         per: Per,
-        /// In how many days, today included.
+        /// The number of days, including today.
         days: u32,
     },
-    /// A step by which a session moves to another machine, or a copy of it.
+    /// Executes a step of a session move or copy.
     Move(Step),
-    /// Answers what a third machine has asked there: [`nexus_contract::rights::GrantList`].
+    /// Decides a third machine's access request: [`nexus_contract::rights::GrantList`].
     Admit(RightsRequest),
-    /// Whether a run works in a session: a boolean. The log tells every member as much.
+    /// Checks for an active run in a session: a boolean. Needs no permission, because the log
+    /// already shows this to every member.
     AtWork {
-        /// Whose it is.
+        /// The session's agent.
         agent: AgentKind,
-        /// The session.
+        /// The session id.
         id: String,
     },
 }
 
-/// A step of a session's way to another machine. The first ones are for the machine that has it,
-/// the others for that which gets it.
+/// A step of a session move or copy. The variants up to `Copy` go to the source machine, and most
+/// others to the target. `Resume` goes to the machine where the session continues.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Step {
-    /// Has the session rest, and says what its folder is: [`super::steps::Left`].
+    /// Stops the session. Returns the interrupted work and a description of its folder.
     Leave {
-        /// Whose it is.
+        /// The session's agent.
         agent: AgentKind,
-        /// The session.
+        /// The session id.
         id: String,
-        /// Whether the caller keeps the senders of waiting prompts; false before nexus 0.6.
+        /// Set if the caller preserves the senders of queued prompts; false before nexus 0.6.
         #[serde(default)]
         keeps_senders: bool,
     },
@@ -140,103 +141,103 @@ pub enum Step {
         /// The prompt.
         order: SendRequest,
     },
-    /// Packs it, without commits that are known there: [`super::parcels::Packed`].
+    /// Packs the session, omitting commits that the target has. Returns a `Packed`.
     Pack {
-        /// Whose it is.
+        /// The session's agent.
         agent: AgentKind,
-        /// The session.
+        /// The session id.
         id: String,
-        /// The commits.
+        /// The commits that the target has.
         known: Vec<String>,
     },
-    /// Says that it stays after all: nothing.
+    /// Reopens the session after a cancelled move. Returns nothing.
     Stay {
-        /// Whose it is.
+        /// The session's agent.
         agent: AgentKind,
-        /// The session.
+        /// The session id.
         id: String,
     },
-    /// Has another machine keep a copy of it from now on, or no longer: nothing.
+    /// Starts or stops copying the session to another machine. Returns nothing.
     Copy {
-        /// Whose it is.
+        /// The session's agent.
         agent: AgentKind,
-        /// The session.
+        /// The session id.
         id: String,
-        /// The other machine.
+        /// The machine that keeps the copy; `None` stops copying.
         on: Option<String>,
     },
-    /// The copies here, of own sessions and of others': [`nexus_contract::moving::CopyList`].
+    /// Lists the copies sent from and kept on a machine: [`nexus_contract::moving::CopyList`].
     Copies,
-    /// Keeps the session closed here until it has come: nothing.
+    /// Keeps the session closed until it arrives. Returns nothing.
     Await {
-        /// Whose it is.
+        /// The session's agent.
         agent: AgentKind,
-        /// The session.
+        /// The session id.
         id: String,
-        /// The machine that has it.
+        /// The source machine.
         from: NodeId,
     },
-    /// From where it has not come yet: a machine's number, or nothing.
+    /// Returns the id of the machine from which the session is still expected, if any.
     Awaited {
-        /// Whose it is.
+        /// The session's agent.
         agent: AgentKind,
-        /// The session.
+        /// The session id.
         id: String,
     },
-    /// Which of the commits of an [`Offer`] are here: a list.
+    /// Returns the commits of an [`Offer`] that the target already has.
     Know(Offer),
-    /// Fetches a session and puts it where it goes on: [`nexus_agents::handover::Placed`].
+    /// Fetches and installs a session: [`nexus_agents::handover::Placed`].
     Take {
-        /// Where it is.
+        /// The source machine.
         from: String,
-        /// What was packed there.
+        /// The archive to fetch.
         packed: Box<Packed>,
-        /// The folder here; else the same as there.
+        /// The target folder; by default the same as on the source.
         folder: Option<String>,
     },
-    /// Puts a copy that is here where it goes on: [`nexus_agents::handover::Placed`].
+    /// Installs a copy that the target keeps: [`nexus_agents::handover::Placed`].
     TakeCopy {
-        /// Whose session it is.
+        /// The session's agent.
         agent: AgentKind,
-        /// The session.
+        /// The session id.
         id: String,
-        /// The folder here; else the same as there.
+        /// The target folder; by default the same as on the source.
         folder: Option<String>,
     },
-    /// Fails unless archives of this format can be read: nothing.
+    /// Fails unless archives of this format can be read. Returns nothing.
     Supports {
         /// The format.
         format: u32,
     },
-    /// Fetches a copy, and keeps it: nothing.
+    /// Fetches and stores a copy. Returns nothing.
     Keep {
-        /// Where the session is.
+        /// The source machine.
         from: String,
-        /// What was packed there.
+        /// The archive to fetch.
         packed: Box<Packed>,
-        /// How it is listed while that machine is away.
+        /// The entry to list while the source is offline.
         session: Box<Session>,
     },
-    /// Forgets a copy: nothing.
+    /// Deletes a copy. Returns nothing.
     Drop {
-        /// Whose session it is.
+        /// The session's agent.
         agent: AgentKind,
-        /// The session.
+        /// The session id.
         id: String,
     },
 }
 
-/// Which sessions to list.
+/// A filter for session lists.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Wanted {
-    /// Only those of this one.
+    /// Only sessions of this agent.
     pub agent: Option<AgentKind>,
-    /// Only those about this folder.
+    /// Only sessions in this folder.
     pub workspace: Option<String>,
-    /// Only those whose id begins so, or that of the conversation with this id.
+    /// Only sessions with this id prefix, or the session of the agent with this id.
     pub id: Option<String>,
-    /// How many at most.
+    /// Maximum number of sessions.
     pub limit: usize,
     /// Asks for the page after this many sessions, as a [`nexus_agents::sessions::Listing`].
     /// Versions up to 0.5 ignore it, and answer with a plain list.
@@ -245,19 +246,19 @@ pub struct Wanted {
 }
 
 impl Question {
-    /// Returns an order, which is new unless it has an id.
+    /// Builds a `Send` request, generating an id if none is given.
     pub fn send(id: Option<String>, order: SendRequest) -> Self {
         let new = || HEXLOWER.encode(&nexus_rt::unique_bytes::<12>());
         Self::Send { id: id.unwrap_or_else(new), order }
     }
 
-    /// Returns the run that it is about.
+    /// Returns the id of the run that the request refers to.
     pub fn run(&self) -> Option<&str> {
         if let Self::Run { id: run, .. } | Self::Stop { run } = self { Some(run) } else { None }
     }
 
-    /// Returns the rights of which whoever asks it must have one; with which sessions and runs is
-    /// checked when it is answered.
+    /// Returns the permissions of which the requester needs at least one. Their scope is checked
+    /// when the request is executed.
     pub fn needs(&self) -> &'static [Access] {
         match self {
             Self::Overview { .. } => &[Access::Read, Access::Send, Access::Stop, Access::Approve],
@@ -277,21 +278,20 @@ impl Question {
     }
 }
 
-/// Who asks for something.
+/// The origin of a request.
 #[derive(Debug, Clone, Copy)]
 pub struct Requester<'a> {
-    /// Whether the owner of the machine is to be asked, if they have not allowed it yet: not for a
-    /// mere list of all machines.
+    /// Raises an access request if permission is missing. False for cluster-wide lists.
     pub(crate) insists: bool,
-    /// The machine from which they ask.
+    /// The requesting machine.
     pub(crate) node: NodeId,
-    /// Who asks there: a person, or a conversation.
+    /// The caller on that machine: a person or an agent.
     pub(crate) by: &'a str,
 }
 
 impl Requester<'_> {
-    /// Returns whether it is a person. An agent that has another one do something must not come to
-    /// more than it may do itself: that one can only read, unless people allow it more.
+    /// Returns whether the caller is a person. Runs started by agents are read-only unless a person
+    /// approves more, so that an agent cannot escalate its permissions through another.
     pub(crate) fn is_person(&self) -> bool {
         self.by.starts_with(PERSON)
     }
@@ -303,7 +303,7 @@ pub(crate) fn read<T: DeserializeOwned>(answer: Value) -> Result<T, ApiError> {
     })
 }
 
-/// A question, as one member sends it to another.
+/// A request with its caller, as sent between nodes.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Asked {
@@ -347,15 +347,15 @@ impl Sender {
     }
 }
 
-/// A parcel that can be fetched.
+/// A session archive that is ready to be fetched.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Packed {
-    /// Lets its holder fetch it.
+    /// The token for fetching the archive.
     pub ticket: String,
     pub bytes: u64,
     pub manifest: Manifest,
-    /// The conversation that the session speaks for, whose inbox, meetings and tasks go along.
+    /// The session's agent id, whose inbox, meetings and tasks move with it.
     pub conversation: String,
 }
 
@@ -363,7 +363,7 @@ pub(crate) fn json(answer: &impl Serialize) -> Result<Value, ApiError> {
     serde_json::to_value(answer).map_err(ApiError::internal)
 }
 
-/// Returns a run with the end of its output only.
+/// Truncates a run's output to its last `OUTPUT_CHARS` characters.
 pub(crate) fn shortened(mut run: Run) -> Run {
     let count = run.output.chars().count();
     if count > OUTPUT_CHARS {
@@ -372,22 +372,23 @@ pub(crate) fn shortened(mut run: Run) -> Run {
     run
 }
 
-/// How much of a run's output a list shows.
+/// Maximum characters of a run's output in a list.
 pub(crate) const OUTPUT_CHARS: usize = 4_000;
 
-/// How many runs a list has.
+/// Maximum number of runs in a list.
 pub const RUNS: usize = 20;
 
-/// Adds the newest, and forgets the oldest.
+/// Adds an entry at the front, and drops the oldest beyond `ORDERS_MAX`.
 pub(crate) fn remember<T>(all: &mut VecDeque<T>, new: T) {
     all.push_front(new);
     all.truncate(ORDERS_MAX);
 }
 
-/// How many orders are remembered of either kind: more than can work and wait on a machine.
+/// The capacity of the lists of recent submissions, remote runs and archive tickets. It exceeds the
+/// number of runs that can be active or queued on a machine.
 pub(crate) const ORDERS_MAX: usize = 200;
 
-/// Says why something cannot be packed or put into place.
+/// Converts an error and its causes to an internal error.
 pub(crate) fn failed(error: impl std::error::Error) -> ApiError {
     ApiError::internal(nexus_rt::error_chain(&error))
 }

@@ -1,4 +1,4 @@
-//! Tokens and time of the agents, from their programs' own files, read when somebody asks.
+//! Token and time usage, read on demand from the agents' session files.
 //!
 //! Each machine counts what was used on it, so a session that has moved is not counted twice.
 
@@ -19,7 +19,7 @@ use crate::sessions::arrivals::Arrivals;
 use crate::sessions::ids::{key, session};
 use crate::sessions::store::SessionStore;
 
-/// How many conversations a machine names: those that have cost most. The rest is one row.
+/// Maximum number of rows per machine. The cheapest agents are merged into one further row.
 const CONVERSATIONS_MAX: usize = 200;
 const OTHERS: &str = "others";
 
@@ -47,8 +47,8 @@ impl Usage {
         })
     }
 
-    /// Returns the tokens in and out, without those read from a cache, that a conversation of this
-    /// machine has used since a time, also before it moved here; `None` if none are written down.
+    /// Returns a local agent's input and output tokens since a time, excluding cache reads and
+    /// including usage before a move. Returns `None` if its files record no tokens.
     pub async fn spent(&self, conversation: &str, from_millis: u64) -> Option<u64> {
         let spent =
             self.store.look(move |all, _| all.spent(from_millis, &Abroad::new())).await.ok()?;
@@ -65,14 +65,14 @@ impl Usage {
         earlier.iter().any(|answer| answer.cost.usage.is_some()).then_some(0)
     }
 
-    /// Returns the same for all that was done on this machine since its midnight.
+    /// Returns this machine's tokens since local midnight, counted as in [`Self::spent`].
     pub async fn spent_today(&self) -> u64 {
-        // That fails only while the node stops.
+        // This fails only during shutdown.
         let rows = self.usage_here(Per::Machine, 1).await.unwrap_or_default();
         sum(rows.iter().map(|row| row.cost)).tokens().unwrap_or(0)
     }
 
-    /// Returns what tasks have cost. The log has that, so no machine is asked.
+    /// Returns the cost of tasks from the log, without querying other machines.
     pub(crate) fn usage_of_tasks(
         &self,
         days: u32,
@@ -90,7 +90,7 @@ impl Usage {
         Ok(UsageReport { total: sum(rows.iter().map(|row| row.cost)), rows, machines: Vec::new() })
     }
 
-    /// Returns what was used on this machine.
+    /// Returns this machine's usage.
     pub(crate) async fn usage_here(&self, per: Per, days: u32) -> Result<Vec<UsageRow>, ApiError> {
         let (zone, here) = (TimeZone::system(), self.peers.name());
         let from = first_midnight(self.context.clock.wall_millis(), days, &zone).unwrap_or(0);
@@ -130,7 +130,7 @@ pub(crate) fn sum(costs: impl Iterator<Item = Cost>) -> Cost {
     sum
 }
 
-/// Makes one row of those with the same name, and puts them in order.
+/// Merges rows with the same name, and sorts them.
 pub(crate) fn merged(rows: impl IntoIterator<Item = UsageRow>, per: Per) -> Vec<UsageRow> {
     let mut named = BTreeMap::<String, UsageRow>::new();
     for row in rows {
@@ -162,7 +162,7 @@ fn day(millis: u64, zone: &TimeZone) -> Option<Date> {
     Some(time.to_zoned_datetime(zone.clone()).date())
 }
 
-/// Returns when the first of some days began, of which today is the last.
+/// Returns the start of a period of `days` days that ends today.
 fn first_midnight(now: u64, days: u32, zone: &TimeZone) -> Option<u64> {
     let first = (1..days.min(DAYS_MAX)).try_fold(day(now, zone)?, |day, _| day.yesterday().ok())?;
     zone.to_timestamp(first.into()).ok()?.as_millisecond().try_into().ok()
@@ -180,7 +180,7 @@ const STAGES: [board::Stage; 8] = [
     board::Stage::Cancelled,
 ];
 
-/// Returns what the tasks have cost that were worked on since a time.
+/// Returns the costs of the tasks that were worked on since a time.
 pub(crate) fn costs(state: &impl Read, from: u64) -> Result<Vec<UsageRow>, Fault> {
     let mut rows = Vec::new();
     for task in STAGES.into_iter().flat_map(|stage| board::in_stage(state, stage)) {
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn conversations_without_a_row_still_count() {
+    fn rows_beyond_the_limit_are_summed_into_one() {
         let cost = Cost { duration_ms: Some(1), ..Cost::default() };
         let mut rows = vec![UsageRow { cost, ..UsageRow::default() }; CONVERSATIONS_MAX + 3];
         shorten(&mut rows);

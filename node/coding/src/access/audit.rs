@@ -1,9 +1,8 @@
-//! Who has used whose agents: noted on the machine that asks, and on that which answers.
+//! The audit log of agent use, written on both the requesting and the answering machine.
 //!
-//! The notes are lines of JSON in a file that only the user reads. They have the beginning and the
-//! hash of a message, and nothing that an agent said. Each order is noted; a look or a refusal that
-//! comes again is noted once in a while, and a machine has only so many of them, or it could push
-//! everything else out.
+//! Entries are JSON lines in a file that only the user can read. They hold the start and the hash
+//! of a prompt, but no agent output. Every command is recorded. Reads and refusals are deduplicated
+//! and capped per machine, so that they cannot push out other entries.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -28,35 +27,35 @@ use sha2::{Digest as _, Sha256};
 use super::task_authors::TaskAuthors;
 use crate::protocol::{Question, Step, failed};
 
-/// How long the file gets; then it takes the place of the one before it.
+/// The file size at which the log is rotated. One older file is kept.
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
-/// For how long the same look or refusal is not noted again, in milliseconds.
+/// The window in which a repeated read or refusal is recorded only once.
 const AGAIN_MILLIS: u64 = 600_000;
-/// How many looks and how many refusals of one machine are noted in that time.
+/// Maximum number of reads and of refusals recorded per machine in that window.
 const LOOKS_MAX: usize = 200;
 const REFUSALS_MAX: usize = 20;
-/// How much is noted of a session's id, of a message, and of other names.
+/// Maximum recorded lengths of a session id, a prompt, and other names.
 const SESSION_CHARS: usize = 12;
 const TEXT_CHARS: usize = 100;
 const NAME_CHARS: usize = 32;
-/// The outcome of what was done.
+/// The outcome of a successful request.
 const OK: &str = "ok";
 
-/// The notes of this machine.
+/// This machine's audit file.
 #[derive(Debug)]
 pub(crate) struct AuditFile {
     file: PathBuf,
-    /// When which look or refusal was noted. Held while the file is written.
+    /// The times of recently recorded reads and refusals. Locked while the file is written.
     recent: Mutex<BTreeMap<AuditEntry, u64>>,
 }
 
 impl AuditFile {
-    /// Creates it; the file comes with the first note.
+    /// Sets the path; the first entry creates the file.
     pub(crate) fn new(folder: &Path) -> Self {
         Self { file: folder.join("audit.jsonl"), recent: Mutex::default() }
     }
 
-    /// Notes something. If that fails, the work goes on.
+    /// Records an entry. A failed write is logged and does not fail the request.
     pub(crate) fn note(&self, entry: AuditEntry, now: u64) {
         let mut recent = nexus_rt::lock(&self.recent);
         if entry.action != END && !(entry.outcome == OK && is_order(&entry)) {
@@ -75,7 +74,7 @@ impl AuditFile {
         }
     }
 
-    /// Returns the last notes, the newest first. It reads files, and may block.
+    /// Returns the latest entries, newest first. Blocks on file reads.
     pub(crate) fn last(&self, limit: usize) -> Vec<AuditEntry> {
         let mut entries = Vec::new();
         for file in [self.file.clone(), self.earlier()] {
@@ -131,7 +130,7 @@ impl AuditFile {
     }
 }
 
-/// The action that stands for the end of a run.
+/// The action recorded for the end of a run.
 const END: &str = "end";
 
 /// Records who used whose agents.
@@ -151,7 +150,7 @@ impl AuditLog {
         })
     }
 
-    /// Returns the last notes of who has asked what, the newest first.
+    /// Returns the latest entries, newest first.
     ///
     /// # Errors
     /// If the node stops.
@@ -167,13 +166,13 @@ impl AuditLog {
     }
 }
 
-/// Returns whether a note is about something that changes what agents do, or who may use them.
+/// Returns whether an entry records a command to an agent or a change of permissions.
 pub(crate) fn is_order(entry: &AuditEntry) -> bool {
     ["send", "stop", "interrupt", "answer", "admit", "leave", "arrive"]
         .contains(&entry.action.as_str())
 }
 
-/// Returns what is noted of a question, without who asks and what comes of it.
+/// Builds the entry for a request, without its caller and outcome.
 pub(crate) fn of_question(question: &Question) -> Option<AuditEntry> {
     let of = |action: &str| AuditEntry { action: action.to_owned(), ..AuditEntry::default() };
     let about = |action, agent: &str, session: &str| AuditEntry {
@@ -207,12 +206,12 @@ pub(crate) fn of_question(question: &Question) -> Option<AuditEntry> {
             text_sha256: HEXLOWER.encode(&Sha256::digest(order.text.as_bytes())),
             ..about("send", &order.agent, order.session_id.as_deref().unwrap_or_default())
         },
-        // Machines ask that by themselves, before a run that is noted.
+        // Nodes send this automatically before a run, which has its own entry.
         Question::AtWork { .. } => return None,
     })
 }
 
-/// Returns what a step of a move is called here, and its session.
+/// Returns the audit action and the session of a transfer step.
 fn of_step(step: &Step) -> (&'static str, Option<(AgentKind, &str)>) {
     match step {
         Step::Leave { agent, id, .. } => ("leave", Some((*agent, id))),
@@ -232,7 +231,7 @@ fn of_step(step: &Step) -> (&'static str, Option<(AgentKind, &str)>) {
     }
 }
 
-/// Adds what has come of a question.
+/// Adds the outcome of a request to its entry.
 pub(crate) fn answered(mut entry: AuditEntry, answer: &Result<Value, ApiError>) -> AuditEntry {
     let text = |value: Option<&Value>| value.and_then(Value::as_str).unwrap_or_default().to_owned();
     entry.outcome = match answer {
@@ -247,7 +246,7 @@ pub(crate) fn answered(mut entry: AuditEntry, answer: &Result<Value, ApiError>) 
     entry
 }
 
-/// Returns what is noted of the end of a run, without the machines.
+/// Builds the entry for the end of a run, without the machine names.
 pub(crate) fn of_end(run: &Run) -> AuditEntry {
     AuditEntry {
         by: run.by.clone(),
@@ -290,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_noted_by_its_beginning_and_its_hash() {
+    fn audit_records_the_start_and_hash_of_a_prompt() {
         let run = Ok(json!({"id": "run_1", "workspace": "/srv", "output": "private"}));
         let entry = sent(&"ü".repeat(101), &run);
         assert_eq!((&entry.text, &*entry.session), (&"ü".repeat(100), "0123456789ab"));
@@ -300,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn each_order_is_noted_and_a_repeated_refusal_once_in_a_while() {
+    fn audit_records_every_command_and_deduplicates_refusals() {
         let folder = tempfile::tempdir().unwrap();
         let audit = AuditFile::new(&folder.path().join("coding"));
         let refused = sent("x", &Err(ApiError::because(Reason::NotAllowed, "no")));
@@ -314,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_of_refusals_hides_neither_orders_nor_other_machines() {
+    fn refusal_flood_does_not_hide_commands_or_other_machines() {
         let folder = tempfile::tempdir().unwrap();
         let (audit, no) =
             (AuditFile::new(folder.path()), Err(ApiError::because(Reason::NotAllowed, "")));

@@ -1,8 +1,8 @@
-//! Who may see and steer the coding agents of this machine.
+//! Access control for this machine's coding agents.
 //!
-//! Steering an agent is running commands on its machine. So nobody else may, until whoever uses the
-//! machine says so; that is in the log, under this machine's name, or in its settings. Who is not
-//! allowed yet becomes a question on this machine's pages; silence is no.
+//! Steering an agent amounts to running commands on its machine, so other machines are denied by
+//! default. The owner grants permissions in the replicated log or in the settings. A caller without
+//! permission raises an access request in the web UI, and stays denied until it is approved.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -22,21 +22,21 @@ use super::permissions::{ALL, Rights, of_log};
 use super::requests::{AccessRequest, AccessRequests};
 use crate::protocol::Requester;
 
-/// Who may see and steer the agents of this machine.
+/// Decides which callers may read and steer this machine's agents.
 #[derive(Debug)]
 pub struct AccessControl {
     cluster: Cluster,
     clock: Arc<dyn Clock>,
-    /// What the settings allow, and to whom.
+    /// The grants from the settings, each with its grantee.
     pub(crate) settled: Vec<(String, Terms)>,
     /// Expiries that are not in the log.
     pub(crate) expiries: LocalExpiries,
-    /// Who has asked for more.
+    /// Pending and recently denied access requests.
     pub(crate) requests: AccessRequests,
 }
 
 impl AccessControl {
-    /// Creates it, with what the settings allow.
+    /// Loads the local expiries; `settled` holds the grants from the settings.
     pub fn new(
         cluster: Cluster,
         clock: Arc<dyn Clock>,
@@ -52,12 +52,12 @@ impl AccessControl {
         }
     }
 
-    /// Returns what somebody may do here now.
+    /// Returns a requester's current permissions on this machine.
     pub fn rights(&self, requester: Requester<'_>) -> Result<Rights, ApiError> {
         self.granted(requester, true)
     }
 
-    /// Returns the same, with or without what everybody may do.
+    /// Returns a requester's permissions, including grants to everybody if `as_anybody` is set.
     fn granted(&self, requester: Requester<'_>, as_anybody: bool) -> Result<Rights, ApiError> {
         let own = self.cluster.node();
         if requester.node == own {
@@ -127,13 +127,13 @@ impl AccessControl {
         word.match_indices('@').filter(|_| word.starts_with(PERSON)).find_map(bound)
     }
 
-    /// Returns the rights of somebody who has one of these, or needs none. If nobody has said yet
-    /// whether they may have the first, notes the question.
+    /// Returns the requester's permissions if they include one of `any`, or if `any` is empty.
+    /// Otherwise fails, and may raise an access request for the first one.
     pub fn check(&self, requester: Requester<'_>, any: &[Access]) -> Result<Rights, ApiError> {
         let rights = self.rights(requester)?;
         let is_missing = |_: &&Access| !any.iter().any(|access| rights.has(*access));
         let Some(&missing) = any.first().filter(is_missing) else { return Ok(rights) };
-        // The owner has thought about this guest, and a hasty yes would replace that.
+        // Raise no request if the owner chose specific permissions: approving would replace them.
         if missing == Access::Approve || self.granted(requester, false)?.are_chosen() {
             return Err(self.beyond(requester, &rights, missing));
         }
@@ -159,7 +159,7 @@ impl AccessControl {
         Err(ApiError::because(Reason::NotAllowed, refused))
     }
 
-    /// Returns the refusal for somebody whose rights do not reach so far.
+    /// Returns the error for a requester whose permissions are insufficient.
     pub(crate) fn beyond(
         &self,
         requester: Requester<'_>,
@@ -183,7 +183,7 @@ impl AccessControl {
         name.unwrap_or_else(|_unreadable| format!("node {node}"))
     }
 
-    /// Returns who asks, and was not answered yet.
+    /// Returns the pending access requests.
     pub fn questions(&self) -> Vec<GrantQuestion> {
         let named = |AccessRequest { node, by, access }| GrantQuestion {
             machine: self.name(node),
@@ -193,7 +193,7 @@ impl AccessControl {
         self.requests.open().into_iter().map(named).collect()
     }
 
-    /// Says no to a question, for a while.
+    /// Denies an access request, and suppresses repeats of it for a limited time.
     pub fn refuse(&self, question: &GrantQuestion) {
         let members = self.cluster.local_status().members;
         if let Some(member) = members.iter().find(|member| member.name == question.machine) {

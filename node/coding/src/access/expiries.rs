@@ -83,11 +83,11 @@ impl Expiries {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Expiry {
-    /// Until when, milliseconds since 1970.
+    /// The expiry time, in milliseconds since 1970.
     pub(crate) until: u64,
-    /// What they may do afterwards, as before.
+    /// The previous permissions, which apply again after the expiry.
     pub(crate) before: Option<Before>,
-    /// Who has allowed it.
+    /// The person who made the grant.
     pub(crate) by: String,
 }
 
@@ -104,7 +104,7 @@ impl Expiry {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(untagged)]
 pub(crate) enum Before {
-    /// As nexus 0.3 and 0.4 write it.
+    /// The format of nexus 0.3 and 0.4.
     Level(Access),
     Terms(Terms),
 }
@@ -118,10 +118,10 @@ pub(crate) fn key(who: &Who) -> String {
     }
 }
 
-/// Returns what is noted while new terms are written to the log, and what when they are there.
+/// Returns the expiries to store during and after a write of new terms to the log.
 ///
-/// The first is right whether or not the write arrives: nothing lent lasts longer than it was to,
-/// and nothing that was taken back returns.
+/// The first is safe whether or not the write commits: it extends no temporary grant and restores
+/// no revoked permission.
 pub(crate) fn loans(
     earlier: Option<&Expiry>,
     in_log: Option<Terms>,
@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_loan_outlives_the_node_and_ends() {
+    fn expiry_survives_a_restart_and_takes_effect() {
         let folder = tempfile::tempdir().unwrap();
         let before = Terms { folders: vec!["/srv".into()], ..Access::Send.into() };
         let loan = |until| {
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_may_be_lost_prolongs_no_loan_and_brings_back_nothing_that_was_denied() {
+    fn uncertain_write_neither_extends_nor_restores_a_grant() {
         let (read, steer) = (Terms::from(Access::Read), Terms::from(Access::Steer));
         let shown = |(meanwhile, afterwards): (Option<Expiry>, Option<Expiry>)| {
             [meanwhile, afterwards].map(|loan| loan.map(|loan| (loan.until, loan.before())))
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn loans_of_older_programs_are_read() {
+    fn expiries_from_older_versions_are_read() {
         let folder = tempfile::tempdir().unwrap();
         let written = r#"{"7":{"until":5,"before":"read","by":"person:anna"},
             "9":{"until":5,"before":null,"by":"person:anna"}}"#;

@@ -1,4 +1,4 @@
-//! What somebody may do with the agents of this machine, and with which sessions and runs.
+//! A caller's permissions, and the agents and folders that they cover.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -8,27 +8,27 @@ use nexus_contract::rights::{Access, Terms};
 use nexus_domain::command::agents as logged;
 use nexus_domain::command::agents::Right;
 
-/// All that applies to somebody: as a machine, as a person, and as anybody.
+/// All grants that apply to a caller: to its machine, to the person, and to everybody.
 #[derive(Debug, Clone, Default)]
 pub struct Rights(pub(crate) Vec<Terms>);
 
 impl Rights {
-    /// Returns those of this machine's own callers.
+    /// Returns the permissions of callers on this machine.
     pub fn all() -> Self {
         Self(vec![Access::Steer.into()])
     }
 
-    /// Returns whether they have a right anywhere.
+    /// Returns whether any grant includes a permission, regardless of its scope.
     pub(crate) fn has(&self, access: Access) -> bool {
         self.0.iter().any(|terms| terms.has(access))
     }
 
-    /// Returns whether they have it with all agents, in all folders.
+    /// Returns whether a permission covers all agents and all folders.
     pub(crate) fn has_everywhere(&self, access: Access) -> bool {
         self.0.iter().any(|terms| terms.has(access) && !terms.is_limited())
     }
 
-    /// Returns whether they have it with an agent in a folder, wherever its links lead now.
+    /// Returns whether a permission covers an agent in a folder, after resolving symlinks.
     pub fn covers(&self, access: Access, agent: AgentKind, folder: &str) -> bool {
         if self.has_everywhere(access) {
             return true;
@@ -38,7 +38,7 @@ impl Rights {
         self.of(access, agent).any(|terms| terms.is_in(real.as_deref()))
     }
 
-    /// Returns the folders to which a right with an agent is limited; none if it is not.
+    /// Returns the folders to which a permission is limited for an agent; empty if unlimited.
     pub(crate) fn roots(&self, access: Access, agent: AgentKind) -> Vec<PathBuf> {
         if self.of(access, agent).any(|terms| terms.folders.is_empty()) {
             return Vec::new();
@@ -46,7 +46,7 @@ impl Rights {
         self.of(access, agent).flat_map(|terms| &terms.folders).map(PathBuf::from).collect()
     }
 
-    /// Returns whether somebody has chosen them one by one.
+    /// Returns whether any grant differs from plain, unscoped read access.
     pub(crate) fn are_chosen(&self) -> bool {
         self.0.iter().any(|terms| *terms != Terms::from(Access::Read))
     }
@@ -63,7 +63,7 @@ impl fmt::Display for Rights {
     }
 }
 
-/// Returns the right that a run with this freedom needs.
+/// Returns the permission that a run in this permission mode needs.
 pub(crate) fn needed_for(freedom: Freedom) -> Access {
     match freedom {
         Freedom::ReadOnly | Freedom::Edit => Access::Send,
@@ -71,10 +71,10 @@ pub(crate) fn needed_for(freedom: Freedom) -> Access {
     }
 }
 
-/// Means everybody.
+/// The grantee name that matches everybody.
 pub(crate) const ALL: &str = "all";
 
-/// Each right, and what the log calls it.
+/// Maps each permission to its representation in the log.
 pub(crate) const RIGHTS: [(Access, Right); 6] = [
     (Access::Read, Right::Read),
     (Access::Send, Right::Send),
@@ -84,7 +84,7 @@ pub(crate) const RIGHTS: [(Access, Right); 6] = [
     (Access::Steer, Right::Steer),
 ];
 
-/// Returns terms as the log has them.
+/// Converts terms from their representation in the log.
 pub(crate) fn of_log(terms: &logged::Terms) -> Terms {
     let rights = RIGHTS.into_iter().filter(|(_, right)| terms.rights.contains(right));
     let agents = terms.agents.iter().filter_map(|agent| agent.parse().ok()).collect();
@@ -93,7 +93,7 @@ pub(crate) fn of_log(terms: &logged::Terms) -> Terms {
         agents,
         folders: terms.folders.clone(),
     };
-    // Rights to agents that only a newer program knows are none to all the others.
+    // A grant limited to agents unknown to this version must not widen to all agents.
     if read.agents.is_empty() == terms.agents.is_empty() { read } else { Terms::default() }
 }
 
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_right_holds_where_its_own_terms_say_and_links_do_not_widen_it() {
+    fn permissions_keep_their_scope_and_symlinks_do_not_widen_it() {
         let place = tempfile::tempdir().unwrap();
         let top = place.path().canonicalize().unwrap();
         let path = |name: &str| top.join(name).display().to_string();

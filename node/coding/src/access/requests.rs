@@ -1,4 +1,4 @@
-//! Who has asked for rights to the agents of this machine, and who was told no.
+//! Pending and denied requests for access to this machine's agents.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -9,18 +9,18 @@ use nexus_domain::NodeId;
 use nexus_domain::command::agents::Who;
 use tokio::time::Instant;
 
-/// How long a question stays after it was last asked.
+/// The time for which a request stays pending after its last repeat.
 const ASKS: Duration = Duration::from_secs(120);
-/// How long a no lasts before the question may come again.
+/// The time for which a denial suppresses the same request.
 const NO: Duration = Duration::from_secs(600);
-/// How many questions there are at most; others are refused without one.
+/// Maximum number of requests. Further callers are refused without raising one.
 const QUESTIONS_MAX: usize = 50;
 
-/// The questions, and the noes.
+/// Pending and denied access requests.
 #[derive(Debug, Default)]
 pub(crate) struct AccessRequests(Mutex<BTreeMap<AccessRequest, Word>>);
 
-/// What somebody wants.
+/// A caller's request for one permission.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct AccessRequest {
     pub(crate) node: NodeId,
@@ -28,7 +28,7 @@ pub(crate) struct AccessRequest {
     pub(crate) access: Access,
 }
 
-/// Whether somebody has said no, and until when it is kept.
+/// The state of a request: pending or denied, and its expiry.
 #[derive(Debug, Clone, Copy)]
 struct Word {
     is_no: bool,
@@ -36,7 +36,7 @@ struct Word {
 }
 
 impl AccessRequests {
-    /// Returns whether somebody has said no; if nobody has said anything, it is asked.
+    /// Returns whether a request was denied. If not, and `insists` is set, raises or renews it.
     pub(crate) fn is_refused(&self, wish: &AccessRequest, insists: bool) -> bool {
         let mut asked = nexus_rt::lock(&self.0);
         let now = Instant::now();
@@ -53,19 +53,19 @@ impl AccessRequests {
         false
     }
 
-    /// Returns those that were not answered yet.
+    /// Returns the pending requests.
     pub(crate) fn open(&self) -> Vec<AccessRequest> {
         let (asked, now) = (nexus_rt::lock(&self.0), Instant::now());
         let open = asked.iter().filter(|(_, word)| !word.is_no && word.until > now);
         open.map(|(wish, _)| wish.clone()).collect()
     }
 
-    /// Says no, for a while.
+    /// Denies a request for a limited time.
     pub(crate) fn refuse(&self, wish: AccessRequest) {
         nexus_rt::lock(&self.0).insert(wish, Word { is_no: true, until: Instant::now() + NO });
     }
 
-    /// Forgets the questions of those about whom something was decided.
+    /// Removes the requests of a grantee whose permissions have changed.
     pub(crate) fn forget(&self, who: &Who) {
         let concerns = |wish: &AccessRequest| match who {
             Who::Everybody => true,

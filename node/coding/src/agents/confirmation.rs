@@ -1,8 +1,8 @@
-//! A person's yes before a conversation has an agent do something, or stop (`confirmOrders`).
+//! Human confirmation before an agent starts or stops a run (`confirmOrders`).
 //!
-//! What a conversation has read may have talked it into that. The question is an approval like any
-//! other, and a yes does what it says. A call cannot wait as long as people take, so what has come
-//! of it is kept for the same call again.
+//! The calling agent may be following a prompt injection. The confirmation is an ordinary approval,
+//! and approving it executes the call. A tool call cannot wait as long as a person may take, so the
+//! outcome is stored and returned when the call is repeated.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -21,13 +21,13 @@ use super::Agents;
 use crate::approvals::prompts::HumanAnswers;
 use crate::sessions::ids::session;
 
-/// How long a question stands.
+/// The timeout for a person's answer.
 const STANDS: Duration = Duration::from_secs(600);
-/// How long after it was asked it is known what has come of it.
+/// The time for which an outcome is kept, counted from the request.
 const KEPT: Duration = Duration::from_secs(1_200);
-/// How long a call waits for that.
+/// The time for which a tool call waits for the outcome.
 const WAIT: Duration = Duration::from_secs(8);
-/// How many questions and answers there are at most; further orders are refused.
+/// Maximum number of pending and answered confirmations. Further calls are refused.
 const KEPT_MAX: usize = 32;
 
 const NOT_YET: &str = "Not done yet: a person is asked under \"Needs you\" for ten minutes, and it \
@@ -35,7 +35,7 @@ const NOT_YET: &str = "Not done yet: a person is asked under \"Needs you\" for t
 
 type Outcome = Result<CodingAgentsOutput, ApiError>;
 
-/// What people were asked, by the words of the question.
+/// Confirmations, keyed by the text shown to the person.
 #[derive(Debug, Default)]
 pub(crate) struct Consents(Mutex<BTreeMap<String, Consent>>);
 
@@ -43,12 +43,12 @@ pub(crate) struct Consents(Mutex<BTreeMap<String, Consent>>);
 struct Consent {
     asked: Instant,
     outcome: watch::Receiver<Option<Outcome>>,
-    /// The call that was told the outcome, if one was: any other one is a new order.
+    /// The request id of the call that received the outcome. Any other call is a new request.
     told: Option<Option<String>>,
 }
 
 impl Agents {
-    /// Does a call of the tool; first asks a person, if the settings want that for such a call.
+    /// Executes a tool call, after a person's confirmation if the settings require one.
     pub(crate) async fn act_with_consent(
         self: &Arc<Self>,
         by: &str,
@@ -94,7 +94,7 @@ impl Agents {
         input: CodingAgentsInput,
         words: &str,
     ) -> Consent {
-        // The question is shown with the session that asks, if that is one.
+        // Show the approval under the calling session, if the caller is a session.
         let (agent, session_id) = session(by).unwrap_or_else(|| {
             (input.agent.unwrap_or_else(nexus_vendors::default_agent), by.to_owned())
         });
@@ -120,7 +120,7 @@ impl Agents {
     }
 }
 
-/// Says what a call would do, if it does more than look. Two calls that differ never read the same.
+/// Describes a call for confirmation; `None` for reads. Different calls get different texts.
 fn sentence(by: &str, input: &CodingAgentsInput, here: &str) -> Option<String> {
     let given = |text: &Option<String>| text.clone().filter(|text| !text.is_empty());
     let machine = given(&input.device);

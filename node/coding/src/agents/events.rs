@@ -1,4 +1,4 @@
-//! What happens in the runs of this machine, and in those ordered from here, as one stream.
+//! One event stream for local runs and for runs started from here on other machines.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,15 +14,15 @@ use super::Agents;
 use crate::protocol::Question;
 use crate::runs::remote::RemoteRun;
 
-/// How many messages wait for a slow reader; then the runs' followers wait for it.
+/// The number of messages buffered for a slow reader before backpressure applies.
 const WAITING_MAX: usize = 64;
-/// How many of the newest runs are looked at.
+/// The number of most recent runs to follow.
 const RUNS: usize = 50;
-/// How long to wait for a machine that does not answer, for as long as somebody reads.
+/// The delay before retrying an offline machine.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 impl Agents {
-    /// Begins to tell what happens in the runs of this machine, until the receiver is dropped.
+    /// Streams run events until the receiver is dropped.
     pub fn events(self: &Arc<Self>) -> mpsc::Receiver<Value> {
         let (sender, receiver) = mpsc::channel(WAITING_MAX);
         let (agents, token) = (Arc::clone(self), self.jobs.token());
@@ -35,7 +35,7 @@ impl Agents {
     async fn tell(self: Arc<Self>, sender: mpsc::Sender<Value>) {
         let (mut changes, mut sent) = (self.runs.changes(), self.remote_runs.sent.subscribe());
         let mut known = BTreeSet::new();
-        // Of what was there before the reader, only the rest is told.
+        // For runs that predate the reader, only later events are sent.
         let mut is_new = false;
         loop {
             let own = |run: Run| RemoteRun { machine: String::new(), by: run.by.clone(), run };
@@ -58,7 +58,7 @@ impl Agents {
         }
     }
 
-    /// Tells one run; `None` if that ends before the run does.
+    /// Streams one run; `None` if the stream ends before the run does.
     async fn tell_run(
         self: Arc<Self>,
         of: RemoteRun,
@@ -85,7 +85,7 @@ impl Agents {
         }
     }
 
-    /// Asks for a run until its machine answers; `None` if that refuses, or the reader is gone.
+    /// Polls a run, retrying while its machine is offline; `None` if refused or the reader is gone.
     async fn next_of(
         self: &Arc<Self>,
         of: &RemoteRun,
@@ -109,8 +109,7 @@ impl Agents {
     }
 }
 
-/// Returns a message as readers of nanoMuse know it. The whole run is in those that begin or end
-/// something.
+/// Builds a message in nanoMuse's format. Messages that mark a start or an end include the run.
 fn message(run: &Run, event: Option<Value>, with_run: bool) -> Value {
     let event = event.unwrap_or_else(|| json!({"run": run.id, "kind": "run", "text": ""}));
     json!({

@@ -9,7 +9,7 @@ use super::Agents;
 use crate::protocol::Requester;
 
 impl Agents {
-    /// Ends the turn that goes on in a session.
+    /// Interrupts a session's current turn, if it has one.
     pub(crate) async fn interrupt(
         &self,
         requester: Requester<'_>,

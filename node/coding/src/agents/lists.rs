@@ -1,4 +1,4 @@
-//! The other machines: which there are, how they are asked, and what they said last.
+//! Session lists and searches across machines, and the entry point for requests from peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,15 +23,15 @@ use crate::protocol::{Asked, Question, Requester, Wanted};
 use crate::runs::shared_home;
 use crate::sessions::ids::own_part;
 
-/// How long one may hold up a list of all.
+/// The timeout for each machine in a cluster-wide list.
 const LIST_LIMIT: Duration = Duration::from_secs(3);
 
-/// How many sessions of a machine are remembered.
+/// Maximum number of cached sessions per machine.
 const KEPT: usize = 200;
-/// How many characters of who asks are kept: ids have fewer.
+/// Maximum length of a caller id. Valid ids are shorter.
 const BY_CHARS: usize = 200;
 
-/// What the other machines said last about their agents.
+/// The last known agents and sessions of each other machine.
 #[derive(Debug, Default)]
 pub(crate) struct ListCache(BTreeMap<NodeId, CachedList>);
 
@@ -43,21 +43,21 @@ struct CachedList {
 }
 
 impl CachedList {
-    /// Takes in what a machine says now. It may have been asked for a few sessions only.
+    /// Merges a new response into the cache. The response may cover only some sessions.
     fn renew(&mut self, now: &Self) {
         let is_same =
             |one: &Session, other: &Session| one.agent == other.agent && one.id == other.id;
         self.sessions.retain(|old| !now.sessions.iter().any(|new| is_same(old, new)));
         self.sessions.splice(..0, now.sessions.iter().cloned());
         self.sessions.truncate(KEPT);
-        // Rights and requests are those of one asker, and of that moment.
+        // Permissions and access requests depend on the caller and the time, so are not cached.
         let view = AgentsView { may: Vec::new(), requests: Vec::new(), ..now.view.clone() };
         (self.at, self.view) = (now.at, view);
     }
 }
 
 impl Agents {
-    /// Answers what another member asks.
+    /// Answers and audits a request from another machine.
     ///
     /// # Errors
     /// If the answer cannot be encoded.
@@ -67,7 +67,7 @@ impl Agents {
         asked: Asked,
     ) -> Result<Bytes, String> {
         let Asked { by, question, insists } = asked;
-        // It is kept, and shown.
+        // Limit the caller id, because it is stored and displayed.
         let by: String = by.chars().take(BY_CHARS).collect();
         let entry = audit::of_question(&question);
         let answer = self.answer(Requester { node: from, by: &by, insists }, question).await;
@@ -80,13 +80,12 @@ impl Agents {
             .map_err(|error| error.to_string())
     }
 
-    /// Lists the sessions of all machines, with what each has. Of one that does not answer, there
-    /// is what it said last.
+    /// Lists the sessions and agents of all machines, using cached data for offline ones.
     pub async fn everywhere(self: &Arc<Self>, by: &str, wanted: &Wanted) -> SessionList {
         self.among(by, wanted, None).await
     }
 
-    /// Does the same with one machine, if one is named.
+    /// Lists like [`Self::everywhere`], restricted to one machine if `only` names one.
     pub(crate) async fn among(
         self: &Arc<Self>,
         by: &str,
@@ -107,7 +106,7 @@ impl Agents {
             let limit = if wanted.limit > KEPT { ANSWER_LIMIT } else { LIST_LIMIT };
             let said = match tokio::time::timeout(limit, answers).await {
                 Ok((Ok(view), Ok(sessions))) => Ok((view, sessions)),
-                // Some may send or approve there, and not read.
+                // The caller may have permission to send or approve, but not to read.
                 Ok((Ok(view), Err(error))) if error.is(Reason::NotAllowed) => {
                     Ok((view, SessionList::default()))
                 }
@@ -140,7 +139,7 @@ impl Agents {
         list
     }
 
-    /// Adds what one machine said, or else what it said last.
+    /// Adds one machine's response to the list, or its cached data if it is offline.
     fn add(
         &self,
         list: &mut SessionList,
@@ -158,17 +157,17 @@ impl Agents {
                 }
                 (said, None)
             }
-            // Somebody else may have asked for it, and it may have been taken back.
+            // Check the permission: another caller may have filled the cache, or it was revoked.
             Err(error) if error.is(Reason::DeviceOffline) && self.may_see(member.id, by) => {
                 let mut said = known.0.get(&member.id).cloned().unwrap_or_default();
                 let (id, copies) = (wanted.id.as_deref(), &self.copies);
                 let mut kept = copies.kept_for(&member.name, id);
-                // A conversation's id is also that of the session which it has left behind.
+                // An agent's id also matches the earlier session that it has left.
                 let is_found = !kept.is_empty() && id.is_some_and(|id| id.contains(':'));
                 said.sessions.retain(|session| !is_found && session.id.starts_with(own_part(id)));
                 kept.retain(|copy| said.sessions.iter().all(|session| session.id != copy.id));
                 said.sessions.extend(kept);
-                // Nobody knows that now.
+                // The current status is unknown.
                 said.sessions.iter_mut().for_each(|session| session.status = SessionStatus::Idle);
                 (said, Some(error))
             }
@@ -182,7 +181,7 @@ impl Agents {
             session.device = (!is_own).then(|| member.name.clone());
             session
         }));
-        // What a machine said last may be older than a move.
+        // Cached data may predate a move.
         let of_member = |session: &&mut Session| match &session.device {
             Some(name) => *name == member.name,
             None => is_own,
@@ -197,7 +196,7 @@ impl Agents {
         });
     }
 
-    /// Returns whether the log lets somebody see all agents of another machine.
+    /// Returns whether the log permits a caller to read all agents of another machine.
     fn may_see(&self, machine: NodeId, by: &str) -> bool {
         let (own, person) = (self.cluster.node(), Some(by).filter(|by| by.starts_with(PERSON)));
         let now = self.clock.wall_millis();
@@ -206,7 +205,7 @@ impl Agents {
         level.is_ok_and(|level| level.is_some())
     }
 
-    /// Looks for words in the sessions of all machines.
+    /// Searches the sessions of all machines.
     pub async fn search(
         self: &Arc<Self>,
         by: &str,
@@ -257,7 +256,7 @@ impl Agents {
     }
 }
 
-/// Leaves out what stayed behind of sessions that have moved, if they are listed where they go on.
+/// Drops the old entries of moved sessions that are also listed on their new machine.
 fn leave_out_moved<T>(found: &mut Vec<T>, session: impl Fn(&T) -> &Session) {
     let key = |found: &T| (session(found).agent, session(found).id.clone());
     let goes_on: BTreeSet<_> =

@@ -1,4 +1,4 @@
-//! Answers what is asked about the agents of this machine.
+//! Checks permissions for requests to this machine's agents, and dispatches them.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -23,20 +23,20 @@ use crate::access::permissions::Rights;
 use crate::protocol::{Question, RUNS, Requester, Wanted, failed, json, shortened};
 use crate::sessions::ids::{no_session, own_part};
 
-/// How many messages of a session are sent at a time.
+/// Maximum number of session messages in one response.
 const MESSAGES: usize = 400;
-/// How long a question waits for news; whoever wants to know more asks again.
+/// The timeout of a long poll.
 const WAIT: Duration = Duration::from_secs(10);
-/// How much later than the end of its run a program may write something, in seconds.
+/// The time in seconds for which an agent may still write after its run has ended.
 const JUST_NOW: f64 = 2.0;
-/// How often to look whether a program has written something, while somebody waits for it.
+/// The interval for checking a session file during a long poll.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Agents {
-    /// Answers a question, if whoever asks may know.
+    /// Checks the requester's permissions, and executes a request.
     ///
     /// # Errors
-    /// Why not.
+    /// If the requester lacks permission, or the request fails.
     pub async fn answer(
         self: &Arc<Self>,
         requester: Requester<'_>,
@@ -53,7 +53,7 @@ impl Agents {
                     self.check_session(requester, Access::Read, agent, &id).await?;
                     self.wait_for_change(agent, &id, since).await;
                 }
-                // It may have been taken back meanwhile.
+                // Check again: the permission may have been revoked during the wait.
                 let id = self.store.latest(agent, id);
                 let rights = self.check_session(requester, Access::Read, agent, &id).await?;
                 let mut found = self.transcript(agent, id, page).await?;
@@ -103,7 +103,7 @@ impl Agents {
         AgentsView { agents, endpoints, runs, may: rights.0, requests, device: None }
     }
 
-    /// Returns the rights of somebody who has this one with a session.
+    /// Checks that a permission covers a session, and returns the requester's permissions.
     async fn check_session(
         &self,
         requester: Requester<'_>,
@@ -121,7 +121,7 @@ impl Agents {
         if is_covered { Ok(rights) } else { Err(self.control.beyond(requester, &rights, access)) }
     }
 
-    /// Checks that somebody has a right with a run now.
+    /// Checks that the requester currently has a permission for a run.
     fn check_run(
         &self,
         requester: Requester<'_>,
@@ -162,7 +162,7 @@ impl Agents {
         Ok(Stopped { stopped: stopped || is_closed })
     }
 
-    /// Returns what has changed in the folder of a session since its last commit.
+    /// Returns the uncommitted changes in a session's folder.
     async fn changes(
         &self,
         requester: Requester<'_>,
@@ -226,7 +226,7 @@ impl Agents {
         Ok(Reply::new(hits, skip))
     }
 
-    /// Notes in sessions what their files do not tell: who works there, and which have moved.
+    /// Adds live state that session files lack: current activity and moves.
     pub(crate) async fn note_present(
         &self,
         mut sessions: Vec<&mut Session>,
@@ -263,7 +263,7 @@ impl Agents {
         Ok(found)
     }
 
-    /// Waits until something was written into a session, or a turn begins or ends.
+    /// Waits until a session's file changes, or a turn starts or ends.
     async fn wait_for_change(&self, agent: AgentKind, id: &str, since: f64) {
         let mut runs = self.runs.changes();
         let until = Instant::now() + WAIT;
@@ -286,7 +286,7 @@ impl Agents {
     }
 }
 
-/// Returns whether rights reach a run: who may send also follows and stops their own.
+/// Returns whether permissions cover a run. `send` covers following and stopping one's own runs.
 fn reaches(requester: Requester<'_>, rights: &Rights, access: Access, run: &Run) -> bool {
     let is_own = run.from_node == Some(requester.node) && run.by == requester.by;
     (is_own && rights.has(Access::Send)) || rights.covers(access, run.agent, &run.workspace)
@@ -296,7 +296,7 @@ fn is_about(run: &Run, session: &str) -> bool {
     run.session_id == session || run.asked_session_id == session
 }
 
-/// Notes in a session who works there: a run, or a program that has it open.
+/// Updates a session's status from its runs and from the terminals that have it open.
 fn note_work(session: &mut Session, runs: &[Run], open: &BTreeSet<String>) {
     let is_there = |run: &&Run| run.agent == session.agent && is_about(run, &session.id);
     let own = || runs.iter().filter(is_there);
@@ -306,9 +306,9 @@ fn note_work(session: &mut Session, runs: &[Run], open: &BTreeSet<String>) {
         return;
     }
     session.open = open.contains(&session.id) && own().all(|run| run.ended_at.is_some());
-    // Of a turn that was stopped, the program may write no end.
+    // An agent may not record the end of a stopped turn.
     let ended = own().find_map(|run| run.ended_at);
-    // Nobody knows when one ended that died with its node.
+    // The end time is unknown for a run that died with its node.
     let has_died = !session.open
         && own().next().is_some_and(|run| {
             run.ended_at == Some(run.started_at)

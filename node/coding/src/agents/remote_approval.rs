@@ -1,7 +1,7 @@
-//! A machine at which nobody sits has its guests let in from another one.
+//! Remote approval of access requests, for unattended machines.
 //!
-//! Who has the right `approve` answers what somebody has asked here, with no more than was asked,
-//! and never for themselves. This machine checks that, and writes it to the log in its own name.
+//! A person with the `approve` permission may grant at most the requested access, and never to
+//! themselves. This machine checks both rules, and writes the grant to the log itself.
 
 use std::sync::Mutex;
 
@@ -12,10 +12,10 @@ use tokio::sync::{mpsc, oneshot};
 use super::Agents;
 use crate::protocol::Requester;
 
-/// How many answers wait to be written; further ones wait for room.
+/// The capacity of the queue of decisions. Further senders wait.
 const WAITING_MAX: usize = 8;
 
-/// Answers on their way to the log: only the service can write there for a person.
+/// The queue of decisions that `Grants` writes to the log on behalf of the approver.
 #[derive(Debug)]
 pub(crate) struct Admissions {
     pub(crate) sender: mpsc::Sender<Admission>,
@@ -25,7 +25,7 @@ pub(crate) struct Admissions {
 #[derive(Debug)]
 pub(crate) struct Admission {
     pub(crate) by: String,
-    /// What is allowed; nothing for a no.
+    /// The permissions to grant; `None` for a denial.
     pub(crate) request: Option<RightsRequest>,
     pub(crate) done: oneshot::Sender<Result<GrantList, ApiError>>,
 }
@@ -38,7 +38,7 @@ impl Default for Admissions {
 }
 
 impl Agents {
-    /// Returns the questions here that somebody elsewhere may answer.
+    /// Returns the access requests that a remote requester may decide.
     pub(crate) fn guests_for(&self, requester: Requester<'_>) -> Vec<GrantQuestion> {
         let approves = |by| {
             self.control
@@ -48,14 +48,14 @@ impl Agents {
         if !requester.is_person() || !approves(requester.by) {
             return Vec::new();
         }
-        // One owner may have the same name everywhere: then it is the machine that is trusted.
+        // One owner may use the same name everywhere; then the approver's machine must be trusted.
         let (own, is_trusted) = (self.control.name(requester.node), approves(""));
         let mut guests = self.control.questions();
         guests.retain(|guest| guest.machine != own && (is_trusted || guest.by != requester.by));
         guests
     }
 
-    /// Answers what a machine has asked here.
+    /// Approves or denies another machine's access request.
     pub(crate) async fn admit(
         &self,
         requester: Requester<'_>,

@@ -30,7 +30,7 @@ impl Agents {
         self.archive_store.part(ticket, from).await
     }
 
-    /// Returns when the next temporary grant has expired; never if there is none.
+    /// Waits until a grant's deadline has passed; never returns if there is none.
     pub(crate) async fn expiry(&self, deadline: Option<u64>) {
         let Some(deadline) = deadline else { return std::future::pending().await };
         while let rest @ 1.. = deadline.saturating_sub(self.clock.wall_millis()) {

@@ -1,4 +1,4 @@
-//! Orders for the agents of this machine: who may give which, and who has given which run.
+//! Starts runs on this machine: permission checks, limits, deduplication and sandbox settings.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,9 +21,9 @@ use crate::log_entries;
 use crate::protocol::{Requester, remember};
 use crate::sessions::ids::key;
 
-/// How many runs a guest may have on a machine, so that there is room for those who steer it.
+/// Maximum number of unfinished runs per guest, to leave room for people who may steer.
 const OF_GUEST_MAX: usize = 2;
-/// How many orders a machine that may only send has in a minute; fewer than runs are kept.
+/// Maximum runs per minute from a machine without `steer`. Must be below the number of runs kept.
 const RATE_MAX: usize = 20;
 const RATE_SPAN: Duration = Duration::from_secs(60);
 
@@ -31,7 +31,7 @@ const RATE_SPAN: Duration = Duration::from_secs(60);
 const NO_FOLDER_GRANTED: &str = "read-only, because the permission names no folder: to allow \
                                  edits, grant `send` with --folder";
 
-/// An order that this machine has taken.
+/// An accepted request, kept to deduplicate retries.
 #[derive(Debug)]
 pub(crate) struct Submission {
     order: String,
@@ -40,14 +40,14 @@ pub(crate) struct Submission {
 }
 
 impl Agents {
-    /// Begins the run of an order, unless the same order has come before.
+    /// Starts a run, or returns the existing one if the request is a retry.
     pub(crate) async fn take_order(
         self: &Arc<Self>,
         requester: Requester<'_>,
         id: String,
         order: SendRequest,
     ) -> Result<Run, ApiError> {
-        // One at a time, so that an order that comes again finds its run.
+        // Serialize requests, so that a retry finds the run of the first attempt.
         let mut submissions = self.submissions.lock().await;
         let rights = self.control.check(requester, &[Access::Send])?;
         let known = submissions.iter().find(|known| known.order == id && known.by == requester.by);
@@ -64,9 +64,9 @@ impl Agents {
         Ok(run)
     }
 
-    /// Stops the runs that those who have ordered them could not order any more.
+    /// Stops the runs whose senders no longer have permission to start them.
     pub(crate) async fn stop_forbidden(&self) {
-        // An order that was let in before has its run by then.
+        // Wait for any request that has passed its check to create its run.
         let _no_order = self.submissions.lock().await;
         for (run, rights) in self.of_others() {
             if !rights.covers(needed_for(run.freedom), run.agent, &run.workspace) {
@@ -75,8 +75,8 @@ impl Agents {
         }
     }
 
-    /// Checks that a conversation here does not work for a guest, who would come to all that this
-    /// machine may do through it.
+    /// Refuses a local agent that may be working for a guest, which would otherwise gain this
+    /// machine's permissions through it.
     pub(crate) fn check_not_for_guest(&self, caller: &str) -> Result<(), ApiError> {
         let session = self.presence.session_of(caller);
         let names_session = |agent| {
@@ -94,8 +94,7 @@ impl Agents {
         Ok(())
     }
 
-    /// Returns the runs of other machines that have not ended, each with the present rights of
-    /// whoever has ordered it.
+    /// Returns the unfinished runs from other machines, with their senders' current permissions.
     fn of_others(&self) -> impl Iterator<Item = (Run, Rights)> {
         let live = self.runs.list(usize::MAX).into_iter().filter(|run| run.ended_at.is_none());
         live.filter_map(|run| {
@@ -105,8 +104,8 @@ impl Agents {
         })
     }
 
-    /// Checks the limits of guests: conversations, and machines that do not steer here. Such a
-    /// machine counts as one, whatever names it gives.
+    /// Checks the limits for guests: agents, and machines without `steer`. Such a machine counts as
+    /// one guest, regardless of the caller names that it sends.
     fn check_room(&self, requester: Requester<'_>, rights: &Rights) -> Result<(), ApiError> {
         let steers = rights.has(Access::Steer);
         if steers && requester.is_person() {
@@ -127,12 +126,12 @@ impl Agents {
         Err(ApiError::busy(text))
     }
 
-    /// Returns how long ago a time of the records is, or how far ahead after the clock was set.
+    /// Returns the distance of a timestamp from now, in either direction: the clock can be reset.
     fn age(&self, seconds: f64) -> Duration {
         Duration::from_millis(self.clock.wall_millis().abs_diff(time::from_seconds(seconds)))
     }
 
-    /// Gives an agent a message.
+    /// Sends a prompt to an agent.
     async fn send(
         self: &Arc<Self>,
         requester: Requester<'_>,
@@ -141,9 +140,9 @@ impl Agents {
     ) -> Result<Run, ApiError> {
         let (agent, endpoint) = self.models.called(&request.agent)?;
         let session_id = request.session_id.filter(|id| !id.is_empty());
-        // An agent that reads only must not have another one do more.
+        // A read-only agent must not gain write access through another agent.
         let freedom = if requester.is_person() { request.freedom } else { Freedom::ReadOnly };
-        // The turn that goes on has the freedom of whoever began it.
+        // Joining a turn inherits its permission mode, so it requires `steer`.
         let may_join = request.now && requester.is_person() && rights.has(Access::Steer);
         if let Some(session) = session_id.as_ref().filter(|_| may_join)
             && let Some(run) = self.runs.add(agent, session, &request.text).await
@@ -202,7 +201,7 @@ impl Agents {
                 last: origin.last,
             }),
         };
-        // A program that others call so too is asked first whose it is.
+        // Identify the binary first: an unrelated program may have the same name.
         self.programs.find(agent).await;
         let run = self.runs.start(order).map_err(refused)?;
         self.follow_to_end(run.clone(), requester.node);
@@ -231,8 +230,8 @@ impl Agents {
         (!is_owner).then_some(Protected { data, worktrees, is_sender_trusted })
     }
 
-    /// Returns the folders for which an order needs a right, one at least: that which is named, and
-    /// that of its session, which tells its history wherever it goes on.
+    /// Returns the folders that a request needs permission for, at least one: the named folder, and
+    /// the session's own, because resuming a session anywhere exposes its history.
     async fn touched(
         &self,
         agent: AgentKind,
@@ -241,7 +240,7 @@ impl Agents {
     ) -> Result<Vec<String>, ApiError> {
         let mut folders = Vec::new();
         if let Some(named) = workspace.map(Path::new) {
-            // One that is missing is refused as that later, if what is above it is allowed.
+            // For a missing folder, check its nearest ancestor. It is reported as missing later.
             let there = named.ancestors().find(|part| part.is_absolute() && part.exists());
             let there = there.ok_or_else(|| refused(RunError::NoFolder(named.to_owned())))?;
             folders.push(there.display().to_string());
@@ -254,7 +253,7 @@ impl Agents {
         Ok(folders)
     }
 
-    /// Returns where a session comes from, if it can go on here.
+    /// Returns a session's origin, or an error if it cannot be resumed here.
     async fn origin(&self, agent: AgentKind, id: &str) -> Result<Origin, ApiError> {
         if let Some(why) = self.owners.closed(agent, &self.store.latest(agent, id.to_owned())) {
             return Err(ApiError::busy(why));
@@ -272,16 +271,16 @@ impl Agents {
         Ok(origin)
     }
 
-    /// Returns whether only its file says that a turn goes on in a session.
+    /// Returns whether a turn appears to be running, with the session file as the only evidence.
     fn is_in_turn(&self, session: &Session) -> bool {
         session.status == SessionStatus::Running
             && self.age(session.updated_at) < FRESH
             && !self.runs.is_live(session.agent, &session.id)
-            // One that has moved here was stopped in the middle of its turn.
+            // A session that has moved here was stopped mid-turn.
             && self.owners.holder(session.agent, &session.id).is_none()
     }
 
-    /// Tells the log and the audit of a run, and renews the copy of its session at its end.
+    /// Records a run in the log and the audit, and refreshes its session's copy when it ends.
     fn follow_to_end(self: &Arc<Self>, run: Run, from: NodeId) {
         let agents = Arc::clone(self);
         self.jobs.spawn("log run", async move {

@@ -12,10 +12,10 @@ use crate::protocol::Question;
 use crate::usage::{merged, sum};
 
 impl Agents {
-    /// Asks one machine or all what was used there in the last days, today included.
+    /// Collects the usage of one machine or all for the last `days` days, including today.
     ///
     /// # Errors
-    /// If the days are too many, or the machine that was named does not say.
+    /// If `days` is out of range, or the named machine refuses or does not answer.
     pub async fn usage(
         self: &Arc<Self>,
         by: &str,

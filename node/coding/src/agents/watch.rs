@@ -1,4 +1,4 @@
-//! Waits for what an open page shows of agents to change.
+//! Long polls for live updates of the agent views in the web UI.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,45 +10,45 @@ use nexus_contract::coding::Followed;
 use super::Agents;
 use crate::protocol::Question;
 
-/// How often a list of all sessions is looked at, while somebody sees it.
+/// The refresh interval of an open session list.
 const LIST: Duration = Duration::from_secs(5);
-/// How long to wait after a machine did not answer.
+/// The delay after a failed request.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
-/// What a page shows.
+/// The subject that a page watches.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Follows {
     /// The sessions and runs of all machines.
     Runs,
     /// A run.
     Run {
-        /// Where it is.
+        /// The run's machine.
         machine: String,
-        /// Its id.
+        /// The run id.
         run: String,
         /// The last event that the page shows.
         after: u64,
     },
-    /// A session in which no run of a node works.
+    /// A session without an active run.
     Session {
-        /// Where it is.
+        /// The session's machine.
         machine: String,
-        /// Whose it is.
+        /// The session's agent.
         agent: AgentKind,
-        /// Its id.
+        /// The session id.
         id: String,
-        /// When that was written which the page shows.
+        /// The modification time of the version that the page shows.
         since: f64,
     },
 }
 
 impl Agents {
-    /// Returns when there may be something new.
+    /// Waits until the watched subject may have changed.
     pub async fn news(self: &Arc<Self>, by: &str, of: &Follows) {
         let asked: Result<(), ApiError> = match of {
             Follows::Runs => {
                 let mut runs = self.runs.changes();
-                // Nobody tells what happens elsewhere, or in a terminal.
+                // Other machines and terminals send no notifications, so poll as well.
                 tokio::time::timeout(LIST, runs.changed()).await.ok();
                 Ok(())
             }

@@ -1,9 +1,8 @@
-//! What the agents of this machine ask their user, while the dialog is on the screen.
+//! The open permission prompts and questions of this machine's agents.
 //!
-//! The log says that one waits, and which answer came first; what exactly it wants is only here. A
-//! hook of the client stands beside each dialog ([`Approvals::hold`]) and passes the answer on. If
-//! somebody answers at the keyboard, a later hook tells so; if the dialog goes away, so does the
-//! hook that stood beside it.
+//! The log records that a prompt is pending and which answer came first; the prompt's details stay
+//! on this machine. A client hook waits in [`Approvals::hold`] for each dialog and delivers the
+//! answer. A later hook reports an answer at the keyboard. If the dialog closes, its hook exits.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -28,15 +27,15 @@ use tokio::time::Instant;
 use crate::log_entries;
 use crate::sessions::terminals::Terminals;
 
-/// How long a dialog counts as open after its hook was last heard: it asks again at once.
+/// The time for which a dialog stays open after its hook's last poll. A live hook polls at once.
 const GONE: Duration = Duration::from_secs(3);
-/// The pause after the log did not take something.
+/// The delay before retrying a failed write to the log.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
-/// After how many seconds without a key somebody counts as away.
+/// The keyboard idle time after which the user counts as away.
 const AWAY_SECONDS: u64 = 300;
-/// How often to look whether somebody at the keyboard has done something about a dialog.
+/// The interval for checking whether a dialog was handled at the keyboard.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How many dialogs are kept at most; others are only on their own screen.
+/// Maximum number of tracked dialogs. Further ones appear only in their own terminal.
 const OPEN_MAX: usize = 64;
 
 /// The dialogs that are open on this machine, by id.
@@ -44,26 +43,26 @@ const OPEN_MAX: usize = 64;
 pub struct Dialogs {
     open: std::sync::Mutex<BTreeMap<String, Dialog>>,
     changes: watch::Sender<u64>,
-    /// Whether the user of this machine has said that they are away.
+    /// Set if the user has declared that they are away.
     is_away: AtomicBool,
-    /// Who has answered in which session, until a hook has shown that there.
+    /// Notices of remote answers, by session, that a hook has yet to display.
     untold: std::sync::Mutex<VecDeque<(String, String)>>,
 }
 
-/// A dialog.
+/// An open permission prompt or question.
 #[derive(Debug, Clone)]
 struct Dialog {
     call: AskCall,
-    /// How many requests of its hook wait now.
+    /// The number of hook requests that are waiting.
     held: u32,
-    /// When the last one ended.
+    /// The time at which the last hook request ended.
     heard: Instant,
-    /// What people have chosen for its questions, by who they are.
+    /// The answers to its questions, by person.
     answers: BTreeMap<String, Map<String, Value>>,
     end: Option<End>,
 }
 
-/// A request of a hook that waits.
+/// A guard for a waiting hook request.
 struct Held<'a> {
     approvals: &'a Dialogs,
     id: &'a str,
@@ -79,12 +78,12 @@ impl Drop for Held<'_> {
 }
 
 impl Dialogs {
-    /// Notes whether the user of this machine is away.
+    /// Records whether the user of this machine is away.
     pub fn set_away(&self, is_away: bool) {
         self.is_away.store(is_away, Ordering::Relaxed);
     }
 
-    /// Returns whether nobody sits at a keyboard whose last key was pressed so long ago.
+    /// Returns whether the user is away, given the keyboard idle time.
     fn is_nobody_there(&self, idle_seconds: u64) -> bool {
         idle_seconds >= AWAY_SECONDS || self.is_away.load(Ordering::Relaxed)
     }
@@ -96,12 +95,12 @@ impl Dialogs {
         self.wake();
     }
 
-    /// Notes that a dialog has gone, unless that is known.
+    /// Marks a dialog as ended, unless it has ended already.
     pub fn end(&self, id: &str, end: End) {
         self.change(id, |dialog| dialog.end = dialog.end.or(Some(end)));
     }
 
-    /// Has all who wait beside a dialog look again.
+    /// Wakes all tasks that wait on a dialog.
     pub fn wake(&self) {
         self.changes.send_modify(|count| *count = count.wrapping_add(1));
     }
@@ -110,12 +109,12 @@ impl Dialogs {
         nexus_rt::lock(&self.open).get(id).cloned()
     }
 
-    /// Returns what a dialog is about: its folder, and with what the tool is to be used.
+    /// Returns a dialog's folder and tool input.
     pub(crate) fn contents(&self, id: &str) -> Option<(String, Value)> {
         self.get(id).map(|dialog| (dialog.call.cwd, dialog.call.input))
     }
 
-    /// Keeps what somebody has chosen, until the log says whose answer counts.
+    /// Stores a person's answers until the log decides which answer came first.
     ///
     /// # Errors
     /// If the dialog has gone, or if only some of its questions are answered.
@@ -135,8 +134,8 @@ impl Dialogs {
         Ok(())
     }
 
-    /// Returns who has answered from elsewhere, if this hook can show it to whoever sits there. The
-    /// hook that brings an answer cannot.
+    /// Takes the notice of a remote answer, if this hook can display it. The hook that delivers the
+    /// answer cannot.
     pub fn take_untold(&self, event: &ParsedHook) -> Option<String> {
         if !matches!(event.kind(), Kind::AfterTool | Kind::AfterTools | Kind::Stop) {
             return None;
@@ -146,7 +145,7 @@ impl Dialogs {
         untold.remove(place).map(|(_, line)| line)
     }
 
-    /// Learns from a hook that a dialog was answered at the keyboard.
+    /// Ends the dialogs that a hook event shows to have been answered at the keyboard.
     pub fn hear(&self, event: &ParsedHook) {
         let is_over = |call: &AskCall| match event.kind() {
             Kind::AfterTool => event.is_use_of(&call.tool, &call.input_hash),
@@ -154,7 +153,7 @@ impl Dialogs {
             Kind::BeforeTool | Kind::AfterTools | Kind::Other => false,
         };
         let mut open = nexus_rt::lock(&self.open);
-        // A program that asks the node itself, without a hook, also says when that is over.
+        // Skip prompts that came without a hook: their agent reports the end itself.
         let of_session = open.values_mut().filter(|dialog| {
             dialog.call.session_id == event.session() && !dialog.call.input_hash.is_empty()
         });
@@ -197,7 +196,7 @@ impl Approvals {
         })
     }
 
-    /// Holds a hook beside its dialog until there is an answer, or for a while.
+    /// Holds a hook request until its dialog is answered or ends, or the poll times out.
     pub async fn hold(self: &Arc<Self>, call: AskCall) -> AskAnswer {
         let ended = AskAnswer { output: None, ended: true };
         let limit = match call.idle_seconds {
@@ -236,7 +235,7 @@ impl Approvals {
                 if dialog.end.is_some() {
                     return ended;
                 }
-                // An end of these channels is the end of the node.
+                // These channels close only when the node stops.
                 tokio::select! {
                     _ = changes.changed() => {}
                     _ = hints.recv() => {}
@@ -246,13 +245,14 @@ impl Approvals {
         tokio::time::timeout(limit, answered).await.unwrap_or_default()
     }
 
-    /// Returns whether a dialog may wait for its hook: nobody sits there, and no server tells it.
+    /// Returns whether a hook may delay its dialog: the user is away, and no shared server reports
+    /// the session's prompts.
     async fn may_hold_back(&self, call: &AskCall, idle_seconds: u64) -> bool {
         self.dialogs.is_nobody_there(idle_seconds)
             && !self.runs.shared(call.agent).await.contains(&call.session_id)
     }
 
-    /// Returns what the hook prints, if the log has an answer, or the turn is to end.
+    /// Returns the hook's output, if the log has an answer or the turn must end.
     fn output(&self, dialog: &Dialog) -> Option<Value> {
         if let Some(why) = self.terminals.held_back(dialog.call.agent, &dialog.call.session_id) {
             return Some(permission::deny(&why));
@@ -281,7 +281,7 @@ impl Approvals {
         Some(decision)
     }
 
-    /// Tells the log that a dialog is open, and when it is not any more.
+    /// Records the opening and closing of a dialog in the log.
     async fn follow_dialog(&self, id: &str) {
         let Some(Dialog { call, .. }) = self.dialogs.get(id) else { return };
         let asked = AgentCommand::Ask {
@@ -296,7 +296,7 @@ impl Approvals {
         let end = loop {
             if tries {
                 let noted = log_entries::note(&self.context.cluster, asked.clone()).await;
-                // In a cluster with an older member, only its own screen has it.
+                // A cluster with an older member rejects this; the dialog then stays local.
                 let is_refused = matches!(noted, Err(ProposeError::Rejected(_)));
                 let is_lost = matches!(noted, Err(ProposeError::NoQuorum { .. }));
                 tries = noted.is_err() && !is_refused;
@@ -310,14 +310,14 @@ impl Approvals {
             if dialog.held == 0 && dialog.heard.elapsed() >= GONE {
                 break End::Gone;
             }
-            // The next hook comes only when the tool has run, which may take long.
+            // Check the session's status: the next hook fires only after the tool has finished.
             let is_shown = !dialog.call.input_hash.is_empty()
                 && self.sessions.shows_dialog(&dialog.call.session_id);
             if std::mem::replace(&mut was_shown, is_shown) && !is_shown {
                 break End::Keyboard;
             }
             let pause = if tries { RETRY_DELAY } else { POLL_INTERVAL };
-            // Without a change, it is time to look whether the hook is still there.
+            // On a timeout, check whether the hook is still alive.
             tokio::time::timeout(pause, changes.changed()).await.ok();
         };
         let close = AgentCommand::Close { id: id.to_owned(), end };
@@ -333,7 +333,7 @@ impl Approvals {
     }
 }
 
-/// Returns how an answer is noted in the log.
+/// Converts an answer to its verdict in the log.
 pub(crate) fn verdict(tool: &str, allow: bool) -> Verdict {
     match allow {
         true if tool == QUESTION_TOOL => Verdict::Answered,
@@ -347,7 +347,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn somebody_is_away_after_five_minutes_without_a_key_or_by_their_word() {
+    fn user_is_away_after_five_idle_minutes_or_when_declared() {
         let approvals = Dialogs::default();
         let away = || [0, 299, 300].map(|seconds| approvals.is_nobody_there(seconds));
         assert_eq!(away(), [false, false, true]);

@@ -1,4 +1,4 @@
-//! What an agent asks the node itself: in a run, or through the server that its terminals share.
+//! Permission prompts that reach the node without a hook: from a run or an agent's shared server.
 
 use std::pin::Pin;
 use std::sync::Weak;
@@ -12,11 +12,11 @@ use serde_json::Value;
 
 use super::pending::Approvals;
 
-/// Has people answer the agents of this machine.
+/// Forwards agents' prompts to people as approvals.
 #[derive(Debug)]
 pub(crate) struct HumanAnswers(pub(crate) Weak<Approvals>);
 
-/// A question that is open. It is dropped when its program needs no answer any more.
+/// A guard that ends an open prompt when its agent stops waiting for the answer.
 struct Asking<'a> {
     approvals: &'a Approvals,
     call: &'a AskCall,
@@ -40,7 +40,7 @@ impl Answers for HumanAnswers {
             cwd: asked.folder.display().to_string(),
             tool: asked.tool,
             input: asked.input,
-            // No hook speaks of it: nobody sits there.
+            // This prompt has no hook and no keyboard.
             input_hash: String::new(),
             idle_seconds: None,
         };
@@ -64,7 +64,7 @@ fn refused(reason: &str) -> Decision {
     Decision::Deny(format!("This was not allowed: {reason}"))
 }
 
-/// Reads what a hook would print.
+/// Converts hook output to a decision.
 fn decision(output: &Value, input: Value) -> Decision {
     permission::read(output)
         .map_or_else(refused, |new| Decision::Allow(new.cloned().unwrap_or(input)))
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_becomes_what_the_program_is_told() {
+    fn hook_output_converts_to_a_decision() {
         let of = |word: Value| {
             decision(&json!({"hookSpecificOutput": {"decision": word}}), json!({"a": 1}))
         };

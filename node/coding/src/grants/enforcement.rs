@@ -58,7 +58,7 @@ pub(crate) fn affects_grants(hint: &Hint) -> bool {
 }
 
 impl Grants {
-    /// Writes such answers until the node stops.
+    /// Writes the decisions of remote approvers until the node stops.
     pub(crate) async fn write_admissions(&self) {
         let receiver = nexus_rt::lock(&self.agents.admissions.receiver).take();
         let Some(mut receiver) = receiver else { return };
@@ -67,7 +67,7 @@ impl Grants {
                 Some(request) => Box::pin(self.grant_here(&by, &request, None)).await,
                 None => self.grants(),
             };
-            // Who has answered may be gone.
+            // The approver may have disconnected.
             done.send(list).ok();
         }
     }

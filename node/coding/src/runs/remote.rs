@@ -1,7 +1,7 @@
-//! Runs that were ordered from here on other machines: what this machine knows of each.
+//! Local records of the runs that were started from here on other machines.
 //!
-//! Such a run has one id on both machines, so nothing can be mistranslated. Its record here follows
-//! the one there, and outlasts a link that drops.
+//! A run has the same id on both machines. The local record mirrors the remote one, and survives a
+//! lost connection.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,19 +20,19 @@ use crate::access::audit::{self, AuditLog};
 use crate::peers::Peers;
 use crate::protocol::{Asked, Question, read, remember, shortened};
 
-/// How long a machine may hold up a list.
+/// The timeout for each machine when listing runs.
 const LIST_LIMIT: Duration = Duration::from_secs(3);
-/// How long to wait for one that does not answer.
+/// The delay before retrying an offline machine.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
-/// How long a run is followed: as long as the settings let one take.
+/// The timeout for following a run: the longest duration that the settings allow.
 const FOLLOW_LIMIT: Duration = Duration::from_secs(7 * 86_400);
 
-/// A run that was ordered from here on another machine.
+/// A run that was started from here on another machine.
 #[derive(Debug, Clone)]
 pub(crate) struct RemoteRun {
     pub(crate) machine: String,
     pub(crate) by: String,
-    /// As it was seen last.
+    /// The last known state.
     pub(crate) run: Run,
 }
 
@@ -55,10 +55,10 @@ impl RemoteRuns {
         })
     }
 
-    /// Notes a run on another machine, and follows it: its id is enough here from now on.
+    /// Records and follows a remote run, so that later requests need only its id.
     pub(crate) fn follow(self: &Arc<Self>, sent: RemoteRun) {
         let id = sent.run.id.clone();
-        // The same order has the same run.
+        // A retried request returns the same run.
         if self.machine_of(&id).is_some() {
             return;
         }
@@ -69,12 +69,12 @@ impl RemoteRuns {
         });
     }
 
-    /// Returns the machine of a run that was ordered from here.
+    /// Returns the machine of a run that was started from here.
     pub(crate) fn machine_of(&self, run: &str) -> Option<String> {
         self.find(run).map(|sent| sent.machine)
     }
 
-    /// Returns the newest runs that somebody has ordered from here, each with its machine.
+    /// Returns a caller's latest remote runs, each with its machine.
     pub async fn started_by(&self, by: &str, limit: usize) -> Vec<Run> {
         let own = || {
             let all = self.sent.borrow();
@@ -94,14 +94,14 @@ impl RemoteRuns {
             if sent.run.ended_at.is_some() {
                 return self.audit.note(audit::of_end(&sent.run), self.peers.name(), sent.machine);
             }
-            // No event comes after this one, so the answer comes with the end, or after a while.
+            // No event follows `u64::MAX`, so the poll returns when the run ends or on a timeout.
             if !self.refresh(sent, Some(u64::MAX)).await {
                 tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }
 
-    /// Asks for a run, and notes what is said; returns whether its machine has answered.
+    /// Updates the record of a run from its machine. Returns false if that is offline.
     async fn refresh(&self, sent: RemoteRun, after: Option<u64>) -> bool {
         let RemoteRun { machine, by, run } = sent;
         let asked = Asked::new(&by, Question::Run { id: run.id.clone(), after }, false);
@@ -117,22 +117,22 @@ impl RemoteRuns {
             if let Some(sent) = all.iter_mut().find(|sent| sent.run.id == run.id) {
                 take_in(&mut sent.run, answer, now);
             }
-            // Those who wait are told of new runs only.
+            // Notify subscribers of new runs only.
             false
         });
         !is_away
     }
 }
 
-/// Has the record here say what the machine of a run has answered.
+/// Applies a response to the local record of a run.
 fn take_in(known: &mut Run, answer: Result<Run, ApiError>, now: f64) {
     match answer {
-        // Two answers may overtake each other.
+        // Responses may arrive out of order.
         _ if known.ended_at.is_some() => {}
         Ok(run) => *known = shortened(run),
         Err(error) => {
             known.error = format!("{error} ({})", CodingCode::of(&error));
-            // The run itself goes on without the link.
+            // A lost connection does not end the run.
             if !error.is(Reason::DeviceOffline) {
                 (known.status, known.ended_at) = (RunStatus::Failed, Some(now));
             }

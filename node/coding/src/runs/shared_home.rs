@@ -1,4 +1,4 @@
-//! Machines that share a home have the same sessions, and must not go on with one at the same time.
+//! Keeps machines that share a home folder from resuming the same session at once.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -15,11 +15,10 @@ use crate::peers::Peers;
 use crate::protocol::{Asked, Question, Requester};
 use crate::sessions::owners::SessionOwners;
 
-/// How long the others may take to say whether they work in a session. One that is silent cannot
-/// be seen, and holds nothing up.
+/// The timeout for asking other machines about a session. A silent machine does not block the run.
 const ANSWER_LIMIT: Duration = Duration::from_secs(1);
 
-/// The session in which a run is about to begin here; orders are taken one at a time.
+/// The session in which a run is about to start. One slot suffices: requests are serialized.
 #[derive(Debug, Default)]
 pub(crate) struct Claim(Mutex<Option<(AgentKind, String)>>);
 
@@ -59,15 +58,15 @@ impl Claims {
         })
     }
 
-    /// Returns whether a run of this machine works in a session, or is about to.
+    /// Returns whether a local run is active in a session, or about to start.
     pub(crate) fn is_at_work(&self, agent: AgentKind, id: &str) -> bool {
-        // In this order: the claim ends when the run is there.
+        // Read the claim first: it is released once the run exists.
         let is_claimed = *nexus_rt::lock(&self.claim.0) == Some((agent, id.to_owned()));
         is_claimed || self.runs.is_live(agent, id)
     }
 
-    /// Checks that no other machine works in a session. It is claimed first, so that of two that
-    /// ask each other in the same moment, never both go on.
+    /// Checks that no other machine is running a session. Claims it first, so that two machines
+    /// that check at the same time cannot both proceed.
     pub(crate) async fn claim(
         &self,
         requester: Requester<'_>,
@@ -76,7 +75,7 @@ impl Claims {
     ) -> Result<Claimed<'_>, ApiError> {
         *nexus_rt::lock(&self.claim.0) = Some((agent, id.to_owned()));
         let claimed = Claimed(&self.claim);
-        // Of a session that has moved, the log says whose it is.
+        // The log names the owner of a session that has moved.
         if self.runs.is_live(agent, id) || self.owners.holder(agent, id).is_some() {
             return Ok(claimed);
         }
@@ -105,7 +104,7 @@ impl Claims {
     }
 }
 
-/// Notes in the sessions of all machines which other machines have the same one.
+/// Sets `also_on` in each session to the other machines that list it.
 pub(crate) fn mark(sessions: &mut [Session], here: &str) {
     let machine = |session: &Session| session.device.as_deref().unwrap_or(here).to_owned();
     let mut places: BTreeMap<_, Vec<String>> = BTreeMap::new();

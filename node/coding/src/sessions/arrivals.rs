@@ -12,21 +12,21 @@ use serde::{Deserialize, Serialize};
 use super::ids::{key, own_part};
 use crate::json_file::Persisted;
 
-/// How many sessions are noted: years of moves. Beyond that, the one that came first is forgotten.
+/// Maximum number of recorded sessions, enough for years of moves. The oldest is dropped first.
 pub(crate) const ARRIVALS_MAX: usize = 2_000;
 
-/// How many stays of one session on other machines are noted: the last ones.
+/// Maximum number of recorded periods that a session spent on other machines. The latest are kept.
 pub(crate) const STAYS_MAX: usize = 1_000;
 
-/// What a machine notes of them.
+/// The persisted records of arrivals.
 #[derive(Debug)]
 pub(crate) struct Arrivals(pub(crate) Persisted<Noted>);
 
 impl Arrivals {
-    /// Reads what was noted in a folder before the last stop.
+    /// Loads the records from a folder.
     pub(crate) fn open(folder: &Path) -> Self {
         let file = folder.join("arrivals.json");
-        // Version 0.3 has noted them with the copies.
+        // Version 0.3 stored them in the index of copies.
         let former = folder.join("copies").join("copies.json");
         let is_former = !file.exists() && former.exists();
         let stored = Persisted::open(file);
@@ -38,12 +38,12 @@ impl Arrivals {
         Self(stored)
     }
 
-    /// Returns the machine from which a session has not come yet.
+    /// Returns the machine from which a session is still expected.
     pub(crate) fn awaited(&self, agent: AgentKind, id: &str) -> Option<NodeId> {
         self.0.read().awaited.get(&key(agent, id)).copied()
     }
 
-    /// Notes that a session is on its way here.
+    /// Records that a session is in transit to this machine.
     pub(crate) fn note_awaited(
         &self,
         agent: AgentKind,
@@ -57,33 +57,33 @@ impl Arrivals {
         })
     }
 
-    /// Returns when sessions have worked on other machines.
+    /// Returns the periods that sessions spent on other machines.
     pub(crate) fn abroad(&self) -> Abroad {
         self.0.read().abroad.clone()
     }
 
-    /// Returns the folders of the sessions that have come.
+    /// Returns the folders of the sessions that have arrived.
     pub(crate) fn placed(&self) -> BTreeMap<String, NewFolder> {
         self.0.read().placed.clone()
     }
 }
 
-/// Sessions, as `claude:ID`.
+/// The contents of `arrivals.json`. Sessions are keyed as `claude:ID` unless stated otherwise.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Noted {
-    /// The folders of those that have come, by their ids alone.
+    /// The folders of arrived sessions, by unprefixed id.
     pub(crate) placed: BTreeMap<String, NewFolder>,
-    /// Those on their way, with the machines that have them.
+    /// The sessions in transit, with their source machines.
     pub(crate) awaited: BTreeMap<String, NodeId>,
-    /// When they have worked elsewhere: that is counted there.
+    /// The periods spent on other machines, which count that usage themselves; by unprefixed id.
     pub(crate) abroad: Abroad,
-    /// All of them, the latest one last.
+    /// All recorded sessions, oldest first.
     pub(crate) order: VecDeque<String>,
 }
 
 impl Noted {
-    /// Makes a session the latest one, and room for it.
+    /// Marks a session as the most recent, and evicts the oldest beyond the limit.
     pub(crate) fn touch(&mut self, key: &str) {
         self.order.retain(|other| other != key);
         self.order.push_back(key.to_owned());
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_noted_with_the_copies_is_kept_until_it_is_the_oldest_of_too_many() {
+    fn legacy_records_are_migrated_and_the_oldest_is_evicted() {
         let folder = tempfile::tempdir().unwrap();
         let former = folder.path().join("copies/copies.json");
         std::fs::create_dir(folder.path().join("copies")).unwrap();

@@ -3,12 +3,12 @@
 use nexus_contract::agents::AgentKind;
 use nexus_contract::{ApiError, Reason};
 
-/// Returns the name of a session among those of all programs.
+/// Returns a session id with its agent prefix, as in `claude:ID`.
 pub(crate) fn key(agent: AgentKind, id: &str) -> String {
     format!("{}:{id}", agent.id())
 }
 
-/// Returns an id without the program's name that conversations have before it.
+/// Strips the agent prefix from an id.
 pub(crate) fn own_part(id: Option<&str>) -> &str {
     id.and_then(|id| id.rsplit(':').next()).unwrap_or_default()
 }

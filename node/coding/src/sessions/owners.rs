@@ -1,4 +1,4 @@
-//! Which machine may write into a session that has moved (decision 133).
+//! Ownership of sessions that have moved: only the owner may write (decision 133).
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ impl SessionOwners {
         })
     }
 
-    /// Returns why nobody may write into a session on this machine, and what to do, if that is so.
+    /// Returns the reason and the fix if a session is closed to writes on this machine.
     pub(crate) fn closed(&self, agent: AgentKind, session: &str) -> Option<String> {
         let why = match self.elsewhere(agent, session) {
             Some(machine) => format!("this session has moved to {machine}; to bring it back"),
@@ -52,7 +52,7 @@ impl SessionOwners {
         Some(format!("{why}: nexus move {session} --to {}", self.peers.name()))
     }
 
-    /// Returns the folder of a conversation that was moved here; `None` while it is on its way.
+    /// Returns the folder of an agent that was moved here; `None` while it is in transit.
     pub(crate) async fn arrived_in(&self, id: &str) -> Result<Option<PathBuf>, ApiError> {
         let lost = || ApiError::because(Reason::NoSession, format!("{id} has no folder here"));
         let (agent, session) = session(id).ok_or_else(lost)?;
@@ -62,29 +62,29 @@ impl SessionOwners {
         self.store.origin_of(agent, &session).await?.folder.ok_or_else(lost).map(Some)
     }
 
-    /// Writes down whether a session is closed here, for hooks that find no node.
+    /// Writes or removes a session's closed marker, which hooks read when the node is down.
     pub(crate) fn mark(&self, agent: AgentKind, session: &str) {
         let file = closed::file(&self.context.data, session);
         let Some(why) = self.closed(agent, session) else {
-            // Most never had one.
+            // Most sessions have no marker.
             std::fs::remove_file(file).ok();
             return;
         };
-        // If the folder cannot be made, the next line says so.
+        // If this fails, the write below reports the error.
         std::fs::create_dir_all(self.context.data.join(closed::FOLDER)).ok();
         if let Err(error) = write_whole(&file, why.as_bytes(), 0o600) {
             tracing::warn!(%error, session, "a moved session is closed only while this node runs");
         }
     }
 
-    /// Returns the machine that the log names for a session: it has one once the session has moved.
+    /// Returns a session's owner in the log. Only sessions that have moved have one.
     pub(crate) fn holder(&self, agent: AgentKind, session: &str) -> Option<NodeId> {
         let read =
             self.context.cluster.read_local(|view| agents::holder(view, agent.id(), session));
         read.ok().flatten().map(|holder| holder.node)
     }
 
-    /// Returns the machine on which a session goes on, if that is not this one.
+    /// Returns the name of a session's owner, if that is another machine.
     pub(crate) fn elsewhere(&self, agent: AgentKind, session: &str) -> Option<String> {
         let own = self.context.cluster.node();
         let read = self.context.cluster.read_local(|view| {
@@ -92,11 +92,11 @@ impl SessionOwners {
             let other = holder.filter(|holder| holder.node != own);
             other.map(|holder| Ok(Machines::load(view)?.name(holder.node))).transpose()
         });
-        // Who cannot read the state says so elsewhere.
+        // Other reads report an unreadable state.
         read.ok().flatten()
     }
 
-    /// Notes in sessions of a machine where they go on, if they have moved away from it.
+    /// Sets `moved_to` in the sessions that have moved away from `machine`.
     pub(crate) fn note_moves<'a>(
         &self,
         machine: NodeId,

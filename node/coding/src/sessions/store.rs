@@ -25,7 +25,7 @@ impl SessionStore {
         Arc::new(Self { context: context.clone(), sessions: Arc::clone(sessions) })
     }
 
-    /// Reads what the programs have written down.
+    /// Runs a read of the session files on a blocking thread.
     pub(crate) async fn look<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Sessions, SystemTime) -> T + Send + 'static,
@@ -36,14 +36,14 @@ impl SessionStore {
         read.map_err(ApiError::internal)
     }
 
-    /// Returns where a session comes from, whoever has it open.
+    /// Returns a session's origin, even if the session is open in a terminal.
     pub(crate) async fn origin_of(&self, agent: AgentKind, id: &str) -> Result<Origin, ApiError> {
         let wanted = id.to_owned();
         let found = self.look(move |all, _| all.origin(agent, &wanted)).await?;
         found.ok_or_else(|| no_session(agent, id))
     }
 
-    /// Returns all answers in the files of a session.
+    /// Returns all model responses in a session's files.
     pub(crate) async fn answers_in(
         &self,
         agent: AgentKind,
@@ -53,19 +53,19 @@ impl SessionStore {
         self.look(move |all, _| all.answers(agent, &id)).await
     }
 
-    /// Returns the session in the background that has taken over from this one.
+    /// Returns the background session that continues this one.
     pub(crate) fn successor(&self, agent: AgentKind, id: &str) -> Option<String> {
         let speaker = self.context.presence.session_of(&key(agent, id));
         let next = own_part(Some(&speaker));
         (next != id && self.sessions.in_background().contains_key(next)).then(|| next.to_owned())
     }
 
-    /// Returns the session that has the last words of this one.
+    /// Returns the id of the successor if that has a file, and otherwise `id`.
     pub(crate) fn latest(&self, agent: AgentKind, id: String) -> String {
         self.successor(agent, &id).filter(|next| self.is_written(next)).unwrap_or(id)
     }
 
-    /// Returns the session in which a conversation is written down; any other id stays as it is.
+    /// Resolves an agent id to the session that stores its history. Other ids are returned as is.
     pub(crate) fn written_as(&self, id: String) -> String {
         let speaker = self.context.presence.session_of(&id);
         if speaker != id && self.is_written(own_part(Some(&speaker))) { speaker } else { id }

@@ -1,9 +1,7 @@
-//! Sessions that are open in a terminal: what their hooks are told, and how their turn ends from
-//! elsewhere.
+//! Tracks, interrupts and closes sessions that are open in a terminal.
 //!
-//! An ordinary terminal takes no commands from outside, but its agent calls a hook for each tool.
-//! So the running command is killed where that is possible, and hooks end the turn or deny all
-//! further tools.
+//! A terminal accepts no outside commands, but its agent calls a hook for each tool. To interrupt a
+//! turn, nexus kills the running command if possible, and hooks end the turn or deny further tools.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -24,19 +22,19 @@ use super::ids::key;
 use super::owners::SessionOwners;
 use super::store::SessionStore;
 
-/// How long a turn is ended that was to end: longer than most answers of a model take.
+/// The time for which an interrupt stays in force: longer than most model responses take.
 const HALT: Duration = Duration::from_secs(600);
-/// How long a program may take to end.
+/// The timeout for an agent's process to exit.
 const CLOSE_LIMIT: Duration = Duration::from_secs(10);
-/// How often to look whether it has.
+/// The interval for checking whether it has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of tracked sessions. Further ones count as closed.
 const TRACKED_MAX: usize = 1_000;
 
-/// What is known of the terminals of this machine, by their sessions.
+/// The state of this machine's terminals, by session.
 #[derive(Debug, Default)]
 pub(crate) struct TerminalState {
-    /// The turns that somebody has stopped.
+    /// The interrupted turns.
     halts: Mutex<BTreeMap<String, Halt>>,
     /// The open sessions of agents whose hooks are the only source of their process.
     tracked: Mutex<BTreeMap<String, (AgentKind, Process)>>,
@@ -49,7 +47,7 @@ struct Halt {
 }
 
 impl TerminalState {
-    /// Learns from a hook that a turn is over, and who has a session open.
+    /// Clears a finished turn's interrupt, and tracks the session's process, from a hook event.
     pub(crate) fn hear(&self, event: &ParsedHook) {
         let session = event.session();
         match event.kind() {
@@ -84,7 +82,7 @@ impl TerminalState {
         nexus_rt::lock(&self.halts).insert(session.to_owned(), Halt { by: by.to_owned(), until });
     }
 
-    /// Says who has stopped the turn of a session, if somebody has.
+    /// Returns a message naming the caller that interrupted a session's turn, if any.
     fn halted(&self, session: &str) -> Option<String> {
         let mut halts = nexus_rt::lock(&self.halts);
         halts.retain(|_, halt| halt.until > Instant::now());
@@ -123,8 +121,8 @@ impl Terminals {
         })
     }
 
-    /// Returns what a hook is told instead of everything else: that its session has moved, or that
-    /// somebody has stopped its turn. The conversation is elsewhere then, or rests.
+    /// Returns a response that overrides a hook's normal one if its session has moved or its turn
+    /// was interrupted.
     pub fn gate(&self, event: &ParsedHook) -> Option<HookAnswer> {
         let (agent, session) = (event.agent(), event.session());
         let why = self.held_back(agent, session)?;
@@ -140,12 +138,12 @@ impl Terminals {
         Some(HookAnswer { output, wait: None })
     }
 
-    /// Returns why the turn in a session must not go on, if that is so.
+    /// Returns the reason why a session's turn must not continue, if any.
     pub(crate) fn held_back(&self, agent: AgentKind, session: &str) -> Option<String> {
         self.owners.closed(agent, session).or_else(|| self.state.halted(session))
     }
 
-    /// Returns the sessions that are open where nobody else can write as their user.
+    /// Returns the sessions that are open in a terminal and accept no prompts from outside.
     pub(crate) async fn in_terminals(&self) -> Result<BTreeSet<String>, ApiError> {
         let (mut open, shared) =
             self.store.look(|all, _| (all.open(), all.in_background())).await?;
@@ -160,19 +158,20 @@ impl Terminals {
         Ok(open)
     }
 
-    /// Returns whether somebody works in a session now.
+    /// Returns whether a session has a turn in progress.
     pub(crate) async fn is_working(&self, agent: AgentKind, id: &str) -> Result<bool, ApiError> {
         if self.runs.is_live(agent, id) || self.sessions.is_busy(agent, id) == Some(true) {
             return Ok(true);
         }
-        // Of one that no program has open, what was written may end in the middle of a turn.
+        // The file of a closed session may end mid-turn, so the session must also be open.
         Ok(nexus_vendors::hooks_of(agent).is_some_and(|hooks| hooks.info().tracks_processes)
             && self.store.origin_of(agent, id).await?.session.status == SessionStatus::Running
             && (self.state.tracked().contains_key(id)
                 || self.runs.shared(agent).await.contains(id)))
     }
 
-    /// Ends the program that has a session open, but no server; returns whether there was one.
+    /// Ends the process that has a session open, unless it is a server. Returns whether it was
+    /// asked to exit.
     pub async fn close(&self, agent: AgentKind, id: &str) -> bool {
         let tracked = self.state.tracked().remove(id).map(|(_, process)| process);
         let published = self.sessions.processes(id).into_keys();
@@ -197,7 +196,7 @@ impl Terminals {
         is_asked
     }
 
-    /// Has a session that is to move get its conversation back, if nothing was said since.
+    /// Before a move, takes the agent id back from an unused background successor, and closes that.
     pub(crate) async fn recall(&self, agent: AgentKind, id: &str) -> Result<(), ApiError> {
         let Some(next) = self.store.successor(agent, id) else { return Ok(()) };
         if self.store.is_written(&next) {

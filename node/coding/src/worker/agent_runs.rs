@@ -1,7 +1,7 @@
-//! An agent that is started for a task: one run for each assignment, in the task's worktree.
+//! Runs an agent for a task: one run per assignment, in the task's worktree.
 //!
-//! The node hands in what the agent has left, so the diff is git's word and not the agent's, and
-//! the agent needs no tool of nexus.
+//! The node submits the result, so the diff comes from git rather than from the agent, and the
+//! agent needs no nexus tools.
 
 use std::path::Path;
 use std::time::Duration;
@@ -19,16 +19,16 @@ use tokio::time::{Instant, sleep};
 use super::assignments::{Assignment, POLL_INTERVAL, Worker};
 use crate::protocol::Question;
 
-/// The pause before something is tried again that lacked a majority, or room for a run.
+/// The delay before a retry when there is no quorum, or no capacity for a run.
 pub(crate) const PAUSE: Duration = Duration::from_secs(1);
-/// What an agent is told that has worked on the task before.
+/// The addition to the prompt for an agent that has worked on the task before.
 const AGAIN: &str = "\n\nIf your last turn was cut off, that was for a restart or a move to \
                      another machine: go on where you were, and do nothing twice.";
 
 impl Worker {
-    /// Has an agent do an assignment, and writes how that has ended.
+    /// Runs an agent on an assignment, and writes the outcome to the log.
     pub(crate) async fn run_agent(&self, of: &Assignment, started: &Started, trees: &Path) {
-        // After a sleep, this node may not know yet that somebody else has the task.
+        // After sleeping, this node may not know yet that the task was reassigned.
         let fresh = self.context.read(|view| of.stands(view)).await;
         if !fresh.is_ok_and(|fresh| fresh.value && fresh.stale.is_none()) {
             return sleep(PAUSE).await;
@@ -52,8 +52,8 @@ impl Worker {
         }
     }
 
-    /// Returns how the agent has ended, and what that has cost; `None` if the task was taken away
-    /// before.
+    /// Returns the outcome and its token cost; `None` if the assignment ended first, or its folder
+    /// has not arrived yet.
     async fn attempt(
         &self,
         of: &Assignment,
@@ -93,7 +93,7 @@ impl Worker {
         Ok(Some((end, self.cost(of, &conversation(&run)).await)))
     }
 
-    /// Returns what the agent is told; `missing` names the earlier results that its folder lacks.
+    /// Builds the agent's prompt. `missing` names the earlier results that its folder lacks.
     fn order(
         &self,
         of: &Assignment,
@@ -156,7 +156,7 @@ impl Worker {
         self.agents.ask::<Stopped>(by, None, Question::Stop { run: run.id }).await.map(|_| None)
     }
 
-    /// Begins the run of an assignment, unless one got to its end before this node started again.
+    /// Starts an assignment's run, or returns one that finished before the node restarted.
     async fn begin(
         &self,
         of: &Assignment,
@@ -177,10 +177,9 @@ impl Worker {
         while self.stands(of) {
             match self.agents.ask(by, None, Question::send(None, order.clone())).await {
                 Err(error) if error.code == ErrorCode::Busy => sleep(PAUSE).await,
-                // It died before it had written anything down.
+                // The agent died before it wrote its session file.
                 Err(error) if error.is(Reason::NoSession) && order.session_id.is_some() => {
-                    // The offer's agent, not the program in which that runs: it may have an
-                    // endpoint of its own.
+                    // Use the offer's agent name, which may be an added model, not its host agent.
                     (order.session_id, order.agent) = (None, agent.to_owned());
                 }
                 submissions => return submissions.map(Some),
@@ -190,7 +189,7 @@ impl Worker {
     }
 }
 
-/// Returns the first line of what an agent is told, by which its run is found again.
+/// Returns the first line of the prompt, which identifies the run after a restart.
 fn heading(of: &Assignment) -> String {
     let title = of.task.title.as_deref().unwrap_or_default();
     format!("Task {}, epoch {}: {title}", of.task.id, of.work.epoch)
@@ -200,7 +199,7 @@ fn conversation(run: &Run) -> String {
     format!("{}:{}", run.agent.id(), run.session_id)
 }
 
-/// Returns what is handed in, cut to what an entry holds.
+/// Builds the submission, truncated to fit into a log entry.
 fn ended(run: &Run, left: Left, tree: &Worktree, has_moved: bool) -> Sighting {
     let folder = tree.folder.display();
     let branch =

@@ -1,5 +1,5 @@
-//! Follows the tasks that are worked on on this machine. The log says which those are, so nothing
-//! is kept here, and a node that starts again goes on with them.
+//! Follows the tasks assigned to this machine. Assignments are stored only in the log, so a
+//! restarted node resumes them.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -23,28 +23,28 @@ use tokio_util::sync::CancellationToken;
 use super::progress::Progress;
 use crate::agents::Agents;
 
-/// How often a run is looked at, and the board at most.
+/// The interval for polling a run, and the minimum interval between reads of the board.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// How often progress is written at least, in milliseconds.
+/// Maximum interval between progress reports.
 const TELL_MILLIS_MAX: u64 = 60_000;
-/// The same for a task with a limit, which is exceeded by what is spent meanwhile.
+/// The shorter maximum for a task with a token limit, which can be overshot between reports.
 const LIMITED_MILLIS_MAX: u64 = 5_000;
 
-/// A task as it was when one of its assignments was found here.
+/// A snapshot of a task that is assigned to this machine.
 pub(crate) struct Assignment {
     pub(crate) task: Task,
     pub(crate) work: Work,
 }
 
 impl Assignment {
-    /// Returns how often its progress is written: a lease outlasts two that get lost.
+    /// Returns the interval between progress reports. A lease survives two lost reports.
     pub(crate) fn pace(&self) -> Duration {
         let most =
             if self.work.tokens_max.is_some() { LIMITED_MILLIS_MAX } else { TELL_MILLIS_MAX };
         Duration::from_millis(most.min(self.work.lease_ticks / 4))
     }
 
-    /// Returns whether it still stands.
+    /// Returns whether the task is still in progress under this assignment.
     pub(crate) fn stands(&self, state: &impl Read) -> Result<bool, Fault> {
         let now = tasks::task(state, self.task.id)?.and_then(|task| task.work);
         Ok(now.is_some_and(|now| (now.stage, now.epoch) == (Stage::InProgress, self.work.epoch)))
@@ -60,12 +60,12 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// Creates it for this node.
+    /// Creates the worker for this node.
     pub fn new(context: Context, agents: Arc<Agents>) -> Self {
         Self { context, agents, progress: Arc::default() }
     }
 
-    /// Does this machine's part for the board until the node stops.
+    /// Runs assignments, removes finished worktrees and counts tokens until the node stops.
     pub async fn follow_board(self, data: PathBuf, stops: CancellationToken) {
         let trees = data.join(board::WORKTREES);
         let trees = std::path::absolute(&trees).unwrap_or(trees);
@@ -100,7 +100,7 @@ impl Worker {
                     });
                 }
             }
-            // An owner may have moved here.
+            // A task's owner may have moved to this machine.
             let matters =
                 |event: &Event| matches!(event, Event::Task { .. } | Event::Conversation { .. });
             tokio::select! {
@@ -129,13 +129,13 @@ impl Worker {
         Ok((node == Some(self.context.cluster.node())).then_some(Assignment { task, work }))
     }
 
-    /// Returns whether an assignment still stands, as far as this node knows.
+    /// Returns whether an assignment is still current in the local state.
     pub(crate) fn stands(&self, assignment: &Assignment) -> bool {
         self.context.cluster.read_local(|view| assignment.stands(view)).unwrap_or(false)
     }
 
-    /// Writes what was seen of an assignment. Writing it twice does no harm, since its epoch ends
-    /// with it.
+    /// Reports progress or an outcome. A repeated outcome is harmless, because the first one ends
+    /// the epoch.
     pub(crate) async fn tell(
         &self,
         of: &Assignment,
@@ -152,14 +152,13 @@ impl Worker {
     }
 }
 
-/// Waits until something has happened that matters, and a moment more: one look serves all that
-/// comes meanwhile.
+/// Waits for a matching event, then briefly longer, so that one read covers a burst of events.
 pub(crate) async fn change(hints: &mut Receiver<Hint>, matters: impl Fn(&Event) -> bool) {
     loop {
         match hints.recv().await {
             Ok(Hint::Applied { events, .. }) if !events.iter().any(&matters) => {}
             Ok(_) | Err(RecvError::Lagged(_)) => break,
-            // The node stops, which ends this.
+            // The node is stopping, and will cancel this future.
             Err(RecvError::Closed) => std::future::pending().await,
         }
     }

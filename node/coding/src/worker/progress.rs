@@ -1,5 +1,4 @@
-//! Progress of conversations: each use of a tool that a hook reports renews the leases of its
-//! conversation.
+//! Renews an agent's task leases when hooks report that it uses tools.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -10,13 +9,12 @@ use nexus_node_core::hook::{Kind, ParsedHook};
 
 use super::assignments::{Assignment, Worker};
 
-/// The assignments that are followed, by owner, task and epoch: whether a tool was used since the
-/// last look.
+/// Flags for tool use since the last check, keyed by owner, task and epoch.
 #[derive(Debug, Default)]
 pub(crate) struct Progress(Mutex<BTreeMap<(String, u64, u64), bool>>);
 
 impl Worker {
-    /// Learns from a hook that a conversation is at work.
+    /// Records an agent's tool use from a hook event.
     pub fn note_progress(&self, event: &ParsedHook) {
         if matches!(event.kind(), Kind::BeforeTool | Kind::AfterTool | Kind::AfterTools) {
             let id = self.context.presence.speaks_for(&event.id);
@@ -42,23 +40,23 @@ impl Worker {
         nexus_rt::lock(&self.progress.0).remove(&key);
     }
 
-    /// Writes what a task has cost, before its owner lets go of it.
+    /// Writes a task's cost to the log before its owner releases it.
     pub async fn tell_cost(&self, task: u64) {
         let found = self.context.cluster.read_local(|view| {
             tasks::task(view, task)?.map_or(Ok(None), |task| self.assignment(view, task))
         });
         let Ok(Some(of)) = found else { return };
         let tokens = self.cost(&of, of.work.owner.as_deref().unwrap_or_default()).await;
-        // If it cannot be written, neither can what follows, which says why.
+        // If this write fails, the caller's next write fails too and reports the error.
         if tokens > of.work.latest_tokens {
             self.tell(&of, tokens, Sighting::Cost).await.ok();
         }
         self.count_day().await;
     }
 
-    /// Returns the tokens that a conversation's program has written down since an assignment began.
+    /// Returns the tokens that an agent has used since an assignment began.
     pub(crate) async fn cost(&self, of: &Assignment, conversation: &str) -> Option<u64> {
-        // By ticks, since the cluster's clock and this machine's may differ.
+        // Use ticks, because the cluster's clock may differ from this machine's.
         let age = self.context.cluster.tick().saturating_sub(of.work.began_tick);
         self.agents
             .usage

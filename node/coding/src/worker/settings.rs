@@ -1,4 +1,5 @@
-//! What this machine offers the board, and its limit for a day.
+//! Worker settings: the repositories in which this machine starts agents, and its daily token
+//! limit.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -13,11 +14,11 @@ use nexus_node_core::{Call, names};
 
 use super::assignments::{Worker, change};
 
-/// How often a machine with a limit counts its tokens; it also does whenever a task ends there.
+/// The interval for checking the daily limit. It is also checked whenever a task ends.
 const COUNT: Duration = Duration::from_secs(60);
 
 impl Worker {
-    /// Returns what the machines do for the board.
+    /// Returns the worker settings of all machines.
     ///
     /// # Errors
     /// If the local state cannot be read.
@@ -42,7 +43,7 @@ impl Worker {
         Ok(WorkshopList { machines: shown.collect() })
     }
 
-    /// Changes what this one does.
+    /// Changes this machine's worker settings.
     ///
     /// # Errors
     /// If the settings are invalid, or the log refuses them.
@@ -67,7 +68,7 @@ impl Worker {
         self.workshops().await
     }
 
-    /// Ends the offers of an agent that is gone, since each of their tasks would fail.
+    /// Withdraws the offers of a removed agent, whose tasks would all fail.
     ///
     /// # Errors
     /// If the log refuses the command, or no quorum answers.
@@ -116,14 +117,14 @@ impl Worker {
         })
     }
 
-    /// Returns what this machine does for the board.
+    /// Returns this machine's worker settings.
     pub(crate) fn workshop(&self) -> board::Workshop {
         let mut all =
             self.context.cluster.read_local(|view| board::workshops(view)).unwrap_or_default();
         all.remove(&self.context.cluster.node()).unwrap_or_default()
     }
 
-    /// Counts the day's tokens now and then, while there is a limit.
+    /// Checks the daily token limit periodically while one is set.
     pub(crate) async fn follow_day(&self) {
         let mut hints = self.context.cluster.hints();
         loop {
@@ -136,14 +137,14 @@ impl Worker {
         }
     }
 
-    /// Writes whether the day's tokens are used up, if that has changed.
+    /// Records in the log whether the daily limit is reached, if that has changed.
     pub(crate) async fn count_day(&self) {
         let board::Workshop { tokens_a_day: Some(most), rests, .. } = self.workshop() else {
             return;
         };
         let is_used_up = self.agents.usage.spent_today().await >= most;
         if is_used_up != rests {
-            // If it cannot be written, the next count does that.
+            // The next check retries a failed write.
             self.as_node(BoardCommand::Rest(is_used_up)).await.ok();
         }
     }

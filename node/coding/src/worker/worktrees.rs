@@ -1,4 +1,4 @@
-//! Where the worktree of a task is, what it builds on, and when it goes.
+//! Creates and removes task worktrees, and finds the earlier results that they build on.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -13,16 +13,16 @@ use nexus_domain::{Event, Fault, NodeId, Read};
 use super::agent_runs::PAUSE;
 use super::assignments::{Assignment, Worker, change};
 
-/// On how many earlier tasks a worktree builds; older ones have been merged by then.
+/// Maximum number of earlier tasks that a worktree builds on. Older ones are assumed merged.
 const EARLIER_MAX: usize = 64;
 
-/// Returns the worktree of a task. Its folder is called as the project is, as agents are after it.
+/// Returns a task's worktree. The folder has the project's name, because agents are named after it.
 fn worktree(trees: &Path, task: &Task, project: &str) -> Worktree {
     let aside = trees.with_file_name("coding").join("set-aside").join(name(task));
     Worktree { folder: trees.join(name(task)).join(project), branch: branch(task), now: 0, aside }
 }
 
-/// Returns the results on which a task builds, each after those on which that does.
+/// Returns the results that a task depends on, dependencies first.
 fn groundwork(state: &impl Read, work: &Work, here: NodeId) -> Result<Vec<Groundwork>, Fault> {
     let (mut seen, mut next, mut found) = (BTreeSet::new(), work.needs.clone(), Vec::new());
     while let Some(id) = next.pop().filter(|_| seen.len() < EARLIER_MAX) {
@@ -44,8 +44,8 @@ fn groundwork(state: &impl Read, work: &Work, here: NodeId) -> Result<Vec<Ground
 }
 
 impl Worker {
-    /// Returns the folder of an assignment's agent, and the names of earlier results that it lacks;
-    /// `None` if that has to be tried again.
+    /// Prepares an assignment's worktree, and returns it with the names of earlier results that it
+    /// lacks. `None` means that the caller must retry.
     pub(crate) async fn workplace(
         &self,
         of: &Assignment,
@@ -79,7 +79,7 @@ impl Worker {
         )
     }
 
-    /// Returns the folder that such an agent has brought; `None` while it is on its way.
+    /// Adopts the folder that arrived with a moved agent; `None` while it is in transit.
     async fn brought_along(
         &self,
         of: &Assignment,
@@ -111,7 +111,7 @@ impl Worker {
                     tracing::warn!("{} stays: {why}", folder.display());
                     failed.insert(folder);
                 } else if let Some(around) = folder.parent() {
-                    // What else somebody has put there stays.
+                    // The parent folder stays if it contains other files.
                     std::fs::remove_dir(around).ok();
                 }
             }
@@ -134,12 +134,12 @@ impl Worker {
         inside(trees).into_iter().filter_map(of_folder).collect()
     }
 
-    /// Returns a worktree whose commits are of now.
+    /// Sets a worktree's commit timestamp to the current time.
     pub(crate) fn dated(&self, tree: Worktree) -> Worktree {
         Worktree { now: self.context.clock.wall_millis() / 1_000, ..tree }
     }
 
-    /// Runs git where it holds up nothing else.
+    /// Runs git on a blocking thread.
     pub(crate) async fn with_git<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, GitError> + Send + 'static,
@@ -154,7 +154,7 @@ impl Worker {
     }
 }
 
-/// Returns a name that the task of this number in another cluster does not have.
+/// Returns a task's folder name. The suffix distinguishes equal task ids of different clusters.
 fn name(task: &Task) -> String {
     format!("task-{}-{:04x}", task.id, task.created_at & 0xffff)
 }

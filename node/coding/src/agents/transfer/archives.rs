@@ -1,7 +1,7 @@
-//! Parcels: sessions with their folders, packed for another machine, which fetches them in parts.
+//! Session archives: a session and its folder, packed for another machine to fetch in parts.
 //!
-//! Whoever knows the ticket of a parcel can fetch it: only those learn it who may steer the agents
-//! here, and only members can ask.
+//! An archive is fetched by its ticket, which only callers with the `steer` permission receive.
+//! `Agents::archive_part` checks that permission again for each part.
 
 use std::collections::BTreeMap;
 use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
@@ -24,18 +24,18 @@ use tokio::time::Instant;
 
 use crate::protocol::{Packed, PeerRequest, failed};
 
-/// How much is sent at a time.
+/// The size of one part.
 const PART_BYTES: u64 = 1 << 20;
-/// How long a part may take.
+/// The timeout for fetching one part.
 const PART_LIMIT: Duration = Duration::from_secs(20);
-/// How long a parcel is kept after the last question about it.
+/// The time for which an archive is kept after its last access.
 const KEEP: Duration = Duration::from_secs(120);
 /// Free space that archives must leave for the node's databases.
 const RESERVE_BYTES: u64 = 256 * 1024 * 1024;
 /// An archive is stored, unpacked, read into a repository and checked out.
 const COPIES: u64 = 4;
 
-/// The parcels that others may fetch, by their tickets.
+/// The archives that other machines may fetch, by ticket.
 #[derive(Debug, Clone)]
 pub(crate) struct ArchiveStore {
     folder: PathBuf,
@@ -44,9 +44,9 @@ pub(crate) struct ArchiveStore {
 }
 
 impl ArchiveStore {
-    /// Creates it; what an earlier node has left is gone.
+    /// Creates the store, and deletes archives left by an earlier process.
     pub(crate) fn new(folder: PathBuf, jobs: Jobs) -> Self {
-        // There is none at the first start.
+        // The folder does not exist on the first start.
         std::fs::remove_dir_all(&folder).ok();
         nexus_agents::set_git_scratch_folder(&folder.with_file_name("git"));
         Self { folder, jobs, open: Arc::default() }
@@ -78,7 +78,7 @@ impl ArchiveStore {
         Ok(Packed { ticket, bytes, manifest, conversation })
     }
 
-    /// Returns a part of a parcel; nothing after its end.
+    /// Returns one part of an archive; empty past its end.
     pub(crate) async fn part(&self, ticket: &str, from: u64) -> Result<Bytes, String> {
         let gone = "the session archive has expired: try the move again";
         match nexus_rt::lock(&self.open).get_mut(ticket) {
@@ -97,7 +97,7 @@ impl ArchiveStore {
         read.map_err(std::io::Error::other).flatten().map_err(|error| format!("{gone}: {error}"))
     }
 
-    /// Returns where a parcel of another machine is put until its session is in place.
+    /// Returns the temporary path for an incoming archive.
     pub(crate) fn arriving(&self, packed: &Packed) -> PathBuf {
         let name: String = packed.ticket.chars().filter(char::is_ascii_alphanumeric).collect();
         self.folder.join(format!("from-{name}"))
@@ -107,7 +107,7 @@ impl ArchiveStore {
         self.folder.join(ticket)
     }
 
-    /// Forgets a parcel that nobody asks for any more.
+    /// Deletes an archive once it has been idle for `KEEP`.
     async fn forget(self, ticket: String) {
         let token = self.jobs.token();
         let is_old = || {
@@ -122,7 +122,7 @@ impl ArchiveStore {
     }
 }
 
-/// Fetches a parcel from another machine into a new file.
+/// Fetches an archive from another machine into a new file.
 pub(crate) async fn fetch(
     cluster: &Cluster,
     node: NodeId,

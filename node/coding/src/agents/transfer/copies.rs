@@ -1,7 +1,7 @@
-//! Copies of sessions on other machines, for a lid that closes without warning.
+//! Standby copies of sessions, for machines that go offline without warning.
 //!
-//! Whoever works in a session has its machine send a new copy at the end of each turn. While that
-//! machine is away, the other one can go on alone.
+//! The session's machine sends a new copy after each turn. While it is offline, the machine that
+//! keeps the copy can take the session over.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -25,28 +25,28 @@ use crate::json_file::Persisted;
 use crate::protocol::{Packed, Question, Requester, Sender, Step};
 use crate::sessions::ids::{key, no_session, own_part};
 
-/// How long after the end of a turn its program may still write it down.
+/// The time for which an agent may still write to its session after a turn.
 const SETTLE: Duration = Duration::from_secs(1);
-/// How many copies a machine sends, and how many it keeps: each has a whole folder. One more is
-/// refused.
+/// Maximum number of copies that a machine sends, and that it keeps. Each holds a whole folder.
+/// Further ones are refused.
 const COPIES_MAX: usize = 200;
-/// Where they are noted.
+/// The name of the index file.
 pub(crate) const FILE: &str = "copies.json";
 
-/// What a machine notes of copies.
+/// The stored copies and their index.
 #[derive(Debug)]
 pub(crate) struct Copies {
     folder: PathBuf,
     noted: Persisted<Noted>,
 }
 
-/// Sessions, as `claude:ID`.
+/// The index, keyed by session as `claude:ID`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Noted {
-    /// Own sessions of which others keep a copy.
+    /// Local sessions that are copied to other machines.
     sent: BTreeMap<String, SentCopy>,
-    /// Sessions of others whose copies are here.
+    /// Other machines' sessions that are copied here.
     kept: BTreeMap<String, Kept>,
 }
 
@@ -55,9 +55,9 @@ struct SentCopy {
     title: String,
     /// The machine that keeps it.
     on: String,
-    /// Who wants that.
+    /// The caller that requested the copy.
     by: String,
-    /// When the last copy was made, milliseconds since 1970.
+    /// The time of the last copy, in milliseconds since 1970.
     at: Option<u64>,
     trouble: Option<String>,
     /// The machine of the requester; missing in files from before nexus 0.6.
@@ -88,7 +88,7 @@ struct Kept {
 }
 
 impl Copies {
-    /// Reads what was noted before the last stop.
+    /// Loads the index from a folder.
     pub(crate) fn open(folder: PathBuf) -> Self {
         Self { noted: Persisted::open(folder.join(FILE)), folder }
     }
@@ -97,7 +97,7 @@ impl Copies {
         self.folder.join(key.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-"))
     }
 
-    /// Returns the sessions of a machine whose copies are here, as far as an id names them.
+    /// Returns the copied sessions of a machine, optionally filtered by id.
     pub(crate) fn kept_for(&self, machine: &str, id: Option<&str>) -> Vec<Session> {
         let noted = self.noted.read();
         let kept = noted.kept.values().filter(|kept| kept.from == machine).filter(|kept| {
@@ -132,7 +132,7 @@ impl Agents {
         CopyList { copies: sent.chain(kept).collect() }
     }
 
-    /// Has another machine keep a copy of a session from now on, or no longer.
+    /// Starts copying a session to the machine `on`, or stops if that is `None`.
     pub(crate) async fn copy_to(
         self: &Arc<Self>,
         requester: Requester<'_>,
@@ -148,7 +148,7 @@ impl Agents {
             })?;
             if let Some(before) = before {
                 let drop = Step::Drop { agent, id: id.to_owned() };
-                // One that is away keeps its copy, and is asked before it is used.
+                // An offline machine keeps its copy; the source is queried before a copy is used.
                 self.ask::<Value>(by, Some(&before.on), Question::Move(drop)).await.ok();
             }
             return Ok(());
@@ -160,7 +160,7 @@ impl Agents {
         if let Some(why) = self.owners.closed(agent, id) {
             return Err(ApiError::busy(why));
         }
-        // Once this machine is away, nobody could allow that any more.
+        // Check now: the permission cannot be granted once this machine is offline.
         if self
             .control
             .check(Requester { node: member.id, by, insists: false }, &[Access::Steer])
@@ -185,7 +185,8 @@ impl Agents {
         };
         self.copies.noted.try_change(|noted| {
             if noted.sent.len() >= COPIES_MAX {
-                // No list shows those that have moved away, so nobody would end them.
+                // Drop sessions that have moved away: they are not listed, so users cannot end
+                // them.
                 noted.sent.retain(|key, _| !closed::file(&self.data, own_part(Some(key))).exists());
             }
             check_room(&noted.sent, &key(agent, id))?;
@@ -200,7 +201,7 @@ impl Agents {
         })
     }
 
-    /// Sends a new copy of a session, if another machine is to have one.
+    /// Sends a new copy of a session, if copying is enabled for it.
     pub(crate) async fn renew(
         self: &Arc<Self>,
         agent: AgentKind,
@@ -306,7 +307,7 @@ impl Agents {
         }
     }
 
-    /// Sends a new copy soon, if one is to be sent: a turn has ended.
+    /// Refreshes a session's copy in the background after a turn, if copying is enabled.
     pub(crate) fn renew_soon(self: &Arc<Self>, agent: AgentKind, id: &str) {
         if self.copies.sent(agent, id).is_none() {
             return;
@@ -327,7 +328,7 @@ impl Agents {
         });
     }
 
-    /// Fetches a copy from another machine, and keeps it instead of the last one.
+    /// Fetches a copy from another machine, replacing the previous one.
     pub(crate) async fn keep(
         &self,
         from: &str,
@@ -346,7 +347,7 @@ impl Agents {
         })
     }
 
-    /// Notes the sessions as closed that were taken over while this machine was away.
+    /// Marks sessions as closed if they were taken over while this machine was offline.
     pub(crate) fn mark_taken_over(&self) {
         let copied: Vec<_> = self.copies.noted.read().sent.keys().cloned().collect();
         for (agent, id) in copied.iter().filter_map(|key| key.split_once(':')) {
@@ -358,7 +359,7 @@ impl Agents {
         }
     }
 
-    /// Forgets a copy.
+    /// Deletes a copy that is kept here.
     pub(crate) fn forget_copy(&self, agent: AgentKind, id: &str) {
         let key = key(agent, id);
         if self.copies.noted.change(|noted| noted.kept.remove(&key)).is_some() {
@@ -366,7 +367,7 @@ impl Agents {
         }
     }
 
-    /// Puts a copy where its session goes on.
+    /// Installs a copy, so that its session can resume here.
     pub(crate) async fn take_copy(
         &self,
         (agent, id): (AgentKind, &str),
@@ -381,7 +382,7 @@ impl Agents {
     }
 }
 
-/// The answer to a machine that offers its own sessions to itself.
+/// Returns the error for a transfer from this machine to itself.
 pub(crate) fn own_parcel() -> ApiError {
     ApiError::invalid("the session is on this machine already")
 }
@@ -400,7 +401,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_machine_renews_its_copies_and_takes_no_other() {
+    fn copy_limit_allows_refreshes_but_no_new_copies() {
         let copies = (0..COPIES_MAX).map(|number| (number.to_string(), ())).collect();
         assert_eq!(check_room(&copies, "7"), Ok(()));
         assert_eq!(check_room(&copies, "new").unwrap_err().code, nexus_contract::ErrorCode::Busy);

@@ -18,7 +18,7 @@ use crate::sessions::arrivals::STAYS_MAX;
 use crate::sessions::ids::key;
 
 impl Agents {
-    /// Puts a parcel where its session's program finds it, and has its conversation live here.
+    /// Installs an archive where its agent finds the session, and registers the agent here.
     pub(crate) async fn put_in_place(
         &self,
         (agent, id): (AgentKind, &str),
@@ -35,7 +35,7 @@ impl Agents {
         let aside = self.data.join("coding/set-aside");
         let aside = aside.join(self.clock.wall_millis().to_string());
         let sessions = Arc::clone(&self.sessions);
-        // The node's own folder means nothing to whoever names one from elsewhere.
+        // Resolve relative paths against the home folder, not the node's working directory.
         let in_home = |folder: String| sessions.homes().user.join(folder.trim_start_matches("~/"));
         let folder = folder.filter(|folder| !folder.is_empty()).map(in_home);
         let target = handover::target_folder(&parcel, sessions.homes(), folder.as_deref());
@@ -114,7 +114,7 @@ impl Agents {
     }
 }
 
-/// Returns from when to when the answers were given that a session has brought along.
+/// Returns the time range of the model responses that arrived with a session.
 fn stay(before: &[Answer], now: &[Answer]) -> Option<(u64, u64)> {
     let known: BTreeSet<_> = before.iter().map(|answer| answer.key).collect();
     let times = now.iter().filter(|answer| !known.contains(&answer.key)).map(|answer| answer.at);

@@ -1,4 +1,4 @@
-//! What a machine does when a session leaves it or comes to it. [`super::moving`] has the order.
+//! The steps of a session move on the source and target machines. `mover` sequences them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,14 +22,14 @@ use crate::protocol::{
 };
 use crate::sessions::ids::key;
 
-/// How long a turn may take to end before its session moves: a model may be thinking.
+/// The timeout for a turn to end before a move. The model may still be generating.
 const REST_LIMIT: Duration = Duration::from_secs(180);
-/// How often to look whether it has.
+/// The interval for checking whether the turn has ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long this machine may take to have all that the log has.
+/// The timeout for catching up with the log.
 const LOG_LIMIT: Duration = Duration::from_secs(10);
 
-/// A session that rests.
+/// A session that was stopped for a move.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Left {
@@ -37,22 +37,21 @@ pub(crate) struct Left {
     pub(crate) offer: Offer,
 }
 
-/// What was going on in a session when it left.
+/// The work that a move has interrupted.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Work {
-    /// The turn that was ended, by what it might do.
+    /// The permission mode of the interrupted turn, if there was one.
     pub(crate) turn: Option<Freedom>,
     /// The run of that turn, if nexus started it.
     #[serde(default)]
     pub(crate) turn_run: Option<Run>,
-    /// The messages that waited for it, oldest first.
+    /// The queued runs, oldest first.
     pub(crate) waiting: Vec<Run>,
 }
 
 impl Agents {
-    /// Does a step of a session's way. Some ask other machines, who ask this one; so the future is
-    /// boxed.
+    /// Executes one transfer step. The future is boxed because steps can send requests recursively.
     pub fn step<'a>(
         self: &'a Arc<Self>,
         requester: Requester<'a>,
@@ -102,8 +101,8 @@ impl Agents {
         })
     }
 
-    /// Keeps what is here of a session closed until the session has come. A program that has it
-    /// open since it left can do nothing with it, and would be in the way.
+    /// Keeps the local files of a session closed until the session arrives. Also closes any agent
+    /// that has had the session open since it moved away, because that would block the arrival.
     async fn await_session(
         &self,
         agent: AgentKind,
@@ -120,7 +119,7 @@ impl Agents {
         Ok(())
     }
 
-    /// Waits until this machine knows where the log has each session now.
+    /// Waits until this machine has caught up with the log, and so knows each session's owner.
     pub(crate) async fn catch_up(&self) -> Result<(), ApiError> {
         if self.cluster.ready(LOG_LIMIT).await {
             return Ok(());
@@ -130,7 +129,7 @@ impl Agents {
         Err(ApiError::busy(text))
     }
 
-    /// Fetches a session, and puts it where it goes on.
+    /// Fetches a session archive and installs it.
     async fn take(
         &self,
         from: &str,
@@ -146,7 +145,7 @@ impl Agents {
         placed.inspect(|placed| self.forget_copy(placed.agent, &placed.session))
     }
 
-    /// Ends the turn that goes on in a session, and waits until it rests.
+    /// Interrupts a session's turn, cancels its queued runs, and waits until it is idle.
     async fn leave(
         &self,
         requester: Requester<'_>,
@@ -158,7 +157,7 @@ impl Agents {
         self.owners.mark(agent, id);
         self.terminals.recall(agent, id).await?;
         let mut waiting = {
-            // An order that was let in before has its run by then.
+            // Wait for any request that has passed its check to create its run.
             let _no_order = self.submissions.lock().await;
             self.runs.list(usize::MAX)
         };
@@ -175,7 +174,7 @@ impl Agents {
         waiting.reverse();
         let turn = self.interrupt(requester, (agent, id)).await?.stopped.then_some(freedom);
         if turn.is_some() {
-            // Else they would finish here what the agent does again there.
+            // Otherwise commands would finish here while the agent repeats them on the target.
             self.runs.end_commands(agent, id).await;
         }
         self.rest(agent, id).await?;
@@ -183,13 +182,13 @@ impl Agents {
         Ok(Left { work: Work { turn, turn_run, waiting }, offer: self.offer(agent, id).await? })
     }
 
-    /// Waits until nobody works in a session, and its program has written everything down.
+    /// Waits until a session is idle and its file has stopped changing.
     async fn rest(&self, agent: AgentKind, id: &str) -> Result<(), ApiError> {
         let until = Instant::now() + REST_LIMIT;
         let mut written = None;
         while Instant::now() < until {
             if self.terminals.is_working(agent, id).await? {
-                // The model may have thought of another one meanwhile.
+                // The model may have started another command meanwhile.
                 terminals::end_commands(&self.sessions, agent, id).await;
                 written = None;
             } else {
