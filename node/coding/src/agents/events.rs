@@ -65,12 +65,12 @@ impl Agents {
         is_new: bool,
         sender: mpsc::Sender<Value>,
     ) -> Option<()> {
-        let submissions = self.next_of(&of, None, &sender).await?.run;
-        if !is_new && submissions.ended_at.is_some() {
+        let run = self.next_of(&of, None, &sender).await?.run;
+        if !is_new && run.ended_at.is_some() {
             return Some(());
         }
-        sender.send(message(&submissions, None, true)).await.ok()?;
-        let mut after = if is_new { 0 } else { submissions.seq };
+        sender.send(message(&run, None, true)).await.ok()?;
+        let mut after = if is_new { 0 } else { run.seq };
         loop {
             let Followed { run, events } = self.next_of(&of, Some(after), &sender).await?;
             if events.is_empty() && run.ended_at.is_some() {

@@ -11,6 +11,9 @@ use tokio::sync::Notify;
 use super::Grants;
 use crate::agents::remote_approval::Admission;
 
+/// The interval of checks without a trigger: a write or a request may have failed.
+const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+
 impl Grants {
     /// Enforces every change of this machine's grants, and writes remote approvals to the log.
     /// Sessions that were taken over are checked at the same time, so an idle machine wakes once.
@@ -45,19 +48,7 @@ impl Grants {
         let all = async { tokio::join!(enforce, clean_up, self.write_admissions()) };
         Box::pin(token.run_until_cancelled(all)).await;
     }
-}
 
-/// The interval of checks without a trigger: a write or a request may have failed.
-pub(crate) const RETRY_INTERVAL: Duration = Duration::from_secs(30);
-
-pub(crate) fn affects_grants(hint: &Hint) -> bool {
-    let Hint::Applied { events, .. } = hint else { return true };
-    events
-        .iter()
-        .any(|it| matches!(it, Event::Agents { .. } | Event::Members { .. } | Event::Version))
-}
-
-impl Grants {
     /// Writes the decisions of remote approvers until the node stops.
     pub(crate) async fn write_admissions(&self) {
         let receiver = nexus_rt::lock(&self.agents.admissions.receiver).take();
@@ -71,4 +62,11 @@ impl Grants {
             done.send(list).ok();
         }
     }
+}
+
+fn affects_grants(hint: &Hint) -> bool {
+    let Hint::Applied { events, .. } = hint else { return true };
+    events
+        .iter()
+        .any(|it| matches!(it, Event::Agents { .. } | Event::Members { .. } | Event::Version))
 }

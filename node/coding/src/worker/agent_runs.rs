@@ -182,7 +182,7 @@ impl Worker {
                     // Use the offer's agent name, which may be an added model, not its host agent.
                     (order.session_id, order.agent) = (None, agent.to_owned());
                 }
-                submissions => return submissions.map(Some),
+                result => return result.map(Some),
             }
         }
         Ok(None)

@@ -31,7 +31,7 @@ const SETTLE: Duration = Duration::from_secs(1);
 /// Further ones are refused.
 const COPIES_MAX: usize = 200;
 /// The name of the index file.
-pub(crate) const FILE: &str = "copies.json";
+const FILE: &str = "copies.json";
 
 /// The stored copies and their index.
 #[derive(Debug)]
