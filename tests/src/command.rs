@@ -24,7 +24,7 @@ pub fn binary() -> PathBuf {
     let binary = profile_folder().join("nexus");
     assert!(
         binary.exists(),
-        "{} is not there: build it with `cargo build -p nexus-node`, or name it in NEXUS_BIN",
+        "{} is not there: build it with `cargo build --all-targets`, or name it in NEXUS_BIN",
         binary.display()
     );
     binary

@@ -534,19 +534,18 @@ pub async fn every_role(names: [&str; 4]) -> [Node; 4] {
 }
 
 /// Waits until a new cluster has the newest state version, which takes a few entries.
+/// `NEXUS_TEST_STATE_VERSION` names that version if `NEXUS_BIN` is an earlier release.
 ///
 /// # Panics
 /// When it does not in time, with the steps that it has made.
 pub async fn upgraded(node: &Node) {
+    let given = std::env::var_os("NEXUS_TEST_STATE_VERSION").map(|it| it.display().to_string());
+    let version = given.unwrap_or_else(|| nexus_domain::SUPPORTED.to_string());
     wait::until("the newest state version", LIMIT, async || {
         let asked = serde_json::json!({"action": "cluster.upgrade"});
         let found = node.http().call_as(&Speaker::Nobody, "list_events", asked, None).await;
         let found = found.unwrap_or_default();
-        found
-            .to_string()
-            .contains(&format!(" to {}", nexus_domain::SUPPORTED))
-            .then_some(())
-            .ok_or(found)
+        found.to_string().contains(&format!(" to {version}")).then_some(()).ok_or(found)
     })
     .await;
 }
