@@ -62,12 +62,18 @@ impl Failed {
 }
 
 /// Where a node serves, and how to be let in.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct Http {
     url: String,
     data: PathBuf,
     client: reqwest::Client,
     is_near: bool,
+}
+
+impl Default for Http {
+    fn default() -> Self {
+        Self::at("", Path::new(""), false)
+    }
 }
 
 /// Who calls a tool, and under which request id.
