@@ -246,20 +246,6 @@ pub fn conversation_id(field: &str, agent: AgentKind, given: &str) -> Result<Str
     Ok(id)
 }
 
-/// The agents that the log has a variant for. Adding one takes a new state version.
-const LOGGED_AGENTS: [(AgentKind, Client); 2] =
-    [(AgentKind::Claude, Client::Claude), (AgentKind::Codex, Client::Codex)];
-
-/// Returns the log's name for an agent.
-pub fn log_client(agent: AgentKind) -> Client {
-    LOGGED_AGENTS.iter().find(|(known, _)| *known == agent).map_or(Client::Other, |(_, it)| *it)
-}
-
-/// Returns the agent that a client in the log stands for, if it is one.
-pub fn agent_of(client: Client) -> Option<AgentKind> {
-    LOGGED_AGENTS.iter().find(|(_, known)| *known == client).map(|(agent, _)| *agent)
-}
-
 /// Checks the id of a conversation whose program has no hooks: nobody gets the place of another
 /// client's conversation with it.
 fn other_conversation(named: &str) -> Result<String, Violation> {

@@ -109,7 +109,7 @@ impl ParsedHook {
 
     /// Returns the log's name for that agent.
     pub fn client(&self) -> Client {
-        caller::log_client(self.agent())
+        crate::clients::log_client(self.agent())
     }
 
     /// Returns the conversation's working directory.

@@ -4,9 +4,10 @@
 //! hold the local state that has not reached the log yet.
 //!
 //! Layers: context → hook, errors, machines, names, peer, `recent_callers` → caller → presence,
-//! outbox.
+//! outbox → clients.
 
 pub mod caller;
+pub mod clients;
 mod context;
 pub mod errors;
 pub mod hook;

@@ -17,7 +17,7 @@ use super::bindings::SavedBindings;
 use super::previews::Previews;
 use super::queue::{Activity, PendingReport};
 use super::sessions::Past;
-use crate::caller;
+use crate::clients;
 
 /// The file's name.
 const FILE: &str = "presence.json";
@@ -87,7 +87,7 @@ impl SavedReport {
             Activity::Status(Status::Offline) | Activity::Ended => SavedActivity::Ended,
             Activity::Silent { .. } => return None,
         };
-        let client = pending.client.and_then(caller::agent_of);
+        let client = pending.client.and_then(clients::agent_of);
         let PendingReport { cwd, title, arrived, announced, noticed, .. } = pending.clone();
         Some(Self {
             id: id.to_owned(),
@@ -111,7 +111,7 @@ impl SavedReport {
             SavedActivity::Listening => Activity::Status(Status::Listening),
             SavedActivity::Ended => Activity::Ended,
         };
-        let client = self.client.map(caller::log_client);
+        let client = self.client.map(clients::log_client);
         let Self { id, cwd, title, arrived, announced, noticed, has_awaited_end, .. } = self;
         let pending = PendingReport {
             client,

@@ -392,7 +392,7 @@ fn number_of(reply: &Reply) -> u64 {
 fn client_of(id: &str) -> Client {
     let Some((prefix, _)) = id.split_once(':') else { return Client::Instance };
     let agent = nexus_vendors::hooks_by_id(prefix).map(|hooks| hooks.info().agent);
-    agent.map_or(Client::Other, nexus_node_core::caller::log_client)
+    agent.map_or(Client::Other, nexus_node_core::clients::log_client)
 }
 
 /// Returns the command that posts a message to an address.

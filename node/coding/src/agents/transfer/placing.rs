@@ -9,8 +9,8 @@ use nexus_agents::sessions::Answer;
 use nexus_contract::ApiError;
 use nexus_contract::agents::AgentKind;
 use nexus_domain::command::Status;
-use nexus_node_core::caller;
 use nexus_node_core::presence::{Activity, HookEvent};
+use nexus_node_core::{caller, clients};
 
 use crate::agents::Agents;
 use crate::protocol::failed;
@@ -52,7 +52,7 @@ impl Agents {
         self.presence.assign(&key, conversation);
         self.presence.record_event(HookEvent {
             id: conversation.to_owned(),
-            client: caller::log_client(placed.agent),
+            client: clients::log_client(placed.agent),
             cwd: caller::displayable_cwd(Some(folder.display().to_string())),
             title: String::new(),
             activity: Activity::Status(Status::Idle),
