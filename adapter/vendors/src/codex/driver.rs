@@ -92,7 +92,7 @@ struct AppServerTurn {
     /// The result of the last turn, held back until the server has released the thread.
     over: Option<Result<String, String>>,
     is_interrupted: bool,
-    /// Its terminals share it: what they are asked, [`ApprovalWatcher`] hears.
+    /// Its terminals share it: what they are asked, `ApprovalWatcher` hears.
     is_shared: bool,
     approvals: Approvals,
     /// The thread's latest token total.
