@@ -9,7 +9,7 @@ use nexus_contract::tasks::{
     ListTasksOutput, Progress, Task, TaskStatus, UpdateTaskInput, invalid_task_time,
 };
 use nexus_contract::validate::Violation;
-use nexus_contract::{ApiError, Listing, ReadMarks};
+use nexus_contract::{ApiError, Hint, Listing, ReadMarks};
 use nexus_domain::command::tasks as command;
 use nexus_domain::command::tasks::{Expected, Metadata, TaskChange, TaskCommand};
 use nexus_domain::conversations::caller_row;
@@ -49,7 +49,9 @@ pub(crate) async fn create_task(
     };
     let changed = propose(context, call, command).await.map_err(|error| {
         let what = format!("meeting {}", meeting.as_deref().unwrap_or_default());
-        errors::explain_not_found(error, "source_meeting_id", &what, Listing::Meetings)
+        // Only tool calls have this argument.
+        let text = "list_meetings shows the existing meetings; or leave it out".to_owned();
+        errors::explain_not_found(error, "source_meeting_id", &what, Hint::Text { text })
     })?;
     let create = |_unknown, by: &Signature| {
         Some(tasks::Task {
