@@ -136,6 +136,6 @@ fn a_newer_form_asks_for_a_newer_nexus() {
     rewrite(&machines, &json!({"format": 3, "other": true}), str::to_owned);
     assert!(refused(&machines).contains("upgrade it"));
     fs::write(machines.parcel(), "no tar").unwrap();
-    assert!(refused(&machines).contains("pack the session again"));
+    assert!(refused(&machines).contains("try the move again"));
     assert!(Manifest::read(Path::new("/nowhere")).is_err());
 }
