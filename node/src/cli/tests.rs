@@ -129,7 +129,7 @@ fn rendered_errors(line: &str) -> String {
 
 #[test]
 fn errors_are_rendered_with_commands_and_flags() {
-    insta::assert_snapshot!(rendered_errors("nexus task add title"), @r"
+    insta::assert_snapshot!(rendered_errors("nexus task add title --accept done"), @r"
     error: task 7 does not exist (not_found)
     hint: `nexus task` shows the tasks
     error: --after: board task 9 does not exist (not_found)
