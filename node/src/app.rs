@@ -40,7 +40,7 @@ use nexus_node_core::Context;
 use nexus_node_http::compat::bus::BusPort;
 use nexus_node_http::node::{self, Node};
 use nexus_node_http::socket::{ClientConnection, HttpListener};
-use nexus_node_http::{Bodies, Guard, Handout, Limiter, Shared, Spool};
+use nexus_node_http::{Bodies, BootstrapServer, Guard, Limiter, Shared, Spool};
 use nexus_node_tools::messaging::posting;
 use nexus_node_web::{WebUi, server};
 use nexus_rt::{Clock, Jobs};
@@ -220,7 +220,7 @@ async fn bind_bus(config: &Config) -> Result<Option<BusPort>, StartError> {
 fn share(node: Node, config: &Config, (token, url): (String, &str), jobs: &Jobs) -> Arc<Shared> {
     let data = config.folder.path();
     Arc::new(Shared {
-        handout: Handout::new(data, node.cluster.clone(), jobs.clone()),
+        bootstrap_server: BootstrapServer::new(data, node.cluster.clone(), jobs.clone()),
         node: Arc::new(node),
         jobs: jobs.clone(),
         guard: Guard::new(token, url, &config.allowed_hosts, config.local_trust),

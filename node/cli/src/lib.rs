@@ -56,7 +56,7 @@ use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_config::{Folder, FolderError, Holder, value};
 use out::Out;
 
-/// How every verb finds the node of this machine.
+/// The options with which a command finds this machine's node.
 #[derive(Debug, Clone, Args)]
 pub struct Local {
     /// The data folder [default: n2n-nexus in the platform's data folder]

@@ -52,7 +52,7 @@ const PART_BYTES: usize = 64 * 1_024;
 
 /// Serves the binary while an invite is open.
 #[derive(Debug)]
-pub struct Handout {
+pub struct BootstrapServer {
     programs: PathBuf,
     cluster: Cluster,
     jobs: Jobs,
@@ -131,7 +131,7 @@ impl Source {
     }
 }
 
-impl Handout {
+impl BootstrapServer {
     /// Creates the server, which does not listen yet.
     pub fn new(data: &std::path::Path, cluster: Cluster, jobs: Jobs) -> Self {
         Self { programs: data.join(PROGRAMS), cluster, jobs, open: Arc::default() }

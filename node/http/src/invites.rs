@@ -29,7 +29,7 @@ impl Shared {
     /// If the cluster's port cannot be opened, or the log refuses the invite.
     pub async fn invite(&self, request: &InviteRequest) -> Result<NewInvite, ApiError> {
         let made = invites::make(&self.node.cluster, &self.node.lan, request).await?;
-        let line = self.handout.line(&self.node.name(), &made).await;
+        let line = self.bootstrap_server.line(&self.node.name(), &made).await;
         Ok(NewInvite { line, ..made })
     }
 }

@@ -36,7 +36,7 @@ use axum::Router;
 use axum::extract::DefaultBodyLimit;
 use axum::routing::{delete, get, post};
 pub use bodies::Bodies;
-pub use bootstrap::Handout;
+pub use bootstrap::BootstrapServer;
 use compat::coding;
 pub use guard::Guard;
 pub use limit::Limiter;
@@ -72,7 +72,7 @@ pub struct Shared {
     /// Keeps files until they are complete.
     pub spool: Spool,
     /// Serves the binary to invited machines.
-    pub handout: Handout,
+    pub bootstrap_server: BootstrapServer,
     /// The tools that `/mcp` offers.
     pub set: ToolSet,
     /// Runs work that outlives a request.

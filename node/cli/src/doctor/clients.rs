@@ -110,13 +110,13 @@ fn conversation(heard: &HeardConversation, setup: &Setup) -> Finding {
         }
         None => {
             let text = format!("nothing wakes {id}: it hears of news at its next prompt");
-            Finding::warning(text, cure(heard.client, setup))
+            Finding::warning(text, wake_fix(heard.client, setup))
         }
     }
 }
 
 /// Returns what has a conversation be woken again.
-fn cure(agent: AgentKind, setup: &Setup) -> String {
+fn wake_fix(agent: AgentKind, setup: &Setup) -> String {
     let Some((client, hooks)) = nexus_vendors::of(agent).zip(nexus_vendors::hooks_of(agent)) else {
         return "type something there".to_owned();
     };

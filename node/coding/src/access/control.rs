@@ -140,12 +140,12 @@ impl AccessControl {
         let (here, there) = (self.name(self.cluster.node()), self.name(requester.node));
         let (access, verb) =
             if missing == Access::Read { (missing, "see") } else { (Access::Steer, "steer") };
-        let wish = AccessRequest { node: requester.node, by: requester.by.to_owned(), access };
+        let request = AccessRequest { node: requester.node, by: requester.by.to_owned(), access };
         let narrower = match missing {
             Access::Send => " (or only `read,send --folder DIR` in place of `steer`)",
             Access::Read | Access::Stop | Access::Full | Access::Steer | Access::Approve => "",
         };
-        let refused = match self.requests.is_refused(&wish, requester.insists) {
+        let refused = match self.requests.is_refused(&request, requester.insists) {
             true => format!("whoever uses {here} does not let you {verb} its coding agents"),
             false if !requester.insists => {
                 format!("{here} has not let you {verb} its coding agents")

@@ -37,18 +37,18 @@ struct Word {
 
 impl AccessRequests {
     /// Returns whether a request was denied. If not, and `insists` is set, raises or renews it.
-    pub(crate) fn is_refused(&self, wish: &AccessRequest, insists: bool) -> bool {
+    pub(crate) fn is_refused(&self, request: &AccessRequest, insists: bool) -> bool {
         let mut asked = nexus_rt::lock(&self.0);
         let now = Instant::now();
         asked.retain(|_, word| word.until > now);
-        if let Some(word) = asked.get_mut(wish) {
+        if let Some(word) = asked.get_mut(request) {
             if !word.is_no && insists {
                 word.until = now + ASKS;
             }
             return word.is_no;
         }
         if insists && asked.len() < QUESTIONS_MAX {
-            asked.insert(wish.clone(), Word { is_no: false, until: now + ASKS });
+            asked.insert(request.clone(), Word { is_no: false, until: now + ASKS });
         }
         false
     }
@@ -57,22 +57,22 @@ impl AccessRequests {
     pub(crate) fn open(&self) -> Vec<AccessRequest> {
         let (asked, now) = (nexus_rt::lock(&self.0), Instant::now());
         let open = asked.iter().filter(|(_, word)| !word.is_no && word.until > now);
-        open.map(|(wish, _)| wish.clone()).collect()
+        open.map(|(request, _)| request.clone()).collect()
     }
 
     /// Denies a request for a limited time.
-    pub(crate) fn refuse(&self, wish: AccessRequest) {
-        nexus_rt::lock(&self.0).insert(wish, Word { is_no: true, until: Instant::now() + NO });
+    pub(crate) fn refuse(&self, request: AccessRequest) {
+        nexus_rt::lock(&self.0).insert(request, Word { is_no: true, until: Instant::now() + NO });
     }
 
     /// Removes the requests of a grantee whose permissions have changed.
     pub(crate) fn forget(&self, who: &Who) {
-        let concerns = |wish: &AccessRequest| match who {
+        let concerns = |request: &AccessRequest| match who {
             Who::Everybody => true,
-            Who::Member(node) => wish.node == *node,
-            Who::Person(_) | Who::PersonAt(..) => who.includes(wish.node, Some(&wish.by)),
+            Who::Member(node) => request.node == *node,
+            Who::Person(_) | Who::PersonAt(..) => who.includes(request.node, Some(&request.by)),
         };
-        nexus_rt::lock(&self.0).retain(|wish, _| !concerns(wish));
+        nexus_rt::lock(&self.0).retain(|request, _| !concerns(request));
     }
 }
 
@@ -85,17 +85,17 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_question_without_an_answer_goes_and_a_no_lasts_longer() {
         let (requests, second) = (AccessRequests::default(), Duration::from_secs(1));
-        let wish = AccessRequest { node: 2, by: "person:anna".into(), access: Access::Read };
-        assert!(!requests.is_refused(&wish, false) && requests.open().is_empty());
-        assert!(!requests.is_refused(&wish, true));
+        let request = AccessRequest { node: 2, by: "person:anna".into(), access: Access::Read };
+        assert!(!requests.is_refused(&request, false) && requests.open().is_empty());
+        assert!(!requests.is_refused(&request, true));
         advance(second * 119).await;
-        assert_eq!(requests.open(), std::slice::from_ref(&wish));
+        assert_eq!(requests.open(), std::slice::from_ref(&request));
         advance(second).await;
         assert!(requests.open().is_empty());
-        requests.refuse(wish.clone());
+        requests.refuse(request.clone());
         advance(second * 599).await;
-        assert!(requests.is_refused(&wish, true) && requests.open().is_empty());
+        assert!(requests.is_refused(&request, true) && requests.open().is_empty());
         advance(second).await;
-        assert!(!requests.is_refused(&wish, true) && requests.open().len() == 1);
+        assert!(!requests.is_refused(&request, true) && requests.open().len() == 1);
     }
 }

@@ -22,14 +22,14 @@ impl Agents {
     pub(crate) async fn put_in_place(
         &self,
         (agent, id): (AgentKind, &str),
-        parcel: PathBuf,
+        archive: PathBuf,
         folder: Option<String>,
         conversation: &str,
     ) -> Result<Placed, ApiError> {
         self.catch_up().await?;
         let before = self.store.answers_in(agent, id).await?;
         let mut parents = Vec::new();
-        for parent in handover::Manifest::read(&parcel).map_err(failed)?.parents() {
+        for parent in handover::Manifest::read(&archive).map_err(failed)?.parents() {
             parents.push((self.store.answers_in(agent, &parent).await?, parent));
         }
         let aside = self.data.join("coding/set-aside");
@@ -38,12 +38,12 @@ impl Agents {
         // Resolve relative paths against the home folder, not the node's working directory.
         let in_home = |folder: String| sessions.homes().user.join(folder.trim_start_matches("~/"));
         let folder = folder.filter(|folder| !folder.is_empty()).map(in_home);
-        let target = handover::target_folder(&parcel, sessions.homes(), folder.as_deref());
+        let target = handover::target_folder(&archive, sessions.homes(), folder.as_deref());
         if let Some(target) = target.map_err(failed)? {
             Box::pin(self.check_no_agent_works_in(&target, id)).await?;
         }
         let place = move || {
-            handover::place(&parcel, sessions.homes(), folder.as_deref(), &aside).map_err(failed)
+            handover::place(&archive, sessions.homes(), folder.as_deref(), &aside).map_err(failed)
         };
         let place = async { self.jobs.blocking("put session in place", place).await };
         let placed = Box::pin(self.runs.while_let_go(agent, id, place)).await;

@@ -17,7 +17,7 @@ use super::Delivery;
 const SILENT_MILLIS: u64 = 2 * 1_000;
 /// How long reading such a file may take: the user's home may be on another machine.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
-/// How many bytes at its end are read: it may hold the whole conversation.
+/// The number of bytes to read from the end. The file may hold the whole session.
 const TAIL_BYTES: u64 = 64 * 1024;
 
 /// The client process of a conversation, as reported by hooks.
