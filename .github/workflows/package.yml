@@ -39,14 +39,15 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup toolchain install
-      - run: cargo build --locked --release --bin nexus --bin nexus-hook
+      - run: cargo build --locked --release --package nexus-node
       - name: Check and pack the binaries
         run: |
           version=$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml | head -n 1)
           name="nexus-$version-macos-aarch64"
           mkdir "$name" dist
           cp target/release/nexus target/release/nexus-hook README.md LICENSE "$name"
-          "$name/nexus" version
+          codesign --force --sign - --identifier lan.nexus.node "$name/nexus"
+          ops/smoke-test "$name"
           tar -czf "dist/$name.tar.gz" "$name"
       - uses: actions/upload-artifact@v4
         with:
