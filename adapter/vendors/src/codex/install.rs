@@ -48,8 +48,9 @@ impl Installer for CodexInstaller {
 
     fn install(&self, at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
         let mut plan = Plan::default();
-        let entries = HookEntries::new(&HOOKS, &hooks::command(setup));
-        if let Some(change) = files::put(&at.join(HOOKS_FILE), &entries)? {
+        let file = at.join(HOOKS_FILE);
+        let entries = hook_entries(&files::read_text(&file)?.unwrap_or_default(), setup);
+        if let Some(change) = files::put(&file, &entries)? {
             let what = format!("gets the hooks{}", change.replacement_note());
             plan.steps.push(change.step(what, files::render(&entries)));
             plan.notes.push(
@@ -66,7 +67,8 @@ impl Installer for CodexInstaller {
             let what = format!("gets the MCP server{}", change.replacement_note());
             plan.steps.push(change.step(what, server.by_hand(&text)));
         }
-        if text.contains("nexus hook ") || hooks::has_n2n_nexus(&text) {
+        let has_ours = ["nexus hook ", "nexus-hook "].iter().any(|command| text.contains(command));
+        if has_ours || hooks::has_n2n_nexus(&text) {
             plan.notes.push(format!(
                 "{} has hooks of nexus or n2n-nexus itself, which would run besides those in \
              {HOOKS_FILE}: take them out there",
@@ -100,6 +102,16 @@ impl Installer for CodexInstaller {
         };
         Vec::from_iter(untrusted(folder).ok().filter(|count| *count > 0).map(problem))
     }
+}
+
+/// Returns the hooks that the file with this text should have. Hooks that already run `nexus hook`
+/// keep that command, because Codex would stop running them until its user trusts them again.
+fn hook_entries(text: &str, setup: &Setup) -> HookEntries {
+    let slower = HookEntries::new(&HOOKS, &hooks::command(setup));
+    if slower.any_in(text) {
+        return slower;
+    }
+    HookEntries::new(&HOOKS, &hooks::quick_command(setup))
 }
 
 /// Counts the installed hooks that the user has not trusted yet.

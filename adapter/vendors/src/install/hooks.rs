@@ -60,8 +60,7 @@ pub(crate) fn command(setup: &Setup) -> String {
     format!("{} hook", started(&setup.program, setup))
 }
 
-/// Returns the shell command for the faster `nexus-hook`, if that is installed. Only for agents
-/// that do not ask their user to review changed hooks.
+/// Returns the shell command for the faster `nexus-hook` if that is installed, else [`command`].
 pub(crate) fn quick_command(setup: &Setup) -> String {
     match quick_program(&setup.program) {
         Some(program) => started(&program, setup),
@@ -100,6 +99,15 @@ impl HookEntries {
     /// Returns no hooks, for a file that must have none of ours.
     pub(crate) fn none() -> Self {
         Self { wanted: Vec::new() }
+    }
+
+    /// Returns true if a settings file has at least one of these hooks, exactly as defined here.
+    pub(crate) fn any_in(&self, text: &str) -> bool {
+        let settings = json::read(text).unwrap_or_default();
+        self.wanted.iter().any(|(event, wanted, _)| {
+            let groups = settings.get(HOOKS).and_then(|hooks| hooks.get(*event)?.as_array());
+            groups.is_some_and(|groups| groups.contains(wanted))
+        })
     }
 
     fn wants(&self, event: &str, group: &Value) -> bool {

@@ -44,7 +44,7 @@ impl Home {
     fn setup(&self) -> Setup {
         Setup {
             home: self.0.path().to_owned(),
-            program: "/usr/local/bin/nexus".into(),
+            program: "/opt/tools/bin/nexus".into(),
             environment: BTreeMap::new(),
         }
     }
@@ -100,7 +100,7 @@ fn uninstall_restores_every_file() {
             assert!(again.steps.is_empty(), "{what}, {client:?}: {again:?}");
         }
         let hooks = home.read(".codex/hooks.json");
-        assert!(hooks.contains("\"/usr/local/bin/nexus hook codex\""), "{what}: {hooks}");
+        assert!(hooks.contains("\"/opt/tools/bin/nexus hook codex\""), "{what}: {hooks}");
         for client in crate::all() {
             follow(&home.uninstall(client).unwrap());
         }
@@ -200,7 +200,7 @@ fn read_only_files_are_left_alone_with_instructions() {
     let server = &server.by_hand;
     assert!(
         server.ends_with(
-            "[mcp_servers.n2n-nexus]\ncommand = \"/usr/local/bin/nexus\"\nargs = [\"mcp\"]\n"
+            "[mcp_servers.n2n-nexus]\ncommand = \"/opt/tools/bin/nexus\"\nargs = [\"mcp\"]\n"
         ),
         "{server}"
     );
@@ -267,13 +267,13 @@ fn an_inline_server_table_is_edited_and_restored() {
         (
             "mcp_servers.other = { command = \"db\" }\n",
             "mcp_servers.other = { command = \"db\" }\n\n[mcp_servers.n2n-nexus]\n\
-             command = \"/usr/local/bin/nexus\"\nargs = [\"mcp\"]\n",
+             command = \"/opt/tools/bin/nexus\"\nargs = [\"mcp\"]\n",
         ),
     ] {
         let home = Home::new(&[]);
         home.write(".codex/config.toml", text);
         follow(&home.install(CODEX).unwrap());
-        let ours = "n2n-nexus = { command = \"/usr/local/bin/nexus\", args = [\"mcp\"] }";
+        let ours = "n2n-nexus = { command = \"/opt/tools/bin/nexus\", args = [\"mcp\"] }";
         assert_eq!(home.read(".codex/config.toml"), whole.replace("OURS", ours));
         assert!(home.install(CODEX).unwrap().steps.is_empty(), "{text}");
         follow(&home.uninstall(CODEX).unwrap());
@@ -300,12 +300,12 @@ fn manual_instructions_match_the_syntax_of_the_file() {
     let server = plan.steps.iter().find(|step| step.path.ends_with("config.toml")).unwrap();
     assert_eq!(
         server.by_hand,
-        "n2n-nexus = { command = \"/usr/local/bin/nexus\", args = [\"mcp\"] }\n"
+        "n2n-nexus = { command = \"/opt/tools/bin/nexus\", args = [\"mcp\"] }\n"
     );
 }
 
 #[test]
-fn claude_code_uses_nexus_hook_if_it_is_installed() {
+fn hooks_use_nexus_hook_if_it_is_installed() {
     let home = Home::new(&[]);
     let setup = Setup { program: home.path("bin/nexus"), ..home.setup() };
     let commands = |client: VendorRef, file: &str| {
@@ -320,7 +320,40 @@ fn claude_code_uses_nexus_hook_if_it_is_installed() {
     assert_eq!(commands(CLAUDE, plugin)[0], "~/bin/nexus-hook claude");
     let monitor = ".claude/skills/nexus/monitors/monitors.json";
     assert_eq!(commands(CLAUDE, monitor), ["~/bin/nexus-hook claude --monitor"]);
+    assert_eq!(commands(CODEX, ".codex/hooks.json")[0], "~/bin/nexus-hook codex");
+    assert!(install(CODEX, &home.path(".codex"), &setup).unwrap().steps.is_empty());
+    std::fs::remove_file(home.path("bin/nexus-hook")).unwrap();
     assert_eq!(commands(CODEX, ".codex/hooks.json")[0], "~/bin/nexus hook codex");
+}
+
+#[test]
+fn codex_keeps_its_hook_command_until_it_is_reinstalled() {
+    let (home, file) = (Home::new(&[]), ".codex/hooks.json");
+    let setup = Setup { program: home.path("bin/nexus"), ..home.setup() };
+    let plan = |setup: &Setup| install(CODEX, &home.path(".codex"), setup).unwrap();
+    let count = |command: &str| home.read(file).matches(command).count();
+    follow(&plan(&setup));
+    home.write("bin/nexus-hook", "");
+    assert!(plan(&setup).steps.is_empty(), "`nexus doctor` would report a step as a problem");
+
+    // Adding a missing hook leaves the others as they are.
+    let mut hooks: Value = serde_json::from_str(&home.read(file)).unwrap();
+    hooks["hooks"].as_object_mut().unwrap().remove("Stop").unwrap();
+    home.write(file, &format!("// mine\n{hooks}"));
+    follow(&plan(&setup));
+    assert_eq!((count("/nexus hook codex"), count("/nexus-hook codex")), (8, 0));
+
+    follow(&home.uninstall(CODEX).unwrap());
+    assert!(!std::fs::read_to_string(home.path(file)).unwrap_or_default().contains("codex"));
+    follow(&plan(&setup));
+    assert_eq!((count("/nexus hook codex"), count("/nexus-hook codex")), (0, 8));
+    follow(&home.uninstall(CODEX).unwrap());
+    assert!(!std::fs::read_to_string(home.path(file)).unwrap_or_default().contains("codex"));
+
+    // Hooks of a binary that has moved change anyway.
+    follow(&plan(&home.setup()));
+    follow(&plan(&setup));
+    assert_eq!((count("/nexus hook codex"), count("/nexus-hook codex")), (0, 8));
 }
 
 /// Codex asks its user to review each hook that is not what it was, by a hash of its definition. If
@@ -331,11 +364,11 @@ fn hooks_of_codex_stay_the_same_from_version_to_version() {
     follow(&home.install(CODEX).unwrap());
     let hooks: Value = serde_json::from_str(&home.read(".codex/hooks.json")).unwrap();
     let hook = |timeout: u32| {
-        let command = "/usr/local/bin/nexus hook codex";
+        let command = "/opt/tools/bin/nexus hook codex";
         json!([{"hooks": [{"type": "command", "command": command, "timeout": timeout}]}])
     };
     let mut ask = hook(86_400);
-    ask[0]["hooks"][0]["command"] = json!("/usr/local/bin/nexus hook codex --ask");
+    ask[0]["hooks"][0]["command"] = json!("/opt/tools/bin/nexus hook codex --ask");
     assert_eq!(
         hooks,
         json!({"hooks": {
@@ -364,7 +397,7 @@ fn a_new_binary_or_data_path_replaces_the_old_one() {
         assert!(install(client, &folder, &setup).unwrap().steps.is_empty());
     }
     for (path, (text, _)) in home.all() {
-        assert!(!text.contains("/usr/local/bin"), "{}: {text}", path.display());
+        assert!(!text.contains("/opt/tools/bin"), "{}: {text}", path.display());
     }
     let command = r"NEXUS_ROOT='/it'\''s/here' '/opt/my tools/nexus' hook codex";
     let hooks: Value = serde_json::from_str(&home.read(".codex/hooks.json")).unwrap();

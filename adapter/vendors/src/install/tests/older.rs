@@ -7,7 +7,7 @@ use super::*;
 const OLDER: [(&str, &str, bool); 9] = [
     ("n2n-nexus", r#"{"command":"nexus","args":["mcp"]}"#, true),
     ("nexus", r#"{"type":"stdio","command":"nexus","args":["mcp"],"env":{}}"#, true),
-    ("my nexus", r#"{"command":"/usr/local/bin/nexus","args":["mcp","--tools","core"]}"#, true),
+    ("my nexus", r#"{"command":"/opt/tools/bin/nexus","args":["mcp","--tools","core"]}"#, true),
     ("team", r#"{"command":"/old/nexus","args":["mcp"]}"#, false),
     ("team", r#"{"command":"env","args":["NEXUS_ROOT=/x","nexus","mcp"]}"#, false),
     ("team", r#"{"command":"nexus","args":["mcp"],"env":{"NEXUS_ROOT":"/x"}}"#, false),
@@ -237,8 +237,8 @@ fn a_project_server_is_reported_only_if_it_duplicates_tools() {
     let theirs = r#"{"command":"n2n-nexus"}"#;
     let one = |name: &str, server: &str| format!("{{\"mcpServers\":{{\"{name}\":{server}}}}}");
     for (user, project, fix) in [
-        (one("db", "{}"), one("nexus", ours), "or have it start `/usr/local/bin/nexus mcp`"),
-        (one("db", "{}"), one("nexus", &ours.replace("nexus", "/usr/local/bin/nexus")), ""),
+        (one("db", "{}"), one("nexus", ours), "or have it start `/opt/tools/bin/nexus mcp`"),
+        (one("db", "{}"), one("nexus", &ours.replace("nexus", "/opt/tools/bin/nexus")), ""),
         (one("nexus", ours), one("nexus", ours), ""),
         (one("nexus", ours), one("team", ours), "or call it nexus"),
         (one("nexus", ours), one("nexus", theirs), "or have it start `nexus mcp`"),
