@@ -124,12 +124,15 @@ pub struct EnvironmentRules {
     /// Variables by which the agent marks its child processes; a final `*` matches any suffix.
     /// No run inherits them: the agent would refuse to start, or mistake itself for the parent.
     pub nested: &'static [&'static str],
+    /// Variables that `nexus service install` copies from the shell, besides
+    /// [`Info::home_variable`]. Never a secret: other users can read the service's definition.
+    pub service: &'static [&'static str],
 }
 
 impl EnvironmentRules {
     /// Passes on the variables with these prefixes.
     pub const fn own(prefixes: &'static [&'static str]) -> Self {
-        Self { prefixes, switches: &[], nested: &[] }
+        Self { prefixes, switches: &[], nested: &[], service: &[] }
     }
 }
 

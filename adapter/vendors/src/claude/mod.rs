@@ -46,6 +46,16 @@ static INFO: Info = Info {
             "CLAUDE_PROJECT_DIR",
             "CLAUDE_PID",
         ],
+        service: &[
+            "ANTHROPIC_BASE_URL",
+            "ANTHROPIC_MODEL",
+            "CLAUDE_CODE_USE_BEDROCK",
+            "CLAUDE_CODE_USE_VERTEX",
+            "ANTHROPIC_VERTEX_PROJECT_ID",
+            "CLOUD_ML_REGION",
+            "AWS_PROFILE",
+            "AWS_REGION",
+        ],
     },
 };
 

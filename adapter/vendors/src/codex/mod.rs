@@ -31,7 +31,10 @@ static INFO: Info = Info {
         server_argument: Some("app-server"),
         ..ProcessPattern::named(&["codex"])
     },
-    environment: EnvironmentRules::own(&["OPENAI_", "CODEX_"]),
+    environment: EnvironmentRules {
+        service: &["OPENAI_BASE_URL"],
+        ..EnvironmentRules::own(&["OPENAI_", "CODEX_"])
+    },
 };
 
 /// The vendor.

@@ -17,24 +17,13 @@ pub(super) struct Unit<'a> {
     pub(super) environment: Vec<(String, String)>,
 }
 
-/// Variables that agents need to find tools, logins and the network. None is a secret.
-const INHERITED: [&str; 24] = [
+/// Variables that all agents need to find tools and the network. None is a secret.
+const INHERITED: [&str; 13] = [
     "PATH",
     "LANG",
-    "CLAUDE_CONFIG_DIR",
-    "CODEX_HOME",
     "CARGO_HOME",
     "RUSTUP_HOME",
     "JAVA_HOME",
-    "ANTHROPIC_BASE_URL",
-    "ANTHROPIC_MODEL",
-    "OPENAI_BASE_URL",
-    "CLAUDE_CODE_USE_BEDROCK",
-    "CLAUDE_CODE_USE_VERTEX",
-    "ANTHROPIC_VERTEX_PROJECT_ID",
-    "CLOUD_ML_REGION",
-    "AWS_PROFILE",
-    "AWS_REGION",
     "HTTP_PROXY",
     "HTTPS_PROXY",
     "ALL_PROXY",
@@ -58,11 +47,17 @@ pub(super) fn inherited(
             let is_url = name.ends_with("_PROXY") || name.ends_with("_URL");
             let is_unsafe =
                 value.contains(char::is_control) || (is_url && value.contains(['@', '?']));
-            INHERITED.contains(&name.as_str()) && !is_unsafe
+            is_inherited(&name) && !is_unsafe
         })
         .collect();
     kept.sort();
     kept
+}
+
+fn is_inherited(name: &str) -> bool {
+    let mut agents = nexus_vendors::all().map(|vendor| vendor.info());
+    INHERITED.contains(&name)
+        || agents.any(|it| it.home_variable == Some(name) || it.environment.service.contains(&name))
 }
 
 impl Unit<'_> {

@@ -15,7 +15,7 @@ pub(super) struct OfferArgs {
     #[arg(default_value = ".")]
     folder: PathBuf,
     /// Which agent: claude, codex, or one of `nexus agents add`
-    #[arg(long, default_value = "claude")]
+    #[arg(long, default_value = nexus_vendors::default_agent().id())]
     agent: String,
     /// How many may work on this machine at a time, up to 4; 0 ends the offer
     #[arg(long, value_name = "N", default_value_t = 1)]
