@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use nexus_contract::http::Caller;
 use nexus_contract::limits::ID_CHARS_MAX;
 use nexus_contract::{ApiError, Violation, ids};
-use nexus_vendors::hooks::CallIdentity;
+use nexus_vendors::hooks::{CallIdentity, CallOrigin};
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 
@@ -28,9 +28,9 @@ pub(crate) const INSTANCE_ID: &str = "instanceId";
 /// What a request's `_meta` says about who calls.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Claim {
-    /// The conversation, if an agent with hooks names it.
+    /// The tool use or the session, if the API has a [`Caller`] for it.
     pub caller: Option<Caller>,
-    /// The conversation, as `PROGRAM:ID`, if another client names it.
+    /// The conversation, as `PROGRAM:ID`, if the client names it and no [`Caller`] fits.
     pub conversation: Option<String>,
     /// The call's id, if the client gives one. It stays the same when the client retries.
     pub call_id: Option<String>,
@@ -45,12 +45,19 @@ pub fn claim(meta: &Map<String, Value>) -> Claim {
             && u32::try_from(text.chars().count()).is_ok_and(|count| count <= ID_CHARS_MAX);
         fits.then(|| text.to_owned())
     };
-    match nexus_vendors::all_hooks().find_map(|hooks| hooks.identify_call(&text)) {
-        Some(CallIdentity { caller, call_id }) => {
-            Claim { caller: Some(caller), call_id, conversation: None }
+    let identified = nexus_vendors::all_hooks()
+        .find_map(|hooks| Some((hooks.info().agent, hooks.identify_call(&text)?)));
+    let Some((agent, CallIdentity { origin, call_id })) = identified else {
+        return Claim { caller: None, call_id: None, conversation: other_conversation(meta) };
+    };
+    let (caller, conversation) = match origin {
+        CallOrigin::ToolUse(tool_use_id) => (Some(Caller::ToolUse { tool_use_id }), None),
+        CallOrigin::Session(session_id) if agent == Caller::SESSION_AGENT => {
+            (Some(Caller::Session { session_id }), None)
         }
-        None => Claim { caller: None, call_id: None, conversation: other_conversation(meta) },
-    }
+        CallOrigin::Session(session) => (None, Some(format!("{}:{session}", agent.id()))),
+    };
+    Claim { caller, conversation, call_id }
 }
 
 /// Returns whether an MCP client, by its `clientInfo`, is known to name a session in its calls.
@@ -194,10 +201,10 @@ mod tests {
     fn each_client_names_its_calls_in_its_own_way() {
         let claude = claim_of(&json!({"claudecode/toolUseId": "toolu_1", "sessionId": "s"}));
         assert_eq!(claude.call_id.as_deref(), Some("toolu_1"));
-        assert_eq!(claude.caller, Some(Caller::Claude { tool_use_id: "toolu_1".into() }));
+        assert_eq!(claude.caller, Some(Caller::ToolUse { tool_use_id: "toolu_1".into() }));
         let codex = claim_of(&json!({"sessionId": "s", "callId": "c", "threadId": "t"}));
         assert_eq!(codex.call_id.as_deref(), Some("s/c"));
-        assert_eq!(codex.caller, Some(Caller::Codex { session_id: "s".into() }));
+        assert_eq!(codex.caller, Some(Caller::Session { session_id: "s".into() }));
         let older = claim_of(&json!({"sessionId": "s"}));
         assert_eq!((older.call_id, older.caller.is_some()), (None, true));
         for nobody in [

@@ -30,8 +30,8 @@ pub(crate) type CallKey = [u8; 32];
 /// Returns the key of a call.
 pub(crate) fn call_key(call: &ToolCall) -> CallKey {
     let (kind, id) = match (&call.caller, &call.instance_id) {
-        (Some(Caller::Codex { session_id }), _) => ("codex", session_id.as_str()),
-        (Some(Caller::Claude { tool_use_id }), _) => ("claude", tool_use_id.as_str()),
+        (Some(Caller::Session { session_id }), _) => ("session", session_id.as_str()),
+        (Some(Caller::ToolUse { tool_use_id }), _) => ("tool use", tool_use_id.as_str()),
         (None, instance) => ("instance", instance.as_deref().unwrap_or_default()),
     };
     // JSON quotes its strings, so different calls never give the same text.

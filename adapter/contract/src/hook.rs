@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::agents::AgentKind;
-use crate::http::Body;
+use crate::http::{Body, Caller};
 use crate::schema;
 
 /// The conversation starts, is resumed, or continues after it was compacted.
@@ -33,6 +33,14 @@ pub const STOP_FAILURE: &str = "StopFailure";
 pub const INTERRUPT: &str = "Interrupt";
 /// The conversation ends.
 pub const SESSION_END: &str = "SessionEnd";
+
+/// The agents that the JSON values of a caller are named after.
+impl Caller {
+    /// The agent that a [`Self::Session`] belongs to.
+    pub const SESSION_AGENT: AgentKind = AgentKind::Codex;
+    /// The agent that a [`crate::http::ToolCall::client_session`] belongs to.
+    pub const CLIENT_SESSION_AGENT: AgentKind = AgentKind::Claude;
+}
 
 /// One event of a conversation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -73,19 +73,19 @@ pub const HEADER_AS_OF: &str = "nexus-as-of";
 /// `GET` the metrics in the text format of Prometheus.
 pub const PATH_METRICS: &str = "/metrics";
 
-/// The conversation that a call claims to come from. The node accepts it only if it agrees with
-/// what the node knows.
+/// The conversation that a call claims to come from, in the JSON of n2n-nexus. The node checks it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(tag = "client", rename_all = "lowercase", rename_all_fields = "camelCase")]
+#[serde(tag = "client", rename_all_fields = "camelCase")]
 pub enum Caller {
-    /// Claude Code names only the tool use. A hook tells the node which conversation that belongs
-    /// to.
-    Claude {
+    /// Any agent that names only the tool use. A hook tells the node its conversation.
+    #[serde(rename = "claude")]
+    ToolUse {
         /// The id of the tool use.
         tool_use_id: String,
     },
-    /// Codex names its conversation.
-    Codex {
+    /// A session of [`Self::SESSION_AGENT`]. Other agents use [`ToolCall::conversation`].
+    #[serde(rename = "codex")]
+    Session {
         /// The id of the conversation.
         session_id: String,
     },
@@ -110,7 +110,7 @@ pub struct ToolCall {
     /// The conversation, if the client names it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub caller: Option<Caller>,
-    /// The conversation, as `PROGRAM:ID`, if the client has no hooks but names it with each call.
+    /// The conversation, as `PROGRAM:ID`, if the client names it and no [`Caller`] fits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conversation: Option<String>,
     /// The request id. Calls with the same id take effect only once.

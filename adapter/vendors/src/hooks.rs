@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 
 use nexus_contract::agents::AgentKind;
 use nexus_contract::hook::Process;
-use nexus_contract::http::Caller;
 
 use crate::Info;
 
@@ -114,7 +113,8 @@ impl Environment {
 pub struct Host {
     /// The agent's process.
     pub process: Option<u32>,
-    /// The session that was current when this process started.
+    /// The session that was current when this process started. The API carries it only for
+    /// [`nexus_contract::http::Caller::CLIENT_SESSION_AGENT`]; other agents leave it out.
     pub session: Option<String>,
     /// True if no user is at the agent's terminal.
     pub is_unattended: bool,
@@ -147,8 +147,17 @@ pub enum Wake {
 /// The origin of an MCP tool call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CallIdentity {
-    /// The caller, as the node's API has it.
-    pub caller: Caller,
+    /// The id that leads to the calling conversation.
+    pub origin: CallOrigin,
     /// An id that stays the same when the agent retries the call.
     pub call_id: Option<String>,
+}
+
+/// The id by which an agent marks its MCP calls.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CallOrigin {
+    /// The id of the session; see [`HookInfo::names_session_in_calls`].
+    Session(String),
+    /// The id of the tool use, which a hook reports together with its session.
+    ToolUse(String),
 }

@@ -1,7 +1,7 @@
 //! Identifies the caller of a tool.
 //!
-//! A call's identity is only a claim. Codex sends the conversation with each call. Claude Code
-//! sends only a tool use id, which identifies the conversation if a hook on this machine reported
+//! A call's identity is only a claim. Some agents send the conversation with each call. Others
+//! send only a tool use id, which identifies the conversation if a hook on this machine reported
 //! it. Any other call is attributed to its instance, unless that instance recently had a
 //! conversation. That exception matters only for messaging: other tools accept the instance.
 //! Between machines, the node's certificate is the identity.
@@ -19,8 +19,8 @@ use nexus_domain::command::Client;
 use nexus_domain::people::name_of;
 use nexus_domain::{Fault, NodeId, Read, limits};
 
-use crate::Context;
 use crate::presence::Presence;
+use crate::{Context, clients};
 
 /// The maximum length of a rate limit key: that of the longest valid id.
 const RATE_LIMIT_KEY_CHARS_MAX: usize = 200;
@@ -28,7 +28,7 @@ const RATE_LIMIT_KEY_CHARS_MAX: usize = 200;
 /// An identified caller: a conversation or an instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Caller {
-    /// `claude:…`, `codex:…`, or an instance's id.
+    /// A conversation's id, such as `claude:…`, or an instance's id.
     pub id: String,
     /// The client that the caller runs in.
     pub client: Client,
@@ -39,17 +39,15 @@ pub struct Caller {
 }
 
 impl Caller {
-    fn new(call: &ToolCall, id: String, client: Client) -> Self {
+    fn new(call: &ToolCall, id: String) -> Self {
+        let client = clients::client_of(&id);
         let incarnation = call.process.as_deref().map(process_number);
         Self { id, client, incarnation, cwd: displayable_cwd(call.cwd.clone()) }
     }
 
     /// Returns whether the caller is a conversation or an instance.
     pub fn identity(&self) -> Identity {
-        match self.client {
-            Client::Claude | Client::Codex | Client::Other => Identity::Session,
-            Client::Instance => Identity::Instance,
-        }
+        if self.client == Client::Instance { Identity::Instance } else { Identity::Session }
     }
 }
 
@@ -94,32 +92,30 @@ pub fn resolve(
 ) -> Result<CallerState, Violation> {
     let instance = instance(call, node)?;
     let conversation = match &call.caller {
-        Some(http::Caller::Codex { session_id }) => {
-            let id = conversation_id("caller.sessionId", AgentKind::Codex, session_id)?;
-            Some((id, Client::Codex))
+        Some(http::Caller::Session { session_id }) => {
+            Some(conversation_id("caller.sessionId", http::Caller::SESSION_AGENT, session_id)?)
         }
-        Some(http::Caller::Claude { tool_use_id }) => {
+        Some(http::Caller::ToolUse { tool_use_id }) => {
             ids::check_request("caller.toolUseId", tool_use_id)?;
             let process = call.client_process.as_deref();
             let bound = conversations.conversation_of(tool_use_id, process);
-            let named = || named_by_client(call, conversations);
-            bound.or_else(named).map(|id| (id, Client::Claude))
+            bound.or_else(|| named_by_client(call, conversations))
         }
         None => match &call.conversation {
-            Some(named) if conversations.has_other_programs() => {
-                Some((other_conversation(named)?, Client::Other))
+            // An agent with hooks is never mistaken for its instance: permission checks rely on it.
+            Some(named) if conversations.has_other_programs() || is_other_with_hooks(named) => {
+                Some(other_conversation(named)?)
             }
             Some(_) | None => None,
         },
     };
     Ok(match (conversation, instance) {
-        (Some((id, client)), instance) => {
-            // Codex names its conversation with each call, so a call without one is not from Codex,
-            // and its instance need not be noted.
-            if let (Some(instance), Client::Claude) = (instance, client) {
+        (Some(id), instance) => {
+            // Only a call that depends on a hook's report can lose its conversation later.
+            if let (Some(instance), Some(http::Caller::ToolUse { .. })) = (instance, &call.caller) {
                 conversations.note_identified(&instance.id);
             }
-            let mut caller = Caller::new(call, id, client);
+            let mut caller = Caller::new(call, id);
             caller.incarnation = caller.incarnation.or_else(|| conversations.run_id(&caller.id));
             CallerState::Known(caller)
         }
@@ -139,15 +135,20 @@ pub fn resolve(
     })
 }
 
-/// Returns the conversation that Claude Code itself names, for a tool use that no hook reported.
+/// Returns whether a conversation's agent has hooks, but no client of its own in the log.
+fn is_other_with_hooks(id: &str) -> bool {
+    clients::has_hooks(id) && clients::client_of(id) == Client::Other
+}
+
+/// Returns the conversation that the agent itself names, for a tool use that no hook reported.
 /// Hook reports about the process take precedence, because an MCP server's session id is from its
 /// start.
 fn named_by_client(call: &ToolCall, conversations: &impl KnownConversations) -> Option<String> {
     let told = call.client_process.as_deref().and_then(|process| conversations.run_by(process));
     told.or_else(|| {
         let session = call.client_session.as_deref()?;
-        let id = conversation_id("clientSession", AgentKind::Claude, session).ok()?;
-        Some(conversations.speaks_for(&id))
+        let id = conversation_id("clientSession", http::Caller::CLIENT_SESSION_AGENT, session);
+        Some(conversations.speaks_for(&id.ok()?))
     })
 }
 
@@ -177,7 +178,7 @@ pub fn instance(call: &ToolCall, node: NodeId) -> Result<Option<Caller>, Violati
         let what = format!("is {CLUSTER}, as which the cluster itself speaks; give another id");
         return Err(Violation::new("instanceId", what));
     }
-    Ok(Some(Caller::new(call, id, Client::Instance)))
+    Ok(Some(Caller::new(call, id)))
 }
 
 /// Returns the working directory, or an empty string if it is too long for the log or has control
@@ -246,19 +247,17 @@ pub fn conversation_id(field: &str, agent: AgentKind, given: &str) -> Result<Str
     Ok(id)
 }
 
-/// Checks the id of a conversation whose program has no hooks: nobody gets the place of another
-/// client's conversation with it.
+/// Checks a conversation id that a call gives as `PROGRAM:ID`. The prefixes of the log's own
+/// clients are reserved.
 fn other_conversation(named: &str) -> Result<String, Violation> {
     ids::check_session("conversation", named)?;
-    match named.split_once(':') {
-        Some((program, id)) if !["", "claude", "codex"].contains(&program) && !id.is_empty() => {
-            Ok(named.to_owned())
-        }
-        Some(_) | None => {
-            let what = format!("is {named}; give PROGRAM:ID, and not of Claude Code or Codex");
-            Err(Violation::new("conversation", what))
-        }
+    let (program, id) = named.split_once(':').unwrap_or_default();
+    if program.is_empty() || id.is_empty() || clients::client_of(named) != Client::Other {
+        let reserved = clients::reserved_names();
+        let what = format!("is {named}; give PROGRAM:ID, and not of {reserved}");
+        return Err(Violation::new("conversation", what));
     }
+    Ok(named.to_owned())
 }
 
 /// Returns the rate limit key of a call: its conversation, else its instance, else its address,
@@ -269,10 +268,12 @@ pub fn rate_limit_key(
     conversations: &impl KnownConversations,
 ) -> String {
     let bound = match &call.caller {
-        Some(http::Caller::Claude { tool_use_id }) => {
+        Some(http::Caller::ToolUse { tool_use_id }) => {
             conversations.conversation_of(tool_use_id, call.client_process.as_deref())
         }
-        Some(http::Caller::Codex { session_id }) => Some(format!("codex:{session_id}")),
+        Some(http::Caller::Session { session_id }) => {
+            Some(format!("{}:{session_id}", http::Caller::SESSION_AGENT.id()))
+        }
         None => call.conversation.clone(),
     };
     let name = bound.or_else(|| call.instance_id.clone());
@@ -355,11 +356,11 @@ mod tests {
     }
 
     fn codex(session_id: &str) -> Option<http::Caller> {
-        Some(http::Caller::Codex { session_id: session_id.to_owned() })
+        Some(http::Caller::Session { session_id: session_id.to_owned() })
     }
 
     fn claude(tool_use_id: &str) -> Option<http::Caller> {
-        Some(http::Caller::Claude { tool_use_id: tool_use_id.to_owned() })
+        Some(http::Caller::ToolUse { tool_use_id: tool_use_id.to_owned() })
     }
 
     fn known(call: &ToolCall) -> (String, Identity) {

@@ -1,18 +1,83 @@
-//! The mapping between agents and the log's names for them.
+//! The mapping between agents and the log's frozen names for them.
+//!
+//! Two agents have a [`Client`] of their own. The log records every other agent as
+//! [`Client::Other`], with the agent's id as the prefix of its conversations. That value also
+//! covers people and programs without hooks, so ask [`has_hooks`] instead of comparing clients.
+//!
+//! The state machine treats `Other` like the two agents in names, presence, turns, direct messages,
+//! notices, tasks and meetings. The one exception is `listen`: see [`check_can_listen`].
 
 use nexus_contract::agents::AgentKind;
+use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::Client;
 
-/// The agents that the log has a variant for. Adding one takes a new state version.
-const LOGGED_AGENTS: [(AgentKind, Client); 2] =
+/// The agents that have a value of their own in the log. A new agent needs no entry.
+const FROZEN_CLIENTS: [(AgentKind, Client); 2] =
     [(AgentKind::Claude, Client::Claude), (AgentKind::Codex, Client::Codex)];
 
 /// Returns the log's name for an agent.
 pub fn log_client(agent: AgentKind) -> Client {
-    LOGGED_AGENTS.iter().find(|(known, _)| *known == agent).map_or(Client::Other, |(_, it)| *it)
+    client_of_prefix(agent.id())
 }
 
-/// Returns the agent that a client in the log stands for, if it is one.
-pub fn agent_of(client: Client) -> Option<AgentKind> {
-    LOGGED_AGENTS.iter().find(|(_, known)| *known == client).map(|(agent, _)| *agent)
+/// Returns the log's name for the client of a caller. Only the ids of conversations have a colon.
+pub fn client_of(id: &str) -> Client {
+    id.split_once(':').map_or(Client::Instance, |(prefix, _)| client_of_prefix(prefix))
+}
+
+/// Returns the agent of a conversation, if that agent has hooks.
+pub fn agent_with_hooks(id: &str) -> Option<AgentKind> {
+    Some(nexus_vendors::hooks_by_id(id.split_once(':')?.0)?.info().agent)
+}
+
+/// Returns whether a caller is a conversation of an agent with hooks.
+pub fn has_hooks(id: &str) -> bool {
+    agent_with_hooks(id).is_some()
+}
+
+/// Explains why an agent with hooks cannot use `listen` if the log records it as
+/// [`Client::Other`]. The state machine would refuse too, but claim that the agent has no hooks.
+///
+/// # Errors
+/// If the conversation belongs to such an agent.
+pub fn check_can_listen(id: &str) -> Result<(), ApiError> {
+    let Some(agent) = agent_with_hooks(id).filter(|agent| log_client(*agent) == Client::Other)
+    else {
+        return Ok(());
+    };
+    let text = format!(
+        "listen is not available in {agent}: end the turn instead, and its hooks will announce new \
+         messages"
+    );
+    Err(ApiError::new(ErrorCode::Conflict, text))
+}
+
+/// Lists the agents whose prefixes the log refuses for [`Client::Other`], for messages.
+pub(crate) fn reserved_names() -> String {
+    FROZEN_CLIENTS.map(|(agent, _)| agent.name()).join(" or ")
+}
+
+fn client_of_prefix(prefix: &str) -> Client {
+    let frozen = FROZEN_CLIENTS.iter().find(|(agent, _)| agent.id() == prefix);
+    frozen.map_or(Client::Other, |(_, client)| *client)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn client_and_hooks_are_derived_from_the_id() {
+        for (id, client, hooks) in [
+            ("claude:1", Client::Claude, true),
+            ("codex:1", Client::Codex, true),
+            ("cursor:1", Client::Other, false),
+            ("opencode:1", Client::Other, false),
+            ("cli-me", Client::Instance, false),
+            ("claude", Client::Instance, false),
+        ] {
+            assert_eq!((client_of(id), has_hooks(id)), (client, hooks), "{id}");
+            assert!(check_can_listen(id).is_ok(), "the state machine decides about {id}");
+        }
+    }
 }

@@ -189,7 +189,7 @@ fn errors_of_bodies_name_the_field() {
     // The name of a folder may contain anything.
     let odd = json!({"tool": "x", "cwd": "/a\u{1b}b"});
     assert_eq!(ToolCall::read(odd).unwrap().cwd.as_deref(), Some("/a\u{1b}b"));
-    assert_eq!(read.caller, Some(Caller::Codex { session_id: "s".into() }));
+    assert_eq!(read.caller, Some(Caller::Session { session_id: "s".into() }));
     assert_eq!((read.args, read.cwd), (json!([1]), None));
     let invite = |body: Value| InviteRequest::read(body);
     assert_eq!(invite(json!({})).unwrap(), InviteRequest::default());

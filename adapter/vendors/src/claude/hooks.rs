@@ -7,12 +7,11 @@ use std::path::Path;
 
 use nexus_contract::agents::AgentKind;
 use nexus_contract::hook::Process;
-use nexus_contract::http::Caller;
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::{INFO, status};
-use crate::hooks::{CallIdentity, Details, Environment, HookInfo, Hooks, Host, Wake};
+use crate::hooks::{CallIdentity, CallOrigin, Details, Environment, HookInfo, Hooks, Host, Wake};
 
 /// Number of bytes at the end of a transcript that are searched for a title.
 const TAIL_BYTES: u64 = 64 * 1024;
@@ -96,7 +95,7 @@ impl Hooks for ClaudeHooks {
     fn identify_call(&self, meta: &dyn Fn(&str) -> Option<String>) -> Option<CallIdentity> {
         let tool_use_id = meta("claudecode/toolUseId")?;
         let call_id = Some(tool_use_id.clone());
-        Some(CallIdentity { caller: Caller::Claude { tool_use_id }, call_id })
+        Some(CallIdentity { origin: CallOrigin::ToolUse(tool_use_id), call_id })
     }
 }
 

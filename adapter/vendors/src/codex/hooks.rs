@@ -9,10 +9,9 @@ use std::process::{Command, Stdio};
 
 use nexus_contract::agents::AgentKind;
 use nexus_contract::hook::Process;
-use nexus_contract::http::Caller;
 
 use super::INFO;
-use crate::hooks::{CallIdentity, Details, Environment, HookInfo, Hooks, Wake};
+use crate::hooks::{CallIdentity, CallOrigin, Details, Environment, HookInfo, Hooks, Wake};
 
 /// Number of bytes at the start of a rollout that tell how Codex was started.
 const HEAD_BYTES: u64 = 2 * 1024;
@@ -78,7 +77,7 @@ impl Hooks for CodexHooks {
     fn identify_call(&self, meta: &dyn Fn(&str) -> Option<String>) -> Option<CallIdentity> {
         let session_id = meta("sessionId")?;
         let call_id = meta("callId").map(|call_id| format!("{session_id}/{call_id}"));
-        Some(CallIdentity { caller: Caller::Codex { session_id }, call_id })
+        Some(CallIdentity { origin: CallOrigin::Session(session_id), call_id })
     }
 }
 

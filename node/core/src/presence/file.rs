@@ -87,7 +87,7 @@ impl SavedReport {
             Activity::Status(Status::Offline) | Activity::Ended => SavedActivity::Ended,
             Activity::Silent { .. } => return None,
         };
-        let client = pending.client.and_then(clients::agent_of);
+        let client = pending.client.and_then(|_| clients::agent_with_hooks(id));
         let PendingReport { cwd, title, arrived, announced, noticed, .. } = pending.clone();
         Some(Self {
             id: id.to_owned(),

@@ -11,7 +11,9 @@ use nexus_domain::conversations::{self, CallerRow};
 use nexus_domain::{Command, Fault, Reply, clock, limits, mail};
 use nexus_node_core::caller::{Caller, CallerState};
 use nexus_node_core::machines::Machines;
-use nexus_node_core::{AfterWrite, Call, Context, ToolResult, errors, with_note, write_marks};
+use nexus_node_core::{
+    AfterWrite, Call, Context, ToolResult, clients, errors, with_note, write_marks,
+};
 use nexus_node_format::time;
 use nexus_raft::View;
 
@@ -194,7 +196,7 @@ fn apply_change(row: &mut CallerRow, named: &str, change: &ConversationCommand) 
 
 /// `listen`: sets the flag on which hooks act.
 pub(crate) async fn listen(context: &Context, call: &Call<'_>, input: ListenInput) -> ToolResult {
-    require_conversation(call)?;
+    clients::check_can_listen(&require_conversation(call)?.id)?;
     let command = ConversationCommand::Listen { on: input.on };
     let committed = context.propose(call, Command::Conversation(command)).await?;
     write_marks(&committed).stamp(&ListenOutput { listening: input.on })

@@ -101,7 +101,7 @@ impl Delivery {
         let now = self.clock.boot_millis();
         let inner = self.lock();
         let conversations = inner.conversations.iter().filter_map(|(id, heard)| {
-            let client = nexus_vendors::hooks_by_id(id.split_once(':')?.0)?.info().agent;
+            let client = nexus_node_core::clients::agent_with_hooks(id)?;
             Some(HeardConversation {
                 id: id.clone(),
                 client,

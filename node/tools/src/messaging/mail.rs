@@ -14,14 +14,13 @@ use nexus_contract::mail::{
 };
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing, ReadMarks};
 use nexus_domain::command::mail::MailCommand;
-use nexus_domain::command::{self, Client};
 use nexus_domain::conversations::{self, CallerRow, caller_row};
 use nexus_domain::rejection::Thing;
-use nexus_domain::{Command, Fault, Reply, mail};
+use nexus_domain::{Command, Fault, Reply, command, mail};
 use nexus_node_core::caller::Caller;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::outbox::{Address, Post, QueuedMessage};
-use nexus_node_core::{Call, Context, ToolOutput, ToolResult, errors};
+use nexus_node_core::{Call, Context, ToolOutput, ToolResult, clients, errors};
 use nexus_node_format::time;
 use nexus_raft::{Committed, View};
 
@@ -361,7 +360,7 @@ fn expected_delivery(reader: &CallerRow, status: Status, wakes: bool) -> &'stati
         Status::Listening if reader.id.starts_with(nexus_domain::bus::PREFIX) => {
             "within seconds: it polls for messages"
         }
-        Status::Listening | Status::Idle | Status::Working if reader.client == Client::Other => {
+        Status::Listening | Status::Idle | Status::Working if !clients::has_hooks(&reader.id) => {
             "with the next answer that it gets from nexus: its program has no hooks"
         }
         Status::Listening if wakes => "at once: it waits for messages",

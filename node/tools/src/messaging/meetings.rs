@@ -19,7 +19,7 @@ use nexus_domain::{Command, Fault, MeetingCommand, Reply};
 use nexus_node_core::caller::CallerState;
 use nexus_node_core::errors::WriteError;
 use nexus_node_core::machines::Machines;
-use nexus_node_core::{Call, Context, ToolResult, errors, write_marks};
+use nexus_node_core::{Call, Context, ToolResult, clients, errors, write_marks};
 use nexus_raft::{Committed, View};
 
 /// The hint for an id that does not exist.
@@ -244,7 +244,7 @@ pub(crate) async fn join_meeting(
         mode,
         approver: view::approver(approver),
         identity: who.identity(),
-        delivery: delivery(who.client, mode),
+        delivery: delivery(&who.id, mode),
         decision_id: (decision != 0).then_some(decision),
         uncounted,
     })
@@ -258,11 +258,11 @@ fn draft_without(view: &View<'_>, meeting: &str, member: &str) -> Result<Option<
 }
 
 /// Returns how a member gets news: conversations through hooks, which instances do not have.
-fn delivery(client: Client, mode: Mode) -> Delivery {
-    match (client, mode) {
-        (Client::Instance, _) => Delivery::Unavailable,
-        (Client::Claude | Client::Codex, Mode::Active) => Delivery::Wake,
-        (Client::Claude | Client::Codex, Mode::Async) | (Client::Other, _) => Delivery::NextHook,
+fn delivery(member: &str, mode: Mode) -> Delivery {
+    match mode {
+        _ if clients::client_of(member) == Client::Instance => Delivery::Unavailable,
+        Mode::Active if clients::has_hooks(member) => Delivery::Wake,
+        Mode::Active | Mode::Async => Delivery::NextHook,
     }
 }
 
@@ -282,14 +282,14 @@ mod tests {
 
     #[test]
     fn delivery_mode_depends_on_hooks() {
-        for (client, mode, expected) in [
-            (Client::Claude, Mode::Active, Delivery::Wake),
-            (Client::Codex, Mode::Async, Delivery::NextHook),
-            (Client::Other, Mode::Active, Delivery::NextHook),
-            (Client::Instance, Mode::Active, Delivery::Unavailable),
-            (Client::Instance, Mode::Async, Delivery::Unavailable),
+        for (member, mode, expected) in [
+            ("claude:1", Mode::Active, Delivery::Wake),
+            ("codex:1", Mode::Async, Delivery::NextHook),
+            ("opencode:1", Mode::Active, Delivery::NextHook),
+            ("mcp-1", Mode::Active, Delivery::Unavailable),
+            ("mcp-1", Mode::Async, Delivery::Unavailable),
         ] {
-            assert_eq!(delivery(client, mode), expected);
+            assert_eq!(delivery(member, mode), expected);
         }
     }
 

@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::mail::MailCommand;
-use nexus_domain::command::{self, ChatCommand, Client};
+use nexus_domain::command::{self, ChatCommand};
 use nexus_domain::{Command, Fault, MeetingCommand, Rejection, Reply, cluster, mail, meetings};
 use nexus_node_core::caller::{Caller, CallerState};
 use nexus_node_core::errors::WriteError;
 use nexus_node_core::outbox::{Address, End, OwnId, Post, QueuedMessage, Sender, WAIT_MILLIS_MAX};
-use nexus_node_core::{Call, Context};
+use nexus_node_core::{Call, Context, clients};
 use nexus_node_format::time;
 use nexus_raft::{Committed, ProposeError, View};
 use tokio_util::sync::CancellationToken;
@@ -265,7 +265,7 @@ async fn send_one(context: &Context, message: &QueuedMessage) -> Option<End> {
     }
     let caller = Caller {
         id: message.from.id.clone(),
-        client: client_of(&message.from.id),
+        client: clients::client_of(&message.from.id),
         // Keeps the conversation's current process registered.
         incarnation: None,
         cwd: message.from.cwd.clone(),
@@ -388,13 +388,6 @@ fn number_of(reply: &Reply) -> u64 {
     }
 }
 
-/// Returns the client of a caller by its id: only conversations have a colon.
-fn client_of(id: &str) -> Client {
-    let Some((prefix, _)) = id.split_once(':') else { return Client::Instance };
-    let agent = nexus_vendors::hooks_by_id(prefix).map(|hooks| hooks.info().agent);
-    agent.map_or(Client::Other, nexus_node_core::clients::log_client)
-}
-
 /// Returns the command that posts a message to an address.
 fn command(post: &Post, to: &Address) -> Command {
     let Post { text, category, expects_reply, wake, notify_when_idle, .. } = post.clone();
@@ -447,17 +440,5 @@ mod tests {
         assert_eq!(end_of(&Rejection::TooManyRequests { limit: 1 }), None);
         let refused = end_of(&Rejection::Full { what: "the inbox is full".into() });
         assert_eq!(refused, Some(End::Refused { why: "the inbox is full".into() }));
-    }
-
-    #[test]
-    fn client_is_derived_from_the_sender_id() {
-        for (id, client) in [
-            ("claude:1", Client::Claude),
-            ("codex:1", Client::Codex),
-            ("opencode:1", Client::Other),
-            ("cli-me", Client::Instance),
-        ] {
-            assert_eq!(client_of(id), client);
-        }
     }
 }

@@ -21,7 +21,7 @@ pub enum Client {
     /// Any MCP client without hooks, or the command line.
     #[n(2)]
     Instance,
-    /// A program without hooks that names its conversation with each call: the id begins with the
+    /// Any other program with conversations, with or without hooks: the id begins with the
     /// program's name and a colon.
     #[n(3)]
     Other,
