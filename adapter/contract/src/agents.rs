@@ -14,63 +14,49 @@ use serde::{Deserialize, Serialize};
 
 use crate::marks::is_false;
 
-/// The id of a coding agent, as JSON and tool schemas spell it.
-///
-/// Ask the agent's vendor (`nexus_vendors`) for a capability instead of matching on this type.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum AgentKind {
-    /// Claude Code.
-    Claude,
-    /// Codex.
-    Codex,
-    /// Cursor.
-    Cursor,
-    /// An agent that is not part of the API: it works within a process, but is never parsed.
-    #[serde(skip)]
-    Unpublished(&'static AgentName),
-}
+#[macro_use]
+#[path = "../../vendors/src/registry.rs"]
+mod registry;
 
-/// The names of an [`AgentKind::Unpublished`].
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct AgentName {
-    /// The lower-case id, such as `claude`.
-    pub id: &'static str,
-    /// The display name, such as `Claude Code`.
-    pub name: &'static str,
-}
-
-impl AgentKind {
-    /// The agents that the API accepts.
-    pub const ALL: [Self; 3] = [Self::Claude, Self::Codex, Self::Cursor];
-
-    /// Returns the id: `claude`, `codex` or `cursor`.
-    #[must_use]
-    pub fn id(self) -> &'static str {
-        self.names().id
-    }
-
-    /// Returns the display name.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        self.names().name
-    }
-
-    fn names(self) -> &'static AgentName {
-        match self {
-            Self::Claude => &AgentName { id: "claude", name: "Claude Code" },
-            Self::Codex => &AgentName { id: "codex", name: "Codex" },
-            Self::Cursor => &AgentName { id: "cursor", name: "Cursor" },
-            Self::Unpublished(names) => names,
+/// Defines [`AgentKind`] from the lines of the registry.
+macro_rules! define_agent_kind {
+    ($($(#[$gate:meta])* $id:ident :: $agent:ident = $name:literal,)*) => {
+        /// The id of a coding agent, as JSON and tool schemas spell it. Each variant is a line of
+        /// `adapter/vendors/src/registry.rs`.
+        ///
+        /// Ask the agent's vendor (`nexus_vendors`) for a capability instead of matching on this.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Serialize, Deserialize, JsonSchema)]
+        #[serde(rename_all = "lowercase")]
+        pub enum AgentKind {
+            $($(#[$gate])* #[doc = $name] $agent,)*
         }
-    }
+
+        impl AgentKind {
+            /// All agents, in display order.
+            pub const ALL: [Self; [$($(#[$gate])* $name),*].len()] =
+                [$($(#[$gate])* Self::$agent),*];
+
+            /// Returns the id, such as `claude`.
+            #[must_use]
+            pub fn id(self) -> &'static str {
+                match self {
+                    $($(#[$gate])* Self::$agent => stringify!($id),)*
+                }
+            }
+
+            /// Returns the display name, such as `Claude Code`.
+            #[must_use]
+            pub fn name(self) -> &'static str {
+                match self {
+                    $($(#[$gate])* Self::$agent => $name,)*
+                }
+            }
+        }
+    };
 }
 
-impl Serialize for AgentKind {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(self.id())
-    }
-}
+with_registry!(define_agent_kind);
 
 impl fmt::Display for AgentKind {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -89,7 +75,9 @@ impl FromStr for AgentKind {
         });
         found.ok_or_else(|| {
             let text: String = text.chars().take(32).collect();
-            format!("{text:?} is no coding agent that nexus knows: claude, codex or cursor")
+            let [others @ .., last] = Self::ALL.map(Self::id);
+            let others = others.join(", ");
+            format!("{text:?} is no coding agent that nexus knows: {others} or {last}")
         })
     }
 }
@@ -505,6 +493,7 @@ mod tests {
     #[test]
     fn an_agent_is_known_by_its_id_and_by_its_name() {
         for kind in AgentKind::ALL {
+            assert_eq!(serde_json::json!(kind), kind.id(), "name the vendor like its folder");
             for text in [kind.id(), kind.name(), &kind.name().to_uppercase(), &format!(" {kind} ")]
             {
                 assert_eq!(text.parse(), Ok(kind), "{text}");

@@ -19,17 +19,8 @@ pub struct Homes {
 }
 
 impl Homes {
-    /// Finds the folders of all registered vendors.
+    /// Finds the folders of all vendors. [`ENV_HOME`] wins over a vendor's own variable.
     pub fn find(home: &Path, environment: impl Fn(&str) -> Option<OsString>) -> Self {
-        Self::for_vendors(crate::all(), home, environment)
-    }
-
-    /// Finds the folders of the given vendors. [`ENV_HOME`] wins over a vendor's own variable.
-    pub fn for_vendors(
-        vendors: impl IntoIterator<Item = VendorRef>,
-        home: &Path,
-        environment: impl Fn(&str) -> Option<OsString>,
-    ) -> Self {
         let set = |name: &str| environment(name).filter(|value| !value.is_empty());
         let test = set(ENV_HOME).map(PathBuf::from);
         let user = test.as_deref().unwrap_or(home).to_owned();
@@ -37,7 +28,7 @@ impl Homes {
             let chosen = vendor.info().home_variable.filter(|_| test.is_none()).and_then(set);
             (vendor, chosen.map_or_else(|| vendor.default_home(&user), PathBuf::from))
         };
-        Self { vendors: vendors.into_iter().map(with_folder).collect(), user }
+        Self { vendors: crate::all().map(with_folder).collect(), user }
     }
 
     /// Returns the vendors, in display order.

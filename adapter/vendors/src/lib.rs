@@ -16,24 +16,33 @@
 //!
 //! # How to add an agent
 //!
-//! 1. Create a folder beside `cursor/`, the smallest vendor. Its `mod.rs` fills in an [`Info`] and
-//!    implements [`Vendor`]; `sessions.rs` and `driver.rs` implement the two required traits. For
-//!    an agent with an `mcpServers` JSON file, [`install::McpJson`] is the whole installer.
-//! 2. Declare the module, and add the vendor to `registry!` below.
-//! 3. Publish the id: add it to `AgentKind` in `adapter/contract`, and regenerate the goldens,
-//!    because tool schemas list the ids that they accept. A test here fails until both lists match.
+//! 1. Create a folder beside `example/`, a small vendor with hooks to copy from, and declare it
+//!    with `mod` below. Its `mod.rs` fills in an [`Info`] and implements [`Vendor`]; `sessions.rs`
+//!    and `driver.rs` implement the two required traits. For an agent with an `mcpServers` JSON
+//!    file and no hooks, [`install::McpJson`] is the whole installer.
+//! 2. Add a line to `registry.rs`.
 //!
-//! `adapter/agents/tests/agents/example/` is a complete vendor that the tests list, run and
-//! install. An agent with hooks also needs a variant of `Client` in `raft/domain`, and so a new
-//! state version, before the log records its turns.
+//! That line defines the agent's `AgentKind`, and so adds it to the tool schemas, the CLI and the
+//! web UI. The goldens of the contract and the tests that list all agents then show the new id.
+//!
+//! Hooks need no state version. An agent other than Claude Code and Codex has two limits: the state
+//! machine refuses its `listen` tool, and `peers` gives its `client` as `other`. Messages still
+//! wake it, through [`Hooks::wake`].
+//!
+//! `example/` is registered in the same way, under the feature `example-vendor`. The tests in
+//! `node/core/tests/example_vendor` install, run and identify it.
 
 mod claude;
 mod codex;
 mod cursor;
 pub mod driver;
+#[cfg(feature = "example-vendor")]
+mod example;
 mod homes;
 pub mod hooks;
 pub mod install;
+#[macro_use]
+mod registry;
 pub mod sessions;
 pub mod transfer;
 mod vendor;
@@ -44,24 +53,25 @@ pub use homes::{ENV_HOME, Homes};
 use hooks::Hooks;
 pub use vendor::{EnvironmentRules, Info, ProcessPattern, SharedName, Vendor, VendorRef};
 
-/// Defines both views of the registry from one list.
-macro_rules! registry {
-    ($($vendor:path),* $(,)?) => {
+/// Defines both views of the registry from its lines.
+macro_rules! define_vendors {
+    ($($(#[$gate:meta])* $folder:ident :: $vendor:ident = $name:literal,)*) => {
         /// Returns all vendors, in display order.
         pub fn all() -> impl Iterator<Item = VendorRef> + Clone {
-            [$(&$vendor as VendorRef),*].into_iter()
+            let vendors: [VendorRef; AgentKind::ALL.len()] = [$($(#[$gate])* &$folder::$vendor),*];
+            vendors.into_iter()
         }
 
         /// Returns the hooks of all vendors that have them.
         ///
         /// Avoids `dyn Vendor`, whose vtable would link every parser into `nexus-hook`.
         pub fn all_hooks() -> impl Iterator<Item = &'static dyn Hooks> + Clone {
-            [$($vendor.hooks()),*].into_iter().flatten()
+            [$($(#[$gate])* Vendor::hooks(&$folder::$vendor)),*].into_iter().flatten()
         }
     };
 }
 
-registry![claude::Claude, codex::Codex, cursor::Cursor];
+with_registry!(define_vendors);
 
 /// Returns the vendor of an agent, if it is registered.
 pub fn of(agent: AgentKind) -> Option<VendorRef> {
@@ -99,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_registry_matches_the_ids_of_the_api() {
+    fn each_vendor_has_the_id_of_its_registry_line() {
         assert_eq!(all().map(|vendor| vendor.kind()).collect::<Vec<_>>(), AgentKind::ALL);
     }
 

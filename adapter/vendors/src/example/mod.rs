@@ -1,16 +1,22 @@
-//! A complete vendor for an invented agent, built from the public API of `nexus_vendors` alone.
+//! An invented agent, which proves that a vendor needs no code outside its folder.
+//!
+//! Only the feature `example-vendor` compiles it. The script `example-cli` plays the agent.
 
 mod driver;
+mod hooks;
+mod install;
 mod sessions;
 
-use nexus_contract::agents::{AgentKind, AgentName};
-use nexus_vendors::driver::Driver;
-use nexus_vendors::install::{Installer, Layout, McpJson};
-use nexus_vendors::sessions::SessionReader;
-use nexus_vendors::{EnvironmentRules, Info, ProcessPattern, Vendor};
+use nexus_contract::agents::AgentKind;
+
+use crate::driver::Driver;
+use crate::hooks::Hooks;
+use crate::install::Installer;
+use crate::sessions::SessionReader;
+use crate::{EnvironmentRules, Info, ProcessPattern, Vendor};
 
 static INFO: Info = Info {
-    kind: AgentKind::Unpublished(&AgentName { id: "example", name: "Example CLI" }),
+    kind: AgentKind::Example,
     home: ".example",
     home_variable: Some("EXAMPLE_HOME"),
     sessions_folder: "chats",
@@ -23,11 +29,7 @@ static INFO: Info = Info {
     environment: EnvironmentRules::own(&["EXAMPLE_"]),
 };
 
-static INSTALLER: McpJson = McpJson {
-    layout: Layout::servers("settings.json", ".example/settings.json"),
-    note: "restart Example CLI to load the MCP server",
-};
-
+/// The vendor.
 #[derive(Debug)]
 pub(crate) struct Example;
 
@@ -45,6 +47,10 @@ impl Vendor for Example {
     }
 
     fn installer(&self) -> &'static dyn Installer {
-        &INSTALLER
+        &install::ExampleInstaller
+    }
+
+    fn hooks(&self) -> Option<&'static dyn Hooks> {
+        Some(&hooks::ExampleHooks)
     }
 }

@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use nexus_contract::agents::Role;
-use nexus_vendors::sessions::files::{Entry, SessionFile, entries};
-use nexus_vendors::sessions::{Metadata, Record, SessionReader};
 use serde::Deserialize;
 
 use super::{Example, INFO};
+use crate::sessions::files::{Entry, SessionFile, entries};
+use crate::sessions::{Metadata, Record, SessionReader};
 
 pub(super) struct ExampleSessions;
 

@@ -2,8 +2,9 @@
 
 use std::ffi::OsString;
 
-use nexus_vendors::driver::{Driver, Event, Protocol, Turn};
 use serde_json::Value;
+
+use crate::driver::{Driver, Event, Protocol, Turn};
 
 #[derive(Debug)]
 pub(super) struct ExampleDriver;
