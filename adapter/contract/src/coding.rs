@@ -11,7 +11,7 @@ use crate::endpoints::EndpointView;
 use crate::http::Body;
 use crate::marks::is_false;
 use crate::rights::{GrantQuestion, Terms};
-use crate::{ApiError, ErrorCode, limits, schema};
+use crate::{ApiError, ErrorCode, limits, newer_agents, schema};
 
 /// `GET` the [`AgentsView`] of a machine. With `elsewhere=true`, its runs include those that the
 /// caller has started from it on other machines.
@@ -46,13 +46,16 @@ const NAME_CHARS_MAX: u32 = 120;
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct AgentsView {
     /// The programs.
+    #[serde(deserialize_with = "newer_agents::known_agents")]
     pub agents: Vec<Agent>,
     /// The models that were added to it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub endpoints: Vec<EndpointView>,
     /// The newest runs, newest first; of a long output only the end.
+    #[serde(deserialize_with = "newer_agents::known_entries")]
     pub runs: Vec<Run>,
     /// The caller's permissions on that machine.
+    #[serde(deserialize_with = "newer_agents::known_terms")]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub may: Vec<Terms>,
     /// The pending access requests there, if the caller may approve them remotely.

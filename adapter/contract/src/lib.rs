@@ -67,6 +67,7 @@ pub mod maintenance;
 pub mod marks;
 pub mod meetings;
 pub mod moving;
+pub mod newer_agents;
 pub mod principles;
 pub mod projects;
 pub mod receipts;

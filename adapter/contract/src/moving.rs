@@ -111,6 +111,7 @@ impl Body for CopyRequest {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopyList {
     /// The copies.
+    #[serde(deserialize_with = "crate::newer_agents::known_entries")]
     pub copies: Vec<CopyView>,
 }
 

@@ -6,16 +6,20 @@ use nexus_agents::sessions::Listing;
 use nexus_contract::ApiError;
 use nexus_contract::agents::Session;
 use nexus_contract::coding::SessionList;
+use nexus_contract::newer_agents::has_unknown_agent;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::Agents;
-use crate::protocol::{Question, Wanted};
+use crate::protocol::{self, Question, Wanted};
 
 /// Maximum number of sessions in one answer.
 pub(crate) const PAGE_MAX: usize = 500;
 /// Maximum number of unreadable sessions that a note names.
 const NAMED_MAX: usize = 10;
+/// Maximum number of entries of unknown agents that a list skips before it ends.
+const SKIPPED_MAX: usize = 20 * PAGE_MAX;
 
 /// One machine's answer to a list or a search.
 #[derive(Debug, Serialize, Deserialize)]
@@ -46,11 +50,13 @@ impl Agents {
     ) -> Result<(Vec<T>, Vec<String>), ApiError> {
         let name = machine.map_or_else(|| self.peers.name(), str::to_owned);
         let (mut found, wanted) = (Vec::new(), limit.saturating_add(1));
+        let mut skipped: usize = 0;
         loop {
-            let count = (wanted - found.len()).min(PAGE_MAX);
-            let question = question(found.len(), count);
+            // Pages grow with the number of skipped entries, to keep the number of requests low.
+            let count = (wanted - found.len()).saturating_add(skipped).min(PAGE_MAX);
+            let question = question(found.len() + skipped, count);
             let is_search = matches!(question, Question::Search { .. });
-            let page = match self.put::<Reply<T>>(by, machine, question, insists).await? {
+            let page = match self.put::<Reply<Value>>(by, machine, question, insists).await? {
                 Reply::Page(page) => page,
                 Reply::Plain(found) => {
                     let is_cut = is_search || (found.len() == PAGE_MAX && wanted > PAGE_MAX);
@@ -58,13 +64,16 @@ impl Agents {
                         "{name} runs an older nexus, which lists {PAGE_MAX} sessions and searches \
                          512 MiB at most: run `nexus upgrade` there"
                     );
+                    let found = protocol::read(Value::Array(found))?;
                     return Ok((found, is_cut.then_some(note).into_iter().collect()));
                 }
             };
             let is_last = page.found.len() < count;
-            found.extend(page.found);
-            if is_last || found.len() >= wanted {
-                return Ok((found, unreadable(&name, &page.unreadable).into_iter().collect()));
+            skipped += add_known(&mut found, page.found)?;
+            if is_last || found.len() >= wanted || skipped >= SKIPPED_MAX {
+                found.truncate(wanted);
+                let notes = [unreadable(&name, &page.unreadable), unknown_agents(&name, skipped)];
+                return Ok((found, notes.into_iter().flatten().collect()));
             }
         }
     }
@@ -88,6 +97,22 @@ impl Agents {
     }
 }
 
+/// Appends the entries whose agent this version knows. Returns the number of other entries.
+fn add_known<T: DeserializeOwned>(found: &mut Vec<T>, page: Vec<Value>) -> Result<usize, ApiError> {
+    let (unknown, known): (Vec<_>, Vec<_>) = page.into_iter().partition(has_unknown_agent);
+    found.extend(protocol::read::<Vec<T>>(Value::Array(known))?);
+    Ok(unknown.len())
+}
+
+fn unknown_agents(machine: &str, skipped: usize) -> Option<String> {
+    (skipped > 0).then(|| {
+        format!(
+            "{machine} has sessions of an agent that this version of nexus does not know: run \
+             `nexus upgrade` here to see them"
+        )
+    })
+}
+
 fn unreadable(machine: &str, sessions: &[String]) -> Option<String> {
     let named = sessions.iter().take(NAMED_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
     let others = match sessions.len().saturating_sub(NAMED_MAX) {
@@ -100,4 +125,19 @@ fn unreadable(machine: &str, sessions: &[String]) -> Option<String> {
              has a line over 16 MiB. Open the files there to see the rest"
         )
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn entries_of_unknown_agents_are_counted_and_skipped() {
+        let page = ["newer", "codex", "newer"].map(|agent| json!({"agent": agent}));
+        let mut found: Vec<Value> = Vec::new();
+        assert_eq!(add_known(&mut found, page.into()).unwrap(), 2);
+        assert_eq!(found, [json!({"agent": "codex"})]);
+    }
 }
