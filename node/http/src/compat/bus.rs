@@ -15,8 +15,10 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use axum::{Json, Router};
+use nexus_contract::{ApiError, Reason};
+use nexus_domain::rooms::gates::Gate;
 use nexus_node_config::Bus;
-use nexus_node_tools::messaging::bus::{Answer, Failure, Registry, text};
+use nexus_node_tools::messaging::bus::{Dispatch, Held, Registry, text};
 use nexus_rt::Jobs;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -87,6 +89,43 @@ struct Server {
     jobs: Jobs,
 }
 
+/// An error response in the form of 0xAgent.
+#[derive(Debug)]
+struct Refusal {
+    status: u16,
+    body: Value,
+}
+
+/// The body of a successful response, or an error response.
+type Answer = Result<Value, Refusal>;
+
+impl Refusal {
+    fn new(status: u16, message: &str) -> Self {
+        Self { status, body: json!({"error": message}) }
+    }
+}
+
+impl From<ApiError> for Refusal {
+    fn from(error: ApiError) -> Self {
+        let status = if error.is(Reason::NotAllowed) { 403 } else { error.status() };
+        Self::new(status, &error.to_string())
+    }
+}
+
+/// Returns the response to an envelope. 0xAgent reports a held message with an error status.
+fn dispatched(dispatch: Dispatch) -> Answer {
+    match dispatch {
+        Dispatch::Queued(body) => Ok(body),
+        Dispatch::Held(Held { gate, body }) => {
+            let status = match gate {
+                Gate::Repeated | Gate::Unread => 409,
+                Gate::Rate | Gate::Lapping | Gate::Cap => 429,
+            };
+            Err(Refusal { status, body })
+        }
+    }
+}
+
 async fn handle(
     State(server): State<Arc<Server>>,
     ConnectInfo(client): ConnectInfo<Client>,
@@ -100,7 +139,7 @@ async fn handle(
         // `arrival` needs the close. Besides, the client of 0xAgent leaves the answer to a POST
         // unread, and so never uses or closes that connection.
         Ok(body) => ([(CONNECTION, "close")], Json(body)).into_response(),
-        Err(Failure { status, body }) => {
+        Err(Refusal { status, body }) => {
             let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
             (status, Json(body)).into_response()
         }
@@ -112,8 +151,8 @@ impl Server {
         self.check(&parts.headers)?;
         let asked: Value = query::pairs(&parts.uri)?.into_iter().collect();
         let (registry, given) = (&self.registry, self.read(client, body));
-        let no_uploads = || Err(Failure::new(405, "Uploads not enabled"));
-        match (parts.method.as_str(), parts.uri.path()) {
+        let no_uploads = || Err(Refusal::new(405, "Uploads not enabled"));
+        let answer = match (parts.method.as_str(), parts.uri.path()) {
             ("POST", "/register") => registry.register(&given.await?).await,
             ("POST", "/unregister") => registry.unregister(&given.await?).await,
             ("GET", "/agents") => registry.agents().await,
@@ -124,36 +163,37 @@ impl Server {
             ("POST", "/channels/delete") => registry.delete(&given.await?).await,
             ("GET", "/channels") => registry.channels().await,
             ("GET", "/channels/members") => registry.members(&asked).await,
-            ("POST", "/relay") => registry.relay(&given.await?).await,
-            ("POST", "/broadcast") => registry.broadcast(&given.await?).await,
-            ("GET", "/poll") => self.poll(client, &asked).await,
+            ("POST", "/relay") => return dispatched(registry.relay(&given.await?).await?),
+            ("POST", "/broadcast") => return dispatched(registry.broadcast(&given.await?).await?),
+            ("GET", "/poll") => return self.poll(client, &asked).await,
             ("GET", "/metrics") => registry.metrics().await,
             ("POST", "/llm-calls") | ("GET", "/llm-calls/stats") => {
-                Err(Failure::new(405, "Ledger not enabled"))
+                return Err(Refusal::new(405, "Ledger not enabled"));
             }
-            ("POST", "/upload") => no_uploads(),
-            ("GET", path) if path.starts_with("/files/") => no_uploads(),
-            _ => Err(Failure::new(404, "Not found")),
-        }
+            ("POST", "/upload") => return no_uploads(),
+            ("GET", path) if path.starts_with("/files/") => return no_uploads(),
+            _ => return Err(Refusal::new(404, "Not found")),
+        };
+        Ok(answer?)
     }
 
     /// Checks the token, and keeps web pages out. A page can poll by a mere image, which has no
     /// `Origin`; but to loopback, called by its own name, browsers always send `Sec-Fetch-Site`.
-    fn check(&self, headers: &HeaderMap) -> Result<(), Failure> {
+    fn check(&self, headers: &HeaderMap) -> Result<(), Refusal> {
         if let Some(token) = &self.settings.token {
             let given = headers.get("x-bus-token");
             if !given.is_some_and(|given| constant_time_eq(given.as_bytes(), token.as_bytes())) {
-                return Err(Failure::new(401, "Unauthorized"));
+                return Err(Refusal::new(401, "Unauthorized"));
             }
         } else {
             let host =
                 host_of(headers.get(HOST).and_then(|it| it.to_str().ok()).unwrap_or_default());
             if host != "localhost" && !host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback()) {
-                return Err(Failure::new(403, "Foreign host: call localhost, or set busToken"));
+                return Err(Refusal::new(403, "Foreign host: call localhost, or set busToken"));
             }
         }
         if headers.contains_key(ORIGIN) || headers.contains_key("sec-fetch-site") {
-            return Err(Failure::new(403, "Web pages may not call the bus"));
+            return Err(Refusal::new(403, "Web pages may not call the bus"));
         }
         Ok(())
     }
@@ -163,10 +203,10 @@ impl Server {
         let _room = self.shared.bodies.admit(&body)?;
         let bytes = tokio::time::timeout(BODY_TIMEOUT, axum::body::to_bytes(body, BODY_BYTES_MAX))
             .await
-            .map_err(|_elapsed| Failure::new(408, "Body did not arrive"))?
-            .map_err(|_long| Failure::new(413, "Body too large: send at most 256 KiB"))?;
+            .map_err(|_elapsed| Refusal::new(408, "Body did not arrive"))?
+            .map_err(|_long| Refusal::new(413, "Body too large: send at most 256 KiB"))?;
         let given = serde_json::from_slice(&bytes).ok().filter(Value::is_object);
-        let given = given.ok_or_else(|| Failure::new(400, "Invalid JSON"))?;
+        let given = given.ok_or_else(|| Refusal::new(400, "Invalid JSON"))?;
         let sender = format!("bus:{:.64}{:.64}", text(&given, "from"), text(&given, "agentId"));
         self.shared.limiter.take(&sender, client.address.ip())?;
         Ok(given)

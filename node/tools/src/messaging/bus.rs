@@ -1,10 +1,12 @@
 //! 0xAgent's registry, implemented on conversations, rooms and direct messages (`ops/docs/bus.md`).
 //!
 //! This module has the agent directory and the channels. `sending` handles outgoing envelopes,
-//! `polling` delivers incoming ones, `envelopes` builds them, and `names` maps names to ids.
-//! Requests that change nothing are not written, so a heartbeat costs no log entry.
+//! `polling` delivers incoming ones, `envelopes` builds them, `names` maps names to ids, and
+//! `errors` builds errors. Requests that change nothing are not written, so a heartbeat costs no
+//! log entry.
 
 mod envelopes;
+mod errors;
 mod names;
 mod polling;
 mod sending;
@@ -12,6 +14,7 @@ mod sending;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use errors::{not_found, unavailable, write_failed};
 use names::{DEFAULT, GATEWAY};
 use nexus_contract::ApiError;
 use nexus_domain::bus::{self, Agent};
@@ -23,7 +26,7 @@ use nexus_domain::rooms::gates::Gate;
 use nexus_domain::{Command, Fault, MeetingCommand, Reply, rooms, tally};
 use nexus_node_core::caller::{Caller, CallerState, display_name};
 use nexus_node_core::{Call, Context};
-use nexus_raft::{ProposeError, View};
+use nexus_raft::View;
 use polling::Seat;
 use serde_json::{Value, json};
 
@@ -35,58 +38,25 @@ pub struct Registry {
     seats: Mutex<BTreeMap<String, Arc<Seat>>>,
 }
 
-/// An error response.
+/// The result of a request.
+pub type Answer = Result<Value, ApiError>;
+
+/// A message that a room's rate limit or loop protection did not let through.
 #[derive(Debug)]
-pub struct Failure {
-    /// Its HTTP status.
-    pub status: u16,
-    /// Its body.
+pub struct Held {
+    /// The rule that held it.
+    pub gate: Gate,
+    /// The response to the sender.
     pub body: Value,
 }
 
-/// The result of a request.
-pub type Answer = Result<Value, Failure>;
-
-impl Failure {
-    /// Creates an error in the form of 0xAgent.
-    pub fn new(status: u16, error: &str) -> Self {
-        Self { status, body: json!({"error": error}) }
-    }
-
-    /// Returns whether a retry would fail too.
-    fn is_final(&self) -> bool {
-        self.status < 500
-    }
-}
-
-impl From<ApiError> for Failure {
-    fn from(error: ApiError) -> Self {
-        Self::new(error.status(), &error.to_string())
-    }
-}
-
-impl From<ProposeError> for Failure {
-    fn from(error: ProposeError) -> Self {
-        let status = match &error {
-            ProposeError::Rejected(refusal) => match refusal.code() {
-                "invalid_arguments" => 400,
-                "forbidden" => 403,
-                "not_found" => 404,
-                "conflict" | "full" => 409,
-                _ => 503,
-            },
-            ProposeError::TooLarge { .. } => 413,
-            ProposeError::Unknown { .. } => {
-                return Self::new(503, "Outcome unknown: send it again with the same id");
-            }
-            ProposeError::NoQuorum { .. }
-            | ProposeError::Busy { .. }
-            | ProposeError::Stopping
-            | ProposeError::DiskFull { .. }
-            | ProposeError::Fatal(_) => 503,
-        };
-        Self::new(status, &error.to_string())
-    }
+/// The result of sending an envelope.
+#[derive(Debug)]
+pub enum Dispatch {
+    /// The envelope was accepted, with this response.
+    Queued(Value),
+    /// The envelope was held.
+    Held(Held),
 }
 
 impl Registry {
@@ -98,7 +68,7 @@ impl Registry {
     /// `POST /register`.
     ///
     /// # Errors
-    /// A failure in the registry's format.
+    /// If the id, URL or card is invalid, or no majority answers.
     pub async fn register(&self, given: &Value) -> Answer {
         let id = names::conversation(text(given, "agentId"))?;
         let card = given.get("card").filter(|card| !card.is_null()).map(Value::to_string);
@@ -114,7 +84,7 @@ impl Registry {
     /// `POST /unregister`.
     ///
     /// # Errors
-    /// A failure in the registry's format.
+    /// If the id is invalid, or no majority answers.
     pub async fn unregister(&self, given: &Value) -> Answer {
         let id = names::conversation(text(given, "agentId"))?;
         if self.look_up(&id).await?.0.is_some() {
@@ -127,7 +97,7 @@ impl Registry {
     /// `GET /agents`.
     ///
     /// # Errors
-    /// A failure in the registry's format.
+    /// If no majority answers.
     pub async fn agents(&self) -> Answer {
         self.read(|view| {
             let mut agents = Vec::new();
@@ -152,17 +122,17 @@ impl Registry {
     /// `GET /resolve`.
     ///
     /// # Errors
-    /// A failure in the registry's format.
+    /// If the agent is not registered, or no majority answers.
     pub async fn resolve(&self, given: &Value) -> Answer {
         let id = names::conversation(text(given, "agentId")).unwrap_or_default();
         let agent = self.read(|view| bus::agent(view, &id)).await?;
-        agent.map(|it| json!({"url": it.url})).ok_or_else(|| Failure::new(404, "Agent not found"))
+        agent.map(|it| json!({"url": it.url})).ok_or_else(|| not_found("Agent not found"))
     }
 
     /// `POST /channels/create`.
     ///
     /// # Errors
-    /// A failure in the registry's format.
+    /// If a name is invalid, or no majority answers.
     pub async fn create(&self, given: &Value) -> Answer {
         let (channel, agent) = (text(given, "channel"), text(given, "agentId"));
         names::check_channel(channel)?;
@@ -178,7 +148,7 @@ impl Registry {
     /// `POST /channels/join`.
     ///
     /// # Errors
-    /// A failure in the registry's format.
+    /// If the id is invalid, the channel does not exist, or no majority answers.
     pub async fn join(&self, given: &Value) -> Answer {
         let channel = text(given, "channel");
         self.members_of(channel).await?;
@@ -189,7 +159,7 @@ impl Registry {
     /// `POST /channels/leave`.
     ///
     /// # Errors
-    /// A failure in the registry's format.
+    /// If the id is invalid, or no majority answers.
     pub async fn leave(&self, given: &Value) -> Answer {
         let id = names::conversation(text(given, "agentId"))?;
         let meeting = names::room(text(given, "channel"));
@@ -202,11 +172,11 @@ impl Registry {
     /// `POST /channels/delete`.
     ///
     /// # Errors
-    /// A failure in the registry's format.
+    /// If the channel is the default one, or no majority answers.
     pub async fn delete(&self, given: &Value) -> Answer {
         let channel = channel_in(given);
         if channel == DEFAULT {
-            return Err(Failure::new(400, "Cannot delete default channel"));
+            return Err(ApiError::invalid("Cannot delete default channel"));
         }
         let is_there = self.read(|view| members(view, channel)).await?.is_some();
         if is_there {
@@ -218,7 +188,7 @@ impl Registry {
     /// `GET /channels`.
     ///
     /// # Errors
-    /// A failure in the registry's format.
+    /// If no majority answers.
     pub async fn channels(&self) -> Answer {
         self.read(|view| {
             let open = rooms::list(view)?;
@@ -236,7 +206,7 @@ impl Registry {
     /// `GET /channels/members`.
     ///
     /// # Errors
-    /// A failure in the registry's format.
+    /// If the channel does not exist, or no majority answers.
     pub async fn members(&self, given: &Value) -> Answer {
         let channel = channel_in(given);
         let ids = self.members_of(channel).await?;
@@ -247,11 +217,11 @@ impl Registry {
     /// `GET /metrics`.
     ///
     /// # Errors
-    /// A failure in the registry's format.
+    /// If no majority answers.
     pub async fn metrics(&self) -> Answer {
         let all = self.read(|view| tally::all(view)).await?;
         let count = |name: &str| all.get(name).copied().unwrap_or_default();
-        let of_gate = |gate: Gate| Some((names::reason(gate).1, all.get(gate.counter())?));
+        let of_gate = |gate: Gate| Some((names::reason(gate), all.get(gate.counter())?));
         let held: BTreeMap<_, _> = Gate::ALL.into_iter().filter_map(of_gate).collect();
         Ok(json!({
             "broadcasts": count("bus_broadcasts"),
@@ -267,13 +237,13 @@ impl Registry {
         names::agent(id).unwrap_or_else(|| display_name(&self.context, id))
     }
 
-    async fn members_of(&self, channel: &str) -> Result<Vec<String>, Failure> {
+    async fn members_of(&self, channel: &str) -> Result<Vec<String>, ApiError> {
         let found = self.read(|view| members(view, channel)).await?;
-        found.ok_or_else(|| Failure::new(404, "Channel not found"))
+        found.ok_or_else(|| not_found("Channel not found"))
     }
 
     /// Records activity. Returns the agent, and whether the state has it listening on this node.
-    async fn look_up(&self, id: &str) -> Result<(Option<Agent>, bool), Failure> {
+    async fn look_up(&self, id: &str) -> Result<(Option<Agent>, bool), ApiError> {
         self.hear(id);
         let (agent, row) =
             self.read(|view| Ok((bus::agent(view, id)?, caller_row(view, id)?))).await?;
@@ -282,7 +252,7 @@ impl Registry {
     }
 
     /// Moves an agent's home to this node if needed. Returns whether the agent is registered.
-    async fn attend(&self, id: &str) -> Result<bool, Failure> {
+    async fn attend(&self, id: &str) -> Result<bool, ApiError> {
         let (Some(agent), is_settled) = self.look_up(id).await? else { return Ok(false) };
         if !is_settled {
             self.arrive(id, agent.url, agent.card).await?;
@@ -290,13 +260,13 @@ impl Registry {
         Ok(true)
     }
 
-    async fn arrive(&self, id: &str, url: String, card: Option<String>) -> Result<(), Failure> {
+    async fn arrive(&self, id: &str, url: String, card: Option<String>) -> Result<(), ApiError> {
         let name = nexus_domain::names::clean(&self.name_of(id));
         self.write(id, Command::Bus(BusCommand::Arrive { name, url, card })).await.map(drop)
     }
 
     /// Adds an agent to a channel. An unknown agent is registered first, so that it can be evicted.
-    async fn enter(&self, id: &str, channel: &str) -> Result<(), Failure> {
+    async fn enter(&self, id: &str, channel: &str) -> Result<(), ApiError> {
         if !self.attend(id).await? {
             self.arrive(id, String::new(), None).await?;
         }
@@ -311,19 +281,20 @@ impl Registry {
     async fn read<T: Send>(
         &self,
         query: impl FnOnce(&View<'_>) -> Result<T, Fault> + Send,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, ApiError> {
         let fresh = self.context.read(query).await?;
         if fresh.stale.is_some() {
-            return Err(Failure::new(503, "No majority of the cluster answers: try again"));
+            return Err(unavailable("No majority of the cluster answers: try again"));
         }
         Ok(fresh.value)
     }
 
-    async fn write(&self, id: &str, command: Command) -> Result<Reply, Failure> {
+    async fn write(&self, id: &str, command: Command) -> Result<Reply, ApiError> {
         let client = if id == GATEWAY { Client::Instance } else { Client::Other };
         let caller = Caller { id: id.to_owned(), client, incarnation: None, cwd: String::new() };
         let call = Call::new("bus", CallerState::Known(caller));
-        Ok(Box::pin(self.context.try_propose(&call, None, &command)).await??.reply)
+        let outcome = Box::pin(self.context.try_propose(&call, None, &command)).await?;
+        Ok(outcome.map_err(write_failed)?.reply)
     }
 }
 

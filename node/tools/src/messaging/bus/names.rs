@@ -1,14 +1,13 @@
 //! Maps the free-form agent and channel names of the bus to conversation and room ids.
 
 use data_encoding::HEXLOWER;
+use nexus_contract::ApiError;
 use nexus_domain::bus::PREFIX;
 use nexus_domain::meetings::Meeting;
 use nexus_domain::rooms::gates::Gate;
 use nexus_domain::{chat, limits, rooms};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use sha2::{Digest as _, Sha256};
-
-use super::Failure;
 
 /// The channel that always exists.
 pub(super) const DEFAULT: &str = "default";
@@ -25,14 +24,14 @@ const AGENT_BYTES_MAX: usize = 64;
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'@');
 
 /// Returns the id of an agent's conversation.
-pub(super) fn conversation(agent: &str) -> Result<String, Failure> {
+pub(super) fn conversation(agent: &str) -> Result<String, ApiError> {
     if agent.is_empty() {
-        return Err(Failure::new(400, "Missing agentId"));
+        return Err(ApiError::invalid("Missing agentId"));
     }
     if agent.len() > AGENT_BYTES_MAX || [GATEWAY, EVERYBODY, chat::CLUSTER].contains(&agent) {
         let rule =
             "Invalid agentId: give at most 64 bytes, and not web-gateway, broadcast or n2n-nexus";
-        return Err(Failure::new(400, rule));
+        return Err(ApiError::invalid(rule));
     }
     Ok(format!("{PREFIX}{}", utf8_percent_encode(agent, ESCAPED)).replace('%', "="))
 }
@@ -44,12 +43,12 @@ pub(super) fn agent(conversation: &str) -> Option<String> {
 }
 
 /// Checks the name of a new channel, which becomes the topic of its room.
-pub(super) fn check_channel(channel: &str) -> Result<(), Failure> {
+pub(super) fn check_channel(channel: &str) -> Result<(), ApiError> {
     if channel.trim().is_empty() {
-        return Err(Failure::new(400, "Missing channel"));
+        return Err(ApiError::invalid("Missing channel"));
     }
     if channel.chars().count() > limits::TOPIC_CHARS_MAX || channel.contains(char::is_control) {
-        return Err(Failure::new(400, "Invalid channel: give at most 200 characters on one line"));
+        return Err(ApiError::invalid("Invalid channel: give at most 200 characters on one line"));
     }
     Ok(())
 }
@@ -70,13 +69,13 @@ pub(super) fn channel(meeting: &Meeting) -> &str {
     if room(&meeting.topic) == meeting.id { &meeting.topic } else { &meeting.id }
 }
 
-/// Returns the status and the reason with which a gate holds a message.
-pub(super) fn reason(gate: Gate) -> (u16, &'static str) {
+/// Returns the name that the bus has for a gate.
+pub(super) fn reason(gate: Gate) -> &'static str {
     match gate {
-        Gate::Rate => (429, "rate"),
-        Gate::Repeated => (409, "verbatim"),
-        Gate::Unread => (409, "freshness"),
-        Gate::Lapping => (429, "lapping"),
-        Gate::Cap => (429, "hard_cap"),
+        Gate::Rate => "rate",
+        Gate::Repeated => "verbatim",
+        Gate::Unread => "freshness",
+        Gate::Lapping => "lapping",
+        Gate::Cap => "hard_cap",
     }
 }

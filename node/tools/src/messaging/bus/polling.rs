@@ -7,6 +7,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use nexus_contract::ApiError;
 use nexus_domain::command::BusCommand;
 use nexus_domain::command::bus::Marks;
 use nexus_domain::conversations::caller_row;
@@ -16,7 +17,8 @@ use serde_json::Value;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
-use super::{Failure, Registry, envelopes, names, text};
+use super::errors::{is_final, unavailable, write_failed};
+use super::{Registry, envelopes, names, text};
 
 /// The silence after which an agent is evicted, not counting time in which this node is off or
 /// asleep.
@@ -50,8 +52,8 @@ impl Registry {
     /// `GET /poll`: returns the envelopes, and what to acknowledge once they have arrived.
     ///
     /// # Errors
-    /// A failure in the registry's format.
-    pub async fn poll(&self, given: &Value) -> Result<(Vec<Value>, Option<Handed>), Failure> {
+    /// If the id is invalid, an earlier poll is still running, or no majority answers.
+    pub async fn poll(&self, given: &Value) -> Result<(Vec<Value>, Option<Handed>), ApiError> {
         let id = names::conversation(text(given, "agentId"))?;
         if !self.attend(&id).await? {
             return Ok((Vec::new(), None));
@@ -65,8 +67,8 @@ impl Registry {
     pub async fn acknowledge(&self, handed: Handed) {
         let Handed { id, marks, mut turn } = handed;
         *turn = Some(marks);
-        if let Err(failure) = self.write_owed(&id, &mut turn).await {
-            tracing::debug!(id, "bus: acknowledged later: {}", failure.body);
+        if let Err(error) = self.write_owed(&id, &mut turn).await {
+            tracing::debug!(id, "bus: acknowledged later: {error}");
         }
     }
 
@@ -81,8 +83,8 @@ impl Registry {
         loop {
             tokio::time::sleep(SWEEP_INTERVAL).await;
             self.settle().await;
-            if let Err(failure) = self.evict().await {
-                tracing::debug!("bus: evicted later: {}", failure.body);
+            if let Err(error) = self.evict().await {
+                tracing::debug!("bus: evicted later: {error}");
             }
         }
     }
@@ -103,18 +105,18 @@ impl Registry {
     }
 
     /// Locks an agent's cursors, once the log has all of this node's deliveries to the agent.
-    pub(super) async fn turn(&self, id: &str) -> Result<Turn, Failure> {
+    pub(super) async fn turn(&self, id: &str) -> Result<Turn, ApiError> {
         let free = Arc::clone(&self.seat(id).owed).lock_owned();
-        let late = |_elapsed| Failure::new(503, "An earlier poll is under way: try again");
+        let late = |_elapsed| unavailable("An earlier poll is under way: try again");
         let mut turn = tokio::time::timeout(LOCK_TIMEOUT, free).await.map_err(late)?;
         self.write_owed(id, &mut turn).await?;
         Ok(turn)
     }
 
-    async fn write_owed(&self, id: &str, turn: &mut Turn) -> Result<(), Failure> {
+    async fn write_owed(&self, id: &str, turn: &mut Turn) -> Result<(), ApiError> {
         let Some(marks) = Option::clone(turn) else { return Ok(()) };
         let outcome = self.write(id, Command::Bus(BusCommand::Acknowledge(marks))).await;
-        if outcome.as_ref().err().is_none_or(Failure::is_final) {
+        if outcome.as_ref().err().is_none_or(is_final) {
             **turn = None;
         }
         outcome.map(drop)
@@ -126,7 +128,7 @@ impl Registry {
         Arc::clone(nexus_rt::lock(&self.seats).entry(id.to_owned()).or_insert_with(new))
     }
 
-    async fn evict(&self) -> Result<(), Failure> {
+    async fn evict(&self) -> Result<(), ApiError> {
         let cluster = &self.context.cluster;
         let look = self.read(|view| {
             let mut rows = Vec::new();
@@ -144,9 +146,8 @@ impl Registry {
             if silence > SILENCE_MAX {
                 // If it has turned to another node meanwhile, the log refuses this.
                 let command = Command::Bus(BusCommand::Depart { is_evicted: true });
-                cluster
-                    .propose(Request { actor: Actor::Caller(row.id), id: None, command })
-                    .await?;
+                let request = Request { actor: Actor::Caller(row.id), id: None, command };
+                cluster.propose(request).await.map_err(write_failed)?;
             }
         }
         Ok(())

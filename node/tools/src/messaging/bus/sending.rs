@@ -4,6 +4,7 @@
 //! or the decision and round, come from that message, so a late response changes nothing.
 
 use nexus_contract::text::remove_terminal_codes;
+use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::board::{Evidence, Move, When};
 use nexus_domain::command::bus::Deed;
 use nexus_domain::command::{BusCommand, DecisionCommand, ReminderCommand, Room};
@@ -14,8 +15,9 @@ use nexus_domain::{Command, MailCommand, Reply, bus};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
+use super::errors::{forbidden, is_final, not_found};
 use super::names::{self, EVERYBODY, GATEWAY, LETTER};
-use super::{Answer, Failure, Registry, channel_in, cut, envelopes, text, with};
+use super::{Answer, Dispatch, Held, Registry, channel_in, cut, envelopes, text, with};
 
 /// Shown in place of an answer without text.
 const EMPTY_ANSWER: &str = "(empty answer)";
@@ -37,60 +39,62 @@ impl Registry {
     /// `POST /broadcast`.
     ///
     /// # Errors
-    /// A failure in the registry's format.
-    pub async fn broadcast(&self, envelope: &Value) -> Answer {
+    /// If the envelope is invalid, its sender is not in the channel, or no majority answers.
+    pub async fn broadcast(&self, envelope: &Value) -> Result<Dispatch, ApiError> {
         let sent = self.admit(envelope).await?;
         if is_true(&sent.payload, "online") && sent.payload.get("text").is_none() {
             // Otherwise an agent's start-up greeting would use up its turn in the round.
-            return Ok(json!({"queued": 0}));
+            return Ok(Dispatch::Queued(json!({"queued": 0})));
         }
         let deed =
             Deed::Say { room: sent.room(), text: sent.words(), envelope: Some(sent.kept()?) };
         drop(self.turn(&sent.from).await?);
         let reply = self.act(&sent, deed).await?;
-        self.check_passed(&sent, reply).await?;
-        Ok(json!({"queued": sent.members.len().saturating_sub(1)}))
+        Ok(match self.held(&sent, reply).await? {
+            Some(held) => Dispatch::Held(held),
+            None => Dispatch::Queued(json!({"queued": sent.members.len().saturating_sub(1)})),
+        })
     }
 
     /// `POST /relay`.
     ///
     /// # Errors
-    /// A failure in the registry's format.
-    pub async fn relay(&self, envelope: &Value) -> Answer {
+    /// If the envelope is invalid, either party is not in the channel, or no majority answers.
+    pub async fn relay(&self, envelope: &Value) -> Result<Dispatch, ApiError> {
         let to = text(envelope, "to");
         if to.is_empty() || to == EVERYBODY {
-            return Err(Failure::new(400, "Invalid target"));
+            return Err(ApiError::invalid("Invalid target"));
         }
         let sent = self.admit(envelope).await?;
-        match (to, text(envelope, "type"), text(&sent.payload, "kind")) {
+        let held = match (to, text(envelope, "type"), text(&sent.payload, "kind")) {
             (GATEWAY, "response", _) => self.respond(&sent).await?,
-            (GATEWAY, "request", "reminder") => self.remind(&sent).await?,
+            (GATEWAY, "request", "reminder") => self.remind(&sent).await.map(|()| None)?,
             (GATEWAY, "event", "chat") => self.say(&sent, sent.room()).await?,
             // The gateway of 0xAgent ignores these, too.
-            (GATEWAY, ..) => {}
-            _ => self.mail(&sent, to).await?,
-        }
-        Ok(json!({"queued": true}))
+            (GATEWAY, ..) => None,
+            _ => self.mail(&sent, to).await.map(|()| None)?,
+        };
+        Ok(held.map_or_else(|| Dispatch::Queued(json!({"queued": true})), Dispatch::Held))
     }
 
-    async fn admit<'a>(&self, envelope: &'a Value) -> Result<Sent<'a>, Failure> {
+    async fn admit<'a>(&self, envelope: &'a Value) -> Result<Sent<'a>, ApiError> {
         let members = self.members_of(channel_in(envelope)).await?;
         let from = names::conversation(text(envelope, "from")).unwrap_or_default();
         if !members.contains(&from) || !self.attend(&from).await? {
-            return Err(Failure::new(403, "Sender not in channel"));
+            return Err(forbidden("Sender not in channel"));
         }
         let mut payload = envelope.get("payload").cloned().unwrap_or_default();
         remove_control_characters(&mut payload);
         if is_true(&payload, "human") {
-            return Err(Failure::new(403, "An agent is not human: people speak through nexus"));
+            return Err(forbidden("An agent is not human: people speak through nexus"));
         }
         Ok(Sent { envelope, payload, from, members })
     }
 
-    async fn mail(&self, sent: &Sent<'_>, to: &str) -> Result<(), Failure> {
+    async fn mail(&self, sent: &Sent<'_>, to: &str) -> Result<(), ApiError> {
         let agent = names::conversation(to).ok().filter(|id| sent.members.contains(id));
         let named = || sent.members.iter().find(|id| *id == to || self.name_of(id) == to).cloned();
-        let to = agent.or_else(named).ok_or_else(|| Failure::new(403, "Target not in channel"))?;
+        let to = agent.or_else(named).ok_or_else(|| forbidden("Target not in channel"))?;
         let expects_reply = text(sent.envelope, "type") == "request";
         let text = if to.starts_with(bus::PREFIX) { sent.kept()? } else { sent.words() };
         let send =
@@ -98,11 +102,11 @@ impl Registry {
         self.act(sent, Deed::Mail(send)).await.map(drop)
     }
 
-    async fn respond(&self, sent: &Sent<'_>) -> Result<(), Failure> {
+    async fn respond(&self, sent: &Sent<'_>) -> Result<Option<Held>, ApiError> {
         let named = text(sent.envelope, "correlationId").strip_prefix(LETTER);
         let message = named.and_then(|id| id.parse().ok()).unwrap_or_default();
         let letter = self.read(|view| mail::message(view, &sent.from, message)).await?;
-        let unknown = || Failure::new(404, "Request not found");
+        let unknown = || not_found("Request not found");
         let (letter, payload) = (letter.ok_or_else(unknown)?.envelope, &sent.payload);
         let deed = match letter.subject {
             Some(Subject::Mention(room, _)) => return self.say(sent, room).await,
@@ -115,7 +119,7 @@ impl Registry {
                 Deed::Move { task, epoch: None, text, what }
             }
             // The agent abstains.
-            Some(Subject::Vote(..)) if text(payload, "option").is_empty() => return Ok(()),
+            Some(Subject::Vote(..)) if text(payload, "option").is_empty() => return Ok(None),
             Some(Subject::Vote(decision, round)) => {
                 let option = text(payload, "option").to_owned();
                 let why = cut(text(payload, "rationale"), team::LINE_CHARS_MAX);
@@ -137,12 +141,12 @@ impl Registry {
                 })
             }
         };
-        self.act(sent, deed).await.map(drop)
+        self.act(sent, deed).await.map(|_reply| None)
     }
 
     /// Posts a response. Agents never resend one, so it is retried if it is held for unread
     /// messages.
-    async fn say(&self, sent: &Sent<'_>, room: Room) -> Result<(), Failure> {
+    async fn say(&self, sent: &Sent<'_>, room: Room) -> Result<Option<Held>, ApiError> {
         let deed = Deed::Say { room, text: sent.words(), envelope: None };
         drop(self.turn(&sent.from).await?);
         let mut reply = self.act(sent, deed.clone()).await?;
@@ -153,15 +157,15 @@ impl Registry {
             }
             reply = self.act(sent, deed.clone()).await?;
         }
-        self.check_passed(sent, reply).await
+        self.held(sent, reply).await
     }
 
-    async fn remind(&self, sent: &Sent<'_>) -> Result<(), Failure> {
+    async fn remind(&self, sent: &Sent<'_>) -> Result<(), ApiError> {
         let now = self.context.clock.wall_millis();
         let payload = match self.set_reminder(sent, now).await {
             Ok(reminder) => json!({"ok": true, "reminder": reminder}),
-            Err(failure) if failure.is_final() => with(failure.body, "ok", false.into()),
-            Err(failure) => return Err(failure),
+            Err(error) if is_final(&error) => json!({"error": error.to_string(), "ok": false}),
+            Err(error) => return Err(error),
         };
         let id = format!("{GATEWAY}-answer-{}", text(sent.envelope, "id"));
         let answer = envelopes::event(&id, &sent.from, channel_in(sent.envelope), now, &payload);
@@ -176,11 +180,11 @@ impl Registry {
         let (agent, prompt) = (text(&sent.payload, "agent"), text(&sent.payload, "prompt"));
         let millis = sent.payload.get("at").and_then(Value::as_u64);
         let millis =
-            millis.ok_or_else(|| Failure::new(400, "at: must be milliseconds since 1970"))?;
+            millis.ok_or_else(|| ApiError::invalid("at: must be milliseconds since 1970"))?;
         let (to, at) = (Some(names::conversation(agent)?), When { millis, is_from_now: false });
         let set = ReminderCommand::Set { to, text: prompt.to_owned(), at };
         let Reply::Numbered { id } = self.act(sent, Deed::Remind(set)).await? else {
-            return Err(Failure::new(409, "id: was used for another envelope"));
+            return Err(ApiError::new(ErrorCode::Conflict, "id: was used for another envelope"));
         };
         Ok(json!({
             "id": format!("rem-{id:08x}"),
@@ -193,15 +197,15 @@ impl Registry {
         }))
     }
 
-    async fn act(&self, sent: &Sent<'_>, deed: Deed) -> Result<Reply, Failure> {
+    async fn act(&self, sent: &Sent<'_>, deed: Deed) -> Result<Reply, ApiError> {
         let id = text(sent.envelope, "id").to_owned();
         self.write(&sent.from, Command::Bus(BusCommand::Send { id, hash: sent.hash(), deed })).await
     }
 
-    async fn check_passed(&self, sent: &Sent<'_>, reply: Reply) -> Result<(), Failure> {
-        let Reply::Held { gate, room, unread } = reply else { return Ok(()) };
-        let (status, reason) = names::reason(gate);
-        let mut body = json!({"held": true, "reason": reason});
+    /// Returns the response for a message that the log held, or `None` if the log accepted it.
+    async fn held(&self, sent: &Sent<'_>, reply: Reply) -> Result<Option<Held>, ApiError> {
+        let Reply::Held { gate, room, unread } = reply else { return Ok(None) };
+        let mut body = json!({"held": true, "reason": names::reason(gate)});
         if gate == Gate::Unread {
             let unseen =
                 self.read(|view| envelopes::unseen(view, &room, unread, &sent.from)).await?;
@@ -209,7 +213,7 @@ impl Registry {
             let token = format!("shown-{}", unread.upto);
             body = with(with(body, "unseen", unseen), "token", token.into());
         }
-        Err(Failure { status, body })
+        Ok(Some(Held { gate, body }))
     }
 }
 
@@ -233,7 +237,7 @@ impl Sent<'_> {
 
     /// Returns the envelope to store for other bus agents. An oversized response is truncated,
     /// because agents never resend one.
-    fn kept(&self) -> Result<String, Failure> {
+    fn kept(&self) -> Result<String, ApiError> {
         let mut kept = with(self.envelope.clone(), "channel", channel_in(self.envelope).into());
         if text(self.envelope, "type") == "response" {
             let over = excess(&kept.to_string());
@@ -244,7 +248,10 @@ impl Sent<'_> {
         }
         let kept = kept.to_string();
         if excess(&kept) > 0 {
-            return Err(Failure::new(413, "Message too large: send at most 32,000 characters"));
+            return Err(ApiError::new(
+                ErrorCode::TooLarge,
+                "Message too large: send at most 32,000 characters",
+            ));
         }
         Ok(kept)
     }
@@ -259,14 +266,14 @@ impl Sent<'_> {
 }
 
 /// Converts the response to a task into a board action.
-fn delivery(task: u64, epoch: u64, payload: &Value) -> Result<Deed, Failure> {
+fn delivery(task: u64, epoch: u64, payload: &Value) -> Result<Deed, ApiError> {
     let what = match text(payload, "action") {
         "submit" => {
             let output = cut(text(payload, "evidence"), team::OUTPUT_CHARS_MAX);
             Move::HandIn(Evidence { output, ..Evidence::default() })
         }
         "failed" => Move::Release,
-        _ => return Err(Failure::new(400, "Invalid action: give submit or failed")),
+        _ => return Err(ApiError::invalid("Invalid action: give submit or failed")),
     };
     let text = cut(text(payload, "error"), team::NOTE_CHARS_MAX);
     Ok(Deed::Move { task, epoch: Some(epoch), text, what })
