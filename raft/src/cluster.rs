@@ -17,9 +17,8 @@ use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::{broadcast, watch};
 
 use crate::calls::propose::{Committed, ProposeError, Request};
-use crate::calls::questions::AskError;
 use crate::calls::read::{Fresh, ReadError};
-use crate::core::answers::Answers;
+use crate::core::answers::{Answers, AskError};
 use crate::core::{CertificateLife, Core};
 use crate::identity::{Fingerprint, InviteCode, InviteRole};
 use crate::jobs::{duties, renewal, upkeep};

@@ -40,13 +40,12 @@ mod wire;
 
 pub use calls::outage::how_to_follow;
 pub use calls::propose::{Committed, ProposeError, Request};
-pub use calls::questions::AskError;
 pub use calls::read::{Fresh, ReadError, Stale};
 pub use calls::request_ids::request_id;
 pub use cluster::pace::Slowest;
 pub use cluster::{Cluster, DigestAt, DigestReport, Invitation, Storage};
 pub use core::CertificateLife;
-pub use core::answers::Answers;
+pub use core::answers::{Answers, AskError};
 pub use identity::{InviteCode, InviteError, InviteRole};
 pub use messages::status::{Difference, MemberRole, MemberState, MemberStatus, Status};
 pub use nexus_domain::command::{Role, Timing};

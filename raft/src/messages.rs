@@ -2,6 +2,7 @@
 //!
 //! `network` sends them, and `server` answers them.
 
+pub(crate) mod legacy;
 pub(crate) mod status;
 
 use bytes::Bytes;
@@ -193,6 +194,10 @@ pub(crate) enum Answer {
         /// True if the same request may be retried.
         #[n(1)]
         again: bool,
+        /// True if the node does not know an application call. Older nodes send `None`: see
+        /// [`legacy`].
+        #[n(2)]
+        is_unsupported: Option<bool>,
     },
     /// The answer to a join.
     #[n(11)]
@@ -558,5 +563,10 @@ impl From<TransferLeaderRequest<TypeConfig>> for Call {
 
 /// Returns the answer to a call that failed and may be sent again.
 pub(crate) fn failed(text: impl ToString) -> Answer {
-    Answer::Failed { text: text.to_string(), again: true }
+    Answer::Failed { text: text.to_string(), again: true, is_unsupported: Some(false) }
+}
+
+/// Returns the answer to a call that would fail again.
+pub(crate) fn failed_permanently(text: String) -> Answer {
+    Answer::Failed { text, again: false, is_unsupported: Some(false) }
 }

@@ -15,6 +15,7 @@ use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest};
 use crate::core::Core;
 use crate::messages::{
     Answer, Call, JoinAnswer, JoinRequest, KIND_APPEND, WireAppend, WireStreamAnswer, failed,
+    failed_permanently,
 };
 use crate::snapshot::manifest::Manifest;
 use crate::transport::{
@@ -179,7 +180,7 @@ impl Core {
                     return Answer::Installed { vote: higher };
                 }
                 if let Err(text) = self.snapshot_fits(&manifest, vote) {
-                    return Answer::Failed { text, again: false };
+                    return failed_permanently(text);
                 }
                 let own = self.snapshots.newest_folder();
                 let id = manifest.id();
@@ -216,12 +217,12 @@ impl Core {
                 // The log that follows the snapshot would stop this node as well.
                 tracing::error!("snapshot: {text}");
                 self.progress.stop_node(&text);
-                return Answer::Failed { text, again: false };
+                return failed_permanently(text);
             }
             Err(error) => return failed(error),
         };
         if let Err(text) = self.snapshot_fits(folder.manifest(), vote.into()) {
-            return Answer::Failed { text, again: false };
+            return failed_permanently(text);
         }
         let meta = match folder.manifest().meta() {
             Ok(meta) => meta,
@@ -330,7 +331,7 @@ impl Core {
 fn unexpected(call: &Call) -> Answer {
     let name = format!("{call:?}");
     let name = name.split([' ', '(', '{']).next().unwrap_or_default().to_owned();
-    Answer::Failed { text: format!("{name} does not belong on this lane"), again: false }
+    failed_permanently(format!("{name} does not belong on this lane"))
 }
 
 /// Serves the append stream of a leader: requests in, answers out, in order.

@@ -9,8 +9,7 @@ use futures::future::BoxFuture;
 use nexus_domain::NodeId;
 use nexus_node_coding::{Agents, PeerRequest};
 use nexus_node_config::VERSION;
-use nexus_node_core::peer::UNKNOWN_REQUEST;
-use nexus_raft::Answers;
+use nexus_raft::{Answers, AskError};
 
 use crate::upgrade::{Programs, UpgradeRequest};
 
@@ -31,22 +30,24 @@ impl Questions {
 }
 
 impl Answers for Questions {
-    fn answer(&self, from: NodeId, question: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+    fn answer(&self, from: NodeId, question: Bytes) -> BoxFuture<'static, Result<Bytes, AskError>> {
         let (programs, agents) = (self.programs.clone(), self.agents.upgrade());
         Box::pin(async move {
             if let Ok(request) = serde_json::from_slice(&question) {
-                return match request {
+                let answer = match request {
                     UpgradeRequest::Program => programs.describe().await,
                     UpgradeRequest::Part { hash, from } => programs.part(&hash, from).await,
                 };
+                return answer.map_err(AskError::Failed);
             }
             let request = serde_json::from_slice(&question)
-                .map_err(|_newer| format!("it runs nexus {VERSION}, which {UNKNOWN_REQUEST}"))?;
-            let agents = agents.ok_or_else(|| "it is stopping".to_owned())?;
-            match request {
+                .map_err(|_newer| AskError::unsupported_by(VERSION))?;
+            let agents = agents.ok_or_else(|| AskError::Failed("it is stopping".to_owned()))?;
+            let answer = match request {
                 PeerRequest::Agents(asked) => agents.answer_member(from, asked).await,
                 PeerRequest::Parcel { ticket, from } => agents.archive_part(&ticket, from).await,
-            }
+            };
+            answer.map_err(AskError::Failed)
         })
     }
 }

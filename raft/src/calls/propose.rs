@@ -24,7 +24,7 @@ use tokio::time::Instant;
 use crate::calls::reach::NoAnswer;
 use crate::calls::request_ids::{expired_id_message, format_request_id, parse_request_id};
 use crate::core::{Anchor, Core};
-use crate::messages::{Answer, Call, WireOutcome};
+use crate::messages::{Answer, Call, WireOutcome, failed, failed_permanently};
 use crate::peers::reachability::Leader;
 use crate::progress::is_disk_full;
 use crate::store::state::View;
@@ -480,7 +480,7 @@ impl Core {
     pub(crate) async fn propose_forwarded(&self, from: NodeId, bytes: &[u8]) -> Answer {
         let proposal = match codec::decode_proposal(bytes) {
             Ok(proposal) => proposal,
-            Err(error) => return Answer::Failed { text: error.to_string(), again: false },
+            Err(error) => return failed_permanently(error.to_string()),
         };
         match self.write_as_leader(from, proposal).await {
             Attempt::Applied { index, outcome } => {
@@ -495,8 +495,8 @@ impl Core {
             Attempt::Declined(rejection) => {
                 Answer::Proposed { index: DECLINED, outcome: Err(rejection).into() }
             }
-            Attempt::Refused(text) => Answer::Failed { text, again: false },
-            Attempt::Fatal(text) => Answer::Failed { text, again: true },
+            Attempt::Refused(text) => failed_permanently(text),
+            Attempt::Fatal(text) => failed(text),
         }
     }
 }
@@ -542,7 +542,7 @@ fn attempt_from_answer(answer: Answer) -> Attempt {
         Answer::Proposed { index, outcome } => Attempt::Applied { index, outcome: outcome.into() },
         Answer::NotLeader { maybe_written: true, .. } => Attempt::MaybeWritten,
         Answer::NotLeader { leader, .. } => Attempt::NotLeader((leader > 0).then_some(leader)),
-        Answer::Failed { text, again: false } => Attempt::Refused(text),
+        Answer::Failed { text, again: false, .. } => Attempt::Refused(text),
         Answer::Failed { text, .. } => {
             tracing::warn!("proposal: the leader could not do it: {text}");
             Attempt::MaybeWritten

@@ -76,9 +76,8 @@ impl Core {
             Err(_) => {}
         }
         answered.map(|bytes| {
-            decode(&bytes).unwrap_or_else(|text| Answer::Failed {
-                text: format!("the answer of node {node} cannot be read: {text}"),
-                again: true,
+            decode(&bytes).unwrap_or_else(|text| {
+                failed(format!("the answer of node {node} cannot be read: {text}"))
             })
         })
     }

@@ -18,7 +18,7 @@ use nexus_rt::lock;
 use crate::core::Core;
 use crate::machine::gauge;
 use crate::messages::status::Difference;
-use crate::messages::{Answer, Call, WireDigests};
+use crate::messages::{Answer, Call, WireDigests, failed};
 use crate::transport::Lane;
 use crate::wire::{decode, encode};
 
@@ -220,7 +220,7 @@ impl Core {
         self.wait_applied(index, APPLY_TIMEOUT).await;
         let kept = match self.state.view(|view| digest::kept(view, index)) {
             Ok(kept) => kept,
-            Err(fault) => return Answer::Failed { text: fault.to_string(), again: true },
+            Err(fault) => return failed(fault),
         };
         if let Some(majority) = majority
             && self.leader() == Some(from)

@@ -21,7 +21,7 @@ use super::plan::View;
 use crate::calls::propose::Request;
 use crate::core::Core;
 use crate::identity::{Authority, AuthorityError};
-use crate::messages::{Answer, AuthorityKey, Call};
+use crate::messages::{Answer, AuthorityKey, Call, failed};
 
 /// The number of stationary machines that hold the key.
 const SIGNERS: usize = 3;
@@ -196,7 +196,7 @@ impl Core {
             known.is_ok_and(|known| known.is_some_and(|(_, it)| it.appointed.contains(&node)));
         if !appointed {
             let text = format!("node {node} is no signer, as far as this node knows");
-            return Answer::Failed { text, again: true };
+            return failed(text);
         }
         match self.signing_authority() {
             Ok(authority) => {
@@ -206,7 +206,7 @@ impl Core {
                     certificate: authority.certificate().to_vec(),
                 })
             }
-            Err(text) => Answer::Failed { text, again: true },
+            Err(text) => failed(text),
         }
     }
 
