@@ -35,7 +35,7 @@ use crate::snapshot::receive::Receiver;
 use crate::store::log::LogStore;
 use crate::store::state::StateStore;
 use crate::timing::{CurrentTiming, Profile, profile};
-use crate::transport::Transport;
+use crate::transport::{Refusal, Transport};
 
 /// The maximum number of pending proposals in one node.
 pub(crate) const WAITING_MAX: u64 = 4096;
@@ -72,7 +72,7 @@ pub(crate) struct Core {
     pub(crate) raft: Raft,
     /// The reason and time of another member's refusal of this node's connection, unless a member
     /// has answered since.
-    pub(crate) refused: Mutex<Option<(String, Instant)>>,
+    pub(crate) refused: Mutex<Option<(Refusal, Instant)>>,
     /// The point from which this leader counts ticks.
     pub(crate) anchor: Mutex<Anchor>,
     pub(crate) requests: Requests,

@@ -19,7 +19,7 @@ use nexus_node_config::{Config, FolderError, Place, Settings, SettingsError, VER
 use nexus_node_format::time::file_timestamp;
 use nexus_raft::identity::Fingerprint;
 use nexus_raft::transport::quic::{JoinError, StartError};
-use nexus_raft::{Cluster, Folder as Held, InviteCode, OpenError, Start};
+use nexus_raft::{Cluster, Folder as Held, InviteCode, OpenError, Start, Status};
 use nexus_rt::{Clock, Jobs};
 use serde_json::Value;
 use tokio::time::Instant;
@@ -38,9 +38,7 @@ const NOTE_INTERVAL: Duration = Duration::from_secs(30);
 const REFUSAL_WAIT: Duration = Duration::from_secs(5);
 /// The same wait for a node that gets a code at every start, as from a service manager.
 const REFUSAL_WAIT_SHORT: Duration = Duration::from_secs(2);
-/// The refusal that a removed member gets.
-const NOT_A_MEMBER: &str = "is not a member of this cluster";
-/// The poll interval for that refusal.
+/// The poll interval during those waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The note for a join that was undone.
 const TAKEN_BACK: &str = "this attempt was undone; `nexus up` works as before";
@@ -151,13 +149,13 @@ impl EntryError {
     }
 }
 
-/// Returns why the other members refuse this node, if they do, as with one that was removed.
-async fn refusal(cluster: &Cluster, limit: Duration) -> Option<String> {
+/// Returns this node's status if another member refuses it, as after a removal.
+async fn refusal(cluster: &Cluster, limit: Duration) -> Option<Status> {
     let since = Instant::now();
     while since.elapsed() < limit {
         let status = cluster.status().await;
         if status.refused.is_some() || !status.stale {
-            return status.refused;
+            return status.refused.is_some().then_some(status);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -484,7 +482,7 @@ impl Parts<'_> {
             None
         };
         let is_own = is_of_code()?;
-        let was_removed = refusal.is_some_and(|why| is_own || why.contains(NOT_A_MEMBER));
+        let was_removed = refusal.is_some_and(|status| is_own || status.is_removed);
         if was_removed {
             out.note("This node was removed from its cluster, and joins with the code.");
         } else if is_own {

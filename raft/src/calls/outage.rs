@@ -12,8 +12,8 @@ impl Core {
                     call another node"
                 .to_owned();
         }
-        if let Some(text) = self.refused() {
-            return format!("another member refuses this node: {text}");
+        if let Some(refusal) = self.refused() {
+            return format!("another member refuses this node: {}", refusal.text);
         }
         let members = self.state.view(|view| cluster::members(view)).unwrap_or_default();
         let moved_on = self.reach.moved_on();

@@ -17,7 +17,7 @@ use crate::core::Core;
 use crate::messages::{Answer, Call, failed};
 use crate::peers::directory::OLD_FOLDER;
 use crate::peers::reachability::{Leader, Search};
-use crate::transport::{CallError, Lane, code};
+use crate::transport::{CallError, Lane, Refusal, code};
 use crate::wire::{decode, encode};
 
 /// The number of members asked for the leader at once: all voters, and some others in turn.
@@ -68,7 +68,7 @@ impl Core {
             }
             Err(CallError::Refused { code: code::MOVED_ON, .. }) => self.reach.set_moved_on(node),
             Err(CallError::Refused { text, code, sent, .. }) if !sent || *code >= code::OWNER => {
-                *lock(&self.refused) = Some((text.clone(), Instant::now()));
+                *lock(&self.refused) = Some((Refusal::new(*code, text.as_str()), Instant::now()));
                 if *code == OLD_FOLDER {
                     self.reach.set_refusing(node, true);
                 }
@@ -352,10 +352,10 @@ impl Core {
     ///
     /// A refusal that is not renewed has ended: a refused node without a leader asks everybody each
     /// second. A leader asks nobody, so no answer would ever clear the refusal.
-    pub(crate) fn refused(&self) -> Option<String> {
+    pub(crate) fn refused(&self) -> Option<Refusal> {
         let refused = lock(&self.refused);
         let lasting = refused.as_ref().filter(|(_, at)| at.elapsed() < REFUSAL_TTL);
-        lasting.map(|(text, _)| text.clone())
+        lasting.map(|(refusal, _)| refusal.clone())
     }
 }
 

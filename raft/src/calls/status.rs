@@ -11,6 +11,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use crate::core::Core;
 use crate::messages::status::{MemberRole, MemberState, MemberStatus, Status};
 use crate::messages::{Answer, Call};
+use crate::peers::directory::is_not_a_member;
 
 /// Without a leader, a member counts as up for this long after its last contact. It covers slow
 /// answers and lost packets over several rounds of `seek`, which polls all members each second.
@@ -36,7 +37,10 @@ impl Core {
         }
         // Taken before the state is read: it holds only for views that are taken later.
         let as_of = self.freshness.as_of();
-        Status { stale: true, as_of, refused: self.refused(), ..self.local_status() }
+        let refusal = self.refused();
+        let is_removed = refusal.as_ref().is_some_and(is_not_a_member);
+        let refused = refusal.map(|refusal| refusal.text);
+        Status { stale: true, as_of, refused, is_removed, ..self.local_status() }
     }
 
     /// Marks this node as up in the leader's status, since the leader may not have heard a node
@@ -125,6 +129,7 @@ impl Core {
             single_copy: self.copies.is_missing().then_some(true),
             moved_on: self.reach.moved_on(),
             refused: None,
+            is_removed: false,
         }
     }
 

@@ -29,7 +29,7 @@ async fn a_copied_folder_is_kept_out_at_every_start_and_does_not_campaign() {
     for _ in 0..3 {
         let node = Node::start(copy).await.unwrap();
         let core = &node.cluster.core;
-        let refused = || (core.refused(), core.reach.folder_is_refused());
+        let refused = || (core.refused().map(|it| it.text), core.reach.folder_is_refused());
         let is_old = |(text, doubted): &(Option<String>, bool)| {
             *doubted && text.as_ref().is_some_and(|text| text.contains("in use twice"))
         };

@@ -11,7 +11,7 @@ use crate::calls::reach::REFUSAL_TTL;
 use crate::messages::Call;
 use crate::messages::status::{MemberState, Status};
 use crate::peers::reachability::Leader;
-use crate::transport::CallError;
+use crate::transport::{CallError, Refusal, code};
 
 fn up(status: &Status) -> Vec<NodeId> {
     let up = status.members.iter().filter(|member| member.state == MemberState::Up);
@@ -72,7 +72,7 @@ async fn refusal_comes_from_another_member_and_expires() {
     assert_eq!(one.core.refused(), None);
 
     let before = |age| Instant::now().checked_sub(age).unwrap();
-    let said = "removed".to_owned();
+    let said = Refusal::new(code::NODE, "removed");
     *lock(&one.core.refused) = Some((said.clone(), before(REFUSAL_TTL / 2)));
     assert_eq!(one.core.refused(), Some(said.clone()));
     *lock(&one.core.refused) = Some((said, before(REFUSAL_TTL)));

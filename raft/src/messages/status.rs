@@ -49,6 +49,10 @@ pub struct Status {
     /// leader.
     #[cbor(skip)]
     pub refused: Option<String>,
+    /// True if that member rejects the answering node because it is not a member: it was removed,
+    /// or its admission has not arrived there yet. Never sent by the leader.
+    #[cbor(skip)]
+    pub is_removed: bool,
 }
 
 /// One member.

@@ -15,7 +15,7 @@ use nexus_domain::{NodeId, SUPPORTED};
 use nexus_rt::lock;
 use rustls::pki_types::CertificateDer;
 
-use crate::messages::{KnownMember, MemberAddresses};
+use crate::messages::{KnownMember, MemberAddresses, legacy};
 use crate::peers::clocks::Clocks;
 use crate::snapshot::manifest;
 use crate::store::local::{Local, PeerRecord, PeerRecords};
@@ -23,10 +23,12 @@ use crate::store::log::LogStore;
 use crate::store::state::StateStore;
 use crate::transport::{Directory, Hello, Lane, PROTOCOL, Refusal, code};
 
-/// Refusal code: the key is not the one recorded for this member, or there is no such member.
-const NOT_A_MEMBER: u32 = code::OWNER;
 /// Refusal code: the data folder is an old copy, or is in use twice.
 pub(crate) const OLD_FOLDER: u32 = code::OWNER + 1;
+/// Refusal code: there is no such member. Older nodes send `code::OWNER` for this and the next.
+const NOT_A_MEMBER: u32 = code::OWNER + 2;
+/// Refusal code: the key is not the one recorded for this member.
+const WRONG_KEY: u32 = code::OWNER + 3;
 /// Addresses kept per node from discovery, other members and the user.
 const HINTS_MAX: usize = 8;
 /// The file in `local/` that records what peers have shown.
@@ -292,6 +294,11 @@ fn check_record(seen: &PeerRecord, peer: &Hello) -> Result<(), String> {
     Ok(())
 }
 
+/// Returns whether a refusal says that the refused node is not a member.
+pub(crate) fn is_not_a_member(refusal: &Refusal) -> bool {
+    refusal.code == NOT_A_MEMBER || legacy::is_not_a_member(refusal.code, &refusal.text)
+}
+
 impl Directory for PeerDirectory {
     fn hello(&self) -> Hello {
         Hello {
@@ -316,15 +323,16 @@ impl Directory for PeerDirectory {
                 return Ok(());
             }
             let text = format!("node {node}: its key is not the one that the cluster recorded");
-            return Err(Refusal::new(NOT_A_MEMBER, text));
+            return Err(Refusal::new(WRONG_KEY, text));
         }
         let newer = node > self.applied.load(Ordering::Relaxed);
         match lane {
             Lane::Log | Lane::Heartbeat | Lane::Snapshot | Lane::Relay if newer => Ok(()),
             Lane::Log | Lane::Heartbeat | Lane::Snapshot | Lane::Rpc | Lane::Relay => {
                 let text = format!(
-                    "node {node} is not a member of this cluster (removed, or not known here yet); \
-                     a removed machine joins again with a new invite and an empty folder"
+                    "node {node} {} (removed, or not known here yet); a removed machine joins \
+                     again with a new invite and an empty folder",
+                    legacy::NOT_A_MEMBER
                 );
                 Err(Refusal::new(NOT_A_MEMBER, text))
             }
@@ -527,5 +535,19 @@ mod tests {
         // A node that is not known here yet may open a circuit, but nothing else.
         assert!(directory.admit(10, &[7], Lane::Relay).is_ok());
         assert!(directory.admit(10, &[7], Lane::Rpc).is_err());
+    }
+
+    #[tokio::test]
+    async fn a_missing_member_is_told_apart_from_a_wrong_key_in_all_versions() {
+        let folder = tempfile::tempdir().unwrap();
+        let directory = open(folder.path());
+        let stranger = directory.admit(10, &[7], Lane::Rpc).unwrap_err();
+        let wrong_key = directory.admit(2, &[7], Lane::Rpc).unwrap_err();
+        // Older nodes match on these words.
+        assert!(stranger.text.contains("is not a member of this cluster"), "{stranger}");
+        for (Refusal { code, text }, expected) in [(stranger, true), (wrong_key, false)] {
+            assert_eq!(is_not_a_member(&Refusal::new(code, "reworded")), expected);
+            assert_eq!(is_not_a_member(&Refusal::new(code::OWNER, text)), expected);
+        }
     }
 }

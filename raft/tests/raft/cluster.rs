@@ -209,7 +209,7 @@ async fn removed_machine_is_told_the_reason_and_the_fix() {
     let ProposeError::NoQuorum { missing, .. } = &refused else { panic!("{refused:?}") };
     assert!(says(missing), "{missing}");
     let status = two.cluster.status().await;
-    assert!(status.stale, "{status:?}");
+    assert!(status.stale && status.is_removed, "{status:?}");
     assert!(status.refused.as_deref().is_some_and(says), "{status:?}");
     // Nobody refuses the others.
     for node in [&one, &three] {
