@@ -170,8 +170,7 @@ pub trait Body: DeserializeOwned + JsonSchema + 'static {
     /// # Errors
     /// The invalid fields, with what would be right.
     fn read(mut body: Value) -> Result<Self, String> {
-        let invalid =
-            |problem: &str| format!("body is invalid: {problem}; for example {}", Self::EXAMPLE);
+        let invalid = |problem: &str| format!("{problem}; for example {}", Self::EXAMPLE);
         spelling::apply_aliases(Self::ALIASES, &mut body);
         if let Some(name) = spelling::unknown(Self::schema(), &body).filter(|_| Self::IS_STRICT) {
             return Err(invalid(&format!("{name:.64} is no field here")));

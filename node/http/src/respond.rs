@@ -59,7 +59,8 @@ pub fn parse_body<T: Body>(body: Result<Bytes, BytesRejection>) -> Result<T, Api
         let text = format!("body {error}; give {}", T::EXAMPLE);
         ApiError::new(ErrorCode::BadRequest, text)
     })?;
-    T::read(value).map_err(|what| ApiError::new(ErrorCode::BadRequest, what))
+    T::read(value)
+        .map_err(|what| ApiError::new(ErrorCode::BadRequest, format!("body is invalid: {what}")))
 }
 
 /// Returns the last segment of a path; `what` says what it names.

@@ -181,7 +181,7 @@ fn errors_of_bodies_name_the_field() {
             "caller.toolUseId: is an array of 0; give a string; requestId: is 1.5; give a string",
         ),
     ] {
-        assert_eq!(call(body), format!("body is invalid: {what}{example}"));
+        assert_eq!(call(body), format!("{what}{example}"));
     }
     let codex = json!({"client": "codex", "sessionId": "s"});
     let body = json!({"tool": "x", "args": [1], "caller": codex, "cwd": null, "more": {"a": 1}});
@@ -201,7 +201,7 @@ fn errors_of_bodies_name_the_field() {
         (json!({"ttlSeconds": 1.5}), "ttlSeconds: is 1.5; give an integer, at least 0"),
     ] {
         let said = invite(body).unwrap_err();
-        assert!(said.starts_with(&format!("body is invalid: {what}")), "{said}");
+        assert!(said.starts_with(what), "{said}");
     }
 }
 

@@ -42,8 +42,7 @@ impl Keys<'_> {
 
 /// Parses an `agentRights` entry into the grantee and the permissions.
 fn rights(entry: &Value) -> Result<(String, Terms), String> {
-    let request = RightsRequest::read(entry.clone());
-    let request = request.map_err(|what| what.replace("body is invalid: ", ""))?;
+    let request = RightsRequest::read(entry.clone())?;
     let mut terms = request.terms();
     terms.check()?;
     let is_extra = request.seconds.is_some() || request.device.is_some() || request.by.is_some();
