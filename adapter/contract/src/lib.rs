@@ -78,6 +78,7 @@ pub mod rooms;
 mod schema;
 pub mod spelling;
 pub mod steering;
+pub mod stop;
 pub mod tasks;
 #[cfg(feature = "testing")]
 pub mod testing;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use nexus_contract::http::{Done, PATH_STOP};
+use nexus_contract::stop::StopAnswer;
 use nexus_contract::{ApiError, ErrorCode};
 use serde_json::json;
 use tokio::time::Instant;
@@ -36,7 +37,7 @@ pub async fn run(args: DownArgs, out: &mut Out) -> Result<Exit, Failure> {
     let node = args.local.node()?;
     let since = Instant::now();
     let told = loop {
-        let told: Result<Done, _> = node.post(PATH_STOP, &json!({})).await;
+        let told: Result<StopAnswer, _> = node.post(PATH_STOP, &json!({})).await;
         // A node that is still starting will listen shortly.
         let starts = told.is_err() && folder.holder().is_some_and(|holder| holder.http.is_none());
         if !starts || since.elapsed() >= START_TIMEOUT {
@@ -50,7 +51,7 @@ pub async fn run(args: DownArgs, out: &mut Out) -> Result<Exit, Failure> {
         let text = format!("{holder} does not answer; {}", end_it(&holder));
         return Err(ApiError::new(ErrorCode::Stopping, text).into());
     }
-    let told = told?.message;
+    let warning = told?.warning();
     if args.local.given_endpoint().is_some() {
         return Ok(done(out, "the node was told to stop"));
     }
@@ -67,8 +68,8 @@ pub async fn run(args: DownArgs, out: &mut Out) -> Result<Exit, Failure> {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     let exit = done(out, "the node has stopped");
-    if let Some((_, waiting)) = told.split_once("; ").filter(|_| !out.is_json()) {
-        out.warning(waiting);
+    if let Some(warning) = warning.filter(|_| !out.is_json()) {
+        out.warning(&warning);
     }
     Ok(exit)
 }

@@ -8,6 +8,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use nexus_adapter::proof::Answer;
 use nexus_contract::http::{Done, Health};
+use nexus_contract::stop::StopAnswer;
 use nexus_contract::{ApiError, CONTRACT_VERSION};
 use nexus_node_config::VERSION;
 use nexus_node_tools::messaging::posting;
@@ -78,12 +79,8 @@ pub(super) async fn metrics(State(shared): State<Arc<Shared>>) -> impl IntoRespo
 }
 
 /// `POST /api/node/stop`.
-pub(super) async fn stop(State(shared): State<Arc<Shared>>) -> Json<Done> {
+pub(super) async fn stop(State(shared): State<Arc<Shared>>) -> Json<StopAnswer> {
     tracing::info!("asked to stop");
     shared.node.ask_to_stop();
-    Json(Done::new(match posting::waiting(&shared.node.context) {
-        0 => "the node stops".to_owned(),
-        1 => "the node stops; a message waits here until it is started again".to_owned(),
-        count => format!("the node stops; {count} messages wait here until it is started again"),
-    }))
+    Json(StopAnswer::new(posting::waiting(&shared.node.context)))
 }
