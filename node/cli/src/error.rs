@@ -102,6 +102,9 @@ fn with_commands(hint: &Hint) -> String {
         Hint::GrantSteer { to } => format!("on that machine, run `nexus agents allow {to} steer`"),
         Hint::MeetingActive => "`nexus chat --meeting ID TEXT` posts to it".to_owned(),
         Hint::MeetingArchived => "`nexus chat --meeting ID` shows its messages".to_owned(),
+        Hint::ReopenMeeting => "`nexus call reopen_meeting` reopens it".to_owned(),
+        Hint::EndMeeting => "end it first with `nexus call end_meeting`".to_owned(),
+        Hint::JoinMeeting => "join it first with `nexus call join_meeting`".to_owned(),
         Hint::Text { text } => text.clone(),
     }
 }

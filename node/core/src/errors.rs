@@ -49,7 +49,7 @@ impl WriteError {
     /// Sets the field if the log refused the write because of the state of `thing`.
     #[must_use]
     pub fn with_field_if_about(mut self, thing: Thing, field: &str) -> Self {
-        if self.rejection.as_ref().and_then(rejections::subject) == Some(thing) {
+        if self.rejection.as_ref().is_some_and(|it| it.parts().subject == Some(thing)) {
             self.error = self.error.with_field(field);
         }
         self

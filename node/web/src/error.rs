@@ -65,6 +65,9 @@ fn hint(hint: &Hint) -> Option<Markup> {
             "On that machine, open Agents and allow " (to) " to steer."
         },
         Hint::MeetingActive | Hint::MeetingArchived => html! { "Reload the page." },
+        Hint::ReopenMeeting => html! { "Reopen the meeting, or start another." },
+        Hint::EndMeeting => html! { "End the meeting first." },
+        Hint::JoinMeeting => html! { "Join the meeting first." },
         Hint::Text { text } => html! { (capitalized(text)) },
     })
 }

@@ -39,6 +39,7 @@ pub(crate) use crate::meetings::members::release;
 pub use crate::meetings::news::{News, news};
 pub(crate) use crate::meetings::retention::{expire, sweep};
 pub use crate::meetings::view::{MemberView, View, approvals, list, members, newest, view};
+use crate::rejection::parts::MeetingConflict;
 use crate::rejection::{Rejection, Thing};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
@@ -356,12 +357,12 @@ pub(crate) fn existing(state: &impl Read, id: &str) -> Result<Meeting, Stop> {
 /// Returns a meeting, or the refusal if it is not active.
 fn active(state: &impl Read, id: &str) -> Result<Meeting, Stop> {
     let meeting = existing(state, id)?;
-    let what = match meeting.phase {
+    let conflict = match meeting.phase {
         Phase::Active => return Ok(meeting),
-        Phase::Closed => "has ended; reopen it (reopen_meeting) or start another",
-        Phase::Archived => "is archived; reopen it (reopen_meeting) or start another",
+        Phase::Closed => MeetingConflict::Ended,
+        Phase::Archived => MeetingConflict::Archived,
     };
-    Err(Rejection::conflict(format!("meeting {id}: {what}")).into())
+    Err(conflict.refusal(id).into())
 }
 
 /// Returns an active meeting, or the refusal if it has no room for another message.

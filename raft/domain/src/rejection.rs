@@ -1,5 +1,7 @@
 //! Every refusal, with a stable code. Refusals are replicated, and the same on every node.
 
+pub mod parts;
+
 use alloc::string::{String, ToString};
 use core::fmt;
 

@@ -40,6 +40,12 @@ pub enum Hint {
     MeetingActive,
     /// The meeting is archived already: read it or reopen it.
     MeetingArchived,
+    /// The meeting is not active: reopen it or start another.
+    ReopenMeeting,
+    /// End the meeting first.
+    EndMeeting,
+    /// Join the meeting first.
+    JoinMeeting,
     /// Advice that is the same for every reader.
     Text {
         /// The advice, in lower case and without a full stop.
@@ -118,6 +124,9 @@ impl fmt::Display for Hint {
             Self::MeetingArchived => {
                 out.write_str("read it (read_messages), or reopen it (reopen_meeting)")
             }
+            Self::ReopenMeeting => out.write_str("reopen it (reopen_meeting) or start another"),
+            Self::EndMeeting => out.write_str("end it first (end_meeting)"),
+            Self::JoinMeeting => out.write_str("join it first (join_meeting)"),
             Self::Text { text } => out.write_str(text),
         }
     }

@@ -1,11 +1,8 @@
 //! Converts the state machine's refusals into structured errors.
-//!
-//! Refusals are part of the replicated state, so their form cannot change, and many of them name
-//! their field or their subject only inside their text. This is the only module that reads those
-//! texts.
 
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing, Reason, Violation};
 use nexus_domain::rejection::Thing;
+use nexus_domain::rejection::parts::{MeetingConflict, Parts};
 use nexus_domain::{Rejection, limits};
 
 /// The time to wait when other uploads are in the way: a stalled upload loses its slot after it.
@@ -13,8 +10,7 @@ const BUSY_RETRY_SECONDS: u64 = limits::UPLOAD_SILENT_TICKS.div_ceil(1_000);
 
 /// Returns the error for a command that the state machine refused.
 pub(super) fn to_error(tool: &str, rejection: &Rejection) -> ApiError {
-    let text = rejection.to_string();
-    let error = |code| split_field(code, &text);
+    let error = |code| from_parts(code, rejection.parts());
     match rejection {
         Rejection::Invalid { field, rule } => {
             ApiError::invalid_arguments(tool, Violation::new(field, rule))
@@ -22,7 +18,7 @@ pub(super) fn to_error(tool: &str, rejection: &Rejection) -> ApiError {
         Rejection::NotFound { thing: Some(Thing::Invite), .. } => {
             error(ErrorCode::NotFound).with_hint(Listing::Invites)
         }
-        Rejection::NotFound { .. } => ApiError::new(ErrorCode::NotFound, &text),
+        Rejection::NotFound { .. } => ApiError::new(ErrorCode::NotFound, rejection),
         Rejection::RequestExpired => error(ErrorCode::RequestExpired),
         Rejection::TooManyRequests { .. } => error(ErrorCode::RateLimited),
         // The caller can only retry, so the error does not name its home node.
@@ -30,20 +26,10 @@ pub(super) fn to_error(tool: &str, rejection: &Rejection) -> ApiError {
             let text = "is using several nodes at once; nothing was done, call again in a moment";
             ApiError::of_field(ErrorCode::Busy, "caller", text).with_retry_after(1)
         }
-        Rejection::Impossible { .. } => ApiError::internal(&text),
+        Rejection::Impossible { .. } => ApiError::internal(rejection),
         Rejection::Full { .. } => error(ErrorCode::Full),
         Rejection::Busy { .. } => error(ErrorCode::Busy).with_retry_after(BUSY_RETRY_SECONDS),
         Rejection::Forbidden { .. } => error(ErrorCode::Conflict).with_reason(Reason::NotAllowed),
-        Rejection::Conflict { what } if subject(rejection) == Some(Thing::Meeting) => {
-            let error = error(ErrorCode::Conflict);
-            if what.ends_with("is active already") {
-                error.with_hint(Hint::MeetingActive)
-            } else if what.ends_with("is archived already") {
-                error.with_hint(Hint::MeetingArchived)
-            } else {
-                error
-            }
-        }
         Rejection::Conflict { .. }
         | Rejection::TaskChanged { .. }
         | Rejection::TextChanged { .. }
@@ -53,29 +39,21 @@ pub(super) fn to_error(tool: &str, rejection: &Rejection) -> ApiError {
     }
 }
 
-/// Returns the kind of thing that a refusal's text begins with, as in "task 7: is cancelled".
-pub(super) fn subject(rejection: &Rejection) -> Option<Thing> {
-    if matches!(rejection, Rejection::Invalid { .. }) {
-        return None;
-    }
-    match rejection.to_string().split_once(' ')?.0 {
-        "task" => Some(Thing::Task),
-        "meeting" => Some(Thing::Meeting),
-        "message" => Some(Thing::Message),
-        _ => None,
-    }
-}
-
-/// Splits a text of the form "FIELD: MESSAGE". Any other text becomes the message.
-fn split_field(code: ErrorCode, text: &str) -> ApiError {
-    let is_name = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-    match text.split_once(": ").filter(|(field, _)| is_name(field)) {
-        Some((field, message)) if message.starts_with("you ") => {
-            ApiError::new(code, message).with_field(field)
-        }
-        Some((field, message)) => ApiError::of_field(code, field, message),
-        None => ApiError::new(code, text),
-    }
+fn from_parts(code: ErrorCode, parts: Parts) -> ApiError {
+    let Parts { field, field_is_subject, message, meeting, .. } = parts;
+    let error = match field {
+        Some(field) if field_is_subject => ApiError::of_field(code, &field, message),
+        Some(field) => ApiError::new(code, message).with_field(&field),
+        None => ApiError::new(code, message),
+    };
+    let Some(conflict) = meeting else { return error };
+    error.with_hint(match conflict {
+        MeetingConflict::ActiveAlready => Hint::MeetingActive,
+        MeetingConflict::ArchivedAlready => Hint::MeetingArchived,
+        MeetingConflict::Ended | MeetingConflict::Archived => Hint::ReopenMeeting,
+        MeetingConflict::StillActive => Hint::EndMeeting,
+        MeetingConflict::NotJoined => Hint::JoinMeeting,
+    })
 }
 
 #[cfg(test)]
@@ -93,6 +71,20 @@ mod tests {
             let error = to_error("t", &Rejection::Conflict { what: text.to_owned() });
             assert_eq!((error.field(), error.to_string().as_str()), (field, text));
             assert_eq!(error.describe(|_| None), for_people);
+        }
+    }
+
+    #[test]
+    fn advice_about_a_meeting_becomes_a_hint_and_the_sentence_stays() {
+        for (problem, advice, hint) in [
+            ("has ended", "reopen it (reopen_meeting) or start another", Hint::ReopenMeeting),
+            ("is active", "end it first (end_meeting)", Hint::EndMeeting),
+            ("you are not a member", "join it first (join_meeting)", Hint::JoinMeeting),
+        ] {
+            let what = format!("meeting m-1: {problem}; {advice}");
+            let error = to_error("t", &Rejection::Conflict { what: what.clone() });
+            assert_eq!((error.hint(), error.to_string()), (Some(&hint), what));
+            assert_eq!(error.describe(|_| None), format!("meeting m-1: {problem}"));
         }
     }
 

@@ -11,6 +11,7 @@ use crate::command::meetings::{Approver, Mode};
 use crate::context::{Context, Stop};
 use crate::event::Event;
 use crate::rejection::Rejection;
+use crate::rejection::parts::MeetingConflict;
 use crate::reply::Reply;
 use crate::store::{Fault, Store};
 use crate::{conversations, events, limits, tables, texts};
@@ -146,9 +147,9 @@ pub(super) fn close(
 pub(super) fn archive(context: &mut Context<'_, impl Store>, id: &str) -> Result<Reply, Stop> {
     let before = existing(context.state, id)?;
     let against = match before.phase {
-        Phase::Active => Some("is active; end it first (end_meeting)"),
+        Phase::Active => Some(MeetingConflict::StillActive),
         Phase::Closed => None,
-        Phase::Archived => Some("is archived already"),
+        Phase::Archived => Some(MeetingConflict::ArchivedAlready),
     };
     refuse(id, against)?;
     conversations::mark_active(context)?;
@@ -163,7 +164,7 @@ pub(super) fn archive(context: &mut Context<'_, impl Store>, id: &str) -> Result
 
 pub(super) fn reopen(context: &mut Context<'_, impl Store>, id: &str) -> Result<Reply, Stop> {
     let before = existing(context.state, id)?;
-    let against = (before.phase == Phase::Active).then_some("is active already");
+    let against = (before.phase == Phase::Active).then_some(MeetingConflict::ActiveAlready);
     refuse(id, against)?;
     activate(context, &before)?;
     conversations::mark_active(context)?;
@@ -202,9 +203,9 @@ pub(crate) fn activate(
     record(context, "meeting.reopen", &meeting, None)
 }
 
-fn refuse(id: &str, against: Option<&str>) -> Result<(), Rejection> {
+fn refuse(id: &str, against: Option<MeetingConflict>) -> Result<(), Rejection> {
     match against {
-        Some(what) => Err(Rejection::conflict(format!("meeting {id}: {what}"))),
+        Some(conflict) => Err(conflict.refusal(id)),
         None => Ok(()),
     }
 }

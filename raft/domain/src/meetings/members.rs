@@ -18,6 +18,7 @@ use crate::context::{Context, Stop};
 use crate::conversations::{self, CallerRow};
 use crate::event::Event;
 use crate::rejection::Rejection;
+use crate::rejection::parts::MeetingConflict;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::{board, chat, limits, tables};
@@ -89,8 +90,7 @@ pub(super) fn leave(context: &mut Context<'_, impl Store>, id: &str) -> Result<R
     let mut meeting = existing(context.state, id)?;
     let key = (id, context.caller()?.id.as_str());
     let Some(member) = tables::MEETING_MEMBERS.get(context.state, key)? else {
-        let what = format!("meeting {id}: you are not a member; join it first (join_meeting)");
-        return Err(Rejection::conflict(what).into());
+        return Err(MeetingConflict::NotJoined.refusal(id).into());
     };
     let caller = conversations::mark_active(context)?;
     tables::MEETING_MEMBERS.delete(context.state, key)?;
