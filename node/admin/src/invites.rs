@@ -6,7 +6,7 @@ use std::time::Duration;
 use nexus_contract::http::{
     Done, InviteList, InviteRequest, InviteState, InviteView, NewInvite, Role,
 };
-use nexus_contract::{ApiError, ErrorCode, Violation};
+use nexus_contract::{ApiError, ErrorCode, Hint, Listing, Violation};
 use nexus_domain::cluster::{self, Invite};
 use nexus_domain::{clock, command, limits};
 use nexus_node_core::errors;
@@ -18,7 +18,7 @@ use crate::lan::{Lan, LanError};
 /// The default lifetime of an invite code.
 const TTL_SECONDS: u64 = 3_600;
 /// The hint for an invite change with an unknown outcome. Repeating it is harmless.
-const HOW_TO_CHECK: &str = "look at `nexus invite list`, and do it again";
+const HOW_TO_CHECK: Hint = Hint::CheckList { of: Listing::Invites };
 
 /// Opens the LAN, tells the cluster how to reach this node, and creates an invite code.
 ///

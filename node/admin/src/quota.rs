@@ -2,7 +2,7 @@
 //! all assets (decision 121).
 
 use nexus_contract::http::{QuotaRequest, QuotaView};
-use nexus_contract::{ApiError, Violation};
+use nexus_contract::{ApiError, Hint, Violation};
 use nexus_domain::command::{Command, ProjectCommand};
 use nexus_domain::{Actor, bodies, limits};
 use nexus_node_core::errors;
@@ -41,6 +41,7 @@ pub async fn set(handle: &Cluster, request: &QuotaRequest) -> Result<QuotaView, 
     }
     let command = Command::Project(ProjectCommand::SetQuota { bytes: request.bytes });
     let committed = handle.propose(Request { actor: Actor::Node, id: None, command }).await;
-    committed.map_err(|error| errors::admin_write_failed("quota", error, HOW_TO_CHECK))?;
+    committed
+        .map_err(|error| errors::admin_write_failed("quota", error, Hint::text(HOW_TO_CHECK)))?;
     view(handle).await
 }

@@ -3,7 +3,7 @@
 use nexus_contract::http::{
     ClusterView, DifferenceView, DigestPoint, DigestView, Done, MemberState, MemberView, Role,
 };
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, ErrorCode, Hint, Listing};
 use nexus_domain::cluster;
 use nexus_node_core::{Context, errors};
 use nexus_node_format::{join_names, time, to_u64, versions};
@@ -322,10 +322,13 @@ pub async fn remove(handle: &Cluster, name: &str, force: bool) -> Result<Done, A
         return Err(only_signer_protected(&member.name));
     }
     let how_to_check = if member.id == handle.node() {
-        "this node itself is being removed, and a removed node gets no more news: look at \
-         `nexus status` on another member"
+        // No page of this node can show the outcome.
+        Hint::text(
+            "this node itself is being removed, and a removed node gets no more updates: check the \
+             status on another machine",
+        )
     } else {
-        "look at `nexus status`, best on another member, and remove it again if it is still there"
+        Hint::CheckList { of: Listing::Machines }
     };
     handle.remove(member.id).await.map_err(|error| {
         let error = errors::admin_write_failed("node remove", error, how_to_check);

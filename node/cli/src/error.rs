@@ -97,6 +97,8 @@ fn with_commands(hint: &Hint) -> String {
     match hint {
         Hint::List { of } => listing(*of).to_owned(),
         Hint::Repeat { .. } => "check whether it was done before you run the command again".into(),
+        Hint::CheckList { of } => format!("{}: run the command again if needed", listing(*of)),
+        Hint::ReadLater { .. } => "the change was made: do not run the command again".to_owned(),
         Hint::Resume { .. } => "run the command again".to_owned(),
         Hint::Upgrade { machine } => format!("run `nexus upgrade` on {machine}"),
         Hint::GrantSteer { to } => format!("on that machine, run `nexus agents allow {to} steer`"),
@@ -126,5 +128,6 @@ fn listing(of: Listing) -> &'static str {
         Listing::ReceivedMessages => "`nexus inbox` shows the ids of new messages",
         Listing::SentMessages => "`nexus receipts` shows the ids of sent messages",
         Listing::Invites => "`nexus invite list` shows the invites",
+        Listing::Machines => "`nexus status` shows the state of each machine",
     }
 }

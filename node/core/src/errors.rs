@@ -124,18 +124,18 @@ pub fn with_caller_request_id(error: ProposeError, id: Option<&str>) -> ProposeE
     }
 }
 
-/// Like [`write_failed`], for an administrative command, which takes no request id. `how_to_check`
-/// is the hint for an unknown outcome.
-pub fn admin_write_failed(name: &str, error: ProposeError, how_to_check: &str) -> ApiError {
+/// Like [`write_failed`], for an administrative command, which takes no request id.
+/// `how_to_check` is the hint for an unknown outcome.
+pub fn admin_write_failed(name: &str, error: ProposeError, how_to_check: Hint) -> ApiError {
     let ProposeError::Unknown { missing, .. } = error else {
         return write_failed(name, error);
     };
     let missing = missing.map(|text| format!("; {text}"));
     let text = format!(
-        "no answer came in time, so it may or may not have been done: {how_to_check}{}",
+        "no answer came in time, so it may or may not have been done{}",
         missing.unwrap_or_default()
     );
-    ApiError::new(ErrorCode::UnknownOutcome, text)
+    ApiError::new(ErrorCode::UnknownOutcome, text).with_hint(how_to_check)
 }
 
 /// Returns the error for a caller that could not be registered. Its write was not started, so its
@@ -248,6 +248,11 @@ pub fn done_but_not_visible(text: &str, request_id: Option<&str>) -> ApiError {
     }
 }
 
+/// Like [`done_but_not_visible`], with a hint that `tool` shows the result later.
+pub fn visible_later(text: &str, request_id: Option<&str>, tool: &str) -> ApiError {
+    done_but_not_visible(text, request_id).with_hint(Hint::ReadLater { tool: tool.to_owned() })
+}
+
 /// Returns the error for a reply of the log that belongs to another command.
 pub fn unexpected_reply(tool: &str) -> ApiError {
     ApiError::internal(format!("the log answered {tool} with another command's reply"))
@@ -264,11 +269,12 @@ mod tests {
     #[test]
     fn admin_error_says_how_to_check_the_outcome() {
         let unknown = ProposeError::Unknown { request: "r-1".into(), missing: None };
-        let error = admin_write_failed("node remove", unknown, "look at `nexus status`");
+        let check = || Hint::CheckList { of: Listing::Machines };
+        let error = admin_write_failed("node remove", unknown, check());
         assert_eq!((error.code, &error.request_id), (ErrorCode::UnknownOutcome, &None));
-        assert!(error.to_string().ends_with("done: look at `nexus status`"), "{error}");
+        assert!(error.to_string().contains("done; `nexus status` shows"), "{error}");
         assert!(!error.to_string().contains("request id"), "{error}");
-        let busy = admin_write_failed("node remove", ProposeError::Stopping, "look");
+        let busy = admin_write_failed("node remove", ProposeError::Stopping, check());
         assert_eq!(busy.code, ErrorCode::Stopping);
     }
 

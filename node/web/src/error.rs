@@ -56,6 +56,11 @@ fn hint(hint: &Hint) -> Option<Markup> {
             html! { a href=(link(&[section])) { (text) } }
         }
         Hint::Repeat { .. } => html! { "Check whether it was done before you try again." },
+        Hint::CheckList { of } => {
+            let (section, text) = listing(*of)?;
+            html! { "Check whether it was done. " a href=(link(&[section])) { (text) } }
+        }
+        Hint::ReadLater { .. } => html! { "The change was made. Reload the page in a moment." },
         Hint::Resume { .. } => html! { "Try again." },
         Hint::Upgrade { machine } => html! {
             "Run " code { "nexus upgrade" } " on " (machine) ". "
@@ -84,7 +89,7 @@ fn listing(of: Listing) -> Option<(&'static str, &'static str)> {
         Listing::Meetings | Listing::Proposals => ("meetings", "All meetings"),
         Listing::Documents => ("documents", "All documents"),
         Listing::Projects | Listing::Assets => ("projects", "All projects"),
-        Listing::Invites => ("machines", "All machines and invites"),
+        Listing::Invites | Listing::Machines => ("machines", "All machines and invites"),
         Listing::Reminders => return None,
     })
 }

@@ -21,6 +21,16 @@ pub enum Hint {
         /// The call's request id.
         request_id: String,
     },
+    /// An administrative change may have been made. A list shows whether to repeat it.
+    CheckList {
+        /// The list to look at.
+        of: Listing,
+    },
+    /// The call was executed, but this node cannot show its result yet.
+    ReadLater {
+        /// The tool that shows the result.
+        tool: String,
+    },
     /// An upload was interrupted. It continues under the same request id.
     Resume {
         /// The call's request id.
@@ -89,6 +99,8 @@ pub enum Listing {
     SentMessages,
     /// Invites.
     Invites,
+    /// The machines of the cluster, and their state.
+    Machines,
 }
 
 impl Hint {
@@ -113,6 +125,10 @@ impl fmt::Display for Hint {
                 "repeat it with request id {request_id}, which has one effect, or check whether it \
                  was done"
             ),
+            Self::CheckList { of } => write!(out, "{}: do it again if needed", of.for_models()),
+            Self::ReadLater { tool } => {
+                write!(out, "call again with the same request id, or call {tool} later")
+            }
             Self::Resume { request_id } => write!(out, "use request id {request_id} again"),
             Self::Upgrade { machine } => write!(out, "type `nexus upgrade` on {machine}"),
             Self::GrantSteer { to } => {
@@ -156,6 +172,7 @@ impl Listing {
             Self::ReceivedMessages => "read returns the ids of messages sent to you",
             Self::SentMessages => "send and reply return the ids of sent messages",
             Self::Invites => "`nexus invite list` shows the invites",
+            Self::Machines => "`nexus status` shows the state of each machine",
         }
     }
 }

@@ -35,7 +35,7 @@ mod source;
 use std::time::Duration;
 
 use ids::AttemptIds;
-use nexus_contract::{ApiError, ErrorCode, Hint};
+use nexus_contract::{ApiError, ErrorCode, Hint, Listing};
 use nexus_domain::command::projects::{Content, UploadTarget};
 use nexus_domain::command::{Command, ProjectCommand};
 use nexus_domain::{Rejection, Reply, bodies, clock, limits};
@@ -288,12 +288,11 @@ impl Uploader<'_> {
             if since.elapsed() >= self.timeouts.step || !self.has_time() {
                 let text = format!(
                     "{} is up but lacks {} bytes of the log, so nothing long is added to it: call \
-                     again when it has caught up (nexus status, LAG)",
+                     again when it has caught up",
                     slowest.name, slowest.bytes
                 );
-                return Err(
-                    ApiError::new(ErrorCode::Busy, text).with_retry_after(BUSY_RETRY_SECONDS)
-                );
+                let error = ApiError::busy(text).with_hint(Listing::Machines);
+                return Err(error.with_retry_after(BUSY_RETRY_SECONDS));
             }
             tokio::time::sleep(LAG_POLL_INTERVAL).await;
         }
@@ -411,7 +410,7 @@ fn outcome_unknown(call: &Call<'_>, missing: Option<String>) -> ApiError {
     let error = ProposeError::Unknown { request, missing };
     match call.request_id {
         Some(_) => errors::write_failed(call.tool, error),
-        None => errors::admin_write_failed(call.tool, error, HOW_TO_RECOVER),
+        None => errors::admin_write_failed(call.tool, error, Hint::text(HOW_TO_RECOVER)),
     }
 }
 

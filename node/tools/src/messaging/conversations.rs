@@ -168,9 +168,9 @@ pub(crate) async fn set_profile(
     let mut own = own.ok_or_else(|| {
         let text = format!(
             "the profile is set, and the name is {name}; this node is too far behind to show the \
-             rest: call again with the same request id, or call peers later"
+             rest"
         );
-        errors::done_but_not_visible(&text, call.request_id)
+        errors::visible_later(&text, call.request_id, Peers::NAME)
     })?;
     if !includes_write {
         apply_change(&mut own.row, name, &change);

@@ -47,10 +47,9 @@ pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInpu
         };
         let text = format!(
             "the stance on message {message_id} of meeting {meeting_id} is taken{decided}; this \
-             node is too far behind to show the state of the proposal: call again with the same \
-             request id, or call list_meetings later"
+             node is too far behind to show the state of the proposal"
         );
-        errors::done_but_not_visible(&text, call.request_id)
+        errors::visible_later(&text, call.request_id, "list_meetings")
     };
     let mut found = found.ok_or_else(not_visible)?;
     if !includes_write {
