@@ -102,6 +102,9 @@ fn with_commands(hint: &Hint) -> String {
         Hint::Resume { .. } => "run the command again".to_owned(),
         Hint::Upgrade { machine } => format!("run `nexus upgrade` on {machine}"),
         Hint::GrantSteer { to } => format!("on that machine, run `nexus agents allow {to} steer`"),
+        Hint::ChangeGrant { to } => {
+            format!("on that machine, run `nexus agents allow {to} RIGHTS`")
+        }
         Hint::MeetingActive => "`nexus chat --meeting ID TEXT` posts to it".to_owned(),
         Hint::MeetingArchived => "`nexus chat --meeting ID` shows its messages".to_owned(),
         Hint::ReopenMeeting => "`nexus call reopen_meeting` reopens it".to_owned(),

@@ -69,6 +69,9 @@ fn hint(hint: &Hint) -> Option<Markup> {
         Hint::GrantSteer { to } => html! {
             "On that machine, open Agents and allow " (to) " to steer."
         },
+        Hint::ChangeGrant { to } => html! {
+            "On that machine, open Agents and change the permissions of " (to) "."
+        },
         Hint::MeetingActive | Hint::MeetingArchived => html! { "Reload the page." },
         Hint::ReopenMeeting => html! { "Reopen the meeting, or start another." },
         Hint::EndMeeting => html! { "End the meeting first." },

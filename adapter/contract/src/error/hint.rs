@@ -46,6 +46,11 @@ pub enum Hint {
         /// The machine that needs the permission.
         to: String,
     },
+    /// Have the machine that the message names change its grant.
+    ChangeGrant {
+        /// The machine whose permissions are insufficient.
+        to: String,
+    },
     /// The meeting is active already: use it or end it.
     MeetingActive,
     /// The meeting is archived already: read it or reopen it.
@@ -133,6 +138,9 @@ impl fmt::Display for Hint {
             Self::Upgrade { machine } => write!(out, "type `nexus upgrade` on {machine}"),
             Self::GrantSteer { to } => {
                 write!(out, "`nexus agents allow {to} steer` on that machine grants the permission")
+            }
+            Self::ChangeGrant { to } => {
+                write!(out, "`nexus agents allow {to} RIGHTS` on that machine changes them")
             }
             Self::MeetingActive => {
                 out.write_str("talk in it (send_message), or end it (end_meeting)")

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::{Access, GrantQuestion, Terms};
-use nexus_contract::{ApiError, Reason};
+use nexus_contract::{ApiError, Hint, Reason};
 use nexus_domain::command::agents::Who;
 use nexus_domain::{NodeId, agents, cluster};
 use nexus_node_core::machines::Machines;
@@ -171,10 +171,10 @@ impl AccessControl {
         let further = if rights.has(needed) { " for other agents or folders" } else { "" };
         let text = format!(
             "this needs the right {}{further}, and your rights on {here} are: {has}. Each machine \
-             decides for itself: `nexus agents allow {there} RIGHTS` there changes them",
+             decides for itself",
             needed.word()
         );
-        ApiError::because(Reason::NotAllowed, text)
+        ApiError::because(Reason::NotAllowed, text).with_hint(Hint::ChangeGrant { to: there })
     }
 
     /// Returns the name of a machine.

@@ -244,10 +244,9 @@ async fn read_changed(
         let (status, at) = (status.word(), time::text(*updated_at));
         let text = format!(
             "this call has changed task {id}: it is {status}, updated_at {at}; this node is too \
-             far behind to show the rest: call again with the same request id, or call get_task \
-             later"
+             far behind to show the rest"
         );
-        errors::done_but_not_visible(&text, call.request_id)
+        errors::visible_later(&text, call.request_id, "get_task")
     };
     let look = |view: &nexus_raft::View<'_>| tasks::task(view, changed.id);
     let looked = context.read_after_write(call, &changed.committed, look).await?;

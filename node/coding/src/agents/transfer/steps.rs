@@ -6,8 +6,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use nexus_agents::handover::{self, Offer, Placed};
 use nexus_agents::terminals;
-use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, Freedom, Run, RunStatus};
+use nexus_contract::{ApiError, Listing};
 use nexus_domain::NodeId;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -124,9 +124,8 @@ impl Agents {
         if self.cluster.ready(LOG_LIMIT).await {
             return Ok(());
         }
-        let text =
-            format!("{} reaches no majority: `nexus status` says whom to wake", self.peers.name());
-        Err(ApiError::busy(text))
+        let text = format!("{} reaches no majority", self.peers.name());
+        Err(ApiError::busy(text).with_hint(Listing::Machines))
     }
 
     /// Fetches a session archive and installs it.
