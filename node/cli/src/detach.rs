@@ -75,7 +75,6 @@ fn start(path: &Path) -> Result<(Child, File), Failure> {
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log);
     // Ctrl-C and closing the terminal must not reach the node.
-    #[cfg(unix)]
     std::os::unix::process::CommandExt::process_group(&mut command, 0);
     let child = command.spawn().map_err(cannot("the node cannot be started"))?;
     Ok((child, reader))

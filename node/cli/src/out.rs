@@ -129,10 +129,7 @@ impl Out {
 
 /// Returns the width of the terminal, if standard output is one.
 fn terminal_width() -> Option<u16> {
-    #[cfg(unix)]
     let columns = rustix::termios::tcgetwinsize(std::io::stdout()).ok()?.ws_col;
-    #[cfg(not(unix))]
-    let columns = 0;
     (columns > 0).then_some(columns)
 }
 

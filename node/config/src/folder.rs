@@ -140,7 +140,6 @@ impl Folder {
         }
         let mut builder = std::fs::DirBuilder::new();
         builder.recursive(true);
-        #[cfg(unix)]
         std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
         builder.create(&self.0).map_err(failed(&self.0, "created"))
     }

@@ -210,13 +210,9 @@ fn token_is_created_once_and_private() {
     let token = folder.token().unwrap();
     assert_eq!(token.len(), 64);
     assert_eq!(folder.token().unwrap(), token);
-    #[cfg(unix)]
-    {
-        use std::os::unix::fs::PermissionsExt as _;
-        let path = folder.path().join(nexus_adapter::endpoint::TOKEN_FILE);
-        let mode = std::fs::metadata(path).unwrap().permissions().mode();
-        assert_eq!(mode & 0o777, 0o600);
-    }
+    let path = folder.path().join(nexus_adapter::endpoint::TOKEN_FILE);
+    let permissions = std::fs::metadata(path).unwrap().permissions();
+    assert_eq!(std::os::unix::fs::PermissionsExt::mode(&permissions) & 0o777, 0o600);
 }
 
 #[test]

@@ -2,57 +2,45 @@
 //!
 //! One listener lives for the whole process, because a signal without a listener is lost.
 
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
 /// Listens for stop signals, and buffers one that arrives between waits.
 #[derive(Debug)]
 pub(crate) struct Signals {
-    #[cfg(unix)]
-    kinds: [Option<tokio::signal::unix::Signal>; 3],
+    kinds: [Option<Signal>; 3],
 }
 
 impl Signals {
     /// Installs the handlers. From now on, a signal no longer ends the process by itself.
     pub(crate) fn listen() -> Self {
-        #[cfg(unix)]
-        {
-            use tokio::signal::unix::{SignalKind, signal};
-            let kinds = [("SIGINT", SignalKind::interrupt()), ("SIGTERM", SignalKind::terminate())];
-            let listen = |(name, kind)| {
-                let listened = signal(kind);
-                listened.inspect_err(|error| tracing::warn!("{name} cannot be awaited: {error}"))
-            };
-            let [interrupt, terminate] = kinds.map(|kind| listen(kind).ok());
-            let hangup = (!ignores_hangup()).then(|| listen(("SIGHUP", SignalKind::hangup())).ok());
-            Self { kinds: [interrupt, terminate, hangup.flatten()] }
-        }
-        #[cfg(not(unix))]
-        Self {}
+        let kinds = [("SIGINT", SignalKind::interrupt()), ("SIGTERM", SignalKind::terminate())];
+        let listen = |(name, kind)| {
+            let listened = signal(kind);
+            listened.inspect_err(|error| tracing::warn!("{name} cannot be awaited: {error}"))
+        };
+        let [interrupt, terminate] = kinds.map(|kind| listen(kind).ok());
+        let hangup = (!ignores_hangup()).then(|| listen(("SIGHUP", SignalKind::hangup())).ok());
+        Self { kinds: [interrupt, terminate, hangup.flatten()] }
     }
 
     /// Waits for the next signal.
     pub(crate) async fn next(&mut self) {
-        #[cfg(unix)]
-        {
-            let [interrupt, terminate, hangup] = &mut self.kinds;
-            tokio::select! {
-                () = received(interrupt) => {}
-                () = received(terminate) => {}
-                () = received(hangup) => {}
-            }
+        let [interrupt, terminate, hangup] = &mut self.kinds;
+        tokio::select! {
+            () = received(interrupt) => {}
+            () = received(terminate) => {}
+            () = received(hangup) => {}
         }
-        #[cfg(not(unix))]
-        tokio::signal::ctrl_c().await.ok();
     }
 }
 
 /// Returns whether the node was started to outlive its terminal, as with `nohup`. A handler would
 /// undo that, so none is installed if the answer is unknown.
-#[cfg(unix)]
 fn ignores_hangup() -> bool {
     nexus_rt::platform::ignores_hangup().unwrap_or(true)
 }
 
-#[cfg(unix)]
-async fn received(kind: &mut Option<tokio::signal::unix::Signal>) {
+async fn received(kind: &mut Option<Signal>) {
     let next = match kind {
         Some(kind) => kind.recv().await,
         None => None,

@@ -118,13 +118,7 @@ fn start_again() -> Result<anyhow::Error, Failure> {
     command.args(without_entry(arguments));
     console::stdout().finish();
     console::stderr().finish();
-    #[cfg(unix)]
     let error = std::os::unix::process::CommandExt::exec(&mut command);
-    #[cfg(not(unix))]
-    let error = match command.spawn() {
-        Ok(_goes_on) => return Ok(anyhow::anyhow!("the node goes on as another process")),
-        Err(error) => error,
-    };
     let text = format!("{} cannot be started", program.display());
     Ok(anyhow::Error::new(error).context(text))
 }

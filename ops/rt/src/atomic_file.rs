@@ -39,7 +39,6 @@ impl<'a> StagedFile<'a> {
         fs::remove_file(&temporary).ok();
         let mut options = OpenOptions::new();
         options.write(true).create_new(true);
-        #[cfg(unix)]
         std::os::unix::fs::OpenOptionsExt::mode(&mut options, mode);
         let file = options.open(&temporary)?;
         let mut staged = Self { path, temporary, file, is_committed: false };

@@ -44,7 +44,7 @@ impl<'a> Lookup<'a> {
         stated: impl FnOnce() -> Option<String>,
     ) -> String {
         let mut projects = self.projects.borrow_mut();
-        let by_name = || slug::folder(&file.project, cfg!(windows), &folders_in);
+        let by_name = || slug::folder(&file.project, &folders_in);
         let project = projects.entry(file.project.clone());
         project.or_insert_with(|| stated().unwrap_or_else(by_name)).clone()
     }

@@ -12,19 +12,10 @@ const CANDIDATE_STEPS_MAX: usize = 256;
 ///
 /// `children` lists the subdirectories of a path that ends with a separator. The candidate that
 /// matches most of the name wins, then the one with the longest components.
-pub(crate) fn folder(
-    name: &str,
-    is_windows: bool,
-    children: &impl Fn(&str) -> Vec<String>,
-) -> String {
-    let found = match drive(name) {
-        Some((drive, rest)) if is_windows => deepest(&drive, rest, '\\', children),
-        _ if is_windows => None,
-        _ => deepest("/", name.strip_prefix('-').unwrap_or(name), '/', children),
-    };
-    match found {
-        Some(Match { path, left: "", .. }) => path,
-        Some(Match { path, left, separator }) => format!("{path}{separator}{left}"),
+pub(crate) fn folder(name: &str, children: &impl Fn(&str) -> Vec<String>) -> String {
+    match deepest("/", name.strip_prefix('-').unwrap_or(name), children) {
+        Some(Match { path, left: "" }) => path,
+        Some(Match { path, left }) => format!("{path}/{left}"),
         None => name.to_owned(),
     }
 }
@@ -45,24 +36,15 @@ pub(crate) fn candidates(name: &str, children: &impl Fn(&str) -> Vec<String>) ->
     found
 }
 
-/// Splits the name of a folder on Windows, `C-rest` or `C--rest`.
-fn drive(name: &str) -> Option<(String, &str)> {
-    let (letter, rest) = name.split_once('-')?;
-    let letter = letter.parse::<char>().ok().filter(char::is_ascii_alphabetic)?;
-    Some((format!("{}:\\", letter.to_ascii_uppercase()), rest.strip_prefix('-').unwrap_or(rest)))
-}
-
 struct Match<'a> {
     path: String,
     /// The rest of the name, for which no directory exists.
     left: &'a str,
-    separator: char,
 }
 
 fn deepest<'a>(
     parent: &str,
     name: &'a str,
-    separator: char,
     children: &impl Fn(&str) -> Vec<String>,
 ) -> Option<Match<'a>> {
     let fits = |child: String| Some((without(name, &slug(&child))?, child));
@@ -71,9 +53,8 @@ fn deepest<'a>(
     let mut best: Option<Match<'a>> = None;
     for (left, child) in fitting {
         let path = format!("{parent}{child}");
-        let below = (!left.is_empty())
-            .then(|| deepest(&format!("{path}{separator}"), left, separator, children));
-        let found = below.flatten().unwrap_or(Match { path, left, separator });
+        let below = (!left.is_empty()).then(|| deepest(&format!("{path}/"), left, children));
+        let found = below.flatten().unwrap_or(Match { path, left });
         if best.as_ref().is_none_or(|best| found.left.len() < best.left.len()) {
             best = Some(found);
         }
@@ -127,10 +108,10 @@ fn slug(folder: &str) -> String {
 mod tests {
     use super::*;
 
-    fn on(disk: &[&str], is_windows: bool, name: &str) -> String {
-        folder(name, is_windows, &|parent| {
+    fn on(disk: &[&str], name: &str) -> String {
+        folder(name, &|parent| {
             let below = disk.iter().filter_map(|path| path.strip_prefix(parent));
-            below.filter_map(|rest| rest.split(['/', '\\']).next().map(str::to_owned)).collect()
+            below.filter_map(|rest| rest.split('/').next().map(str::to_owned)).collect()
         })
     }
 
@@ -151,7 +132,7 @@ mod tests {
             (&["/data"], "", ""),
             (&["/c/Users/ana"], "c-Users-ana", "/c/Users/ana"),
         ] {
-            assert_eq!(on(disk, false, name), found, "{disk:?}");
+            assert_eq!(on(disk, name), found, "{disk:?}");
         }
     }
 
@@ -166,17 +147,6 @@ mod tests {
         let name = project(&long);
         assert!(name.starts_with("-root-h-long-long-") && name.get(200..201) == Some("-"));
         assert_eq!(name.get(201..), Some("rak6tm"));
-    }
-
-    #[test]
-    fn on_windows_a_project_begins_with_its_drive() {
-        let disk = [r"C:\Users\ana\app"];
-        for name in ["C-Users-ana-app", "C--Users-ana-app", "c-users-ana-app"] {
-            assert_eq!(on(&disk, true, name), r"C:\Users\ana\app");
-        }
-        for name in ["Z-nothing-here", "Users-ana", "C", "C-", "-"] {
-            assert_eq!(on(&disk, true, name), name);
-        }
     }
 
     #[test]

@@ -28,9 +28,6 @@ enum Kind {
 impl Manager {
     /// Detects the service manager.
     pub(super) fn find(is_system: bool) -> anyhow::Result<Self> {
-        if cfg!(windows) {
-            bail!("services are not set up on Windows: have the Task Scheduler run `nexus up`");
-        }
         if cfg!(target_os = "macos") {
             let file =
                 nexus_node_config::home()?.join(format!("Library/LaunchAgents/{LABEL}.plist"));

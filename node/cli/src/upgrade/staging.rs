@@ -100,7 +100,6 @@ impl Staging {
             };
             let test = || {
                 let path = self.path(name);
-                #[cfg(unix)]
                 fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
                 let ran = Command::new(path).arg(argument).stdin(Stdio::null()).output()?;
                 let stderr = String::from_utf8_lossy(&ran.stderr);

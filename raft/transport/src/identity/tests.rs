@@ -50,7 +50,6 @@ fn an_authority_and_a_node_survive_on_disk() {
     assert_ne!(derived(&again), again.key().derive(b"another"));
 }
 
-#[cfg(unix)]
 #[test]
 fn key_files_are_for_the_owner_alone() {
     use std::os::unix::fs::PermissionsExt as _;

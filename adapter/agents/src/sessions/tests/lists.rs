@@ -86,11 +86,8 @@ fn a_folder_is_the_same_through_a_link() {
         home.sessions.list(&wanted(folder), now()).into_iter().map(|session| session.id).collect()
     };
     assert_eq!(ids("real"), ["here"]);
-    #[cfg(unix)]
-    {
-        std::os::unix::fs::symlink(home.path("real"), home.path("link")).unwrap();
-        assert_eq!(ids("link"), ["here"]);
-    }
+    std::os::unix::fs::symlink(home.path("real"), home.path("link")).unwrap();
+    assert_eq!(ids("link"), ["here"]);
 }
 
 #[test]
@@ -112,7 +109,6 @@ fn an_id_is_found_only_if_a_file_has_exactly_this_name() {
     assert!(home.sessions.origin(AgentKind::Claude, "abc").is_some());
 }
 
-#[cfg(unix)]
 #[test]
 fn a_link_that_leads_out_of_the_programs_folder_is_not_followed() {
     use std::os::unix::fs::symlink;
