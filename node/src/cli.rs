@@ -180,7 +180,7 @@ pub fn main() -> ExitCode {
     }
     let stays = matches!(cli.verb, Verb::Up(_) | Verb::Mcp(_) | Verb::BenchNode(_));
     if stays {
-        give_memory_back();
+        crate::allocator::release_unused_memory();
     }
     let mut out = if stays { Out::of_service() } else { Out::new(cli.verb.json()) };
     if let Verb::Hook(args) = cli.verb {
@@ -216,15 +216,6 @@ fn hint_for_former(error: &clap::Error) -> Option<&'static str> {
         "serve" => Some("\nHere it is `nexus up`: every machine runs a node of its own."),
         "autostart" => Some("\nHere it is `nexus service install`."),
         _ => None,
-    }
-}
-
-/// Starts the allocator's background thread, which releases memory that has been unused for a
-/// second. Short commands skip it, because it slows the start.
-fn give_memory_back() {
-    #[cfg(target_os = "linux")]
-    if let Err(error) = tikv_jemalloc_ctl::background_thread::write(true) {
-        tracing::debug!(%error, "memory that is not used is kept");
     }
 }
 

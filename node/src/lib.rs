@@ -3,8 +3,9 @@
 //! `app` starts and stops a node. `cli` parses the command line and has the commands that open a
 //! data folder.
 //!
-//! Layers: cli → app → sleep, telemetry.
+//! Layers: cli → app → allocator, sleep, telemetry.
 
+mod allocator;
 mod app;
 mod cli;
 mod sleep;

@@ -10,6 +10,7 @@ use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use nexus_node_format::to_u64;
+use nexus_rt::platform;
 use sha2::{Digest as _, Sha256};
 
 /// The file name of the main binary.
@@ -50,17 +51,16 @@ pub fn own() -> io::Result<&'static Path> {
     if let Some(own) = OWN.get() {
         return Ok(own);
     }
-    let own = std::env::current_exe()?;
+    let own = platform::own_executable()?;
     Ok(OWN.get_or_init(|| own))
 }
 
-/// Packs the running binary, even if its file has been replaced.
+/// Packs the running binary; on Linux, even if its file has been replaced.
 ///
 /// # Errors
 /// If a file cannot be read.
 pub fn pack_own() -> io::Result<Packed> {
-    let (own, running) = (std::env::current_exe()?, Path::new("/proc/self/exe"));
-    pack(if own.is_file() || !running.exists() { &own } else { running })
+    pack(&platform::readable_executable()?)
 }
 
 /// Packs a binary, together with the hook binary if that is next to it.

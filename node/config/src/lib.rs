@@ -441,7 +441,7 @@ pub fn person() -> String {
 /// Returns whether a display is available for a browser.
 pub fn has_display() -> bool {
     let shown = ["DISPLAY", "WAYLAND_DISPLAY"].into_iter().any(|name| environment(name).is_some());
-    shown || !cfg!(all(unix, not(target_os = "macos")))
+    shown || !platform::NEEDS_DISPLAY_VARIABLE
 }
 
 /// Returns the log filter (`NEXUS_LOG`), if it is set.

@@ -42,30 +42,11 @@ impl Clock for SystemClock {
 }
 
 /// Reads the clock that goes on during sleep.
-#[cfg(any(target_os = "linux", target_os = "android", target_vendor = "apple"))]
 fn boot_time() -> Duration {
-    // Linux stops CLOCK_MONOTONIC during suspend, and has CLOCK_BOOTTIME as well. On Apple's
-    // systems, CLOCK_MONOTONIC itself counts sleep (the one that stops is called CLOCK_UPTIME_RAW).
-    #[cfg(not(target_vendor = "apple"))]
-    const SLEEP_AWARE: rustix::time::ClockId = rustix::time::ClockId::Boottime;
-    #[cfg(target_vendor = "apple")]
-    const SLEEP_AWARE: rustix::time::ClockId = rustix::time::ClockId::Monotonic;
-
-    let now = rustix::time::clock_gettime(SLEEP_AWARE);
+    let now = rustix::time::clock_gettime(crate::platform::BOOT_CLOCK);
     let secs = u64::try_from(now.tv_sec).unwrap_or(0);
     let nanos = u64::try_from(now.tv_nsec).unwrap_or(0);
     Duration::from_secs(secs).saturating_add(Duration::from_nanos(nanos))
-}
-
-/// Reads the clock that goes on during sleep.
-///
-/// Where no such clock is known, it is the monotonic clock, counted from the first call; on
-/// Windows, that includes sleep.
-#[cfg(not(any(target_os = "linux", target_os = "android", target_vendor = "apple")))]
-#[expect(clippy::disallowed_methods, reason = "this is the place that asks the machine")]
-fn boot_time() -> Duration {
-    static FIRST: std::sync::OnceLock<std::time::Instant> = std::sync::OnceLock::new();
-    FIRST.get_or_init(std::time::Instant::now).elapsed()
 }
 
 /// A clock that moves only when it is told to, for tests and simulation.

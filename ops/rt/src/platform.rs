@@ -1,4 +1,4 @@
-//! Facts about this machine and its processes that Linux and macOS report in different ways.
+//! Everything that differs between Linux and macOS. Tidy keeps such code out of other modules.
 //!
 //! The Linux side reads `/proc` and `/sys` directly, because hooks call it and must start quickly.
 //! The macOS side uses only portable APIs, so its tests also compile and run on Linux.
@@ -8,6 +8,7 @@ mod linux;
 #[cfg(any(not(target_os = "linux"), test))]
 mod macos;
 
+use std::io;
 use std::path::PathBuf;
 
 #[cfg(target_os = "linux")]
@@ -15,6 +16,22 @@ use linux as system;
 #[cfg(not(target_os = "linux"))]
 use macos as system;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::time::ClockId;
+
+/// True if the service manager is launchd, and not systemd.
+pub const HAS_LAUNCHD: bool = system::HAS_LAUNCHD;
+/// True if the system has a sandbox that needs no user namespaces, as macOS has Seatbelt.
+pub const HAS_BUILT_IN_SANDBOX: bool = system::HAS_BUILT_IN_SANDBOX;
+/// True if graphical programs need `DISPLAY` or `WAYLAND_DISPLAY`.
+pub const NEEDS_DISPLAY_VARIABLE: bool = system::NEEDS_DISPLAY_VARIABLE;
+/// The folder that exposes the files and environments of other processes, if there is one.
+pub const PROCESS_FOLDER: Option<&str> = system::PROCESS_FOLDER;
+/// The factor by which the system overstates the size of a socket buffer.
+pub const SOCKET_BUFFER_FACTOR: usize = system::SOCKET_BUFFER_FACTOR;
+/// True if [`process_start`] returns seconds since 1970, and not clock ticks since boot.
+pub const PROCESS_START_IS_UNIX_TIME: bool = system::PROCESS_START_IS_UNIX_TIME;
+/// The monotonic clock that keeps running during sleep.
+pub(crate) const BOOT_CLOCK: ClockId = system::BOOT_CLOCK;
 
 /// The number of open files that a node's connection limits and databases assume.
 const OPEN_FILES_MIN: u64 = 1_024;
@@ -62,6 +79,27 @@ pub fn process_executable(id: u32) -> Option<PathBuf> {
     system::process_executable(id)
 }
 
+/// Returns the path of this process's binary, with symbolic links resolved.
+///
+/// # Errors
+/// If the system cannot report the path.
+pub fn own_executable() -> io::Result<PathBuf> {
+    // macOS reports the path by which the binary was started, which may be a link.
+    let path = std::env::current_exe()?;
+    Ok(path.canonicalize().unwrap_or(path))
+}
+
+/// Returns a path at which this process's binary can be read. If the file has been replaced, that
+/// is still the running binary on Linux, but the new one on macOS.
+///
+/// # Errors
+/// If the system cannot report the path.
+pub fn readable_executable() -> io::Result<PathBuf> {
+    let path = own_executable()?;
+    let link = system::OWN_EXECUTABLE_LINK.map(PathBuf::from);
+    Ok(link.filter(|link| !path.is_file() && link.exists()).unwrap_or(path))
+}
+
 pub(crate) fn process_group(id: u32) -> Option<i32> {
     system::process_group(id)
 }
@@ -70,7 +108,7 @@ pub(crate) fn process_group(id: u32) -> Option<i32> {
 ///
 /// # Errors
 /// If the system refuses.
-pub fn raise_open_file_limit() -> std::io::Result<()> {
+pub fn raise_open_file_limit() -> io::Result<()> {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let wanted = maximum.map_or(OPEN_FILES_MIN, |maximum| maximum.min(OPEN_FILES_MIN));
     if current.is_some_and(|current| current < wanted) {

@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use nexus_contract::agents::{Freedom, Phase, Usage};
+use nexus_rt::platform;
 use serde_json::{Value, json};
 
 use crate::driver::events::{count_at, step_text, text_at};
@@ -54,7 +55,7 @@ impl Driver for CodexDriver {
             ("unshare".into(), ["-Urm", "true"].as_slice()),
             ("bwrap".into(), ["--bind", "/", "/", "true"].as_slice()),
         ];
-        Ok(Sandbox { is_built_in: cfg!(target_os = "macos"), probes, shell: None })
+        Ok(Sandbox { is_built_in: platform::HAS_BUILT_IN_SANDBOX, probes, shell: None })
     }
 
     fn repeats_answer_at_end(&self) -> bool {

@@ -28,7 +28,7 @@ enum Kind {
 impl Manager {
     /// Detects the service manager.
     pub(super) fn find(is_system: bool) -> anyhow::Result<Self> {
-        if cfg!(target_os = "macos") {
+        if nexus_rt::platform::HAS_LAUNCHD {
             let file =
                 nexus_node_config::home()?.join(format!("Library/LaunchAgents/{LABEL}.plist"));
             return Ok(Self { kind: Kind::Launchd, file });

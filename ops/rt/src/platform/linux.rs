@@ -3,6 +3,19 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use rustix::time::ClockId;
+
+pub(super) const HAS_LAUNCHD: bool = false;
+pub(super) const HAS_BUILT_IN_SANDBOX: bool = false;
+pub(super) const NEEDS_DISPLAY_VARIABLE: bool = true;
+pub(super) const PROCESS_FOLDER: Option<&str> = Some("/proc");
+/// Linux doubles the requested size, to make room for its bookkeeping.
+pub(super) const SOCKET_BUFFER_FACTOR: usize = 2;
+pub(super) const PROCESS_START_IS_UNIX_TIME: bool = false;
+/// `CLOCK_MONOTONIC` stops during suspend.
+pub(super) const BOOT_CLOCK: ClockId = ClockId::Boottime;
+pub(super) const OWN_EXECUTABLE_LINK: Option<&str> = Some("/proc/self/exe");
+
 /// Positions among the fields of `/proc/PID/stat` that follow the command name.
 const GROUP_FIELD: usize = 2;
 const START_FIELD: usize = 19;

@@ -7,9 +7,20 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use rustix::process::{Pid, Signal, getpgid};
+use rustix::time::ClockId;
 use sysinfo::{ProcessRefreshKind, UpdateKind};
 
 use crate::process_table::inspect;
+
+pub(super) const HAS_LAUNCHD: bool = true;
+pub(super) const HAS_BUILT_IN_SANDBOX: bool = true;
+pub(super) const NEEDS_DISPLAY_VARIABLE: bool = false;
+pub(super) const PROCESS_FOLDER: Option<&str> = None;
+pub(super) const SOCKET_BUFFER_FACTOR: usize = 1;
+pub(super) const PROCESS_START_IS_UNIX_TIME: bool = true;
+/// `CLOCK_MONOTONIC` counts sleep on macOS. The clock that stops is `CLOCK_UPTIME_RAW`.
+pub(super) const BOOT_CLOCK: ClockId = ClockId::Monotonic;
+pub(super) const OWN_EXECUTABLE_LINK: Option<&str> = None;
 
 /// Returns `IOPlatformUUID`. The host name would not do: macOS changes it with the network.
 pub(super) fn machine_id() -> Option<String> {

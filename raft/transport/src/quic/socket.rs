@@ -53,8 +53,7 @@ fn enlarge_buffers(socket: &Socket) {
     let asked =
         [socket.set_recv_buffer_size(BUFFER_BYTES), socket.set_send_buffer_size(BUFFER_BYTES)];
     let refused = asked.into_iter().any(|result| result.is_err());
-    // Linux reports twice what it gives, for its own bookkeeping.
-    let factor = if cfg!(target_os = "linux") { 2 } else { 1 };
+    let factor = nexus_rt::platform::SOCKET_BUFFER_FACTOR;
     let received = socket.recv_buffer_size().unwrap_or(0) / factor;
     let sent = socket.send_buffer_size().unwrap_or(0) / factor;
     if refused || received < BUFFER_BYTES || sent < BUFFER_BYTES {

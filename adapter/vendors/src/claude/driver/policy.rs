@@ -67,7 +67,7 @@ impl Policy {
     /// Returns deny rules for the data folder. They also cover searches and `@file` mentions.
     fn data_rules(&self) -> Vec<String> {
         let Some(data) = &self.confinement.hidden else { return Vec::new() };
-        let mut paths = vec![PathBuf::from("/proc")];
+        let mut paths = Vec::from_iter(nexus_rt::platform::PROCESS_FOLDER.map(PathBuf::from));
         if self.confinement.enclosing_data().is_some() {
             let entries = std::fs::read_dir(data).into_iter().flatten().flatten();
             let entries = entries.map(|entry| entry.path());
