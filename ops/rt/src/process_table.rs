@@ -108,8 +108,9 @@ fn convert(process: &sysinfo::Process, mark: Option<&str>) -> Option<Process> {
     })
 }
 
+/// `Dead` counts as live: on macOS, `sysinfo` reports it for a process that waits for the disk.
 fn is_live(process: &sysinfo::Process) -> bool {
-    !matches!(process.status(), ProcessStatus::Zombie | ProcessStatus::Dead)
+    process.status() != ProcessStatus::Zombie
 }
 
 #[cfg(test)]
