@@ -5,11 +5,12 @@
 //! the user is away, and exits at their first key (decision 129).
 
 use std::io::{Read, Write};
+use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
 use nexus_contract::approvals::{AskAnswer, AskCall, PATH_ASK};
 use nexus_contract::hook::WAIT_SECONDS;
-use nexus_rt::{Backoff, Clock as _, SystemClock};
+use nexus_rt::{Backoff, Clock as _, SystemClock, platform};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -101,10 +102,13 @@ impl Hook {
     /// Asks for as long as the node takes the user to be away, and no key is pressed.
     fn ask_while_away(&self, mut call: AskCall) -> Option<Value> {
         let client = self.environment.parent?;
-        let pressed = last_key(client)?;
+        let terminal = platform::process_terminal(client)?;
+        // The terminal outlives the client, whose exit must end the wait too.
+        let last_key = || platform::process_start(client).and_then(|_| last_read(&terminal));
+        let pressed = last_key()?;
         call.idle_seconds = Some((SystemClock.wall_millis() / 1_000).saturating_sub(pressed));
         let until = SystemClock.boot_millis().saturating_add(ASK_MILLIS);
-        while last_key(client)? == pressed && SystemClock.boot_millis() < until {
+        while last_key()? == pressed && SystemClock.boot_millis() < until {
             let answer: AskAnswer = self.post(PATH_ASK, &call, LIMIT)?;
             if answer.ended {
                 return answer.output;
@@ -114,14 +118,9 @@ impl Hook {
     }
 }
 
-/// Returns when a process last read from its terminal, in seconds since 1970, as `w` tells it: to
-/// eight seconds. `None` if it has no terminal, or if this system does not say.
-fn last_key(process: u32) -> Option<u64> {
-    let terminal = std::fs::read_link(format!("/proc/{process}/fd/0")).ok()?;
-    let name = terminal.to_str()?;
-    if !name.starts_with("/dev/pts/") && !name.starts_with("/dev/tty") {
-        return None;
-    }
+/// Returns when a terminal was last read from, in seconds since 1970. `w` uses the same time, which
+/// Linux rounds to eight seconds.
+fn last_read(terminal: &Path) -> Option<u64> {
     Some(terminal.metadata().ok()?.accessed().ok()?.duration_since(UNIX_EPOCH).ok()?.as_secs())
 }
 

@@ -79,6 +79,12 @@ pub fn process_executable(id: u32) -> Option<PathBuf> {
     system::process_executable(id)
 }
 
+/// Returns the terminal that is the standard input of a process, if it is one.
+#[must_use]
+pub fn process_terminal(id: u32) -> Option<PathBuf> {
+    system::process_terminal(id)
+}
+
 /// Returns the path of this process's binary, with symbolic links resolved.
 ///
 /// # Errors

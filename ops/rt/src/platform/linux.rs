@@ -66,6 +66,12 @@ pub(super) fn process_executable(id: u32) -> Option<PathBuf> {
     fs::read_link(format!("/proc/{id}/exe")).ok()
 }
 
+pub(super) fn process_terminal(id: u32) -> Option<PathBuf> {
+    let input = fs::read_link(format!("/proc/{id}/fd/0")).ok()?;
+    let name = input.to_str()?;
+    (name.starts_with("/dev/pts/") || name.starts_with("/dev/tty")).then_some(input)
+}
+
 fn read_stat(id: u32) -> Option<String> {
     Some(String::from_utf8_lossy(&fs::read(format!("/proc/{id}/stat")).ok()?).into_owned())
 }

@@ -67,6 +67,18 @@ pub(super) fn process_executable(id: u32) -> Option<PathBuf> {
     inspect(id, details, |process| process.exe().map(PathBuf::from)).flatten()
 }
 
+/// `ps` would name the controlling terminal, which a process has even if it reads from a pipe.
+pub(super) fn process_terminal(id: u32) -> Option<PathBuf> {
+    let mut lsof = Command::new("/usr/sbin/lsof");
+    let output = lsof.args(["-n", "-P", "-a", "-d", "0", "-p", &id.to_string()]).output().ok()?;
+    listed_terminal(&String::from_utf8_lossy(&output.stdout))
+}
+
+fn listed_terminal(lsof_output: &str) -> Option<PathBuf> {
+    let device = lsof_output.lines().find(|line| line.contains(" CHR "))?;
+    device.split_whitespace().next_back().filter(|it| it.starts_with("/dev/ttys")).map(Into::into)
+}
+
 #[cfg(test)]
 mod tests {
     use std::os::unix::process::CommandExt as _;
@@ -86,6 +98,17 @@ mod tests {
         // liquidprompt/liquidprompt#317
         let desktop = "Now drawing from 'AC Power'\n";
         assert_eq!([with_id, without_id, desktop].map(lists_internal_battery), [true, true, false]);
+    }
+
+    #[test]
+    fn lsof_output_names_the_terminal() {
+        // Posted in tstack/lnav#914 on GitHub. The other cases are derived from this line.
+        let line = "lnav       7060               root    0u      CHR               16,2 \
+                    0x2a4991d7                1161 /dev/ttys002\n";
+        assert_eq!(listed_terminal(line), Some("/dev/ttys002".into()));
+        for other in [&line.replace("ttys002", "null"), &line.replace("CHR", "REG"), ""] {
+            assert_eq!(listed_terminal(other), None, "{other}");
+        }
     }
 
     #[test]
