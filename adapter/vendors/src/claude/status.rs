@@ -5,6 +5,9 @@
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
+use nexus_rt::platform;
 use rustix::process::{Pid, test_kill_process};
 use serde::Deserialize;
 
@@ -30,7 +33,7 @@ struct StatusFile {
     status_updated_at: u64,
     /// Set for background sessions only.
     job_id: Option<String>,
-    /// The start time of the process; on Linux, in clock ticks since boot.
+    /// The start time of the process: clock ticks since boot on Linux, and a date on macOS.
     proc_start: Option<String>,
     /// Identifies the PID namespace in which `pid` is valid.
     pid_domain: Option<String>,
@@ -51,10 +54,11 @@ impl StatusFile {
     /// Returns true if the file is stale or from a container, so that its PID now belongs to an
     /// unrelated process.
     fn names_another_process(&self) -> bool {
-        let recorded = self.proc_start.as_ref().and_then(|start| start.parse::<u64>().ok());
-        let own = nexus_rt::platform::pid_namespace();
+        let recorded = self.proc_start.as_deref().and_then(recorded_start);
+        let actual = u32::try_from(self.pid).ok().and_then(platform::process_start);
+        let own = platform::pid_namespace();
         let domain = self.pid_domain.as_ref().filter(|domain| domain.contains("pid:["));
-        recorded.zip(start_ticks(self.pid)).is_some_and(|(recorded, actual)| recorded != actual)
+        recorded.zip(actual).is_some_and(|(recorded, actual)| recorded != actual)
             || domain.zip(own).is_some_and(|(domain, own)| !domain.contains(&own))
     }
 }
@@ -84,10 +88,19 @@ pub(super) fn open_sessions(home: &Path) -> Vec<OpenSession> {
     running(home).into_iter().map(open).collect()
 }
 
-/// Returns the start time of a process in clock ticks since boot. Only Linux has this unit.
-fn start_ticks(process: i32) -> Option<u64> {
-    let id = u32::try_from(process).ok().filter(|_| cfg!(target_os = "linux"))?;
-    nexus_rt::platform::process_start(id)
+/// Parses `procStart` into the unit of [`platform::process_start`].
+fn recorded_start(text: &str) -> Option<u64> {
+    // On Linux, a date cannot be compared with the clock ticks of the process.
+    let date = || parse_date(text).filter(|_| platform::PROCESS_START_IS_UNIX_TIME);
+    text.parse().ok().or_else(date)
+}
+
+/// Parses a date as `ps -o lstart=` prints it in UTC, into seconds since 1970.
+fn parse_date(text: &str) -> Option<u64> {
+    // The weekday is redundant, and a day of one digit is padded with a space.
+    let words: Vec<&str> = text.split_whitespace().skip(1).collect();
+    let date = DateTime::strptime("%b %d %H:%M:%S %Y", words.join(" ")).ok()?;
+    u64::try_from(TimeZone::UTC.to_timestamp(date).ok()?.as_second()).ok()
 }
 
 fn running(home: &Path) -> Vec<StatusFile> {
@@ -132,6 +145,15 @@ mod tests {
             background_job: None,
         };
         assert_eq!(open_sessions(home.path()), [open]);
+    }
+
+    #[test]
+    fn start_date_from_macos_is_read_as_utc() {
+        // Posted in vivekchand/clawmetry#5543 on GitHub, with a `startedAt` seven seconds later.
+        assert_eq!(parse_date("Thu Sep  3 21:30:14 2026"), Some(1_788_471_021 - 7));
+        // Posted in mjjo16/marmonitor#71.
+        assert_eq!(parse_date("Mon Aug 17 05:43:19 2026"), Some(1_786_945_399));
+        assert_eq!(["", "12345", "Thu Sep  3"].map(parse_date), [None; 3]);
     }
 
     #[test]
