@@ -8,7 +8,7 @@ install_conflict() {
   local built="$1/nexus" installed="$2/nexus" new old
   [[ -e "$installed" ]] || return 0
   # Other projects have this name too, and their binary must not be run.
-  if ! grep -qF NEXUS_ROOT "$installed"; then
+  if ! LC_ALL=C grep -qF NEXUS_ROOT "$installed"; then
     printf '%s is another program' "$installed"
     return 0
   fi
@@ -17,6 +17,15 @@ install_conflict() {
   if [[ "$(printf '%s\n' "$old" "$new" | sort -V | tail -n 1)" != "$new" ]]; then
     printf '%s is version %s, newer than this checkout (%s)' "$installed" "$old" "$new"
   fi
+}
+
+# On macOS, signs file $1, a copy of the binary named $2. Stripping can invalidate the linker's
+# signature, and the Local Network permission is recorded under the identifier.
+sign_binary() {
+  [[ "$(uname -s)" == Darwin ]] || return 0
+  local identifier=lan.nexus.node
+  [[ "$2" == nexus ]] || identifier=lan.nexus.hook
+  codesign --force --sign - --identifier "$identifier" "$1"
 }
 
 # Installs stripped copies of both binaries from folder $1 into folder $2, or says why not.
@@ -36,8 +45,8 @@ install_binaries() {
       continue
     fi
     # A running binary can be replaced only by a rename.
-    if ! { strip -o "$staged" "$built" && touch -r "$built" "$staged" \
-      && mv -f "$staged" "$installed"; }; then
+    if ! { strip -o "$staged" "$built" && sign_binary "$staged" "$name" \
+      && touch -r "$built" "$staged" && mv -f "$staged" "$installed"; }; then
       rm -f "$staged"
       say "Not installing into $2: cannot write $installed."
       return 1

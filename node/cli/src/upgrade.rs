@@ -109,6 +109,9 @@ pub async fn run(args: UpgradeArgs, out: &mut Out) -> Result<Exit, Failure> {
     let archive = fetch(&args.local, &offer, &staging, out).await?;
     let binaries = staging.unpack(&archive, &offer)?;
     confirm(&args, &offer, &binaries, out)?;
+    if let Err(error) = staging.sign(&binaries) {
+        out.warning(&format!("{error:#}; it keeps the signature that it came with"));
+    }
     staging.test(&binaries, &offer)?;
     staging.install(&binaries)?;
     await_others(&args.local, out).await?;

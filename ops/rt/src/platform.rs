@@ -9,7 +9,7 @@ mod linux;
 mod macos;
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 #[cfg(target_os = "linux")]
 use linux as system;
@@ -108,6 +108,14 @@ pub fn readable_executable() -> io::Result<PathBuf> {
 
 pub(crate) fn process_group(id: u32) -> Option<i32> {
     system::process_group(id)
+}
+
+/// Gives a binary an ad-hoc code signature with this identifier, on systems that have signatures.
+///
+/// # Errors
+/// If `codesign` fails.
+pub fn sign_binary(path: &Path, identifier: &str) -> io::Result<()> {
+    system::sign_binary(path, identifier)
 }
 
 /// Raises a low soft limit of open files as far as a node needs. macOS starts with 256.

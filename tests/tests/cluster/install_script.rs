@@ -43,3 +43,15 @@ async fn another_program_and_a_newer_version_are_kept() {
         assert_eq!(fs::read_to_string(nexus).unwrap(), script);
     }
 }
+
+#[tokio::test]
+async fn copies_are_signed_on_macos() {
+    let folder = tempfile::tempdir_in(scratch()).unwrap();
+    let script = r#"uname() { echo Darwin; }; strip() { touch "$2"; }; codesign() { echo "$5"; }
+        . ../ops/needs.sh; . ../ops/install.sh; install_binaries "$@""#;
+    let mut bash = Command::new("bash");
+    bash.args(["-c", script, "-"]).arg(binary().parent().unwrap()).arg(folder.path());
+    assert_eq!(run(bash).await.good().stdout, "lan.nexus.hook\nlan.nexus.node\n");
+    let plist = fs::read_to_string("../node/Info.plist").unwrap();
+    assert!(plist.contains("<string>lan.nexus.node</string>"), "{plist}");
+}

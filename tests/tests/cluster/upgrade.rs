@@ -22,6 +22,8 @@ fn program(folder: &Path, digit: Option<u8>) -> PathBuf {
         bytes[place + 2] = digit.unwrap_or(bytes[place + 2]);
     }
     std::fs::write(&to, bytes).unwrap();
+    // macOS kills a binary that does not match its signature.
+    nexus_rt::platform::sign_binary(&to, "lan.nexus.node").unwrap();
     if digit.is_some() {
         let hook = command::binary().with_file_name("nexus-hook");
         std::fs::copy(hook, folder.join("nexus-hook")).unwrap();

@@ -91,6 +91,17 @@ impl Staging {
             .with_context(|| format!("invalid archive from {}; nothing was changed", offer.from))
     }
 
+    /// Signs the binaries on macOS, which records the Local Network permission by identifier. The
+    /// identifiers are also in `ops/install.sh`, `node/handout/join.sh` and `node/Info.plist`.
+    pub(super) fn sign(&self, binaries: &[Binary]) -> anyhow::Result<()> {
+        for Binary { name, .. } in binaries {
+            let identifier = if *name == PROGRAM { "lan.nexus.node" } else { "lan.nexus.hook" };
+            nexus_rt::platform::sign_binary(&self.path(name), identifier)
+                .with_context(|| format!("cannot sign {name}"))?;
+        }
+        Ok(())
+    }
+
     /// Runs each binary once, to check that it works here and is what the offer says.
     pub(super) fn test(&self, binaries: &[Binary], offer: &ProgramOffer) -> anyhow::Result<()> {
         for Binary { name, .. } in binaries {

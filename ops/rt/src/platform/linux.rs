@@ -1,7 +1,7 @@
 //! The Linux side of [`super`].
 
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use rustix::time::ClockId;
 
@@ -70,6 +70,10 @@ pub(super) fn process_terminal(id: u32) -> Option<PathBuf> {
     let input = fs::read_link(format!("/proc/{id}/fd/0")).ok()?;
     let name = input.to_str()?;
     (name.starts_with("/dev/pts/") || name.starts_with("/dev/tty")).then_some(input)
+}
+
+pub(super) fn sign_binary(_path: &Path, _identifier: &str) -> io::Result<()> {
+    Ok(())
 }
 
 fn read_stat(id: u32) -> Option<String> {

@@ -2,8 +2,9 @@
 
 #![cfg_attr(target_os = "linux", expect(dead_code, reason = "Linux compiles this only for tests"))]
 
+use std::io;
 use std::os::unix::process::ExitStatusExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use rustix::process::{Pid, Signal, getpgid};
@@ -77,6 +78,16 @@ pub(super) fn process_terminal(id: u32) -> Option<PathBuf> {
 fn listed_terminal(lsof_output: &str) -> Option<PathBuf> {
     let device = lsof_output.lines().find(|line| line.contains(" CHR "))?;
     device.split_whitespace().next_back().filter(|it| it.starts_with("/dev/ttys")).map(Into::into)
+}
+
+pub(super) fn sign_binary(path: &Path, identifier: &str) -> io::Result<()> {
+    let mut codesign = Command::new("/usr/bin/codesign");
+    let output =
+        codesign.args(["--force", "--sign", "-", "--identifier", identifier]).arg(path).output()?;
+    if output.status.success() {
+        return Ok(());
+    }
+    Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned()))
 }
 
 #[cfg(test)]
