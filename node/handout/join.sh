@@ -13,7 +13,8 @@ new=""
 clean() {
   [ -z "$new" ] || rm -rf "$new"
   # The line has put this script into a file of its own.
-  case "$0" in "${TMPDIR:-/tmp}"/tmp.*) rm -f "$0" ;; esac
+  temporary=${TMPDIR:-/tmp}
+  case "$0" in "$temporary"/tmp.* | "${temporary%/}"/tmp.*) rm -f "$0" ;; esac
 }
 trap clean EXIT
 
@@ -58,10 +59,16 @@ fi
 [ -z "${broken:-}" ] || fail "the program did not arrive whole: paste the line again. If that does
 not help, look whether the disk is full, and whether $cluster is awake"
 gzip -dc "$new/program.gz" >"$new/program.tar" || fail "$to has no room for the program"
-[ "$(sha256sum <"$new/program.tar")" = "$hash  -" ] \
-  || fail "what arrived is not what $cluster sent: paste the line again"
+# Before version 15, macOS has only shasum.
+if command -v sha256sum >/dev/null 2>&1; then sum=sha256sum; else sum="shasum -a 256"; fi
+found=$($sum <"$new/program.tar") || fail "cannot verify the download: install sha256sum or shasum"
+[ "${found%% *}" = "$hash" ] || fail "what arrived is not what $cluster sent: paste the line again"
 tar -xf "$new/program.tar" -C "$new" || fail "$to has no room for the program"
 rm "$new/program.gz" "$new/program.tar"
+# macOS records the Local Network permission under the identifier. The linker's signature also runs.
+if [ "${here%% *}" = Darwin ]; then
+  codesign --force --sign - --identifier lan.nexus.node "$new/nexus" || true
+fi
 mv -f "$new"/nexus* "$to/"
 
 case ":$PATH:" in

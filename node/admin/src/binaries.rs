@@ -17,6 +17,8 @@ use sha2::{Digest as _, Sha256};
 const PROGRAM: &str = "nexus";
 /// The file name of the hook binary, next to the main one.
 const HOOK: &str = "nexus-hook";
+/// The start of a 64-bit, little-endian ELF file.
+const ELF: &[u8] = b"\x7fELF\x02\x01";
 /// The prefix of glibc's symbol versions.
 const GLIBC: &[u8] = b"GLIBC_2.";
 /// Offsets in a 64-bit ELF header: the segment table's position, entry size and entry count.
@@ -143,8 +145,7 @@ fn without_sections(mut file: Vec<u8>) -> Vec<u8> {
 
 /// Returns where the last segment of an ELF file ends.
 fn end_of_segments(file: &[u8]) -> Option<usize> {
-    // 64-bit, little-endian.
-    file.strip_prefix(b"\x7fELF\x02\x01")?;
+    file.strip_prefix(ELF)?;
     let number = |at: usize, bytes: usize| {
         let bytes = file.get(at..at.checked_add(bytes)?)?;
         let number = bytes.iter().rev().fold(0_u64, |sum, byte| (sum << 8) | u64::from(*byte));
@@ -163,6 +164,10 @@ fn end_of_segments(file: &[u8]) -> Option<usize> {
 
 /// Returns the newest glibc version whose symbols a binary requires.
 fn glibc(program: &[u8]) -> String {
+    // A binary for macOS contains the prefix too, as the constant of this module.
+    if !program.starts_with(b"\x7fELF") {
+        return String::new();
+    }
     let minor = |at: usize| {
         let rest = program.get(at + GLIBC.len()..)?;
         let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).take(3);
@@ -186,14 +191,16 @@ mod tests {
         let own = std::env::current_exe().unwrap();
         let whole = std::fs::read(&own).unwrap();
         let cut = without_sections(whole.clone());
-        assert!(cut.len() < whole.len(), "{} of {}", cut.len(), whole.len());
+        let is_elf = cfg!(target_os = "linux");
+        assert_eq!(cut.len() < whole.len(), is_elf, "{} of {}", cut.len(), whole.len());
         let folder = tempfile::tempdir().unwrap();
         let packed = pack(&own).unwrap();
         let unpacked = tar::Archive::new(&*packed.tar).unpack(folder.path());
         unpacked.unwrap();
         let listed = Command::new(folder.path().join("nexus")).arg("--list").output().unwrap();
         assert!(listed.status.success(), "{listed:?}");
-        assert!(packed.glibc.starts_with("2.") && packed.hash.len() == 64, "{}", packed.glibc);
+        assert_eq!(packed.glibc.starts_with("2."), is_elf, "{}", packed.glibc);
+        assert_eq!(packed.hash.len(), 64);
         assert!(compress(&packed.tar).unwrap().len() < packed.tar.len());
     }
 
@@ -205,7 +212,12 @@ mod tests {
         let mut odd = b"\x7fELF\x02\x01".to_vec();
         odd.resize(200, 0xff);
         assert_eq!(without_sections(odd.clone()), odd);
-        assert_eq!(glibc(b"GLIBC_2.4 GLIBC_2.28\0GLIBC_2. GLIBC_2.9"), "2.28");
-        assert_eq!(glibc(b"nothing"), "");
+    }
+
+    #[test]
+    fn only_elf_files_need_glibc() {
+        let versions = b"GLIBC_2.4 GLIBC_2.28\0GLIBC_2. GLIBC_2.9".as_slice();
+        assert_eq!(glibc(&[ELF, versions].concat()), "2.28");
+        assert_eq!([glibc(ELF), glibc(versions)], ["", ""]);
     }
 }

@@ -1,8 +1,7 @@
 //! Serves the nexus binary to invited machines that do not have it. One pasted command downloads
 //! it, verifies it against the hash in the command, and joins.
 //!
-//! Binaries for other architectures come from `ops/package` archives in `programs/` of the data
-//! folder.
+//! Binaries for other platforms come from `ops/package` archives in `programs/` of the data folder.
 //!
 //! The server listens on the LAN, on the cluster's port number, only while an invite is open. The
 //! binaries and scripts that it serves are not secret: the invite code is only in the command.
@@ -162,10 +161,11 @@ impl BootstrapServer {
         scripts.insert(name.clone(), script);
         let code = &invite.code;
         let silent = format!("{node} does not answer: has the invite ended?");
+        // Before version 15, macOS has only `shasum`, which picks the algorithm by the hash length.
+        let check = "if command -v sha256sum; then sha256sum -c -; else shasum -c -; fi";
         Some(format!(
             "f=$(mktemp) && (curl -fsSo $f {url}/{name} || wget -qO $f {url}/{name} || \
-             ! echo '{silent}' >&2) && echo \"{hash}  $f\" | sha256sum -c - >/dev/null && \
-             sh $f {code}"
+             ! echo '{silent}' >&2) && echo \"{hash}  $f\" | {check} >/dev/null && sh $f {code}"
         ))
     }
 
@@ -251,19 +251,25 @@ fn script(node: &str, url: &str, seeds: &str, programs: &[Program]) -> String {
 
 /// Returns this platform in the format of `uname`.
 fn system() -> String {
-    match (std::env::consts::OS, std::env::consts::ARCH) {
+    uname(std::env::consts::OS, std::env::consts::ARCH)
+}
+
+/// Converts Rust's names of a system and a processor to the output of `uname -sm`.
+fn uname(system: &str, processor: &str) -> String {
+    match (system, processor) {
         ("macos", "aarch64") => "Darwin arm64".to_owned(),
-        ("macos", processor) => format!("Darwin {processor}"),
-        (_, processor) => format!("Linux {processor}"),
+        ("macos", _) => format!("Darwin {processor}"),
+        _ => format!("Linux {processor}"),
     }
 }
 
 /// Parses the platform from an archive's file name.
 fn system_of(archive: &str) -> Option<String> {
-    let (_, rest) = archive.strip_suffix(".tar.gz")?.split_once("-linux-")?;
-    let processor = rest.split('-').next().filter(|name| !name.is_empty())?;
+    let mut parts = archive.strip_suffix(".tar.gz")?.split('-');
+    let system = parts.find(|part| ["linux", "macos"].contains(part))?;
+    let processor = parts.next().filter(|name| !name.is_empty())?;
     let is_plain = processor.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_');
-    is_plain.then(|| format!("Linux {processor}"))
+    is_plain.then(|| uname(system, processor))
 }
 
 /// `GET /{name}`: a script.
@@ -328,6 +334,8 @@ mod tests {
         for (name, system) in [
             ("nexus-0.2.0-linux-aarch64-glibc2.28.tar.gz", Some("Linux aarch64")),
             ("nexus-0.2.0-linux-x86_64-glibc2.28.tar.gz", Some("Linux x86_64")),
+            ("nexus-0.8.0-macos-aarch64.tar.gz", Some("Darwin arm64")),
+            ("nexus-0.8.0-macos-x86_64.tar.gz", Some("Darwin x86_64")),
             ("nexus-0.2.0.tar.gz", None),
             ("a-linux-$(reboot)-b.tar.gz", None),
             ("a-linux-.tar.gz", None),

@@ -206,3 +206,40 @@ async fn a_pasted_line_brings_a_machine_that_has_nothing() {
     let ended = paste(other.path(), "", &line).await;
     assert!(ended.code() != 0 && ended.stderr.contains("has the invite ended?"), "{ended}");
 }
+
+/// Leaves only the tools of a Mac that has no `sha256sum` on the path.
+const AS_MAC: &str = r#"
+cd "$HOME/shims"
+for tool in sh mktemp curl wget shasum id mkdir gzip tar rm mv; do
+    if command -v $tool >/dev/null; then ln -s "$(command -v $tool)" .; fi
+done
+printf '#!/bin/sh\n[ $1 = -m ] && echo arm64 || echo Darwin\n' >uname
+printf '#!/bin/sh\necho signed as $5\n' >codesign
+chmod +x uname codesign
+PATH=$PWD
+"#;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mac_gets_its_own_archive_and_verifies_it_with_shasum() {
+    let can = Command::new("unshare").args(["--mount", "shasum", "--version"]).output();
+    if !can.is_ok_and(|ended| ended.status.success()) {
+        skip("the pasted line on a simulated Mac", "it needs root and shasum");
+        return;
+    }
+    let node = Node::found("desk").await;
+    let programs = node.data().join("programs");
+    std::fs::create_dir_all(programs.join("mac")).unwrap();
+    std::fs::write(programs.join("mac/nexus"), "#!/bin/sh\necho \"it runs: $*\"\n").unwrap();
+    let mut pack = Command::new("tar");
+    pack.current_dir(&programs).args(["-czf", "nexus-0.8.0-macos-aarch64.tar.gz", "mac"]);
+    assert_eq!(run(pack).await.code(), 0);
+    let line = text(&node.invite(&["--voter"]).await["line"]);
+
+    let ended = paste(home().path(), AS_MAC, &line).await;
+    let expected = "signed as lan.nexus.node\nit runs: up --detach";
+    assert!(ended.code() == 0 && ended.stdout.starts_with(expected), "{ended}");
+
+    let hash = line.split('"').nth(1).unwrap().split(' ').next().unwrap();
+    let ended = paste(home().path(), AS_MAC, &line.replace(hash, &"0".repeat(64))).await;
+    assert!(ended.code() != 0 && ended.stdout.is_empty(), "{ended}");
+}
