@@ -7,6 +7,7 @@ mod damaged_files;
 pub mod export;
 pub mod invites;
 pub mod lan;
+mod local_network;
 pub mod peer_requests;
 pub mod quota;
 pub mod status;

@@ -11,7 +11,7 @@ use nexus_raft::{
     CertificateLife, Cluster, Difference, DigestAt, MemberRole, MemberStatus, Status,
 };
 
-use crate::damaged_files;
+use crate::{damaged_files, local_network};
 
 /// The remaining days at which a failed certificate renewal causes a warning: a quarter of the
 /// lifetime. Renewal starts at half.
@@ -36,6 +36,8 @@ pub async fn view(context: &Context) -> ClusterView {
     if status.members.iter().any(|member| member.id == status.node) {
         view.warnings.extend(key_warning(&view.signers, &status));
     }
+    let is_refused = nexus_rt::platform::is_local_network_refused;
+    view.warnings.extend(local_network::warning(&view.members, handle.node(), is_refused));
     view.warnings.extend(certificate_warning(&handle.certificate(), &view.node));
     if let Some((count, since)) = outbox.waiting_since() {
         view.queued = u32::try_from(count).unwrap_or(u32::MAX);

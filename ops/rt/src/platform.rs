@@ -9,6 +9,7 @@ mod linux;
 mod macos;
 
 use std::io;
+use std::net::SocketAddrV4;
 use std::path::{Path, PathBuf};
 
 #[cfg(target_os = "linux")]
@@ -108,6 +109,13 @@ pub fn readable_executable() -> io::Result<PathBuf> {
 
 pub(crate) fn process_group(id: u32) -> Option<i32> {
     system::process_group(id)
+}
+
+/// Returns whether the system refuses to send to this LAN address, as macOS does for a process that
+/// lacks the Local Network permission. On macOS, it sends empty UDP datagrams to find out.
+#[must_use]
+pub fn is_local_network_refused(address: SocketAddrV4) -> bool {
+    system::is_local_network_refused(address)
 }
 
 /// Gives a binary an ad-hoc code signature with this identifier, on systems that have signatures.

@@ -1,5 +1,6 @@
 //! The Linux side of [`super`].
 
+use std::net::SocketAddrV4;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -70,6 +71,10 @@ pub(super) fn process_terminal(id: u32) -> Option<PathBuf> {
     let input = fs::read_link(format!("/proc/{id}/fd/0")).ok()?;
     let name = input.to_str()?;
     (name.starts_with("/dev/pts/") || name.starts_with("/dev/tty")).then_some(input)
+}
+
+pub(super) fn is_local_network_refused(_address: SocketAddrV4) -> bool {
+    false
 }
 
 pub(super) fn sign_binary(_path: &Path, _identifier: &str) -> io::Result<()> {

@@ -3,6 +3,7 @@
 #![cfg_attr(target_os = "linux", expect(dead_code, reason = "Linux compiles this only for tests"))]
 
 use std::io;
+use std::net::{Ipv4Addr, SocketAddrV4, UdpSocket};
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -22,6 +23,9 @@ pub(super) const PROCESS_START_IS_UNIX_TIME: bool = true;
 /// `CLOCK_MONOTONIC` counts sleep on macOS. The clock that stops is `CLOCK_UPTIME_RAW`.
 pub(super) const BOOT_CLOCK: ClockId = ClockId::Monotonic;
 pub(super) const OWN_EXECUTABLE_LINK: Option<&str> = None;
+
+/// `EHOSTUNREACH`, "No route to host".
+const NO_ROUTE_TO_HOST: i32 = 65;
 
 /// Returns `IOPlatformUUID`. The host name would not do: macOS changes it with the network.
 pub(super) fn machine_id() -> Option<String> {
@@ -80,6 +84,17 @@ fn listed_terminal(lsof_output: &str) -> Option<PathBuf> {
     device.split_whitespace().next_back().filter(|it| it.starts_with("/dev/ttys")).map(Into::into)
 }
 
+/// Uses a socket of its own, because quinn and mdns-sd only log the errors of theirs.
+pub(super) fn is_local_network_refused(address: SocketAddrV4) -> bool {
+    let Ok(socket) = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)) else { return false };
+    socket.set_nonblocking(true).is_ok() && is_refused(|| socket.send_to(&[], address))
+}
+
+/// Sends twice: a host that is switched off can cause the same error once, and then "Host is down".
+fn is_refused(mut send: impl FnMut() -> io::Result<usize>) -> bool {
+    (0..2).all(|_| send().is_err_and(|error| error.raw_os_error() == Some(NO_ROUTE_TO_HOST)))
+}
+
 pub(super) fn sign_binary(path: &Path, identifier: &str) -> io::Result<()> {
     let mut codesign = Command::new("/usr/bin/codesign");
     let output =
@@ -120,6 +135,17 @@ mod tests {
         for other in [&line.replace("ttys002", "null"), &line.replace("CHR", "REG"), ""] {
             assert_eq!(listed_terminal(other), None, "{other}");
         }
+    }
+
+    #[test]
+    fn only_repeated_error_65_is_a_refusal() {
+        // kunobi-ninja/kache#798 on GitHub shows error 65 for a launchd agent. 64 is `EHOSTDOWN`.
+        let refuses = |errors: &[i32]| {
+            let mut errors = errors.iter().map(|code| io::Error::from_raw_os_error(*code));
+            is_refused(|| errors.next().map_or(Ok(0), Err))
+        };
+        assert!(refuses(&[65, 65]));
+        assert!(!refuses(&[65, 64]) && !refuses(&[65]) && !refuses(&[]));
     }
 
     #[test]
