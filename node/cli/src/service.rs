@@ -124,7 +124,7 @@ async fn install(args: Install, out: &mut Out) -> Result<Exit, Failure> {
     let (program, _) = program(&running, &nexus_node_config::search_path());
     let folder = Folder::find(args.data.as_deref())?;
     let is_usual = folder == Folder::find(None)?;
-    let (user, log) = (nexus_node_config::account(), log_file()?);
+    let (user, log) = (nexus_node_config::account(), manager.log_file()?);
     // Under sudo, the environment is root's and not that of the service's user.
     let is_sudo = std::env::var_os("SUDO_USER").is_some();
     let unit = Unit {
@@ -134,12 +134,11 @@ async fn install(args: Install, out: &mut Out) -> Result<Exit, Failure> {
         user: manager.is_system().then_some(&user),
         log: &log,
     };
-    let text = manager.text(&unit);
     if args.dry_run {
-        out.line(text.trim_end());
+        out.line(manager.text(&unit).trim_end());
         return Ok(Exit::Done);
     }
-    manager.install(&text)?;
+    manager.install(&unit)?;
     let file = manager.file().display().to_string();
     let other = folder.holder().filter(|_| !manager.is_running());
     if let Some(other) = other {
@@ -222,15 +221,10 @@ pub fn logs(args: &LogsArgs, out: &mut Out) -> Result<Exit, Failure> {
             "there is no service; a node that was started by hand logs to its terminal".to_owned()
         });
     }
-    let mut command = manager.log(args.lines, args.follow, &log_file()?);
+    let mut command = manager.log(args.lines, args.follow, &manager.log_file()?);
     let ended = command.status().map_err(|error| {
         let what = format!("{} cannot be run", command.get_program().display());
         anyhow::Error::new(error).context(what)
     })?;
     Ok(if ended.success() { Exit::Done } else { Exit::Failed })
-}
-
-/// Returns where launchd puts the log.
-fn log_file() -> Result<PathBuf, Failure> {
-    Ok(nexus_node_config::home()?.join("Library/Logs/nexus.log"))
 }

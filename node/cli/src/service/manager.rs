@@ -1,5 +1,7 @@
 //! The system's service manager: systemd, or launchd on macOS.
 
+use std::fs::OpenOptions;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -21,17 +23,17 @@ pub(super) struct Manager {
 enum Kind {
     /// systemd, for a user or for the whole machine.
     Systemd { is_system: bool },
-    /// launchd, for a user.
-    Launchd,
+    /// launchd, with a user's agent or the machine's daemon.
+    Launchd { is_system: bool },
 }
 
 impl Manager {
     /// Detects the service manager.
     pub(super) fn find(is_system: bool) -> anyhow::Result<Self> {
         if nexus_rt::platform::HAS_LAUNCHD {
-            let file =
-                nexus_node_config::home()?.join(format!("Library/LaunchAgents/{LABEL}.plist"));
-            return Ok(Self { kind: Kind::Launchd, file });
+            let folder = if is_system { "LaunchDaemons" } else { "LaunchAgents" };
+            let file = library(is_system)?.join(folder).join(format!("{LABEL}.plist"));
+            return Ok(Self { kind: Kind::Launchd { is_system }, file });
         }
         let folder = if is_system {
             PathBuf::from("/etc/systemd/system")
@@ -48,29 +50,40 @@ impl Manager {
 
     /// Returns whether the service is system-wide.
     pub(super) fn is_system(&self) -> bool {
-        self.kind == Kind::Systemd { is_system: true }
+        match self.kind {
+            Kind::Systemd { is_system } | Kind::Launchd { is_system } => is_system,
+        }
+    }
+
+    /// Returns the path of the log file, which only launchd uses.
+    pub(super) fn log_file(&self) -> anyhow::Result<PathBuf> {
+        Ok(library(self.is_system())?.join("Logs/nexus.log"))
     }
 
     /// Returns the contents of the definition file.
     pub(super) fn text(&self, unit: &Unit<'_>) -> String {
         match self.kind {
             Kind::Systemd { .. } => unit.systemd(),
-            Kind::Launchd => unit.launchd(),
+            Kind::Launchd { .. } => unit.launchd(),
         }
     }
 
     /// Writes the definition file, and enables the service.
-    pub(super) fn install(&self, text: &str) -> anyhow::Result<()> {
+    pub(super) fn install(&self, unit: &Unit<'_>) -> anyhow::Result<()> {
         let folder = self.file.parent().unwrap_or_else(|| Path::new("/"));
         std::fs::create_dir_all(folder).with_context(|| folder.display().to_string())?;
-        nexus_node_config::folder::write_whole(&self.file, text.as_bytes(), 0o644)?;
+        nexus_node_config::folder::write_whole(&self.file, self.text(unit).as_bytes(), 0o644)?;
         match self.kind {
             Kind::Systemd { .. } => {
                 self.systemctl(&["daemon-reload"])?;
                 self.systemctl(&["enable", "--quiet", UNIT])?;
             }
-            // launchd reads the file when it starts the agent.
-            Kind::Launchd => {}
+            // launchd reads the file when it starts the job.
+            Kind::Launchd { .. } => {
+                if let Some(user) = unit.user {
+                    create_log(unit.log, user)?;
+                }
+            }
         }
         Ok(())
     }
@@ -79,12 +92,12 @@ impl Manager {
     pub(super) fn start(&self) -> anyhow::Result<()> {
         match self.kind {
             Kind::Systemd { .. } => self.systemctl(&["start", UNIT]).map(drop),
-            Kind::Launchd if self.is_running() => Ok(()),
-            Kind::Launchd => {
-                // An exited agent is still loaded, and must be unloaded before it is loaded again.
-                let _unknown = run("launchctl", &["bootout", &agent()]);
+            Kind::Launchd { .. } if self.is_running() => Ok(()),
+            Kind::Launchd { .. } => {
+                // An exited job is still loaded, and must be unloaded before it is loaded again.
+                let _unknown = run("launchctl", &["bootout", &self.job()]);
                 let file = self.file.display().to_string();
-                run("launchctl", &["bootstrap", &domain(), &file]).map(drop)
+                run("launchctl", &["bootstrap", &self.domain(), &file]).map(drop)
             }
         }
     }
@@ -98,10 +111,11 @@ impl Manager {
             Kind::Systemd { .. } => {
                 self.systemctl(&["disable", "--quiet", "--now", UNIT])?;
             }
-            Kind::Launchd if self.is_running() => {
-                run("launchctl", &["bootout", &agent()])?;
+            // A job between two restarts has no process, and must be unloaded too.
+            Kind::Launchd { .. } if run("launchctl", &["print", &self.job()]).is_ok() => {
+                run("launchctl", &["bootout", &self.job()])?;
             }
-            Kind::Launchd => {}
+            Kind::Launchd { .. } => {}
         }
         std::fs::remove_file(&self.file).with_context(|| self.file.display().to_string())?;
         if let Kind::Systemd { .. } = self.kind {
@@ -114,8 +128,8 @@ impl Manager {
     pub(super) fn is_running(&self) -> bool {
         match self.kind {
             Kind::Systemd { .. } => self.systemctl(&["is-active", "--quiet", UNIT]).is_ok(),
-            Kind::Launchd => {
-                run("launchctl", &["print", &agent()]).is_ok_and(|text| text.contains("pid ="))
+            Kind::Launchd { .. } => {
+                run("launchctl", &["print", &self.job()]).is_ok_and(|text| shows_process(&text))
             }
         }
     }
@@ -130,7 +144,8 @@ impl Manager {
                 "when you log in, and ends when you log out; to have it run from the machine's \
                  start on: sudo loginctl enable-linger {user}"
             ),
-            Kind::Launchd => "when you log in".to_owned(),
+            Kind::Launchd { is_system: true } => "with the machine".to_owned(),
+            Kind::Launchd { .. } => "when you log in".to_owned(),
         }
     }
 
@@ -144,7 +159,7 @@ impl Manager {
                 command.args([unit, UNIT, "--output", "cat", "--no-pager", "--lines", &lines]);
                 command
             }
-            Kind::Launchd => {
+            Kind::Launchd { .. } => {
                 let mut command = Command::new("tail");
                 command.args(["-n", &lines]);
                 command
@@ -153,10 +168,20 @@ impl Manager {
         if follows {
             command.arg("-f");
         }
-        if self.kind == Kind::Launchd {
+        if let Kind::Launchd { .. } = self.kind {
             command.arg(file);
         }
         command
+    }
+
+    /// Returns the launchd domain of the service.
+    fn domain(&self) -> String {
+        let user = rustix::process::getuid().as_raw();
+        if self.is_system() { "system".to_owned() } else { format!("gui/{user}") }
+    }
+
+    fn job(&self) -> String {
+        format!("{}/{LABEL}", self.domain())
     }
 
     fn systemctl(&self, arguments: &[&str]) -> anyhow::Result<String> {
@@ -165,13 +190,22 @@ impl Manager {
     }
 }
 
-/// Returns where launchd keeps the agents of this user.
-fn domain() -> String {
-    format!("gui/{}", rustix::process::getuid().as_raw())
+/// Returns the `Library` folder of the machine or of this user, on macOS.
+fn library(is_system: bool) -> anyhow::Result<PathBuf> {
+    Ok(if is_system { "/Library".into() } else { nexus_node_config::home()?.join("Library") })
 }
 
-fn agent() -> String {
-    format!("{}/{LABEL}", domain())
+/// Creates a daemon's log file for its user, who may not create files in `/Library/Logs`.
+fn create_log(path: &Path, user: &str) -> anyhow::Result<()> {
+    let name = path.display().to_string();
+    let created = OpenOptions::new().append(true).create(true).mode(0o600).open(path);
+    created.with_context(|| format!("cannot create {name}"))?;
+    run("/usr/sbin/chown", &["-h", user, &name]).map(drop)
+}
+
+/// Returns whether the output of `launchctl print` shows a running process.
+fn shows_process(output: &str) -> bool {
+    output.lines().any(|line| line.trim_start().starts_with("pid = "))
 }
 
 /// Runs a system command, and returns its output.
@@ -187,4 +221,33 @@ fn run(program: &str, arguments: &[&str]) -> anyhow::Result<String> {
         bail!("{program} {}: {why}", arguments.join(" "));
     }
     Ok(String::from_utf8_lossy(&ended.stdout).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn launchctl_output_shows_whether_the_job_runs() {
+        // Lines of the output that was posted in wazuh/wazuh-packages#2206 on GitHub.
+        let running = "com.wazuh.agent = {
+        active count = 1
+        state = running
+        runs = 3
+        pid = 1486
+        last exit code = 0
+
+        pid-local endpoints = {
+        }";
+        assert!(shows_process(running));
+        assert!(!shows_process(&running.replace("pid = 1486", "")));
+    }
+
+    #[test]
+    fn system_service_is_a_daemon_in_the_system_domain() {
+        let manager = |is_system| Manager { kind: Kind::Launchd { is_system }, file: "".into() };
+        assert_eq!(manager(true).job(), "system/nexus");
+        assert_eq!(manager(true).log_file().unwrap(), Path::new("/Library/Logs/nexus.log"));
+        assert!(manager(false).job().starts_with("gui/"));
+    }
 }

@@ -93,7 +93,8 @@ impl Unit<'_> {
         )
     }
 
-    /// Returns the agent for launchd.
+    /// Returns the job for launchd: a daemon if it has a user, or else an agent. Any process type
+    /// other than `Interactive` throttles CPU and I/O, also of the agents' builds.
     pub(super) fn launchd(&self) -> String {
         let words = self.arguments();
         let words: String =
@@ -102,6 +103,9 @@ impl Unit<'_> {
             ["    <key>", name, "</key>\n    <string>", &escaped(value), "</string>\n"].concat()
         };
         let environment: String = self.environment.iter().map(entry).collect();
+        let user = self.user.map_or_else(String::new, |user| {
+            format!("  <key>UserName</key>\n  <string>{}</string>\n", escaped(user))
+        });
         format!(
             "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\
              <!DOCTYPE plist PUBLIC \"-//Apple//DTD PLIST 1.0//EN\" \
@@ -110,6 +114,7 @@ impl Unit<'_> {
              <key>ProgramArguments</key>\n  <array>\n{words}  </array>\n  <key>RunAtLoad</key>\n  \
              <true/>\n  <key>KeepAlive</key>\n  <dict>\n    <key>SuccessfulExit</key>\n    \
              <false/>\n  </dict>\n  <key>ExitTimeOut</key>\n  <integer>30</integer>\n  \
+             <key>ProcessType</key>\n  <string>Interactive</string>\n{user}  \
              <key>EnvironmentVariables</key>\n  <dict>\n{environment}  </dict>\n  \
              <key>StandardErrorPath</key>\n  <string>{}</string>\n</dict>\n</plist>\n",
             escaped(&self.log.display().to_string())
@@ -128,7 +133,7 @@ OOMPolicy=continue
 KillMode=mixed
 ";
 
-/// The name by which launchd knows the agent.
+/// The name by which launchd knows the job.
 pub(super) const LABEL: &str = "nexus";
 
 /// Quotes one argument for systemd, which gives `%` and `$` special meanings.
@@ -183,5 +188,17 @@ mod tests {
         assert!(launchd.contains("<key>PATH</key>\n    <string>/a%/$b&amp;</string>"), "{launchd}");
         assert!(launchd.contains("<string>/data/100% \"mine\" &amp; $HOME</string>"), "{launchd}");
         assert!(launchd.contains("<string>/tmp/&lt;log&gt;</string>"), "{launchd}");
+    }
+
+    #[test]
+    fn launchd_job_is_not_throttled_and_only_a_daemon_has_a_user() {
+        let path = Path::new("/nexus");
+        let job = |user| {
+            Unit { program: path, data: None, user, log: path, environment: Vec::new() }.launchd()
+        };
+        let (agent, daemon) = (job(None), job(Some("anna")));
+        assert!(agent.contains("<key>ProcessType</key>\n  <string>Interactive</string>"));
+        assert!(!agent.contains("UserName"), "{agent}");
+        assert!(daemon.contains("\n  <key>UserName</key>\n  <string>anna</string>\n"), "{daemon}");
     }
 }
