@@ -187,13 +187,14 @@ pub fn main() -> ExitCode {
         return args.start().run();
     }
     telemetry::log_panics();
+    let is_node = matches!(cli.verb, Verb::Up(_));
     let exit = match run(cli.verb, &mut out) {
         Ok(exit) => exit,
         Err(failure) => report(failure, &Invocation::of(&Cli::command(), &matches), &mut out),
     };
     console::stdout().finish();
     console::stderr().finish();
-    exit.into()
+    ExitCode::from(if is_node { service::node_exit(exit) } else { exit })
 }
 
 /// Prints the help of a command that handles `--help` itself.

@@ -228,3 +228,29 @@ pub fn logs(args: &LogsArgs, out: &mut Out) -> Result<Exit, Failure> {
     })?;
     Ok(if ended.success() { Exit::Done } else { Exit::Failed })
 }
+
+/// Returns the exit code for `nexus up`. launchd restarts a job after any failure, and cannot make
+/// an exception for invalid settings as systemd does, so under launchd those exit with 0.
+#[must_use]
+pub fn node_exit(exit: Exit) -> Exit {
+    // The node's descendants inherit the variable, so the parent is checked too.
+    let is_job = std::env::var_os("XPC_SERVICE_NAME").is_some_and(|name| name == unit::LABEL)
+        && rustix::process::getppid().is_some_and(rustix::process::Pid::is_init);
+    exit_without_restart(exit, is_job)
+}
+
+fn exit_without_restart(exit: Exit, is_launchd_job: bool) -> Exit {
+    if is_launchd_job && exit == Exit::Usage { Exit::Done } else { exit }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn launchd_restarts_after_a_crash_but_not_after_invalid_settings() {
+        assert_eq!(exit_without_restart(Exit::Usage, true), Exit::Done);
+        assert_eq!(exit_without_restart(Exit::Failed, true), Exit::Failed);
+        assert_eq!(exit_without_restart(Exit::Usage, false), Exit::Usage);
+    }
+}
