@@ -6,6 +6,7 @@ mod docs;
 mod layers;
 mod manifests;
 mod modules;
+mod platform;
 mod security;
 mod text;
 
@@ -17,7 +18,7 @@ pub(crate) const COLUMNS_MAX: usize = 100;
 /// Returns what is not in order, by path and line.
 #[must_use]
 pub fn check(tree: &Tree) -> Vec<Finding> {
-    let rules: [fn(&Tree) -> Vec<Finding>; 13] = [
+    let rules: [fn(&Tree) -> Vec<Finding>; 14] = [
         text::sizes,
         text::leftovers,
         text::ignored_tests,
@@ -25,6 +26,7 @@ pub fn check(tree: &Tree) -> Vec<Finding> {
         text::compiler_settings,
         modules::unreached,
         layers::check,
+        platform::check,
         data::unread,
         manifests::check,
         docs::modules,
