@@ -206,8 +206,10 @@ impl Bench<'_> {
     /// Runs an empty program and a hook in turn.
     async fn hooks(&self, event: &Path, rounds: usize) -> anyhow::Result<(Spread, Spread)> {
         let (mut empty, mut hook) = (Latency::new(), Latency::new());
+        // macOS has only the second path.
+        let program = if Path::new("/bin/true").exists() { "/bin/true" } else { "/usr/bin/true" };
         for _ in 0..rounds {
-            let mut command = Command::new("/bin/true");
+            let mut command = Command::new(program);
             plain(&mut command, event)?;
             empty.add(time(command).await?, 1);
             hook.add(time(self.hook(event, None)?).await?, 1);

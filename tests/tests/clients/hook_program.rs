@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
+use nexus_rt::platform;
 use nexus_tests::call::Speaker;
 use nexus_tests::command::{self, Ended, Running};
 use nexus_tests::process::{LIMIT, Node};
@@ -279,14 +280,17 @@ async fn nobody_waits_for_a_codex_that_has_ended() {
     shell.env("NEXUS_ROOT", node.data()).env("CODEX_HOME", home.path());
     let codex = Running::start(shell);
     is_heard(&node).await;
-    let process = format!("/proc/{}/stat", codex.stdout().trim());
-    let state = || std::fs::read_to_string(&process).unwrap_or_default();
-    assert!(state().contains("nexus"), "{process}: {}", state());
+    let process: u32 = codex.stdout().trim().parse().unwrap();
+    let executable = platform::process_executable(process).unwrap();
+    assert!(
+        executable.file_name().unwrap().to_string_lossy().contains("nexus"),
+        "{process}: {}",
+        executable.display()
+    );
     drop(codex);
     wait::until("the end of the wait", LIMIT, async || {
-        // Whoever looks after orphans may take a while.
-        let is_over = state().is_empty() || state().contains(") Z ");
-        if is_over { Ok(()) } else { Err(state()) }
+        let is_over = platform::process_start(process).is_none();
+        if is_over { Ok(()) } else { Err(format!("process {process} still runs")) }
     })
     .await;
 }

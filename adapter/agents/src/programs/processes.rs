@@ -192,7 +192,8 @@ mod tests {
         let (folder, mut children) = (tempfile::tempdir().unwrap(), Vec::new());
         for name in ["claude", "codex", "codex", "cursor-agent", "other"] {
             let program = tempfile::tempdir_in(&folder).unwrap().keep().join(name);
-            std::os::unix::fs::symlink("/bin/sh", &program).unwrap();
+            // On macOS, `/bin/sh` starts another shell, and loses the name of the link.
+            std::os::unix::fs::symlink("/bin/bash", &program).unwrap();
             let mut command = Command::new(program);
             command.args(["-c", "echo; read -r claude", "codex"]).kill_on_drop(true);
             let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();

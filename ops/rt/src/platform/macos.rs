@@ -132,8 +132,8 @@ mod tests {
         let line = "lnav       7060               root    0u      CHR               16,2 \
                     0x2a4991d7                1161 /dev/ttys002\n";
         assert_eq!(listed_terminal(line), Some("/dev/ttys002".into()));
-        for other in [&line.replace("ttys002", "null"), &line.replace("CHR", "REG"), ""] {
-            assert_eq!(listed_terminal(other), None, "{other}");
+        for other in [line.replace("ttys002", "null"), line.replace("CHR", "REG"), String::new()] {
+            assert_eq!(listed_terminal(&other), None, "{other}");
         }
     }
 

@@ -87,11 +87,9 @@ async fn copied(node: &Node, name: &str, words: &str) {
 }
 
 /// Returns whether a process names a file in its command line.
-fn is_running(file: &Path) -> bool {
-    let processes = std::fs::read_dir("/proc").unwrap().flatten();
-    let mut lines =
-        processes.filter_map(|it| std::fs::read_to_string(it.path().join("cmdline")).ok());
-    lines.any(|line| line.contains(file.to_str().unwrap()))
+async fn is_running(file: &Path) -> bool {
+    let processes = nexus_rt::process_table::own_processes(None).await;
+    processes.iter().flat_map(|it| &it.arguments).any(|it| it.contains(file.to_str().unwrap()))
 }
 
 /// Checks that each machine has used what its model was asked, though both files have more.
@@ -173,7 +171,7 @@ async fn goes_on(program: Program, way: Way) {
     let input = json!(model_there.requests()).to_string();
     assert!(input.contains("done: added") && (input.contains(WORK) || way == Way::Cut), "{input}");
     if way == Way::Moved {
-        assert!(!is_running(&folder.join("late")), "the command goes on at the desk");
+        assert!(!is_running(&folder.join("late")).await, "the command goes on at the desk");
         let told = || seat.terminal.screen().matches("has moved to sofa").count();
         let before = told();
         seat.types("are you there", || told() > before).await;

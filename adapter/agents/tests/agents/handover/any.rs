@@ -25,6 +25,8 @@ fn name() -> impl Strategy<Value = Vec<u8>> {
         let text = String::from_utf8_lossy(name).to_lowercase();
         !name.contains(&0) && !name.contains(&b'/') && name != b"." && name != b".."
             && !text.starts_with(".git") && !text.starts_with("git~")
+            // macOS refuses names that are not UTF-8.
+            && (cfg!(target_os = "linux") || name.is_ascii())
             // Those lead down on Windows.
             && !name.contains(&b'\\')
     };

@@ -144,7 +144,7 @@ async fn a_shared_server_gets_no_turn_for_a_session_that_works_outside() {
 async fn nothing_is_typed_into_a_session_in_the_background_that_works_outside() {
     let (machine, inside, outside) = machine("exit 7");
     fs::remove_file(machine.path("bin/claude")).unwrap();
-    symlink("/bin/false", machine.path("bin/claude")).unwrap();
+    symlink("/usr/bin/false", machine.path("bin/claude")).unwrap();
     fs::create_dir_all(machine.home(".claude/sessions")).unwrap();
     let is = |status: &str| {
         let process = std::process::id();

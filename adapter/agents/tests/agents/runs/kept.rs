@@ -8,6 +8,7 @@ use serde_json::json;
 use crate::runs::support::{LIMIT, Machine, assert_done, further, gone, order, until};
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the setsid command")]
 async fn a_node_that_died_leaves_a_stopped_run_and_no_process() {
     let machine = Machine::new("(setsid sleep 300 & echo $! > child); echo $$ > pid; sleep 300");
     let running = machine.runs.start(further("a")).unwrap();

@@ -56,7 +56,7 @@ async fn a_strangers_agent_gets_no_message_and_is_asked_once() {
     fs::write(machine.path("bin/act"), act("echo Cursor 1.2", ":")).unwrap();
     assert!(machine.programs.agents(true).await[2].installed, "somebody has asked anew");
     fs::remove_file(machine.path("bin/agent")).unwrap();
-    std::os::unix::fs::symlink("/bin/false", machine.path("bin/agent")).unwrap();
+    std::os::unix::fs::symlink("/usr/bin/false", machine.path("bin/agent")).unwrap();
     assert_eq!(machine.programs.find(CURSOR).await, None, "it is another program now");
 }
 

@@ -13,6 +13,7 @@ fn patient() -> Limits {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the setsid command")]
 async fn everything_that_belongs_to_a_run_ends_with_it() {
     // A plain child; one in a group of its own, with an environment of its own; one in a group of
     // its own whose parent has ended; and a program that does not want to end.

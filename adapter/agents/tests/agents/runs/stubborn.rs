@@ -19,6 +19,7 @@ async fn lines_after_the_result_do_not_hold_a_run() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the setsid command")]
 async fn a_child_without_any_mark_ends_though_its_parent_went_first() {
     let script = r#"setsid env -i sh -c 'trap "" TERM; echo $$ > child; exec sleep 60' & wait"#;
     let machine = impatient(script);
