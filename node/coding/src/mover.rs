@@ -13,7 +13,7 @@ use nexus_contract::coding::{AgentsView, SendRequest};
 use nexus_contract::moving::{CopyList, CopyView, MoveRequest, Moved};
 use nexus_contract::{ApiError, ErrorCode, Hint, Reason};
 use nexus_domain::command::agents::AgentCommand;
-use nexus_domain::{Command, NodeId, board};
+use nexus_domain::{Command, NodeId, tasks};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context};
 use nexus_raft::MemberStatus;
@@ -175,7 +175,7 @@ impl Move<'_> {
     fn check_task(&self) -> Result<bool, ApiError> {
         let (agent, id) = self.session();
         let read = self.mover.context.cluster.read_local(|view| {
-            Ok((board::started_for(view, agent.id(), &id)?, board::workshops(view)?))
+            Ok((tasks::started_for(view, agent.id(), &id)?, tasks::workshops(view)?))
         });
         let (task, workshops) = read.map_err(ApiError::internal)?;
         let Some(started) = task.and_then(|task| task.work?.started) else { return Ok(false) };

@@ -11,7 +11,7 @@ use jiff::tz::TimeZone;
 use nexus_agents::sessions::Abroad;
 use nexus_contract::ApiError;
 use nexus_contract::usage::{Cost, DAYS_MAX, Per, UsageReport, UsageRow};
-use nexus_domain::{Fault, Read, board, tasks};
+use nexus_domain::{Fault, Read, tasks};
 use nexus_node_core::Context;
 
 use crate::peers::Peers;
@@ -169,21 +169,21 @@ fn first_midnight(now: u64, days: u32, zone: &TimeZone) -> Option<u64> {
 }
 
 /// All stages of the board.
-const STAGES: [board::Stage; 8] = [
-    board::Stage::Escalated,
-    board::Stage::Unconfirmed,
-    board::Stage::Review,
-    board::Stage::InProgress,
-    board::Stage::Ready,
-    board::Stage::Waiting,
-    board::Stage::Done,
-    board::Stage::Cancelled,
+const STAGES: [tasks::Stage; 8] = [
+    tasks::Stage::Escalated,
+    tasks::Stage::Unconfirmed,
+    tasks::Stage::Review,
+    tasks::Stage::InProgress,
+    tasks::Stage::Ready,
+    tasks::Stage::Waiting,
+    tasks::Stage::Done,
+    tasks::Stage::Cancelled,
 ];
 
 /// Returns the costs of the tasks that were worked on since a time.
 pub(crate) fn costs(state: &impl Read, from: u64) -> Result<Vec<UsageRow>, Fault> {
     let mut rows = Vec::new();
-    for task in STAGES.into_iter().flat_map(|stage| board::in_stage(state, stage)) {
+    for task in STAGES.into_iter().flat_map(|stage| tasks::in_stage(state, stage)) {
         let tasks::Task { id, title, work, updated_at, .. } = task?;
         let Some(work) = work.filter(|work| work.epoch > 0 && updated_at >= from) else { continue };
         let (sum, duration_ms) =

@@ -12,7 +12,7 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{ALARM_TICK, ALARMS};
-use crate::{agents, board, reminders};
+use crate::{agents, reminders, tasks};
 
 /// The kind of an alarm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,7 +87,7 @@ pub(crate) fn ring(context: &mut Context<'_, impl Store>) -> Result<Reply, Stop>
         } else if kind == Alarm::Grant.number() {
             agents::expire_grant(context, id)?;
         } else {
-            board::ring(context, id)?;
+            tasks::fire_promise_alarm(context, id)?;
         }
     }
     arm_timer(context)?;

@@ -33,7 +33,7 @@ use crate::reply::Reply;
 use crate::requests::{self, Floor, Known, Outcome, Record};
 use crate::store::{Fault, Overlay, Store};
 use crate::{
-    agents, board, bus, chat, cluster, decisions, documents, mail, meetings, principles, projects,
+    agents, bus, chat, cluster, decisions, documents, mail, meetings, principles, projects,
     reminders, revisions, rooms, system, tasks,
 };
 
@@ -202,7 +202,7 @@ fn run_command(
         Command::Revise(command) => revisions::run(context, command),
         Command::Agents(command) => agents::run(context, command),
         Command::Room(command) => rooms::run(context, command),
-        Command::Board(command) => board::run(context, command),
+        Command::Board(command) => tasks::run_board(context, command),
         Command::Decision(command) => decisions::run(context, command),
         Command::Reminder(command) => reminders::run(context, command),
         Command::Principle(command) => principles::run(context, command),

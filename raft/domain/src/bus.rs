@@ -14,7 +14,6 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::board::{self, Stage};
 use crate::command::board::Move;
 use crate::command::bus::{Deed, Marks};
 use crate::command::meetings::Mode;
@@ -30,6 +29,7 @@ use crate::reply::Reply;
 use crate::rooms::{self, mentions};
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{self, BROADCAST_ORDER, BROADCASTS, BUS_AGENTS};
+use crate::tasks::{self, Stage};
 use crate::{chat, conversations, decisions, meetings, names, people, reminders, tally, texts};
 
 /// The prefix of an agent's conversation id.
@@ -301,7 +301,7 @@ fn move_task(
     what: &Move,
 ) -> Result<Reply, Stop> {
     let command = BoardCommand::Move { task, epoch, text: text.into(), what: what.clone() };
-    let reply = board::run(context, &command)?;
+    let reply = tasks::run_board(context, &command)?;
     if let (Move::HandIn(_), Reply::Moved { stage: Stage::InProgress, epoch }) = (what, &reply) {
         // An agent reads no answer to a response, and works only when it is asked.
         let (to, text) = (&context.caller()?.id, format!("Task {task} needs evidence."));

@@ -24,8 +24,8 @@
 //!    which holds long texts and files. Pending information for a conversation is in one of three
 //!    places: messages are in its inbox, facts about messages and turns in its notices, and news of
 //!    meetings is derived from their rows by [`meetings::news`]. On these stand [`rooms`],
-//!    [`board`], [`decisions`], [`reminders`] and [`principles`], which tell whom it concerns by
-//!    mail; [`bus`] lets the agents of 0xAgent take part in them.
+//!    [`decisions`], [`reminders`] and [`principles`], which tell whom it concerns by mail;
+//!    [`bus`] lets the agents of 0xAgent take part in them.
 //! 6. [`codec`], [`digest`], [`limits`], `invariants`: encoding, comparison between nodes,
 //!    bounds, and what must always hold; `names` and `texts`: formats that families share.
 //!
@@ -69,7 +69,6 @@ extern crate alloc;
 pub mod agents;
 mod alarms;
 pub mod apply;
-pub mod board;
 pub mod bodies;
 pub mod bus;
 mod calendar;

@@ -16,7 +16,7 @@ use crate::rejection::{Rejection, Thing};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::LESSONS;
-use crate::{board, conversations, events, people, tally, tasks, texts};
+use crate::{conversations, events, people, tally, tasks, texts};
 
 /// A lesson learned from tasks.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -66,7 +66,7 @@ pub fn list(state: &impl Read) -> Result<Vec<Lesson>, Fault> {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn of_folder(state: &impl Read, path: &str) -> Result<Vec<String>, Fault> {
-    let holds = |it: &Lesson| it.rank == Rank::Principle && board::is_in_project(path, &it.project);
+    let holds = |it: &Lesson| it.rank == Rank::Principle && tasks::is_in_project(path, &it.project);
     Ok(list(state)?
         .into_iter()
         .filter(holds)

@@ -6,12 +6,12 @@ use alloc::string::String;
 
 use minicbor::{Decode, Encode};
 
-use crate::board::Stage;
 use crate::command::Room;
 use crate::command::meetings::{Approver, Mode};
 use crate::command::tasks::TaskStatus;
 use crate::entry::NodeId;
 use crate::rooms::gates::Gate;
+use crate::tasks::Stage;
 
 /// The answer to an applied command.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

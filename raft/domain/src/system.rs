@@ -14,8 +14,8 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
 use crate::{
-    FIRST_VERSION, SUPPORTED, agents, alarms, board, bodies, chat, cluster, conversations,
-    decisions, events, limits, mail, meetings, requests, tables, tasks,
+    FIRST_VERSION, SUPPORTED, agents, alarms, bodies, chat, cluster, conversations, decisions,
+    events, limits, mail, meetings, requests, tables, tasks,
 };
 
 /// The end of the year 9999, in milliseconds since 1970: the latest time in RFC 3339 format.
@@ -215,7 +215,7 @@ fn fire(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop>
         DueKind::Events => events::prune(context, due),
         DueKind::NodeDown => conversations::turns::end_turns_of_node(context, due),
         DueKind::Approval => agents::expire(context, due),
-        DueKind::HandOut => board::assign_ready(context, due),
+        DueKind::HandOut => tasks::assign_ready(context, due),
         DueKind::Decision => decisions::expire(context, due),
         DueKind::Alarm => alarms::ring(context),
     }

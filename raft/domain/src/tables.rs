@@ -14,7 +14,6 @@ use core::marker::PhantomData;
 use minicbor::{Decode, Encode};
 
 use crate::agents::{Approval, Holder, TemporaryGrant};
-use crate::board::{History, Step, Workshop};
 use crate::bodies::{Chunk, Storage, Upload};
 use crate::bus::Agent;
 use crate::chat::{Cursor, Message, Pruning, RoomState};
@@ -38,7 +37,7 @@ use crate::reminders::Reminder;
 use crate::requests::{Floor, Record};
 use crate::rooms::gates::{Round, Voice};
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
-use crate::tasks::{Task, TaskTotals};
+use crate::tasks::{History, Step, Task, TaskTotals, Workshop};
 
 /// The cluster clock, one row.
 pub(crate) const CLOCK: Table<(), Clock> = Table::new(0x01);

@@ -1,28 +1,56 @@
-//! Tasks: work that people and conversations give each other. One with criteria is on the
-//! [`crate::board`], which has more rules.
+//! Tasks: work that people and conversations give each other. One with criteria has
+//! more rules.
 //!
 //! A task's id is the next number of a counter. A change may state the task's expected state. If
 //! another caller was first, the refusal gives the actual state and its author, so exactly one of
 //! several concurrent claims succeeds. A task fails when its time to live is over, and a finished
 //! task is deleted after a week.
 
+mod card;
 mod commands;
+mod evidence;
 mod expiry;
+mod leases;
+mod migration;
+mod notifications;
+mod plans;
+mod promises;
+mod review;
+mod rows;
+mod scheduler;
+mod stages;
+mod transitions;
+mod workers;
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::board::Work;
+use crate::command::BoardCommand;
 use crate::command::tasks::TaskStatus;
+use crate::context::{Context, Stop};
 use crate::limits;
-use crate::store::{Direction, Fault, KeyRange, Read};
+use crate::reply::Reply;
+use crate::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::tables;
+#[cfg(feature = "testing")]
+pub(crate) use crate::tasks::card::index_keys;
 pub(crate) use crate::tasks::commands::{NewTask, answer, later, new, run, set_status};
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::expiry::timer;
 pub(crate) use crate::tasks::expiry::{expire, save};
+pub(crate) use crate::tasks::migration::follow_session;
+pub use crate::tasks::migration::{moved_to, started_for};
+pub use crate::tasks::notifications::brief;
+pub(crate) use crate::tasks::promises::fire_promise_alarm;
+pub(crate) use crate::tasks::rows::History;
+pub use crate::tasks::rows::{Did, Promise, Standing, Started, Step, Work};
+pub use crate::tasks::scheduler::{WORKTREES, is_in_project};
+pub(crate) use crate::tasks::scheduler::{assign_ready, note_status, schedule_assignment};
+pub use crate::tasks::stages::Stage;
+pub(crate) use crate::tasks::workers::forget_member;
+pub use crate::tasks::workers::{Workshop, workshops};
 
 /// A task.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -163,6 +191,69 @@ pub fn list(
         page.tasks.push(task);
     }
     Ok(page)
+}
+
+/// Applies a command about tasks with criteria, or about worker machines.
+pub(crate) fn run_board(
+    context: &mut Context<'_, impl Store>,
+    command: &BoardCommand,
+) -> Result<Reply, Stop> {
+    match command {
+        BoardCommand::Create(plan) => plans::create(context, plan),
+        BoardCommand::Move { task, epoch, text, what } => {
+            transitions::run(context, *task, *epoch, text, what)
+        }
+        BoardCommand::Saw { task, epoch, tokens, what } => {
+            leases::saw(context, *task, *epoch, *tokens, what)
+        }
+        BoardCommand::Offer(offer) => workers::offer(context, offer),
+        BoardCommand::Limit(tokens) => workers::limit(context, *tokens),
+        BoardCommand::Rest(rests) => workers::rest(context, *rests),
+    }
+}
+
+/// Returns the tasks of a stage in scheduling order; finished ones newest first.
+pub fn in_stage(state: &impl Read, stage: Stage) -> impl Iterator<Item = Result<Task, Fault>> {
+    let range = tables::STAGES.beginning::<u8>(stage.number());
+    let direction =
+        if stage.status().is_finished() { Direction::Reverse } else { Direction::Forward };
+    tables::STAGES.keys(state, range, direction).map(|key| tables::TASKS.must(state, key?.1))
+}
+
+/// Returns a task's history, newest first.
+pub fn steps(state: &impl Read, task: u64) -> impl Iterator<Item = Result<Step, Fault>> {
+    let range = tables::STEPS.beginning::<u64>(task);
+    tables::STEPS.rows(state, range, Direction::Reverse).map(|row| Ok(row?.1))
+}
+
+/// Returns a task's latest submission.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn delivery(state: &impl Read, task: u64) -> Result<Option<Step>, Fault> {
+    steps(state, task)
+        .find(|step| !step.as_ref().is_ok_and(|it| it.did != Did::HandedIn))
+        .transpose()
+}
+
+/// Returns whether a conversation owns a task in progress. Rooms then defer its news.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn is_in_focus(state: &impl Read, conversation: &str) -> Result<bool, Fault> {
+    Ok(load(state, conversation)? > 0)
+}
+
+/// Returns the number of tasks that a worker has in progress.
+fn load(state: &impl Read, worker: &str) -> Result<usize, Fault> {
+    let range = tables::AT_WORK.beginning::<String>(worker);
+    tables::AT_WORK.count(state, range, limits::team::AT_WORK_MAX)
+}
+
+/// Returns the tasks that depend on one.
+fn dependents(state: &impl Read, task: u64) -> Result<Vec<u64>, Fault> {
+    let range = tables::DEPENDENTS.beginning::<u64>(task);
+    tables::DEPENDENTS.keys(state, range, Direction::Forward).map(|key| Ok(key?.1)).collect()
 }
 
 /// Returns the newest unfinished task with this target, other than `but`.

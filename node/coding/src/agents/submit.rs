@@ -220,7 +220,7 @@ impl Agents {
     ) -> Option<Protected> {
         let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
         let data = real(&self.data);
-        let worktrees = real(&data.join(nexus_domain::board::WORKTREES));
+        let worktrees = real(&data.join(nexus_domain::tasks::WORKTREES));
         // A task that has moved here works in a folder outside the worktrees.
         let is_task = self.audit.task_authors.is_expected(prompt)
             || workspace.is_some_and(|it| real(Path::new(it)).starts_with(&worktrees));

@@ -10,9 +10,9 @@ use nexus_agents::worktrees::{Left, Worktree};
 use nexus_contract::agents::{Freedom, Run, RunStatus};
 use nexus_contract::coding::{AgentsView, Followed, SendRequest, Stopped};
 use nexus_contract::{ApiError, ErrorCode, Reason};
-use nexus_domain::board::{self, Started};
 use nexus_domain::command::board::{Evidence, Offer, Sighting};
 use nexus_domain::limits::team;
+use nexus_domain::tasks::{self, Started};
 use nexus_raft::ProposeError;
 use tokio::time::{Instant, sleep};
 
@@ -101,7 +101,7 @@ impl Worker {
         tree: &Worktree,
         missing: &[String],
     ) -> Result<SendRequest, String> {
-        let brief = self.context.cluster.read_local(|view| board::brief(view, &of.task, &of.work));
+        let brief = self.context.cluster.read_local(|view| tasks::brief(view, &of.task, &of.work));
         let brief = brief.map_err(|error| error.to_string())?;
         let mut text = format!(
             "{}\n\n{brief}\n\nThis folder is a git worktree for this task alone; look at what is \

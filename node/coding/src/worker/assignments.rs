@@ -8,11 +8,10 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use nexus_domain::board::{self, Stage, Work};
 use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::Sighting;
 use nexus_domain::conversations::caller_row;
-use nexus_domain::tasks::{self, Task};
+use nexus_domain::tasks::{self, Stage, Task, Work};
 use nexus_domain::{Actor, Command, Event, Fault, Read, limits, people};
 use nexus_node_core::Context;
 use nexus_raft::{Hint, ProposeError, Request};
@@ -67,7 +66,7 @@ impl Worker {
 
     /// Runs assignments, removes finished worktrees and counts tokens until the node stops.
     pub async fn follow_board(self, data: PathBuf, stops: CancellationToken) {
-        let trees = data.join(board::WORKTREES);
+        let trees = data.join(tasks::WORKTREES);
         let trees = std::path::absolute(&trees).unwrap_or(trees);
         let all = async {
             tokio::join!(
@@ -84,7 +83,7 @@ impl Worker {
         let mut hints = self.context.cluster.hints();
         loop {
             let here = self.context.cluster.read_local(|view| {
-                let all = board::in_stage(view, Stage::InProgress).take(limits::team::WALK_MAX);
+                let all = tasks::in_stage(view, Stage::InProgress).take(limits::team::WALK_MAX);
                 all.map(|task| self.assignment(view, task?)).collect::<Result<Vec<_>, _>>()
             });
             for found in here.unwrap_or_default().into_iter().flatten() {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use nexus_contract::workshops::{Offer, Workshop, WorkshopList, WorkshopRequest};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::{BoardCommand, board as command};
-use nexus_domain::{Command, Event, board, people};
+use nexus_domain::{Command, Event, people, tasks};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Call, names};
@@ -25,7 +25,7 @@ impl Worker {
     pub async fn workshops(&self) -> Result<WorkshopList, ApiError> {
         let (all, machines) = self
             .context
-            .read(|view| Ok((board::workshops(view)?, Machines::load(view)?)))
+            .read(|view| Ok((tasks::workshops(view)?, Machines::load(view)?)))
             .await?
             .value;
         let offer = |it: command::Offer| Offer {
@@ -73,7 +73,7 @@ impl Worker {
     /// # Errors
     /// If the log refuses the command, or no quorum answers.
     pub async fn end_offers(&self, agent: &str) -> Result<(), ApiError> {
-        let board::Workshop { by, offers, .. } = self.workshop();
+        let tasks::Workshop { by, offers, .. } = self.workshop();
         let call = Call::new("nexus agents", CallerState::Known(person_caller(&by)));
         for offer in offers.into_iter().filter(|offer| offer.agent.eq_ignore_ascii_case(agent)) {
             let end = BoardCommand::Offer(command::Offer { most: 0, ..offer });
@@ -118,9 +118,9 @@ impl Worker {
     }
 
     /// Returns this machine's worker settings.
-    pub(crate) fn workshop(&self) -> board::Workshop {
+    pub(crate) fn workshop(&self) -> tasks::Workshop {
         let mut all =
-            self.context.cluster.read_local(|view| board::workshops(view)).unwrap_or_default();
+            self.context.cluster.read_local(|view| tasks::workshops(view)).unwrap_or_default();
         all.remove(&self.context.cluster.node()).unwrap_or_default()
     }
 
@@ -139,7 +139,7 @@ impl Worker {
 
     /// Records in the log whether the daily limit is reached, if that has changed.
     pub(crate) async fn count_day(&self) {
-        let board::Workshop { tokens_a_day: Some(most), rests, .. } = self.workshop() else {
+        let tasks::Workshop { tokens_a_day: Some(most), rests, .. } = self.workshop() else {
             return;
         };
         let is_used_up = self.agents.usage.spent_today().await >= most;

@@ -5,9 +5,8 @@ use std::path::Path;
 
 use nexus_agents::GitError;
 use nexus_agents::worktrees::{Groundwork, Worktree};
-use nexus_domain::board::{self, Work};
 use nexus_domain::command::board::{Offer, Sighting};
-use nexus_domain::tasks::{self, Task};
+use nexus_domain::tasks::{self, Task, Work};
 use nexus_domain::{Event, Fault, NodeId, Read};
 
 use super::agent_runs::PAUSE;
@@ -29,11 +28,11 @@ fn groundwork(state: &impl Read, work: &Work, here: NodeId) -> Result<Vec<Ground
         let Some(task) = tasks::task(state, id)?.filter(|_| seen.insert(id)) else { continue };
         let Some(earlier) = &task.work else { continue };
         next.splice(..0, earlier.needs.iter().copied());
-        let shown = board::delivery(state, id)?.and_then(|step| step.evidence).unwrap_or_default();
+        let shown = tasks::delivery(state, id)?.and_then(|step| step.evidence).unwrap_or_default();
         let has_changes = !shown.diff.is_empty() || !shown.files.is_empty();
         if has_changes && earlier.project == work.project {
             let is_here = earlier.started.as_ref().is_some_and(|it| it.node == here)
-                && board::moved_to(state, earlier)?.is_none();
+                && tasks::moved_to(state, earlier)?.is_none();
             let branch = is_here.then(|| branch(&task));
             let name = format!("task {id} ({})", task.title.as_deref().unwrap_or_default());
             found.push((task.finished_tick, Groundwork { name, branch, diff: shown.diff }));
@@ -74,7 +73,7 @@ impl Worker {
     /// Returns whether an assignment's agent has come from another machine.
     pub(crate) fn has_moved(&self, of: &Assignment) -> bool {
         matches!(
-            self.context.cluster.read_local(|view| board::moved_to(view, &of.work)),
+            self.context.cluster.read_local(|view| tasks::moved_to(view, &of.work)),
             Ok(Some(_))
         )
     }

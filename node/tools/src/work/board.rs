@@ -5,11 +5,11 @@ pub mod view;
 use nexus_contract::board::{Action, BoardInput, BoardOutput, Risk};
 use nexus_contract::tasks::{CreateTaskInput, CreateTaskOutput, Task};
 use nexus_contract::{ApiError, Violation};
-use nexus_domain::board::{self, Stage};
 use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::{Evidence, Move, Plan};
 use nexus_domain::rejection::Thing;
-use nexus_domain::{Command, Fault, Read, Reply, tasks};
+use nexus_domain::tasks::{self, Stage};
+use nexus_domain::{Command, Fault, Read, Reply};
 use nexus_node_coding::worker::assignments::Worker;
 use nexus_node_core::{Call, Context, ToolResult, errors, names};
 
@@ -120,7 +120,7 @@ pub(crate) async fn board(
 
 /// Returns the tasks of the board that wait for a person.
 pub(crate) fn waiting_for(state: &impl Read, person: &str) -> Result<Vec<tasks::Task>, Fault> {
-    let waits = |work: &board::Work| {
+    let waits = |work: &tasks::Work| {
         let is_own = work.owner.as_deref() == Some(person);
         let is_asked = work.reviewer.as_ref().is_none_or(|reviewer| reviewer == person);
         if work.stage == Stage::Review {
@@ -131,7 +131,7 @@ pub(crate) fn waiting_for(state: &impl Read, person: &str) -> Result<Vec<tasks::
     };
     let mut found = Vec::new();
     for stage in [Stage::Escalated, Stage::Unconfirmed, Stage::Review, Stage::InProgress] {
-        let all = board::in_stage(state, stage).take(nexus_domain::limits::TASKS_LIST_MAX);
+        let all = tasks::in_stage(state, stage).take(nexus_domain::limits::TASKS_LIST_MAX);
         let all = all.collect::<Result<Vec<_>, _>>()?.into_iter();
         found.extend(all.filter(|task| task.work.as_ref().is_some_and(waits)).take(STAGE_MAX));
     }
@@ -141,7 +141,7 @@ pub(crate) fn waiting_for(state: &impl Read, person: &str) -> Result<Vec<tasks::
 fn list(state: &impl Read) -> Result<BoardOutput, Fault> {
     let (mut tasks, mut has_more) = (Vec::new(), false);
     for stage in LISTED {
-        let mut rows = board::in_stage(state, stage);
+        let mut rows = tasks::in_stage(state, stage);
         for row in rows.by_ref().take(if stage == Stage::Done { DONE_MAX } else { STAGE_MAX }) {
             tasks.push(to_task(state, &row?)?);
         }

@@ -16,7 +16,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{board, cluster, events, limits, tables};
+use crate::{cluster, events, limits, tables, tasks};
 
 /// The machine that owns a moved session.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -78,7 +78,7 @@ pub(super) fn hand_over(
     }
     let holder = Holder { node: to, by: by.into(), at: context.now.at };
     tables::HOLDERS.put(context.state, (agent, session), &holder)?;
-    board::follow_session(context, (agent, session), to)?;
+    tasks::follow_session(context, (agent, session), to)?;
     let detail = format!("{agent}, to {target}");
     events::record(context, "session.move", Some(session.into()), Some(detail))?;
     for node in [from, to] {

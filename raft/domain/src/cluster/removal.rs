@@ -16,7 +16,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Store};
-use crate::{agents, board, conversations, events, requests, tables};
+use crate::{agents, conversations, events, requests, tables, tasks};
 
 pub(super) fn remove(context: &mut Context<'_, impl Store>, node: NodeId) -> Result<Reply, Stop> {
     let member = existing(context.state, node)?;
@@ -47,7 +47,7 @@ pub(super) fn forget(context: &mut Context<'_, impl Store>, node: NodeId) -> Res
     requests::retire(context.state, node)?;
     conversations::nodes::forget_node(context, node)?;
     agents::forget_member(context, node)?;
-    board::forget_member(context, node)?;
+    tasks::forget_member(context, node)?;
     let (due, id) = (context.now.tick, Walk::of(node).name());
     context.arm(&Due { due, kind: DueKind::Removal, id, generation: 1 })?;
     context.events.push(Event::Members { node });

@@ -15,7 +15,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Store;
-use crate::{board, chat, cluster, events, limits, mail, names, tables, texts};
+use crate::{chat, cluster, events, limits, mail, names, tables, tasks, texts};
 
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
@@ -80,7 +80,7 @@ fn register(context: &mut Context<'_, impl Store>, arrival: &Arrival<'_>) -> Res
         None => (new(context, id, arrival)?, context.node),
     };
     save(context.state, context.caller, &after)?;
-    context.caller.map_or(Ok(()), |before| board::note_status(context, before, &after))?;
+    context.caller.map_or(Ok(()), |before| tasks::note_status(context, before, &after))?;
     if from != after.home {
         mail::follow_reader(context, &after, from)?;
         if context.caller.is_some_and(|before| is_told(before, context.now)) {
@@ -195,7 +195,7 @@ fn transition(context: &mut Context<'_, impl Store>, changes: &[Change]) -> Resu
         }
         save(context.state, Some(&before), &after)?;
         turns::collect_end(context.state, &before, &after, &mut turns)?;
-        board::note_status(context, &before, &after)?;
+        tasks::note_status(context, &before, &after)?;
         if (before.status, &before.name, &before.title) != (after.status, &after.name, &after.title)
         {
             context.events.push(Event::Conversation { id: after.id });

@@ -26,7 +26,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{board, limits, mail, tables};
+use crate::{limits, mail, tables, tasks};
 
 /// The stored liveness of a node. A node without a row has always been up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -176,7 +176,7 @@ fn set(context: &mut Context<'_, impl Store>, change: NodeChange) -> Result<(), 
     match now {
         NodeState::Up => {
             mail::arm_unread_timer(context, node)?;
-            board::schedule_assignment(context)?;
+            tasks::schedule_assignment(context)?;
         }
         NodeState::Down => turns::begin_node_down(context, node)?,
         NodeState::Asleep => {}

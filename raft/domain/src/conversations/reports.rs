@@ -11,7 +11,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Store;
-use crate::{board, limits, mail, notices};
+use crate::{limits, mail, notices, tasks};
 
 pub(super) fn report(
     context: &mut Context<'_, impl Store>,
@@ -38,7 +38,7 @@ pub(super) fn report(
         }
         save(context.state, Some(&before), &after)?;
         turns::collect_end(context.state, &before, &after, &mut turns)?;
-        board::note_status(context, &before, &after)?;
+        tasks::note_status(context, &before, &after)?;
         mail::report(context, &after, report.announced, report.arrived)?;
         notices::mark_shown(context.state, &after.id, report.noticed)?;
         let shown = |row: &CallerRow| (row.status, row.name.clone(), row.title.clone());

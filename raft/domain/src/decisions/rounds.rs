@@ -19,7 +19,7 @@ use crate::reply::Reply;
 use crate::rooms::{self, gates};
 use crate::store::{Direction, Read, Store};
 use crate::tables::{self, OPEN_DECISIONS};
-use crate::{board, calendar, meetings, people, tally};
+use crate::{calendar, meetings, people, tally, tasks};
 
 /// Begins a round, and asks the members that are present.
 pub(super) fn begin(
@@ -90,7 +90,7 @@ fn present(state: &impl Read, tick: u64, room: &Room, asker: &str) -> Result<Vec
         } else {
             row.status != Status::Offline
                 && !row.name.is_empty()
-                && !board::is_in_project(&row.cwd, board::WORKTREES)
+                && !tasks::is_in_project(&row.cwd, tasks::WORKTREES)
         };
         if is_there && node_state(state, row.home)? == NodeState::Up {
             voters.push(row.id);

@@ -6,17 +6,17 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{rows, timers};
-use crate::board::{self, Stage, Standing, Work};
 use crate::command::DueKind;
 use crate::limits::team;
 use crate::store::{Direction, Fault, Read};
+use crate::tasks::{self, Stage, Standing, Work};
 use crate::{people, tables};
 
 pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let (mut all, mut wanted) = (BTreeMap::new(), BTreeSet::new());
     for row in rows!(tables::TASKS, state) {
         let (id, task) = row?;
-        wanted.extend(board::index_keys(&task));
+        wanted.extend(tasks::index_keys(&task));
         let Some(work) = task.work else { continue };
         if task.status != work.stage.status() || task.ttl.is_some() {
             found.push(format!("task {id}: {:?} with the status {:?}", work.stage, task.status));
@@ -123,7 +123,7 @@ fn hands(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
             found.push(format!("history of {id}: there is no such conversation"));
         }
     }
-    for (node, workshop) in board::workshops(state)? {
+    for (node, workshop) in tasks::workshops(state)? {
         let has_cause =
             workshop.tokens_a_day.is_some() || !(workshop.rests || workshop.offers.is_empty());
         let is_bounded = workshop.offers.len() <= team::OFFERS_MAX;

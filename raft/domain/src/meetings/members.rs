@@ -21,7 +21,7 @@ use crate::rejection::Rejection;
 use crate::rejection::parts::MeetingConflict;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{board, chat, limits, tables};
+use crate::{chat, limits, tables, tasks};
 
 /// A conversation's requested participation settings.
 pub(super) struct Participation {
@@ -70,7 +70,7 @@ pub(super) fn join(
         add(context.state, id, &member)?;
         let detail = format!("{}, {}", word(part.mode), needed(part.approver));
         lifecycle::record(context, "meeting.join", &meeting, Some(detail))?;
-        board::schedule_assignment(context)?;
+        tasks::schedule_assignment(context)?;
     } else if before.as_ref() != Some(&member) {
         add(context.state, id, &member)?;
         context.events.push(Event::Meeting { id: id.to_string() });

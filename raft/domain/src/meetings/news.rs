@@ -9,7 +9,7 @@ use super::{Ending, Meeting, Member, Phase, Stance};
 use crate::chat::{self, Gist};
 use crate::command::meetings::{Mode, Told};
 use crate::store::{Direction, Fault, Read};
-use crate::{board, limits, tables};
+use crate::{limits, tables, tasks};
 
 /// The pending news of one meeting for a conversation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub struct News {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn news(state: &impl Read, conversation: &str, shown: &[Told]) -> Result<Vec<News>, Fault> {
-    if board::is_in_focus(state, conversation)? {
+    if tasks::is_in_focus(state, conversation)? {
         return Ok(Vec::new());
     }
     let range = tables::INVOLVED.beginning::<String>(conversation);

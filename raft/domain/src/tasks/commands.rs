@@ -4,7 +4,7 @@ use alloc::borrow::ToOwned;
 use alloc::string::String;
 
 use super::expiry::save;
-use super::{Task, task, with_target};
+use super::{Task, task, transitions, with_target};
 use crate::clock::Clock;
 use crate::command::Client;
 use crate::command::tasks::{Expected, Metadata, TaskChange, TaskCommand, TaskStatus};
@@ -13,7 +13,7 @@ use crate::conversations::{self, CallerRow};
 use crate::rejection::{Rejection, Thing};
 use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
-use crate::{board, limits, meetings, tables, texts};
+use crate::{limits, meetings, tables, texts};
 
 pub(crate) fn run(
     context: &mut Context<'_, impl Store>,
@@ -168,7 +168,7 @@ fn update(
     check_change(change)?;
     let before = as_expected(context.state, id, expected)?;
     let caller = conversations::mark_active(context)?;
-    let before = board::follow_update(context, before, change)?;
+    let before = transitions::follow_update(context, before, change)?;
     let mut after = before.clone();
     if let Some(status) = change.status.status() {
         set_status(&mut after, status, context.now);

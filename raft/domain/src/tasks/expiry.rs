@@ -3,7 +3,8 @@
 use alloc::string::ToString;
 
 use super::commands::{later, set_status};
-use super::{Task, number, task};
+use super::{Task, card, leases, number, task};
+use crate::chat;
 use crate::command::DueKind;
 use crate::command::tasks::TaskStatus;
 use crate::context::{Context, Stop};
@@ -13,7 +14,6 @@ use crate::limits;
 use crate::reply::Reply;
 use crate::store::{Fault, Store};
 use crate::tables;
-use crate::{board, chat};
 
 /// Returns the timer that a task must have: for the end of its time to live or of its lease, or for
 /// its deletion.
@@ -75,7 +75,7 @@ pub(crate) fn expire(context: &mut Context<'_, impl Store>, due: &Due) -> Result
         return Ok(Reply::fired(1));
     }
     if before.work.is_some() {
-        return board::expire(context, id, due);
+        return leases::expire(context, id, due);
     }
     let now = context.now;
     let mut after = before.clone();
@@ -90,7 +90,7 @@ pub(crate) fn expire(context: &mut Context<'_, impl Store>, due: &Due) -> Result
 
 /// Deletes a finished task, whose timer has fired.
 fn forget(context: &mut Context<'_, impl Store>, task: &Task) -> Result<(), Fault> {
-    board::forget(context.state, task)?;
+    card::forget(context.state, task)?;
     tables::TASKS.delete(context.state, task.id)?;
     tables::TASK_TEXTS.delete(context.state, task.id)?;
     tables::TASKS_BY_STATUS.delete(context.state, (number(task.status), task.id))?;

@@ -4,8 +4,8 @@ use nexus_domain::command::{BoardCommand, DueKind, Origin};
 use nexus_domain::testing::{self, Random, Sequence};
 use nexus_domain::{
     Actor, ClusterCommand, Command, Direction, Entry, KeyRange, MemoryStore, Overlay, Read,
-    Rejection, Reply, RequestId, SystemCommand, apply, board, cluster, codec, conversations,
-    digest, due, invariants,
+    Rejection, Reply, RequestId, SystemCommand, apply, cluster, codec, conversations, digest, due,
+    invariants, tasks,
 };
 use proptest::prelude::*;
 
@@ -191,12 +191,12 @@ fn no_task_is_overlooked() {
             let last = sequence.next().unwrap();
             let mut state = Overlay::new(sequence.state());
             let is_set = due::first(&state).unwrap().is_some_and(|first| first.due == 0);
-            if is_set || board::in_stage(&state, board::Stage::Ready).next().is_none() {
+            if is_set || tasks::in_stage(&state, tasks::Stage::Ready).next().is_none() {
                 continue;
             }
             // This changes nothing, but sets the timer.
             let node = cluster::members(&state).unwrap()[0].id;
-            let rests = board::workshops(&state).unwrap().get(&node).is_some_and(|it| it.rests);
+            let rests = tasks::workshops(&state).unwrap().get(&node).is_some_and(|it| it.rests);
             let rest =
                 following(&last, node, Actor::Node, Command::Board(BoardCommand::Rest(rests)));
             apply(&mut state, &rest, &mut Vec::new()).unwrap().unwrap();

@@ -1,13 +1,13 @@
 //! Converts an agent's pending messages to envelopes. Envelopes from other bus agents are returned
 //! as sent; all others come from the gateway, with stable ids.
 
-use nexus_domain::board::{self, Did, Stage, Standing};
 use nexus_domain::command::Room;
 use nexus_domain::command::bus::Marks;
 use nexus_domain::mail::{self, Subject};
 use nexus_domain::meetings::{self, Phase};
 use nexus_domain::reply::IdRange;
-use nexus_domain::{Fault, bus, chat, decisions, limits, people, rooms, tasks};
+use nexus_domain::tasks::{self, Did, Stage, Standing};
+use nexus_domain::{Fault, bus, chat, decisions, limits, people, rooms};
 use nexus_node_format::{time, to_u64};
 use nexus_raft::View;
 use serde_json::{Value, json};
@@ -39,7 +39,7 @@ pub(super) fn waiting(view: &View<'_>, id: &str) -> Result<(Vec<Value>, Marks), 
         marks.mail = letter.number;
         found.extend(reader.letter(&letter)?.map(|envelope| (letter.envelope.at, envelope)));
     }
-    let is_in_focus = board::is_in_focus(view, id)?;
+    let is_in_focus = tasks::is_in_focus(view, id)?;
     for meeting in &open {
         if is_in_focus || found.len() >= ENVELOPES_ENOUGH {
             break;
@@ -190,7 +190,7 @@ impl Reader<'_> {
             "title": title.join("\n\n"),
             "acceptance": work.criteria,
         });
-        for step in board::steps(self.view, id) {
+        for step in tasks::steps(self.view, id) {
             let step = step?;
             if matches!(step.did, Did::Returned | Did::Reopened | Did::Refused) {
                 let payload = with(payload, "action", "rework".into());

@@ -2,10 +2,10 @@
 
 use nexus_contract::board::{Evidence, Promise, Risk, Stage, Step, Work};
 use nexus_contract::tasks::Task;
-use nexus_domain::board::{self, Did, Standing};
 use nexus_domain::command::Room;
 use nexus_domain::reply::IdRange;
-use nexus_domain::{Fault, Read, chat, clock, cluster, meetings, rooms, tasks};
+use nexus_domain::tasks::{self, Did, Standing};
+use nexus_domain::{Fault, Read, chat, clock, cluster, meetings, rooms};
 use nexus_node_core::caller::somebody;
 use nexus_node_format::{time, to_u64};
 
@@ -15,7 +15,7 @@ use crate::messaging::gates::{QUOTED_MAX, quote};
 const DIGEST_CHARS_MAX: usize = 200;
 
 /// Converts the board fields of a task.
-pub(crate) fn work(state: &impl Read, row: &board::Work) -> Result<Work, Fault> {
+pub(crate) fn work(state: &impl Read, row: &tasks::Work) -> Result<Work, Fault> {
     let named = |id: &Option<String>| id.as_ref().map(|id| somebody(state, id)).transpose();
     let machine = row.started.as_ref().map(|started| cluster::member(state, started.node));
     let moment = |tick: u64| {
@@ -27,14 +27,14 @@ pub(crate) fn work(state: &impl Read, row: &board::Work) -> Result<Work, Fault> 
         criteria: row.criteria.clone(),
         owner: named(&row.owner)?,
         started_on: machine.transpose()?.flatten().map(|member| member.name),
-        approver: named(if row.stage == board::Stage::Review {
+        approver: named(if row.stage == tasks::Stage::Review {
             &row.reviewer
         } else {
             &row.approver
         })?,
         depends_on: row.needs.iter().map(u64::to_string).collect(),
         risk: if row.is_risky { Risk::High } else { Risk::Low },
-        confirmed: row.is_vouched && row.stage != board::Stage::Unconfirmed,
+        confirmed: row.is_vouched && row.stage != tasks::Stage::Unconfirmed,
         project: Some(row.project.clone()).filter(|project| !project.is_empty()),
         epoch: row.epoch,
         until: row.until_tick.map(moment).transpose()?,
@@ -79,7 +79,7 @@ pub(super) fn resting<'a>(
 ) -> Result<String, Fault> {
     let mut names = Vec::new();
     if tasks.into_iter().flat_map(|task| &task.board).any(|work| work.stage == Stage::Ready) {
-        for (node, _) in board::workshops(state)?.into_iter().filter(|(_, it)| it.rests) {
+        for (node, _) in tasks::workshops(state)?.into_iter().filter(|(_, it)| it.rests) {
             names.extend(cluster::member(state, node)?.map(|member| member.name));
         }
     }
@@ -93,8 +93,8 @@ pub(super) fn resting<'a>(
 /// If the local state cannot be read.
 pub fn history(state: &impl Read, task: u64) -> Result<(Vec<Step>, Option<Evidence>), Fault> {
     let (mut steps, mut last) = (Vec::new(), None);
-    for step in board::steps(state, task) {
-        let board::Step { at, by, did, text, evidence } = step?;
+    for step in tasks::steps(state, task) {
+        let tasks::Step { at, by, did, text, evidence } = step?;
         last = last.or(evidence);
         steps.push(Step {
             at: time::text(at),
@@ -135,7 +135,7 @@ pub(super) fn digest(state: &impl Read, reader: &str, task: u64) -> Result<Vec<S
     Ok(more.into_iter().chain(said.into_iter().map(|(_, line)| line)).collect())
 }
 
-fn promise(state: &impl Read, row: &board::Promise) -> Result<Promise, Fault> {
+fn promise(state: &impl Read, row: &tasks::Promise) -> Result<Promise, Fault> {
     let word = match row.standing {
         Standing::Asked => "asked",
         Standing::Confirmed => "confirmed",
@@ -146,16 +146,16 @@ fn promise(state: &impl Read, row: &board::Promise) -> Result<Promise, Fault> {
     Ok(Promise { by: somebody(state, &row.by)?, at: time::text(row.at), state: word.to_owned() })
 }
 
-fn stage(stage: board::Stage) -> Stage {
+fn stage(stage: tasks::Stage) -> Stage {
     match stage {
-        board::Stage::Unconfirmed => Stage::PendingApproval,
-        board::Stage::Waiting => Stage::Waiting,
-        board::Stage::Ready => Stage::Ready,
-        board::Stage::InProgress => Stage::InProgress,
-        board::Stage::Review => Stage::Review,
-        board::Stage::Escalated => Stage::Escalated,
-        board::Stage::Done => Stage::Done,
-        board::Stage::Cancelled => Stage::Cancelled,
+        tasks::Stage::Unconfirmed => Stage::PendingApproval,
+        tasks::Stage::Waiting => Stage::Waiting,
+        tasks::Stage::Ready => Stage::Ready,
+        tasks::Stage::InProgress => Stage::InProgress,
+        tasks::Stage::Review => Stage::Review,
+        tasks::Stage::Escalated => Stage::Escalated,
+        tasks::Stage::Done => Stage::Done,
+        tasks::Stage::Cancelled => Stage::Cancelled,
     }
 }
 

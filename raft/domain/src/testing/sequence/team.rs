@@ -7,7 +7,6 @@ use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use super::Sequence;
-use crate::board::{Stage, Work};
 use crate::command::board::{Evidence, Move, Offer, Plan, Sighting, When};
 use crate::command::bus::{Deed, Marks};
 use crate::command::decisions::Motion;
@@ -17,6 +16,7 @@ use crate::command::{
     PrincipleCommand, ReminderCommand, Room, RoomCommand,
 };
 use crate::entry::{Actor, NodeId, Proposal};
+use crate::tasks::{Stage, Work};
 use crate::{VERSION_TEAMS, conversations, decisions, system, tables, tasks};
 
 const PERSON: &str = "person:0";

@@ -1,10 +1,10 @@
 //! The cost of the board with many tasks.
 
-use nexus_domain::board::{self, Stage};
 use nexus_domain::command::board::{Evidence, Move, Plan, When};
 use nexus_domain::command::{
     BoardCommand, Change, Client, Command, ConversationCommand, DueKind, Status,
 };
+use nexus_domain::tasks::{self, Stage};
 use nexus_domain::{due, limits};
 
 use super::cluster::{Cluster, Cost};
@@ -70,14 +70,14 @@ fn board_cost(count: usize) -> Vec<Cost> {
         .flat_map(|(by, command)| with_handing(&mut cluster, by, command))
         .collect();
     let column = |stage| {
-        cluster.look(|state| board::in_stage(state, stage).take(20).try_for_each(|it| it.map(drop)))
+        cluster.look(|state| tasks::in_stage(state, stage).take(20).try_for_each(|it| it.map(drop)))
     };
     let looks = [
         column(Stage::Ready),
         column(Stage::InProgress),
         column(Stage::Done),
-        cluster.look(|state| board::delivery(state, 1)),
-        cluster.look(|state| board::is_in_focus(state, ADA)),
+        cluster.look(|state| tasks::delivery(state, 1)),
+        cluster.look(|state| tasks::is_in_focus(state, ADA)),
     ];
     costs.extend(looks.map(|read| Cost { read, changed: 0 }));
     costs
@@ -98,7 +98,7 @@ fn unassignable_tasks_are_scanned_in_steps_and_not_per_new_task() {
     assert!(costs.iter().all(|cost| cost.read < 2 * limits::team::WALK_MAX + 80), "{costs:?}");
     let costs = with_handing(&mut cluster, PIA, plan("", &[]));
     assert!(costs.iter().all(|cost| cost.read < 80), "{costs:?}");
-    assert!(board::is_in_focus(&cluster.store, ADA).unwrap());
+    assert!(tasks::is_in_focus(&cluster.store, ADA).unwrap());
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! A log of state version 5: rooms, the board, decisions, reminders and principles. The cluster's
 //! notifications are among its rows, so their texts are pinned too.
 
-use nexus_domain::board::Stage;
 use nexus_domain::command::board::{Evidence, Move, Offer, Plan, Sighting, When};
 use nexus_domain::command::decisions::Motion;
 use nexus_domain::command::meetings::Mode;
@@ -13,6 +12,7 @@ use nexus_domain::command::{
 use nexus_domain::rejection::Thing;
 use nexus_domain::reply::IdRange;
 use nexus_domain::rooms::gates::Gate;
+use nexus_domain::tasks::Stage;
 use nexus_domain::{Entry, MemoryStore, Rejection, Reply, due, testing};
 
 use super::{Said, base, v4};

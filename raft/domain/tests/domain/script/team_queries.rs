@@ -4,7 +4,7 @@ use goldenscript::ArgumentConsumer;
 use nexus_domain::decisions::Decision;
 use nexus_domain::rooms::gates;
 use nexus_domain::{
-    MemoryStore, board, chat, decisions, mail, principles, reminders, rooms, tally, tasks,
+    MemoryStore, chat, decisions, mail, principles, reminders, rooms, tally, tasks,
 };
 
 use super::team::id_of;
@@ -51,16 +51,16 @@ pub(super) fn run(
             }
         }
         "steps" => {
-            for step in board::steps(state, position(args, "task")?) {
+            for step in tasks::steps(state, position(args, "task")?) {
                 let step = step?;
                 lines.push(format!("{:?} by {} {:?}", step.did, step.by, step.text));
             }
         }
         "focus" => {
             let id = id_of(state, args.next_pos().unwrap_or_default())?;
-            lines.push(board::is_in_focus(state, &id)?.to_string());
+            lines.push(tasks::is_in_focus(state, &id)?.to_string());
         }
-        "workshops" => lines.push(format!("{:?}", board::workshops(state)?)),
+        "workshops" => lines.push(format!("{:?}", tasks::workshops(state)?)),
         // The whole text of the cluster's last letter.
         "letter" => {
             for sent in mail::sent(state, chat::CLUSTER, None, 1)? {

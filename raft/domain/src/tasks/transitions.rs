@@ -56,7 +56,7 @@ pub(super) fn run(
 
 /// Applies `update_task` to a board task, and returns the updated task: `running` claims it, and
 /// progress renews its lease.
-pub(crate) fn follow_update(
+pub(super) fn follow_update(
     context: &mut Context<'_, impl Store>,
     task: Task,
     change: &TaskChange,

@@ -264,7 +264,7 @@ pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
 }
 
 /// Deletes the board's rows of a deleted task.
-pub(crate) fn forget(state: &mut impl Store, task: &Task) -> Result<(), Fault> {
+pub(super) fn forget(state: &mut impl Store, task: &Task) -> Result<(), Fault> {
     let mut keys = index_keys(task);
     for row in state.scan(tables::STEPS.beginning::<u64>(task.id), Direction::Forward) {
         keys.push(row?.0);

@@ -107,7 +107,10 @@ pub(super) fn settle(context: &mut Context<'_, impl Store>, card: &mut Card) -> 
 }
 
 /// Handles the alarm of a promise: before its date, at it, or after it while others wait.
-pub(crate) fn ring(context: &mut Context<'_, impl Store>, task: u64) -> Result<(), Stop> {
+pub(crate) fn fire_promise_alarm(
+    context: &mut Context<'_, impl Store>,
+    task: u64,
+) -> Result<(), Stop> {
     let mut card = Card::load(context, task)?;
     let Some(mut promise) = card.work.promise.take() else { return Ok(()) };
     promise.alarm_at = (context.now.at < promise.at).then_some(promise.at);

@@ -60,7 +60,7 @@ pub(super) fn over_limit(work: &Work) -> Option<String> {
 }
 
 /// Handles the timer of a task that is not finished.
-pub(crate) fn expire(
+pub(super) fn expire(
     context: &mut Context<'_, impl Store>,
     id: u64,
     due: &Due,
