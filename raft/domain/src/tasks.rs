@@ -1,10 +1,26 @@
-//! Tasks: work that people and conversations give each other. One with criteria has
-//! more rules.
+//! Tasks: work that people and conversations give each other.
 //!
-//! A task's id is the next number of a counter. A change may state the task's expected state. If
-//! another caller was first, the refusal gives the actual state and its author, so exactly one of
-//! several concurrent claims succeeds. A task fails when its time to live is over, and a finished
-//! task is deleted after a week.
+//! ```text
+//! unconfirmed → waiting → ready → in progress ⇄ review → done
+//!                           ↑──────────┘ └→ escalated: a person assigns or cancels it
+//! ```
+//!
+//! Every task has a [`Stage`], and its status is a projection of that stage. [`Action::stages`]
+//! says which actions a stage allows. A task's id is the next number of a counter.
+//!
+//! A task with acceptance criteria is assigned, submitted with evidence, and approved by someone
+//! other than its owner. Each assignment has an epoch and a lease, and commands for an earlier
+//! epoch change nothing. Every loop between agents escalates to a person: after two expired leases,
+//! three submissions without evidence, or three change requests.
+//!
+//! A task without criteria goes from ready through in progress to done, and fails when its time to
+//! live is over. A change may state the task's expected state. If another caller was first, the
+//! refusal gives the actual state and its author, so exactly one of several concurrent claims
+//! succeeds.
+//!
+//! Read `stages` first, then `commands` and `expiry`. All changes to a task with criteria go
+//! through `card`, from `plans`, `transitions`, `review`, `leases`, `scheduler`, `migration` and
+//! `promises`. `notifications` has the messages that they send, and `workers` the worker machines.
 
 mod card;
 mod commands;
@@ -27,6 +43,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use crate::clock::Clock;
 use crate::command::BoardCommand;
 use crate::command::tasks::TaskStatus;
 use crate::context::{Context, Stop};
@@ -36,7 +53,7 @@ use crate::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::tables;
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::card::index_keys;
-pub(crate) use crate::tasks::commands::{NewTask, answer, later, new, run, set_status};
+pub(crate) use crate::tasks::commands::{NewTask, answer, later, new, run};
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::expiry::timer;
 pub(crate) use crate::tasks::expiry::{expire, save};
@@ -48,7 +65,7 @@ pub(crate) use crate::tasks::rows::History;
 pub use crate::tasks::rows::{Did, Promise, Standing, Started, Step, Work};
 pub use crate::tasks::scheduler::{WORKTREES, is_in_project};
 pub(crate) use crate::tasks::scheduler::{assign_ready, note_status, schedule_assignment};
-pub use crate::tasks::stages::Stage;
+pub use crate::tasks::stages::{Action, Stage};
 pub(crate) use crate::tasks::workers::forget_member;
 pub use crate::tasks::workers::{Workshop, workshops};
 
@@ -58,7 +75,7 @@ pub struct Task {
     /// Its number, from 1.
     #[n(0)]
     pub id: u64,
-    /// Its status.
+    /// The projection of [`Task::stage`]. Without criteria, the row stores its stage only here.
     #[n(1)]
     pub status: TaskStatus,
     /// Its progress, in millionths.
@@ -108,12 +125,45 @@ pub struct Task {
     /// The title.
     #[n(16)]
     pub title: Option<String>,
-    /// The board's state of the task, if it has criteria.
+    /// The criteria, assignment and review, if the task has criteria.
     #[n(17)]
     pub work: Option<Work>,
 }
 
 impl Task {
+    /// Returns the task's stage.
+    #[must_use]
+    pub fn stage(&self) -> Stage {
+        self.work.as_ref().map_or_else(|| Stage::from_status(self.status), |work| work.stage)
+    }
+
+    /// Returns the actions that the task's stage allows, except those that no caller can take.
+    pub fn actions(&self) -> impl Iterator<Item = Action> {
+        Action::ALL.into_iter().filter(move |action| {
+            action.stages(self.work.is_some()).contains(&self.stage())
+                && self.work.as_ref().is_none_or(|work| work.can_take(*action))
+        })
+    }
+
+    /// Moves the task to a stage. This is the only function that changes the status.
+    ///
+    /// The time at which a task was finished is kept as long as it stays finished. If it is
+    /// reopened, its time to live starts again.
+    fn set_stage(&mut self, stage: Stage, now: Clock) {
+        match (self.status.is_finished(), stage.status().is_finished()) {
+            (false, true) => self.finished_tick = Some(now.tick),
+            (true, false) => {
+                self.finished_tick = None;
+                self.opened_tick = now.tick;
+            }
+            (false, false) | (true, true) => {}
+        }
+        self.status = stage.status();
+        if let Some(work) = &mut self.work {
+            work.stage = stage;
+        }
+    }
+
     /// Returns the target by which it is compared with others, as long as it is not finished.
     pub(crate) fn open_target(&self) -> Option<&str> {
         let compared = !self.status.is_finished() && !self.target.is_empty();
@@ -142,9 +192,9 @@ pub(crate) struct TaskTotals {
 /// A page of the list of tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page {
-    /// The tasks, newest first.
+    /// The tasks.
     pub tasks: Vec<Task>,
-    /// True if there are older tasks. Pass the last task's number as `before` for the next page.
+    /// True if there are more tasks. [`list`] continues with the last task's number as `before`.
     pub more: bool,
 }
 
@@ -212,12 +262,42 @@ pub(crate) fn run_board(
     }
 }
 
-/// Returns the tasks of a stage in scheduling order; finished ones newest first.
+/// Returns the tasks with criteria in a stage, in scheduling order; finished ones newest first.
 pub fn in_stage(state: &impl Read, stage: Stage) -> impl Iterator<Item = Result<Task, Fault>> {
     let range = tables::STAGES.beginning::<u8>(stage.number());
     let direction =
         if stage.status().is_finished() { Direction::Reverse } else { Direction::Forward };
     tables::STAGES.keys(state, range, direction).map(|key| tables::TASKS.must(state, key?.1))
+}
+
+/// Returns the tasks of a stage for display: oldest first, but finished ones newest first.
+///
+/// Returns the first `limit` tasks with criteria and the newest `limit` without, so that neither
+/// kind hides the other. Those without criteria are not in the index of stages, and are looked for
+/// among the newest 500 tasks with the stage's status.
+///
+/// # Errors
+/// A fault if the state cannot be read, or an index refers to a missing row.
+pub fn list_stage(state: &impl Read, stage: Stage, limit: usize) -> Result<Page, Fault> {
+    let mut indexed = in_stage(state, stage);
+    let mut tasks = indexed.by_ref().take(limit).collect::<Result<Vec<_>, _>>()?;
+    let mut more = indexed.next().is_some();
+    if Stage::from_status(stage.status()) == stage {
+        let mut rows = newest(state, Some(stage.status()), None);
+        let scanned = rows.by_ref().take(limits::TASKS_LIST_MAX);
+        let mut unindexed =
+            scanned.filter(|row| !row.as_ref().is_ok_and(|task| task.work.is_some()));
+        for task in unindexed.by_ref().take(limit) {
+            tasks.push(task?);
+        }
+        more |= unindexed.next().is_some();
+        more |= rows.next().is_some();
+    }
+    tasks.sort_by_key(|task| task.id);
+    if stage.status().is_finished() {
+        tasks.reverse();
+    }
+    Ok(Page { tasks, more })
 }
 
 /// Returns a task's history, newest first.

@@ -18,8 +18,8 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
         let (id, task) = row?;
         wanted.extend(tasks::index_keys(&task));
         let Some(work) = task.work else { continue };
-        if task.status != work.stage.status() || task.ttl.is_some() {
-            found.push(format!("task {id}: {:?} with the status {:?}", work.stage, task.status));
+        if task.ttl.is_some() {
+            found.push(format!("task {id}: has criteria and a time to live"));
         }
         let gone = work.steps.saturating_sub(team::STEPS_MAX);
         wanted.extend((gone..=work.steps).skip(1).map(|step| tables::STEPS.key((id, step))));
@@ -59,6 +59,7 @@ fn broken_rules(work: &Work) -> impl Iterator<Item = &'static str> {
         }
         Stage::Escalated => work.trouble.is_some() && !is_timed,
         Stage::Waiting | Stage::Done | Stage::Cancelled => !is_timed,
+        Stage::Failed => false,
     };
     let promise_ends = work.promise.as_ref().is_none_or(|promise| match promise.standing {
         Standing::Asked | Standing::Confirmed => {

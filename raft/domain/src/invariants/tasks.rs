@@ -19,6 +19,9 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
         if task.id != id || id > totals.last {
             found.push(format!("task {id}: its row says {}, the last is {}", task.id, totals.last));
         }
+        if task.status != task.stage().status() {
+            found.push(format!("task {id}: {:?} with the status {:?}", task.stage(), task.status));
+        }
         if task.status.is_finished() != task.finished_tick.is_some() {
             found.push(format!("task {id}: {:?} since {:?}", task.status, task.finished_tick));
         }

@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::workers::is_resting;
-use super::{Did, Stage, Step, Work, dependents, notifications, promises, scheduler};
+use super::{Action, Did, Stage, Step, Work, dependents, notifications, promises, scheduler};
 use crate::command::board::Evidence;
 use crate::context::{Context, Stop};
 use crate::conversations::caller_row;
@@ -18,18 +18,18 @@ use crate::store::{Direction, Fault, Read, Store};
 use crate::tasks::{self, Task};
 use crate::{chat, people, tables, tally};
 
-/// A task of the board.
+/// A task with criteria.
 pub(super) struct Card {
     /// The task as it is stored.
     pub(super) task: Task,
-    /// The task's new board state.
+    /// The task's new criteria, assignment and review.
     pub(super) work: Work,
     /// The id of the caller.
     pub(super) by: String,
 }
 
 impl Card {
-    /// Loads a task, or returns the refusal if it is not on the board.
+    /// Loads a task, or returns the refusal if it has no criteria.
     pub(super) fn load(context: &Context<'_, impl Store>, id: u64) -> Result<Self, Stop> {
         let task = tasks::task(context.state, id)?;
         let task = task.ok_or_else(|| Rejection::not_found(Thing::Task, id))?;
@@ -50,9 +50,10 @@ impl Card {
         Rejection::conflict(format!("task {}: {}; {why}", self.task.id, self.work.stage.words()))
     }
 
-    /// Checks that it is in one of these stages.
-    pub(super) fn must_be(&self, stages: &[Stage], why: &str) -> Result<(), Rejection> {
-        if stages.contains(&self.work.stage) { Ok(()) } else { Err(self.conflict(why)) }
+    /// Checks that the task's stage allows an action.
+    pub(super) fn check_stage(&self, action: Action, why: &str) -> Result<(), Rejection> {
+        let is_allowed = action.stages(true).contains(&self.work.stage);
+        if is_allowed { Ok(()) } else { Err(self.conflict(why)) }
     }
 
     /// Checks that the caller is a person, the task's author or its approver.
@@ -213,7 +214,7 @@ impl Card {
 
     fn write(&self, context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
         let mut after = Task { work: Some(self.work.clone()), ..self.task.clone() };
-        tasks::set_status(&mut after, self.work.stage.status(), context.now);
+        after.set_stage(self.work.stage, context.now);
         if self.work.stage == Stage::Done {
             after.progress = PROGRESS_MAX;
         } else if self.task.status.is_finished() && !after.status.is_finished() {
@@ -245,7 +246,7 @@ impl Card {
     }
 }
 
-/// Returns the stage of a task; `None` if it is gone, or not on the board.
+/// Returns the stage of a task; `None` if it is gone, or has no criteria.
 pub(super) fn stage_of(state: &impl Read, id: u64) -> Result<Option<Stage>, Fault> {
     Ok(tasks::task(state, id)?.and_then(|task| task.work).map(|work| work.stage))
 }

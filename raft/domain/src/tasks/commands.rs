@@ -4,10 +4,10 @@ use alloc::borrow::ToOwned;
 use alloc::string::String;
 
 use super::expiry::save;
-use super::{Task, task, transitions, with_target};
+use super::{Stage, Task, task, transitions, with_target};
 use crate::clock::Clock;
 use crate::command::Client;
-use crate::command::tasks::{Expected, Metadata, TaskChange, TaskCommand, TaskStatus};
+use crate::command::tasks::{Expected, Metadata, TaskChange, TaskCommand};
 use crate::context::{Context, Stop};
 use crate::conversations::{self, CallerRow};
 use crate::rejection::{Rejection, Thing};
@@ -113,7 +113,7 @@ pub(crate) fn new(
     tables::TASK_TOTALS.put(context.state, (), &totals)?;
     let task = Task {
         id,
-        status: TaskStatus::Pending,
+        status: Stage::Ready.status(),
         progress: 0,
         source_meeting: wanted.source_meeting.map(ToOwned::to_owned),
         metadata: wanted.metadata.map(|metadata| metadata.json.clone()),
@@ -170,8 +170,9 @@ fn update(
     let caller = conversations::mark_active(context)?;
     let before = transitions::follow_update(context, before, change)?;
     let mut after = before.clone();
-    if let Some(status) = change.status.status() {
-        set_status(&mut after, status, context.now);
+    // With criteria, `follow_update` has already set the stage.
+    if let Some(status) = change.status.status().filter(|_| after.work.is_none()) {
+        after.set_stage(Stage::from_status(status), context.now);
     }
     if let Some(progress) = change.progress {
         after.progress = progress;
@@ -210,7 +211,7 @@ fn cancel(
     }
     let caller = conversations::mark_active(context)?;
     let mut after = before.clone();
-    set_status(&mut after, TaskStatus::Cancelled, context.now);
+    after.set_stage(Stage::Cancelled, context.now);
     sign(&mut after, &caller, context.now);
     save(context, Some(&before), &after)?;
     Ok(answer(context.state, &after)?)
@@ -235,20 +236,6 @@ fn changed(task: &Task) -> Rejection {
         by: task.updated_by.clone(),
         by_name: task.updated_by_name.clone(),
     }
-}
-
-/// Sets a status. The time at which a task was finished is kept as long as it stays finished. If it
-/// is reopened, its time to live starts again.
-pub(crate) fn set_status(task: &mut Task, status: TaskStatus, now: Clock) {
-    match (task.status.is_finished(), status.is_finished()) {
-        (false, true) => task.finished_tick = Some(now.tick),
-        (true, false) => {
-            task.finished_tick = None;
-            task.opened_tick = now.tick;
-        }
-        (false, false) | (true, true) => {}
-    }
-    task.status = status;
 }
 
 /// Records the author and time of a change to a task.

@@ -2,11 +2,10 @@
 
 use alloc::string::ToString;
 
-use super::commands::{later, set_status};
-use super::{Task, card, leases, number, task};
+use super::commands::later;
+use super::{Stage, Task, card, leases, number, task};
 use crate::chat;
 use crate::command::DueKind;
-use crate::command::tasks::TaskStatus;
 use crate::context::{Context, Stop};
 use crate::due::{self, Due};
 use crate::event::Event;
@@ -79,7 +78,7 @@ pub(crate) fn expire(context: &mut Context<'_, impl Store>, due: &Due) -> Result
     }
     let now = context.now;
     let mut after = before.clone();
-    set_status(&mut after, TaskStatus::Failed, now);
+    after.set_stage(Stage::Failed, now);
     after.error_message = Some("TTL expired".into());
     after.updated_at = later(&before, now);
     after.updated_by = chat::CLUSTER.into();

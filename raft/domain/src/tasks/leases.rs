@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 
 use super::card::Card;
-use super::{Did, Stage, Work, notifications, review};
+use super::{Action, Did, Stage, Work, notifications, review};
 use crate::command::board::Sighting;
 use crate::context::{Context, Stop};
 use crate::due::Due;
@@ -95,7 +95,7 @@ pub(super) fn saw(
 ) -> Result<Reply, Stop> {
     let mut card = Card::load(context, task)?;
     check_epoch(&card, epoch)?;
-    card.must_be(&[Stage::InProgress], "nobody works on it")?;
+    card.check_stage(Action::Renew, "nobody works on it")?;
     check_observer(context, &card, what)?;
     card.work.latest_tokens = card.work.latest_tokens.max(tokens);
     match what {

@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::card::{Card, stage_of};
-use super::{Stage, Work, dependents};
+use super::{Action, Stage, Work, dependents};
 use crate::command::board::Plan;
 use crate::context::{Context, Stop};
 use crate::limits::{TASK_TITLE_CHARS_MAX, team};
@@ -61,8 +61,7 @@ pub(super) fn depend(
     given: &[u64],
 ) -> Result<(), Stop> {
     card.check_in_charge()?;
-    let not_begun = [Stage::Unconfirmed, Stage::Waiting, Stage::Ready, Stage::Escalated];
-    card.must_be(&not_begun, "only one that has not begun can wait for others")?;
+    card.check_stage(Action::Depend, "only one that has not begun can wait for others")?;
     card.work.needs = needs(context.state, card.task.id, given)?;
     if matches!(card.work.stage, Stage::Waiting | Stage::Ready) {
         card.launch(context)?;

@@ -6,7 +6,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::card::{Card, stage_of};
-use super::{Did, Promise, Stage, Standing, dependents, notifications};
+use super::{Action, Did, Promise, Stage, Standing, dependents, notifications};
 use crate::alarms::{self, Alarm};
 use crate::command::board::When;
 use crate::context::{Context, Stop};
@@ -23,9 +23,7 @@ pub(super) fn make(
     by: Option<&str>,
     at: Option<When>,
 ) -> Result<(), Stop> {
-    if card.task.status.is_finished() {
-        return Err(card.conflict("there is nothing to promise").into());
-    }
+    card.check_stage(Action::Promise, "there is nothing to promise")?;
     if let Some(given) = card.work.promise.as_ref().filter(|it| it.standing == Standing::Confirmed)
     {
         let why = format!("it is promised for {}, which stands", calendar::text(given.at));

@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::card::Card;
-use super::{Did, Stage, delivery, evidence, leases, notifications, scheduler};
+use super::{Action, Did, Stage, delivery, evidence, leases, notifications, scheduler};
 use crate::command::board::Evidence;
 use crate::context::{Context, Stop};
 use crate::limits::team;
@@ -62,8 +62,8 @@ pub(super) fn ask_people(
 }
 
 /// Checks that the caller may review the task: a person or its reviewer, and never its owner.
-fn check_reviewer(card: &Card) -> Result<(), Rejection> {
-    card.must_be(&[Stage::Review], "only what was handed in can be accepted or returned")?;
+fn check_reviewer(card: &Card, action: Action) -> Result<(), Rejection> {
+    card.check_stage(action, "only what was handed in can be accepted or returned")?;
     if card.work.owner.as_ref() == Some(&card.by) {
         return Err(Rejection::forbidden("caller: has done this task; somebody else judges it"));
     }
@@ -82,7 +82,7 @@ pub(super) fn accept(
     card: &mut Card,
     why: &str,
 ) -> Result<(), Stop> {
-    check_reviewer(card)?;
+    check_reviewer(card, Action::Accept)?;
     if why.is_empty() && !card.is_by_person() {
         return Err(Rejection::invalid("text", "must say why the criteria are met").into());
     }
@@ -118,7 +118,7 @@ pub(super) fn send_back(
     card: &mut Card,
     why: &str,
 ) -> Result<(), Stop> {
-    check_reviewer(card)?;
+    check_reviewer(card, Action::Return)?;
     if why.is_empty() {
         return Err(Rejection::invalid("text", "must say what is missing").into());
     }
@@ -132,7 +132,7 @@ pub(super) fn reopen(
     why: &str,
 ) -> Result<(), Stop> {
     card.check_in_charge()?;
-    card.must_be(&[Stage::Done], "only a done one can be reopened")?;
+    card.check_stage(Action::Reopen, "only a done one can be reopened")?;
     if why.is_empty() {
         return Err(Rejection::invalid("text", "must give the new evidence against it").into());
     }

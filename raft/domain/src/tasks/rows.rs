@@ -1,4 +1,4 @@
-//! The board's stored rows.
+//! The stored rows of tasks with criteria.
 
 use alloc::format;
 use alloc::string::String;
@@ -6,11 +6,11 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::Stage;
+use super::{Action, Stage};
 use crate::command::board::Evidence;
 use crate::entry::NodeId;
 
-/// The board's state of a task.
+/// The criteria, assignment and review of a task.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Work {
     /// The current stage.
@@ -107,6 +107,32 @@ impl Work {
     #[must_use]
     pub fn tokens(&self) -> Option<u64> {
         self.earlier_tokens.into_iter().chain(self.latest_tokens).reduce(u64::saturating_add)
+    }
+
+    /// Returns whether a confirmation would change anything.
+    pub(super) fn needs_confirmation(&self) -> bool {
+        self.stage == Stage::Unconfirmed || !self.is_vouched
+    }
+
+    /// Returns whether the conditions of an action hold, other than the stage and the caller.
+    pub(super) fn can_take(&self, action: Action) -> bool {
+        let standing = self.promise.as_ref().map(|promise| promise.standing);
+        match action {
+            Action::Confirm => self.needs_confirmation(),
+            // The worker submits for an agent that it started.
+            Action::Submit => self.started.is_none(),
+            Action::Promise => standing != Some(Standing::Confirmed),
+            Action::Decline => standing == Some(Standing::Asked),
+            Action::Claim
+            | Action::Renew
+            | Action::Release
+            | Action::Accept
+            | Action::Return
+            | Action::Reopen
+            | Action::Assign
+            | Action::Depend
+            | Action::Cancel => true,
+        }
     }
 
     /// Returns the task's workers: its owner, and the machine that started the owner.

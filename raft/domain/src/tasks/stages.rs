@@ -1,14 +1,16 @@
-//! The stages of a task.
+//! The life cycle of a task: its stages, their projection to a status, and the actions that each
+//! stage allows.
 
 use minicbor::{Decode, Encode};
 
+use crate::command::board::Move;
 use crate::command::tasks::TaskStatus;
 
-/// The stage of a task on the board.
+/// The stage of a task.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Stage {
-    /// Its risk is high, and no person has confirmed it.
+    /// The task is high-risk, and no person has confirmed it.
     #[n(0)]
     #[default]
     Unconfirmed,
@@ -27,16 +29,20 @@ pub enum Stage {
     /// A person has to assign or cancel it.
     #[n(5)]
     Escalated,
-    /// The task was accepted.
+    /// The task was accepted, or was submitted and needs no review.
     #[n(6)]
     Done,
     /// The task was cancelled.
     #[n(7)]
     Cancelled,
+    /// The task failed or timed out. Only a task without criteria can fail, so no row or reply
+    /// contains this variant. Encoding it would need a new state version.
+    #[n(8)]
+    Failed,
 }
 
 impl Stage {
-    /// Returns the status that it has as a task.
+    /// Returns the status of a task in this stage.
     #[must_use]
     pub fn status(self) -> TaskStatus {
         match self {
@@ -46,6 +52,19 @@ impl Stage {
             Self::InProgress | Self::Review => TaskStatus::Running,
             Self::Done => TaskStatus::Completed,
             Self::Cancelled => TaskStatus::Cancelled,
+            Self::Failed => TaskStatus::Failed,
+        }
+    }
+
+    /// Returns the stage of a task without criteria, whose row stores only the status.
+    #[must_use]
+    pub fn from_status(status: TaskStatus) -> Self {
+        match status {
+            TaskStatus::Pending => Self::Ready,
+            TaskStatus::Running => Self::InProgress,
+            TaskStatus::Completed => Self::Done,
+            TaskStatus::Failed => Self::Failed,
+            TaskStatus::Cancelled => Self::Cancelled,
         }
     }
 
@@ -61,6 +80,7 @@ impl Stage {
             Self::Escalated => "waits for a person to assign or cancel it",
             Self::Done => "is done",
             Self::Cancelled => "is cancelled",
+            Self::Failed => "has failed",
         }
     }
 
@@ -75,6 +95,132 @@ impl Stage {
             Self::Escalated => 5,
             Self::Done => 6,
             Self::Cancelled => 7,
+            Self::Failed => 8,
+        }
+    }
+}
+
+/// The kind of a [`Move`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Allows work to begin.
+    Confirm,
+    /// Takes the task.
+    Claim,
+    /// Renews the owner's lease.
+    Renew,
+    /// Submits the work.
+    Submit,
+    /// Gives the task up.
+    Release,
+    /// Accepts the submission.
+    Accept,
+    /// Requests changes.
+    Return,
+    /// Reopens a finished task.
+    Reopen,
+    /// Reassigns the task.
+    Assign,
+    /// Replaces the task's dependencies.
+    Depend,
+    /// Promises a date, or requests a promise.
+    Promise,
+    /// Declines a requested promise.
+    Decline,
+    /// Cancels the task.
+    Cancel,
+}
+
+impl Action {
+    /// All actions, in the order in which they are shown.
+    pub const ALL: [Self; 13] = [
+        Self::Confirm,
+        Self::Claim,
+        Self::Renew,
+        Self::Submit,
+        Self::Release,
+        Self::Accept,
+        Self::Return,
+        Self::Reopen,
+        Self::Assign,
+        Self::Depend,
+        Self::Promise,
+        Self::Decline,
+        Self::Cancel,
+    ];
+
+    /// Returns the stages that allow this action. The caller's permission is checked separately.
+    ///
+    /// The state machine enforces the stages of tasks with criteria, so changing those needs a new
+    /// state version.
+    #[must_use]
+    pub fn stages(self, has_criteria: bool) -> &'static [Stage] {
+        use Stage::{
+            Cancelled, Done, Escalated, Failed, InProgress, Ready, Review, Unconfirmed, Waiting,
+        };
+        const OPEN: &[Stage] = &[Unconfirmed, Waiting, Ready, InProgress, Review, Escalated];
+        let (with_criteria, without): (&'static [Stage], &'static [Stage]) = match self {
+            Self::Claim => (&[Ready], &[Ready]),
+            Self::Renew => (&[InProgress], &[]),
+            Self::Submit => (&[InProgress], &[Ready, InProgress]),
+            Self::Release => (&[InProgress], &[InProgress]),
+            Self::Accept | Self::Return => (&[Review], &[]),
+            Self::Reopen => (&[Done], &[Done, Failed, Cancelled]),
+            Self::Assign => {
+                (&[Waiting, Ready, InProgress, Review, Escalated], &[Ready, InProgress])
+            }
+            Self::Depend => (&[Unconfirmed, Waiting, Ready, Escalated], &[]),
+            Self::Confirm | Self::Promise | Self::Decline => (OPEN, &[]),
+            Self::Cancel => (OPEN, &[Ready, InProgress]),
+        };
+        if has_criteria { with_criteria } else { without }
+    }
+}
+
+impl From<&Move> for Action {
+    fn from(what: &Move) -> Self {
+        match what {
+            Move::Confirm => Self::Confirm,
+            Move::Claim => Self::Claim,
+            Move::Renew => Self::Renew,
+            Move::HandIn(_) => Self::Submit,
+            Move::Release => Self::Release,
+            Move::Accept => Self::Accept,
+            Move::Return => Self::Return,
+            Move::Reopen => Self::Reopen,
+            Move::Assign { .. } => Self::Assign,
+            Move::Depend(_) => Self::Depend,
+            Move::Promise { .. } => Self::Promise,
+            Move::Decline => Self::Decline,
+            Move::Cancel => Self::Cancel,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const STATUSES: [TaskStatus; 5] = [
+        TaskStatus::Pending,
+        TaskStatus::Running,
+        TaskStatus::Completed,
+        TaskStatus::Failed,
+        TaskStatus::Cancelled,
+    ];
+
+    #[test]
+    fn every_status_is_the_projection_of_its_stage() {
+        for status in STATUSES {
+            assert_eq!(Stage::from_status(status).status(), status);
+        }
+    }
+
+    /// Handlers check such a task's stage with a compare-and-set on its status.
+    #[test]
+    fn status_identifies_every_allowed_stage_without_criteria() {
+        for stage in Action::ALL.into_iter().flat_map(|action| action.stages(false)) {
+            assert_eq!(Stage::from_status(stage.status()), *stage);
         }
     }
 }

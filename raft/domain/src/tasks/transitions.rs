@@ -4,7 +4,7 @@ use alloc::format;
 
 use super::card::{Card, stage_of};
 use super::workers::is_resting;
-use super::{Did, Stage, leases, load, notifications, plans, promises, review, scheduler};
+use super::{Action, Did, Stage, leases, load, notifications, plans, promises, review, scheduler};
 use crate::command::board::Move;
 use crate::command::tasks::{TaskChange, TaskStatus};
 use crate::context::{Context, Stop};
@@ -54,8 +54,8 @@ pub(super) fn run(
     card.save(context)
 }
 
-/// Applies `update_task` to a board task, and returns the updated task: `running` claims it, and
-/// progress renews its lease.
+/// Applies `update_task` to a task with criteria, and returns the updated task: `running` claims
+/// it, and progress renews its lease.
 pub(super) fn follow_update(
     context: &mut Context<'_, impl Store>,
     task: Task,
@@ -99,10 +99,10 @@ fn check_own(state: &impl Read, card: &Card) -> Result<(), Stop> {
 
 fn confirm(context: &mut Context<'_, impl Store>, card: &mut Card, text: &str) -> Result<(), Stop> {
     people::check_person(context)?;
-    if card.work.stage != Stage::Unconfirmed
-        && (card.work.is_vouched || card.task.status.is_finished())
-    {
-        return Err(card.conflict("there is nothing to confirm").into());
+    let why = "there is nothing to confirm";
+    card.check_stage(Action::Confirm, why)?;
+    if !card.work.needs_confirmation() {
+        return Err(card.conflict(why).into());
     }
     card.work.is_vouched = true;
     card.note(context, Did::Confirmed, text, None)?;
@@ -118,7 +118,7 @@ fn claim(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), S
         let why = format!("it is {}'s; take another", people::name_of(context.state, owner)?);
         return Err(card.conflict(&why).into());
     }
-    card.must_be(&[Stage::Ready], "only a ready one can be claimed")?;
+    card.check_stage(Action::Claim, "only a ready one can be claimed")?;
     plans::check_owner(&card.work, Some(&by))?;
     if !card.is_by_person() && load(context.state, &by)? >= team::AT_WORK_MAX {
         return Err(Rejection::full("caller: works on 4 tasks; hand one in, or release it").into());
@@ -137,8 +137,7 @@ fn assign(
     tokens_max: Option<u64>,
 ) -> Result<(), Stop> {
     card.check_in_charge()?;
-    let open = [Stage::Waiting, Stage::Ready, Stage::InProgress, Stage::Review, Stage::Escalated];
-    card.must_be(&open, "it cannot be assigned now")?;
+    card.check_stage(Action::Assign, "it cannot be assigned now")?;
     if tokens_max.is_some() || !matches!(card.work.stage, Stage::Waiting | Stage::Ready) {
         people::check_person(context)?;
     }
@@ -168,9 +167,7 @@ fn assign(
 
 fn cancel(context: &mut Context<'_, impl Store>, card: &mut Card, why: &str) -> Result<(), Stop> {
     card.check_in_charge()?;
-    if card.task.status.is_finished() {
-        return Err(card.conflict("it cannot be cancelled any more").into());
-    }
+    card.check_stage(Action::Cancel, "it cannot be cancelled any more")?;
     if why.chars().count() < team::REASON_CHARS_MIN {
         let rule = "must say why it is cancelled, in at least 10 characters";
         return Err(Rejection::invalid("text", rule).into());

@@ -238,7 +238,7 @@ impl Sequence {
             (9..=13, Stage::Review) => Move::Return,
             (_, Stage::Review) => Move::Accept,
             (9..=11, _) => Move::Reopen,
-            (number, Stage::Done | Stage::Cancelled) => {
+            (number, Stage::Done | Stage::Cancelled | Stage::Failed) => {
                 return Command::Principle(match number {
                     12..=14 => PrincipleCommand::Pin(self.lately("lessons_learnt")),
                     15..=17 => PrincipleCommand::Retire(self.lately("lessons_learnt")),
