@@ -331,11 +331,11 @@ fn write_tasks(
                 write!(text, "{what}\n\n").ok();
             }
             if let Some(work) = &task.board {
-                write!(text, "{}\n\n", nexus_node_tools::work::board::view::sentence(&task)).ok();
+                write!(text, "{}\n\n", nexus_node_tools::work::tasks::view::sentence(&task)).ok();
                 write!(text, "Accepted when:\n\n- {}\n\n", work.criteria.join("\n- ")).ok();
                 text.extend(work.reason.iter().map(|reason| format!("{reason}\n\n")));
                 let (steps, evidence) =
-                    nexus_node_tools::work::board::view::history(state, row.id)?;
+                    nexus_node_tools::work::tasks::view::history(state, row.id)?;
                 histories.push(json!({"task": task.id, "steps": steps, "evidence": evidence}));
             }
             before = Some(row.id);

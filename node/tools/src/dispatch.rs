@@ -38,7 +38,7 @@ use serde_json::{Map, Value};
 
 use crate::content::{assets, documents, projects};
 use crate::messaging::{chat, conversations, mail, maintenance, meetings, receipts, rooms};
-use crate::work::{board, decisions, principles, reminders, tasks};
+use crate::work::{decisions, principles, reminders, tasks};
 use crate::{events, pagination};
 
 /// Serves tool calls.
@@ -163,7 +163,7 @@ dispatch! {
     HostMaintenance => maintenance::host_maintenance,
     Receipts => receipts::receipts,
     CodingAgents => nexus_node_coding::agents::tool::coding_agents [agents],
-    Board => board::board [worker],
+    Board => tasks::board::board [worker],
     Rooms => rooms::room,
     Decide => decisions::decide,
     Remind => reminders::remind,

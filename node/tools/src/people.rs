@@ -128,7 +128,7 @@ pub(crate) async fn waits_for(
         }
         let pending = tasks::list(view, Some(TaskStatus::Pending), None, SCANNED_MAX)?.tasks;
         let own = pending.into_iter().filter(|task| task.work.is_none() && is_for(task, person));
-        let own = crate::work::board::waiting_for(view, person)?.into_iter().chain(own);
+        let own = crate::work::tasks::board::waiting_for(view, person)?.into_iter().chain(own);
         let own = own.map(|task| crate::work::tasks::to_task(view, &task));
         Ok((drafts, own.collect::<Result<_, _>>()?))
     };

@@ -1,6 +1,5 @@
-//! Tasks, the board, votes, reminders and principles.
+//! Tasks, votes, reminders and principles.
 
-pub mod board;
 mod deadlines;
 pub mod decisions;
 pub mod principles;

@@ -4,6 +4,9 @@
 //! from a state that includes the change. If this node lags, the change is applied to its local
 //! copy, and the result is marked as stale.
 
+pub(crate) mod board;
+pub mod view;
+
 use nexus_contract::tasks::{
     CancelTaskInput, CreateTaskInput, CreateTaskOutput, GetTaskInput, ListTasksInput,
     ListTasksOutput, Progress, Task, TaskStatus, UpdateTaskInput, invalid_task_time,
@@ -20,8 +23,6 @@ use nexus_node_core::{Call, Context, ToolResult, names};
 use nexus_node_format::time;
 use nexus_raft::Committed;
 use serde_json::{Map, Value};
-
-use super::board;
 
 /// The maximum length of a metadata path in an error. Field names may be very long.
 const FIELD_CHARS_MAX: usize = 100;
@@ -309,7 +310,7 @@ pub fn to_task(state: &impl Read, row: &tasks::Task) -> Result<Task, Fault> {
         updated_by: row.updated_by.clone(),
         updated_by_name: name.cloned(),
         ttl: row.ttl,
-        board: row.work.as_ref().map(|work| board::view::work(state, work)).transpose()?,
+        board: row.work.as_ref().map(|work| view::work(state, work)).transpose()?,
     })
 }
 

@@ -1,7 +1,5 @@
 //! The `board` tool, and the creation of tasks with acceptance criteria.
 
-pub mod view;
-
 use nexus_contract::board::{Action, BoardInput, BoardOutput, Risk};
 use nexus_contract::tasks::{CreateTaskInput, CreateTaskOutput, Task};
 use nexus_contract::{ApiError, Violation};
@@ -13,9 +11,9 @@ use nexus_domain::{Command, Fault, Read, Reply};
 use nexus_node_coding::worker::assignments::Worker;
 use nexus_node_core::{Call, Context, ToolResult, errors, names};
 
-use super::deadlines::{length, parse_at};
-use super::tasks::{checked_metadata, parse_task_id, same_work, to_task, whole};
+use super::{checked_metadata, parse_task_id, same_work, to_task, view, whole};
 use crate::messaging::rooms;
+use crate::work::deadlines::{length, parse_at};
 
 /// The maximum number of listed tasks for each stage.
 const STAGE_MAX: usize = 50;
