@@ -1,5 +1,4 @@
-//! The board: tasks with acceptance criteria, which are assigned, submitted with evidence and
-//! approved.
+//! The `board` tool, which lists tasks by stage and moves them through their life cycle.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -14,31 +13,33 @@ use crate::validate::Violation;
 /// The tool of this family.
 pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[ToolSpec::of::<Board>];
 
-/// Where a task is on the board.
+/// The stage of a task. Its status is a projection of it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
-    /// Its risk is high, and no person has confirmed it.
+    /// The task is high-risk, and no person has confirmed it.
     PendingApproval,
     /// A task on which it depends is not done.
     Waiting,
-    /// It can be claimed, and is handed out.
+    /// The task can be claimed. With criteria, it is also assigned automatically.
     #[default]
     Ready,
     /// Its owner works on it.
     InProgress,
-    /// It was handed in.
+    /// The task was submitted.
     Review,
     /// A person has to assign or cancel it.
     Escalated,
-    /// It was accepted.
+    /// The task was accepted, or was submitted and needs no review.
     Done,
-    /// It was called off.
+    /// The task was cancelled.
     Cancelled,
+    /// The task failed or timed out. Only a task without criteria can fail.
+    Failed,
 }
 
 impl Stage {
-    /// Returns its words for people.
+    /// Returns the display name.
     #[must_use]
     pub fn words(self) -> &'static str {
         match self {
@@ -50,15 +51,16 @@ impl Stage {
             Self::Escalated => "needs a person",
             Self::Done => "done",
             Self::Cancelled => "cancelled",
+            Self::Failed => "failed",
         }
     }
 }
 
-/// How much harm a task can do.
+/// The risk of a task.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Risk {
-    /// It begins by itself.
+    /// The task needs no confirmation.
     #[default]
     Low,
     /// A person confirms it first.
@@ -74,61 +76,61 @@ pub struct Somebody {
     pub name: String,
 }
 
-/// What the board knows of a task.
+/// The criteria, assignment and review of a task.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Work {
-    /// Where it is.
+    /// The stage.
     pub stage: Stage,
-    /// By what it is accepted.
+    /// The acceptance criteria.
     pub criteria: Vec<String>,
-    /// Who does it, did it, or is to do it.
+    /// The current, past or designated owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<Somebody>,
     /// The machine that has started an agent for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_on: Option<String>,
-    /// Who accepts it; in review without one, any person.
+    /// The approver. Without one, any person may accept a task in review.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approver: Option<Somebody>,
     /// The tasks that have to be done before.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub depends_on: Vec<String>,
-    /// How much harm it can do.
+    /// The risk.
     pub risk: Risk,
-    /// Whether a person has written or confirmed it: only then is an agent started for it.
+    /// True if a person wrote or confirmed the task. Only then is an agent started for it.
     #[serde(default, skip_serializing_if = "is_false")]
     pub confirmed: bool,
     /// The name of the folder in which it is done.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub project: Option<String>,
-    /// How many assignments there have been.
+    /// The number of assignments so far.
     pub epoch: u64,
-    /// When its lease ends, or the wait for its approver or next owner.
+    /// The end of the lease, or of the wait for the approver or the next owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
-    /// Why a person has to look at it.
+    /// The reason why the task needs a person's attention.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,
-    /// Why it was accepted or cancelled.
+    /// The reason for accepting or cancelling the task.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The date that was promised last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promise: Option<Promise>,
-    /// What it has cost, as far as programs have written that down.
+    /// The tokens used, as far as the agents reported them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tokens: Option<u64>,
-    /// After how many tokens a person is asked.
+    /// The token budget, after which a person is asked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_tokens: Option<u64>,
-    /// How long the assignments took that have ended.
+    /// The total duration of the finished assignments.
     pub seconds: u64,
 }
 
-/// A date by which a task is to be handed in.
+/// A date by which a task is to be submitted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Promise {
-    /// Who promises.
+    /// The promiser.
     pub by: Somebody,
     /// The date.
     pub at: String,
@@ -136,61 +138,61 @@ pub struct Promise {
     pub state: String,
 }
 
-/// Something that was done with a task.
+/// One step in a task's history.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Step {
-    /// When.
+    /// The time.
     pub at: String,
-    /// By whom.
+    /// The actor.
     pub by: Somebody,
-    /// What, such as `handed in`.
+    /// The action, such as `handed in`.
     pub did: String,
-    /// What was said about it.
+    /// The comment.
     pub text: String,
 }
 
-/// What was handed in for a task.
+/// The submission for a task.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Evidence {
     /// The files that were made or changed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<String>,
-    /// What tests or commands have printed, or the result itself.
+    /// The output of tests or commands, or the result itself.
     pub output: String,
     /// The changes.
     pub diff: String,
 }
 
-/// What to do on the board.
+/// An action of the `board` tool.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// List its tasks.
+    /// List the tasks by stage.
     #[default]
     List,
-    /// Show one, with its evidence and what was done with it.
+    /// Show a task, with its evidence and history.
     Show,
-    /// Take a ready one.
+    /// Take a ready task.
     Claim,
-    /// Begin its lease anew.
+    /// Renew the lease.
     Renew,
-    /// Give it back.
+    /// Give the task up.
     Release,
-    /// Ask for its acceptance.
+    /// Submit the work for review. A task without criteria is then done.
     HandIn,
-    /// Accept it.
+    /// Accept the submission.
     Accept,
-    /// Have its owner work on it again.
+    /// Request changes from the owner.
     Return,
-    /// Give it to somebody, or have it handed out.
+    /// Reassign the task.
     Assign,
-    /// Replace what it depends on.
+    /// Replace the dependencies.
     Depend,
-    /// Let it begin.
+    /// Allow work to begin.
     Confirm,
-    /// Call it off.
+    /// Cancel the task.
     Cancel,
-    /// Have a done one worked on again.
+    /// Reopen a finished task.
     Reopen,
     /// Promise a date, ask for one, or confirm it.
     Promise,
@@ -257,19 +259,23 @@ pub struct BoardOutput {
     /// The task.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub task: Option<Task>,
-    /// What was handed in last.
+    /// The latest submission.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evidence: Option<Evidence>,
-    /// What was done with it, oldest first.
+    /// The history, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<Step>,
-    /// The first 50 of each stage, and the 10 that were finished last.
+    /// Up to 50 tasks with criteria and 50 without for each open stage, and 10 of each kind that
+    /// are done.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tasks: Vec<Task>,
-    /// Whether there are more than these.
+    /// True if there are more tasks than these.
     #[serde(default, skip_serializing_if = "is_false")]
     pub more: bool,
-    /// What was said in rooms while the caller was at work.
+    /// The stages whose lists may be incomplete.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub more_in: Vec<Stage>,
+    /// The messages in rooms since the caller began to work on the task.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub digest: Vec<String>,
 }
@@ -281,8 +287,8 @@ pub struct Board;
 impl Tool for Board {
     const NAME: &'static str = "board";
     const TITLE: &'static str = "Task Board";
-    const DESCRIPTION: &'static str = "Works on tasks with criteria. hand_in needs files, diff or \
-        output; the approver accepts or returns it. Using tools renews your lease.";
+    const DESCRIPTION: &'static str = "Works on any task. With criteria, hand_in needs files, diff \
+        or output; the approver accepts or returns it. Using tools renews your lease.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = BoardInput;

@@ -1,5 +1,5 @@
-//! Tasks: work that people and conversations give each other. Those with criteria are on the
-//! [`crate::board`].
+//! Tasks: work that people and conversations give each other. The tools here create and edit them
+//! by status; the tool in [`crate::board`] moves them through their stages.
 //!
 //! If several callers claim a task at once, exactly one succeeds. Each gives the state in which it
 //! last saw the task (`expected_status`, `expected_updated_at`). If the state has changed since,
@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::board::{Risk, Work};
+use crate::board::{Action, Risk, Stage, Work};
 use crate::limits;
 use crate::marks::is_false;
 use crate::schema::{KnownId, brief, no_description};
@@ -26,7 +26,10 @@ pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[
     ToolSpec::of::<CancelTask>,
 ];
 
-/// The state of a task.
+/// The metadata field that names the assignee of a task without criteria, by name or id.
+pub const ASSIGNEE: &str = "assignee";
+
+/// The status of a task: a projection of its [`Stage`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum TaskStatus {
@@ -95,8 +98,14 @@ pub struct Task {
     /// What is to be done; `list_tasks` leaves it out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
-    /// Its state.
+    /// Its status.
     pub status: TaskStatus,
+    /// Its stage. Older nodes omit it, so read it with [`Task::stage()`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stage: Option<Stage>,
+    /// The actions of `board` that its stage allows. They may still need a permission.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub actions: Vec<Action>,
     /// Its progress, from 0 to 1.
     #[schemars(with = "f64")]
     pub progress: Progress,
@@ -120,9 +129,64 @@ pub struct Task {
     pub updated_by_name: Option<String>,
     /// The time to live in milliseconds, after which an unfinished task fails.
     pub ttl: Option<u64>,
-    /// What the board knows of it, if it has criteria.
+    /// Its criteria, assignment and review, if it has criteria.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub board: Option<Work>,
+}
+
+impl Task {
+    /// Returns the stage, also if an older node has omitted it.
+    #[must_use]
+    pub fn stage(&self) -> Stage {
+        let known = self.stage.or(self.board.as_ref().map(|work| work.stage));
+        known.unwrap_or(match self.status {
+            TaskStatus::Pending => Stage::Ready,
+            TaskStatus::Running => Stage::InProgress,
+            TaskStatus::Completed => Stage::Done,
+            TaskStatus::Failed => Stage::Failed,
+            TaskStatus::Cancelled => Stage::Cancelled,
+        })
+    }
+
+    /// Returns whether the task's stage allows an action.
+    #[must_use]
+    pub fn allows(&self, action: Action) -> bool {
+        self.actions.contains(&action)
+    }
+
+    /// Returns the title, or else the target or the number.
+    #[must_use]
+    pub fn display_title(&self) -> String {
+        let title = self.title.as_deref().or_else(|| self.metadata_text("target"));
+        title.map_or_else(|| format!("Task {}", self.id), str::to_owned)
+    }
+
+    /// Returns the name of the owner. A task without criteria stores none: its owner is the
+    /// assignee until work begins, and then the author of the last change.
+    #[must_use]
+    pub fn owner_name(&self) -> Option<&str> {
+        if let Some(work) = &self.board {
+            return work.owner.as_ref().map(|owner| owner.name.as_str());
+        }
+        match self.status {
+            TaskStatus::Pending => self.metadata_text(ASSIGNEE),
+            TaskStatus::Running | TaskStatus::Completed => {
+                Some(self.updated_by_name.as_deref().unwrap_or(&self.updated_by))
+            }
+            TaskStatus::Failed | TaskStatus::Cancelled => None,
+        }
+    }
+
+    /// Returns the reason why the task was accepted or cancelled, or else its error message.
+    #[must_use]
+    pub fn reason(&self) -> Option<&str> {
+        let reason = self.board.as_ref().and_then(|work| work.reason.as_deref());
+        reason.or(self.error_message.as_deref()).filter(|reason| !reason.is_empty())
+    }
+
+    fn metadata_text(&self, field: &str) -> Option<&str> {
+        self.metadata.as_ref()?.get(field)?.as_str()
+    }
 }
 
 /// Arguments of `create_task`.
@@ -193,12 +257,22 @@ pub struct CreateTaskInput {
 impl CreateTaskInput {
     /// Returns whether the input has a field that only a task with criteria has.
     #[must_use]
-    pub fn is_for_the_board(&self) -> bool {
+    pub fn needs_criteria(&self) -> bool {
         let named = [&self.owner, &self.approver, &self.project, &self.lease];
         named.iter().any(|name| name.is_some())
             || !self.depends_on.is_empty()
             || self.risk.is_some()
             || self.max_tokens.is_some()
+    }
+
+    /// Assigns the task: with criteria as its owner, and without in its metadata.
+    pub fn assign_to(&mut self, name: &str) {
+        let name = name.trim().trim_start_matches('@').to_owned();
+        if self.criteria.is_some() {
+            self.owner = Some(name);
+        } else {
+            self.metadata.get_or_insert_default().insert(ASSIGNEE.to_owned(), name.into());
+        }
     }
 }
 

@@ -205,7 +205,7 @@ pub fn missing(thing: Thing, id: impl std::fmt::Display) -> ApiError {
 }
 
 /// Replaces the state machine's `not_found` error with that of [`missing`].
-pub(crate) fn explain_missing(failed: WriteError) -> ApiError {
+pub fn explain_missing(failed: WriteError) -> ApiError {
     match failed.rejection {
         Some(Rejection::NotFound { id, thing: Some(thing) }) => missing(thing, id),
         _ => failed.error,

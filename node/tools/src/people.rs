@@ -7,7 +7,7 @@
 use nexus_contract::browsers::PERSON;
 use nexus_contract::mail::Receipt;
 use nexus_contract::meetings::Meeting;
-use nexus_contract::tasks::Task;
+use nexus_contract::tasks::{ASSIGNEE, Task};
 use nexus_contract::{ApiError, ReadMarks};
 use nexus_domain::command::tasks::TaskStatus;
 use nexus_domain::conversations::{by_name, caller_row};
@@ -27,8 +27,6 @@ use serde_json::{Map, Value};
 use crate::messaging::mail::message_id;
 use crate::messaging::receipts::{from_state, queued_view, recipient_of};
 
-/// The metadata field with a task's assignee: a name or an id.
-pub const ASSIGNEE: &str = "assignee";
 /// The maximum number of active meetings and pending tasks to scan, newest first.
 const SCANNED_MAX: usize = 500;
 /// The maximum number of direct messages to show in each direction.

@@ -132,7 +132,7 @@ fn standing(work: &Work) -> Markup {
         _ if work.trouble.is_some() => "bad",
         Stage::InProgress | Stage::Done => "good",
         Stage::PendingApproval | Stage::Ready | Stage::Review | Stage::Escalated => "fair",
-        Stage::Waiting | Stage::Cancelled => "away",
+        Stage::Waiting | Stage::Cancelled | Stage::Failed => "away",
     };
     html! {
         (parts::mark(class, work.stage.words()))
@@ -177,7 +177,7 @@ fn moves(visit: &Visit<'_>, task: &Task, page: &str) -> Markup {
                 (asks("running", "Review")) (button("accept", "completed", "Accept"))
             }
             Stage::Done => (asks("running", "Reopen")),
-            Stage::Review | Stage::Waiting | Stage::Cancelled => {}
+            Stage::Review | Stage::Waiting | Stage::Cancelled | Stage::Failed => {}
         }
     }
 }

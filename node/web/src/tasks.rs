@@ -2,8 +2,8 @@
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
+use nexus_contract::tasks::ASSIGNEE;
 use nexus_contract::tasks::{GetTask, GetTaskInput, ListTasks, ListTasksInput, Task, TaskStatus};
-use nexus_node_tools::people::ASSIGNEE;
 use serde_json::Value;
 
 use crate::address::{filtered, link};

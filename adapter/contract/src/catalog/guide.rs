@@ -32,8 +32,8 @@ const ADVICE: [(&str, &str); 11] = [
     ),
     (
         "board",
-        "A task with criteria is on the board: when it is yours, do it, and hand it in with what \
-        shows that it is done. As an approver, check the evidence against each criterion.",
+        "When a task with criteria is yours, do it, and hand it in (board) with what shows that \
+        it is done. As an approver, check the evidence against each criterion.",
     ),
     ("decide", "When talk goes in circles or a message is held, put the question to decide."),
     (

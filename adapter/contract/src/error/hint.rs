@@ -74,7 +74,7 @@ pub enum Hint {
 pub enum Listing {
     /// All tasks.
     Tasks,
-    /// The tasks on the board.
+    /// The tasks with criteria.
     BoardTasks,
     /// The agents and people that are online.
     Peers,

@@ -4,6 +4,7 @@
 //! from a state that includes the change. If this node lags, the change is applied to its local
 //! copy, and the result is marked as stale.
 
+mod actions;
 pub(crate) mod board;
 pub mod view;
 
@@ -38,7 +39,7 @@ pub(crate) async fn create_task(
     if input.criteria.is_some() {
         return board::create(context, call, input).await;
     }
-    let lacks_criteria = input.is_for_the_board();
+    let lacks_criteria = input.needs_criteria();
     let meeting = input.source_meeting_id;
     let metadata = checked_metadata(call, input.metadata)?;
     let command = TaskCommand::Create {
@@ -82,8 +83,8 @@ pub(crate) async fn create_task(
     message.extend(changed.same_target.map(same_work));
     if lacks_criteria {
         message.push_str(
-            " It has no criteria, so it is not on the board: owner, approver, depends_on, risk, \
-             project, lease and max_tokens were ignored.",
+            " It has no criteria, so owner, approver, depends_on, risk, project, lease and \
+             max_tokens were ignored.",
         );
     }
     marks.stamp(&CreateTaskOutput {
@@ -299,6 +300,8 @@ pub fn to_task(state: &impl Read, row: &tasks::Task) -> Result<Task, Fault> {
         title: row.title.clone(),
         text: None,
         status: from_status(row.status),
+        stage: Some(view::stage(row.stage())),
+        actions: row.actions().map(view::action).collect(),
         progress: Progress::from_millionths(row.progress),
         source_meeting_id: row.source_meeting.clone(),
         metadata,

@@ -2,9 +2,9 @@
 
 use maud::{Markup, html};
 use nexus_contract::board::{Board, BoardInput, Risk};
+use nexus_contract::tasks::ASSIGNEE;
 use nexus_contract::tasks::{CreateTask, CreateTaskInput};
 use nexus_contract::{ApiError, ErrorCode};
-use nexus_node_tools::people::ASSIGNEE;
 use serde_json::Map;
 
 use crate::address::Form;
@@ -58,7 +58,7 @@ pub(crate) async fn create(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
     let assignee = form.given("assignee").map(|name| name.trim().to_owned());
     if input.criteria.is_some() {
         input.owner = assignee;
-    } else if input.is_for_the_board() {
+    } else if input.needs_criteria() {
         let text = "say when it is accepted: only then can it wait, be handed out or be reviewed";
         return Err(ApiError::new(ErrorCode::BadRequest, text));
     } else {

@@ -1,8 +1,8 @@
-//! The `board` tool, and the creation of tasks with acceptance criteria.
+//! The `board` tool, which works on every task, and the creation of tasks with acceptance criteria.
 
 use nexus_contract::board::{Action, BoardInput, BoardOutput, Risk};
 use nexus_contract::tasks::{CreateTaskInput, CreateTaskOutput, Task};
-use nexus_contract::{ApiError, Violation};
+use nexus_contract::{ApiError, ErrorCode, Violation};
 use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::{Evidence, Move, Plan};
 use nexus_domain::rejection::Thing;
@@ -11,13 +11,14 @@ use nexus_domain::{Command, Fault, Read, Reply};
 use nexus_node_coding::worker::assignments::Worker;
 use nexus_node_core::{Call, Context, ToolResult, errors, names};
 
-use super::{checked_metadata, parse_task_id, same_work, to_task, view, whole};
+use super::actions::{self, Request};
+use super::{LISTING, checked_metadata, parse_task_id, same_work, to_task, view, whole};
 use crate::messaging::rooms;
 use crate::work::deadlines::{length, parse_at};
 
-/// The maximum number of listed tasks for each stage.
+/// The maximum number of listed tasks for each stage, with criteria and again without.
 const STAGE_MAX: usize = 50;
-/// The maximum number of listed finished tasks.
+/// The same for tasks that are done.
 const DONE_MAX: usize = 10;
 /// The listed stages. Those that need action come first.
 const LISTED: [Stage; 7] = [
@@ -43,7 +44,7 @@ pub(crate) async fn create(
         criteria: input.criteria.unwrap_or_default(),
         owner: input.owner,
         approver: input.approver,
-        needs: needs(&input.depends_on)?,
+        needs: needs(context, &input.depends_on)?,
         is_risky: input.risk == Some(Risk::High),
         project: names::composed(&input.project.unwrap_or_default()),
         room: room.filter(|room| room != nexus_contract::chat::GLOBAL),
@@ -75,48 +76,79 @@ pub(crate) async fn board(
     call: &Call<'_>,
     input: BoardInput,
 ) -> ToolResult {
-    let action = input.action;
-    if action == Action::List {
+    if input.action == Action::List {
         return context.write_and_read(call, None, |view, _| list(view).map(Ok)).await;
     }
-    let id = parse_task_id("taskId", input.task_id.as_deref().unwrap_or_default())?;
+    let task = parse_task_id("taskId", input.task_id.as_deref().unwrap_or_default())?;
     let (epoch, text) = (input.epoch, input.text.clone().unwrap_or_default());
-    let what = to_move(context, call, input)?;
-    let command =
-        what.map(|what| Command::Board(BoardCommand::Move { task: id, epoch, text, what }));
-    let ends_focus = matches!(action, Action::HandIn | Action::Release);
-    if ends_focus {
-        worker.tell_cost(id).await;
+    let Some(what) = to_move(context, call, input)? else {
+        return show(context, call, task).await;
+    };
+    if matches!(what, Move::HandIn(_) | Move::Release) {
+        worker.tell_cost(task).await;
     }
-    context
-        .write_and_read(call, command, |view, reply| {
-            if action == Action::HandIn
-                && matches!(reply, Reply::Moved { stage: Stage::InProgress, .. })
-            {
-                let what = "nothing shows that it is done, so it stays yours; do it, then give \
-                            what you have changed or what the tests print";
-                let violation = Violation::new("files, diff, output", what);
-                return Ok(Err(ApiError::invalid_arguments(call.tool, violation)));
-            }
-            let Some(task) = whole(view, id)? else {
-                return Ok(Err(errors::missing(Thing::Task, id)));
-            };
-            let message = view::sentence(&task) + &view::resting(view, [&task])?;
-            let mut output = BoardOutput { message, ..BoardOutput::default() };
-            let reads = matches!(action, Action::Show | Action::Claim);
-            if reads {
-                (output.steps, output.evidence) = view::history(view, id)?;
-            }
-            if let Some(caller) = call.known_caller().filter(|_| ends_focus) {
-                output.digest = view::digest(view, &caller.id, id)?;
-            }
-            output.task = Some(if reads { task } else { Task { text: None, ..task } });
-            Ok(Ok(output))
-        })
-        .await
+    let request = Request { task, epoch, text, what };
+    let Some(command) = actions::command(context, call, &request).await? else {
+        return show(context, call, task).await;
+    };
+    let committed = context.propose(call, command).await;
+    let committed = committed.map_err(|failed| actions::explain_error(&request, failed))?;
+    if matches!(request.what, Move::HandIn(_))
+        && matches!(committed.reply, Reply::Moved { stage: Stage::InProgress, .. })
+    {
+        let what = "nothing shows that it is done, so it stays yours; do it, then give what you \
+                    have changed or what the tests print";
+        let violation = Violation::new("files, diff, output", what);
+        return Err(ApiError::invalid_arguments(call.tool, violation));
+    }
+    let after = context.read_after_write(call, &committed, |view| outcome(view, call, &request));
+    let after = after.await?;
+    if !after.includes_write {
+        let text = "it is done, but this node is too far behind to show it: look later";
+        return Err(errors::done_but_not_visible(text, call.request_id));
+    }
+    after.marks.stamp(&after.value.ok_or_else(|| errors::missing(Thing::Task, task))?)
 }
 
-/// Returns the tasks of the board that wait for a person.
+async fn show(context: &Context, call: &Call<'_>, id: u64) -> ToolResult {
+    let fresh = context.read(|view| details(view, id)).await?;
+    let marks = context.marks(call, &fresh);
+    let missing = || errors::not_found_as_of(&marks, "taskId", &format!("task {id}"), LISTING);
+    marks.stamp(&fresh.value.ok_or_else(missing)?)
+}
+
+/// Returns a task with its text, its history and its latest submission.
+fn details(state: &impl Read, id: u64) -> Result<Option<BoardOutput>, Fault> {
+    let Some(task) = whole(state, id)? else { return Ok(None) };
+    let message = view::sentence(&task) + &view::resting(state, [&task])?;
+    let (steps, evidence) = view::history(state, id)?;
+    Ok(Some(BoardOutput { message, task: Some(task), steps, evidence, ..BoardOutput::default() }))
+}
+
+/// Returns the result of an action. Only a claim returns the details, which its caller needs next.
+fn outcome(
+    state: &impl Read,
+    call: &Call<'_>,
+    request: &Request,
+) -> Result<Option<BoardOutput>, Fault> {
+    let Some(mut output) = details(state, request.task)? else { return Ok(None) };
+    if request.what != Move::Claim {
+        (output.steps, output.evidence) = (Vec::new(), None);
+        output.task = output.task.map(|task| Task { text: None, ..task });
+    }
+    if output.task.as_ref().is_some_and(|task| task.board.is_none()) {
+        if actions::drops_text(request) {
+            output.message.push_str(" The text was not stored: it has no criteria and no history.");
+        }
+    } else if let Some(caller) = call.known_caller()
+        && matches!(request.what, Move::HandIn(_) | Move::Release)
+    {
+        output.digest = view::digest(state, &caller.id, request.task)?;
+    }
+    Ok(Some(output))
+}
+
+/// Returns the tasks with criteria that wait for a person.
 pub(crate) fn waiting_for(state: &impl Read, person: &str) -> Result<Vec<tasks::Task>, Fault> {
     let waits = |work: &tasks::Work| {
         let is_own = work.owner.as_deref() == Some(person);
@@ -137,21 +169,33 @@ pub(crate) fn waiting_for(state: &impl Read, person: &str) -> Result<Vec<tasks::
 }
 
 fn list(state: &impl Read) -> Result<BoardOutput, Fault> {
-    let (mut tasks, mut has_more) = (Vec::new(), false);
+    let (mut tasks, mut more_in) = (Vec::new(), Vec::new());
     for stage in LISTED {
-        let mut rows = tasks::in_stage(state, stage);
-        for row in rows.by_ref().take(if stage == Stage::Done { DONE_MAX } else { STAGE_MAX }) {
-            tasks.push(to_task(state, &row?)?);
+        let limit = if stage == Stage::Done { DONE_MAX } else { STAGE_MAX };
+        let page = tasks::list_stage(state, stage, limit)?;
+        for row in &page.tasks {
+            tasks.push(to_task(state, row)?);
         }
-        has_more |= rows.next().is_some();
+        more_in.extend(page.more.then(|| view::stage(stage)));
     }
-    let more = if has_more { " There are more: list_tasks shows all." } else { "" };
-    let message = format!("Tasks shown: {}.{more}{}", tasks.len(), view::resting(state, &tasks)?);
-    Ok(BoardOutput { message, tasks, more: has_more, ..BoardOutput::default() })
+    let more = !more_in.is_empty();
+    let hint = if more { " There are more: list_tasks shows all." } else { "" };
+    let message = format!("Tasks shown: {}.{hint}{}", tasks.len(), view::resting(state, &tasks)?);
+    Ok(BoardOutput { message, tasks, more, more_in, ..BoardOutput::default() })
 }
 
-fn needs(given: &[String]) -> Result<Vec<u64>, ApiError> {
-    given.iter().map(|id| parse_task_id("depends_on", id)).collect()
+/// Parses dependencies. The state machine would report one without criteria as missing.
+fn needs(context: &Context, given: &[String]) -> Result<Vec<u64>, ApiError> {
+    let parse = |given: &String| {
+        let id = parse_task_id("depends_on", given)?;
+        let known = context.cluster.read_local(|view| tasks::task(view, id));
+        if known.map_err(errors::read_failed)?.is_some_and(|task| task.work.is_none()) {
+            let text = format!("task {id} has no acceptance criteria, so no task can depend on it");
+            return Err(ApiError::new(ErrorCode::NotFound, text).with_field("depends_on"));
+        }
+        Ok(id)
+    };
+    given.iter().map(parse).collect()
 }
 
 /// Converts a call to a board action; `None` if it only reads.
@@ -173,7 +217,7 @@ fn to_move(
         Action::Accept => Move::Accept,
         Action::Return => Move::Return,
         Action::Assign => Move::Assign { owner: input.owner, tokens_max: input.max_tokens },
-        Action::Depend => Move::Depend(needs(&input.depends_on)?),
+        Action::Depend => Move::Depend(needs(context, &input.depends_on)?),
         Action::Confirm => Move::Confirm,
         Action::Cancel => Move::Cancel,
         Action::Reopen => Move::Reopen,

@@ -42,6 +42,7 @@ fn task_converts_all_fields() {
         "created_at": "1970-01-01T00:00:01.000Z", "created_by": "codex:a",
         "updated_at": "1970-01-01T00:00:02.000Z", "updated_by": "codex:a",
         "updated_by_name": "codex@app", "ttl": 60_000,
+        "stage": "ready", "actions": ["claim", "hand_in", "assign", "cancel"],
     });
     assert_eq!(shown, expected);
     let broken = tasks::Task { metadata: Some("[]".into()), ..known() };

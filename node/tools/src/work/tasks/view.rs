@@ -1,6 +1,6 @@
-//! Converts board tasks from the state's types to the contract's.
+//! Converts the parts of tasks from the state's types to the contract's.
 
-use nexus_contract::board::{Evidence, Promise, Risk, Stage, Step, Work};
+use nexus_contract::board::{Action, Evidence, Promise, Risk, Stage, Step, Work};
 use nexus_contract::tasks::Task;
 use nexus_domain::command::Room;
 use nexus_domain::reply::IdRange;
@@ -14,7 +14,7 @@ use crate::messaging::gates::{QUOTED_MAX, quote};
 /// The maximum length of each message in a digest.
 const DIGEST_CHARS_MAX: usize = 200;
 
-/// Converts the board fields of a task.
+/// Converts the criteria, assignment and review of a task.
 pub(crate) fn work(state: &impl Read, row: &tasks::Work) -> Result<Work, Fault> {
     let named = |id: &Option<String>| id.as_ref().map(|id| somebody(state, id)).transpose();
     let machine = row.started.as_ref().map(|started| cluster::member(state, started.node));
@@ -49,27 +49,34 @@ pub(crate) fn work(state: &impl Read, row: &tasks::Work) -> Result<Work, Fault> 
 
 /// Describes a task's stage, and what it waits for.
 pub fn sentence(task: &Task) -> String {
-    let id = &task.id;
-    let Some(work) = &task.board else {
-        return format!("Task {id} has no criteria, so it is not on the board.");
-    };
-    let owner = work.owner.as_ref().map_or("a new agent", |owner| &owner.name);
+    let (id, stage) = (&task.id, task.stage());
+    let no_work = Work::default();
+    let work = task.board.as_ref().unwrap_or(&no_work);
+    let owner = task.owner_name();
     let approver = work.approver.as_ref().map_or("a person", |approver| &approver.name);
-    let stands = match work.stage {
+    let predicate = match stage {
         Stage::PendingApproval => "waits for a person to confirm it".to_owned(),
         Stage::Waiting => format!("waits for task {}", work.depends_on.join(", ")),
-        Stage::Ready if work.owner.is_some() => format!("is ready for {owner}"),
-        Stage::Ready => "is ready, and goes to whoever fits and is free".to_owned(),
-        Stage::InProgress => format!("is in progress with {owner}, epoch {}", work.epoch),
+        Stage::Ready => match owner {
+            Some(owner) => format!("is ready for {owner}"),
+            None if task.board.is_some() => "is ready, and waits for a free agent".to_owned(),
+            None => "is ready to be claimed".to_owned(),
+        },
+        Stage::InProgress => {
+            let epoch = task.board.as_ref().map(|work| format!(", epoch {}", work.epoch));
+            let owner = owner.unwrap_or("a new agent");
+            format!("is in progress with {owner}{}", epoch.unwrap_or_default())
+        }
         Stage::Review => format!("waits for {approver} to accept it"),
         Stage::Escalated => "waits for a person to assign or cancel it".to_owned(),
-        Stage::Done | Stage::Cancelled => format!("is {}", work.stage.words()),
+        Stage::Done | Stage::Cancelled => format!("is {}", stage.words()),
+        Stage::Failed => "has failed".to_owned(),
     };
     let trouble = work.trouble.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
     let promise = work.promise.as_ref().map(|Promise { by, at, state }| {
         format!(" The promise of {} for {at} is {state}.", by.name)
     });
-    format!("Task {id} {stands}{trouble}.{}", promise.unwrap_or_default())
+    format!("Task {id} {predicate}{trouble}.{}", promise.unwrap_or_default())
 }
 
 /// Names the machines that have reached their daily limit, if one of these tasks is ready.
@@ -146,7 +153,8 @@ fn promise(state: &impl Read, row: &tasks::Promise) -> Result<Promise, Fault> {
     Ok(Promise { by: somebody(state, &row.by)?, at: time::text(row.at), state: word.to_owned() })
 }
 
-fn stage(stage: tasks::Stage) -> Stage {
+/// Converts a stage.
+pub(super) fn stage(stage: tasks::Stage) -> Stage {
     match stage {
         tasks::Stage::Unconfirmed => Stage::PendingApproval,
         tasks::Stage::Waiting => Stage::Waiting,
@@ -156,6 +164,26 @@ fn stage(stage: tasks::Stage) -> Stage {
         tasks::Stage::Escalated => Stage::Escalated,
         tasks::Stage::Done => Stage::Done,
         tasks::Stage::Cancelled => Stage::Cancelled,
+        tasks::Stage::Failed => Stage::Failed,
+    }
+}
+
+/// Converts an action.
+pub(super) fn action(action: tasks::Action) -> Action {
+    match action {
+        tasks::Action::Confirm => Action::Confirm,
+        tasks::Action::Claim => Action::Claim,
+        tasks::Action::Renew => Action::Renew,
+        tasks::Action::Submit => Action::HandIn,
+        tasks::Action::Release => Action::Release,
+        tasks::Action::Accept => Action::Accept,
+        tasks::Action::Return => Action::Return,
+        tasks::Action::Reopen => Action::Reopen,
+        tasks::Action::Assign => Action::Assign,
+        tasks::Action::Depend => Action::Depend,
+        tasks::Action::Promise => Action::Promise,
+        tasks::Action::Decline => Action::Decline,
+        tasks::Action::Cancel => Action::Cancel,
     }
 }
 

@@ -35,6 +35,7 @@ pub(super) fn board(tried: &mut Tried, task: &Task) {
     tried.fit::<Board>(both(json!({
         "message": "done", "task": task, "tasks": [task], "digest": ["dev, anna: hello"],
         "evidence": {"files": ["lid.rs"], "output": "3 passed", "diff": "+b"}, "more": true,
+        "more_in": ["ready"],
         "steps": [{"at": TIME, "by": anna(), "did": "accepted", "text": ""}],
     })));
 }

@@ -1,5 +1,6 @@
 //! Results of the tools for tasks, projects and documents.
 
+use nexus_contract::board::{Action, Stage};
 use nexus_contract::documents::{
     DocumentEntry, GetGlobalDoc, GetGlobalDocOutput, GetGlobalStrategy, GetGlobalStrategyOutput,
     ListGlobalDocs, ListGlobalDocsOutput, Replaced, SyncGlobalDoc, SyncGlobalDocOutput,
@@ -26,6 +27,8 @@ pub(super) fn tasks(tried: &mut Tried) {
         title: None,
         text: None,
         status: TaskStatus::Pending,
+        stage: None,
+        actions: vec![],
         progress: Progress::default(),
         source_meeting_id: None,
         metadata: None,
@@ -44,6 +47,8 @@ pub(super) fn tasks(tried: &mut Tried) {
         title: Some("Write it down".into()),
         text: Some("All of it.".into()),
         status: TaskStatus::Failed,
+        stage: Some(Stage::Failed),
+        actions: vec![Action::Reopen],
         progress: Progress::from_millionths(333_333),
         source_meeting_id: Some("m".into()),
         metadata: metadata.as_object().cloned(),
