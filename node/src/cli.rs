@@ -86,7 +86,7 @@ enum Verb {
     Inbox(inbox::InboxArgs),
     /// Show what was said to everybody, or say something there
     Chat(chat::ChatArgs),
-    /// Write tasks, see the board, and accept what was done
+    /// Create, list and review tasks
     Task(task::TaskArgs),
     /// List and join rooms, and turn their gates on or off
     Room(room::RoomArgs),

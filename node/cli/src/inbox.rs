@@ -1,6 +1,6 @@
 //! `nexus inbox`: shows a person's new messages, and everything else that waits for them.
 
-use nexus_contract::board::Stage;
+use nexus_contract::board::{Action, Stage};
 use nexus_contract::decisions::State;
 use nexus_contract::inbox::{PATH_INBOX, Pending};
 use nexus_contract::mail::{DirectMessage, Read, ReadInput};
@@ -97,13 +97,16 @@ fn show_pending(pending: &Pending, out: &mut Out) {
 }
 
 fn show_task(task: &Task, out: &mut Out) {
-    let (id, title) = (&task.id, task.title.as_deref().unwrap_or_default());
-    let stage = task.board.as_ref().map(|work| work.stage);
-    out.line(&format!("Task {id} ({}): {title}", stage.map_or("assigned to you", Stage::words)));
-    let next = match stage {
-        Some(Stage::Review) => format!(", then nexus task accept {id} or nexus task return {id}"),
-        Some(Stage::PendingApproval) => format!(", then nexus task confirm {id}"),
-        _ => String::new(),
+    let (id, stage) = (&task.id, task.stage());
+    out.line(&format!("Task {id} ({}): {}", stage.words(), task.display_title()));
+    let next = if task.allows(Action::Accept) {
+        format!(", then nexus task accept {id} or nexus task return {id}")
+    } else if task.allows(Action::Claim) {
+        format!(", then nexus task claim {id}")
+    } else if stage == Stage::PendingApproval {
+        format!(", then nexus task confirm {id}")
+    } else {
+        String::new()
     };
     out.hint(&format!("nexus task show {id}{next}"));
 }

@@ -1,10 +1,11 @@
-//! `nexus task`: creates, shows and changes the tasks of the board.
+//! `nexus task`: creates, shows and changes tasks.
 
 mod offer;
 mod show;
 
 use nexus_contract::board::{Action, Board, BoardInput, Risk};
-use nexus_contract::tasks::{CreateTask, CreateTaskInput};
+use nexus_contract::limits;
+use nexus_contract::tasks::{CreateTask, CreateTaskInput, ListTasks, ListTasksInput};
 use nexus_node_format::time::local_times;
 
 use crate::out::Out;
@@ -13,13 +14,15 @@ use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
 Examples:
+  nexus task add \"Buy a domain\"    without criteria, a task needs no review
+  nexus task claim 1
+  nexus task done 1
   nexus task offer --agent codex   in a repository: start agents for tasks there
   nexus task add \"Add a cart\" --accept \"cargo test passes\" --project shop
-  nexus task add \"Document it\" --accept \"the README has an example\" --project shop --after 1
-  nexus task                       the board
-  nexus task show 1                criteria, evidence, and what was done
-  nexus task return 1 \"an empty cart panics\"
-  nexus task accept 1";
+  nexus task                       list the tasks
+  nexus task show 2                criteria, evidence and history
+  nexus task return 2 \"an empty cart panics\"
+  nexus task accept 2";
 
 /// Arguments of `nexus task`.
 #[derive(Debug, clap::Args)]
@@ -34,11 +37,15 @@ pub struct TaskArgs {
 
 #[derive(Debug, clap::Subcommand)]
 enum Verb {
-    /// Show the board
-    List,
-    /// Write a task
+    /// List the open tasks, and the latest that are done
+    List {
+        /// List the newest tasks of all stages, including failed and cancelled ones
+        #[arg(long)]
+        all: bool,
+    },
+    /// Create a task
     Add(Box<AddArgs>),
-    /// Show a task, with what was handed in
+    /// Show a task, with its result and history
     Show {
         /// The task
         id: String,
@@ -46,49 +53,52 @@ enum Verb {
         #[arg(long)]
         diff: bool,
     },
-    /// Let a task of high risk begin, or one that an agent has written get a new agent
+    /// Allow a high-risk task to begin, or an agent to be started for an agent's task
     Confirm(Which),
     /// Take a task
+    #[command(visible_alias = "take")]
     Claim(Which),
-    /// Give yours back
+    /// Give up a task that you claimed
     Release(Which),
-    /// Hand yours in
-    HandIn {
+    /// Submit a task for review, or finish one without criteria
+    #[command(visible_alias = "done", aliases = ["finish", "hand-in"])]
+    Submit {
         #[command(flatten)]
         which: Which,
         /// A file that was made or changed
         #[arg(long = "file", value_name = "PATH")]
         files: Vec<String>,
-        /// What tests have printed, or the result; `-` reads standard input
+        /// The test output, or the result; `-` reads standard input
         #[arg(long, value_name = "TEXT")]
         output: Option<String>,
         /// The changes; `-` reads standard input
         #[arg(long, value_name = "TEXT")]
         diff: Option<String>,
     },
-    /// Accept what was handed in
+    /// Accept a submitted task
+    #[command(visible_alias = "approve")]
     Accept(Which),
-    /// Have it worked on again, and say what is missing
+    /// Request changes to a submitted task
     Return(Which),
-    /// Give a task to somebody, or have it handed out again
+    /// Reassign a task
     Assign {
         /// The task
         id: String,
-        /// To whom [default: to whoever fits]
+        /// The new owner [default: none, so that another can take it]
         owner: Option<String>,
-        /// Its new limit
+        /// The new token budget
         #[arg(long, value_name = "N")]
         max_tokens: Option<u64>,
     },
-    /// Say after which tasks one is done
+    /// Set the dependencies of a task
     Depend {
         /// The task
         id: String,
-        /// All the others
+        /// All tasks that must be done first
         #[arg(value_delimiter = ',')]
         after: Vec<String>,
     },
-    /// Promise a date, ask somebody for one, or confirm what you were asked
+    /// Promise a due date, request one, or confirm a requested one
     Promise {
         /// The task
         id: String,
@@ -98,17 +108,17 @@ enum Verb {
         #[arg(long, value_name = "NAME")]
         ask: Option<String>,
     },
-    /// Refuse the date for which you were asked
+    /// Decline a requested due date
     Decline(Which),
-    /// Call a task off, and say why in a few words
+    /// Cancel a task
     Cancel(Which),
-    /// Have a done one worked on again
+    /// Reopen a finished task
     Reopen(Which),
     /// Let this machine start agents for tasks that people have written, on any machine
     Offer(offer::OfferArgs),
-    /// Give this machine no more tasks on a day on which it has used so many tokens
+    /// Set the daily token budget, after which this machine gets no more tasks
     Limit {
-        /// How many; 0 for no limit
+        /// The number of tokens; 0 for no limit
         tokens: u64,
     },
     /// Show which machines start agents
@@ -119,43 +129,43 @@ enum Verb {
 struct Which {
     /// The task
     id: String,
-    /// What you have to say about it, such as why
+    /// A comment, such as the reason
     text: Vec<String>,
 }
 
 #[derive(Debug, clap::Args)]
 struct AddArgs {
-    /// What is to be done, on one line
+    /// The title, on one line
     title: String,
-    /// When it is accepted; give it once for each criterion
-    #[arg(long, short, value_name = "CRITERION", required = true)]
+    /// An acceptance criterion; repeatable. With any, an agent gets the task and it is reviewed
+    #[arg(long, short, value_name = "CRITERION")]
     accept: Vec<String>,
-    /// All that its owner should know; `-` reads standard input
+    /// The description; `-` reads standard input
     #[arg(long)]
     text: Option<String>,
-    /// Who does it [default: whoever fits and is free]
+    /// The owner [default: a free agent if there are criteria, otherwise none]
     #[arg(long, value_name = "NAME")]
     owner: Option<String>,
-    /// Who accepts it [default: you]
-    #[arg(long, value_name = "NAME")]
+    /// The reviewer [default: you]
+    #[arg(long, value_name = "NAME", requires = "accept")]
     approver: Option<String>,
-    /// Tasks that have to be done before
-    #[arg(long, value_name = "ID", value_delimiter = ',')]
+    /// Tasks that must be done first
+    #[arg(long, value_name = "ID", value_delimiter = ',', requires = "accept")]
     after: Vec<String>,
-    /// Hand it only to those who work in a folder of this name
-    #[arg(long, value_name = "NAME")]
+    /// Assign it only to agents that work in a folder of this name
+    #[arg(long, value_name = "NAME", requires = "accept")]
     project: Option<String>,
-    /// Only for conversations in this room, or a new agent
-    #[arg(long)]
+    /// Assign it only to agents in this room, or to a new agent
+    #[arg(long, requires = "accept")]
     room: Option<String>,
-    /// Have it wait for `nexus task confirm`
-    #[arg(long)]
+    /// Wait for `nexus task confirm` before work begins
+    #[arg(long, requires = "accept")]
     high_risk: bool,
-    /// How long its owner may show no progress [default: 30m]
-    #[arg(long, value_name = "TIME")]
+    /// Reassign it after this time without progress [default: 30m]
+    #[arg(long, value_name = "TIME", requires = "accept")]
     lease: Option<String>,
-    /// Ask a person after so many tokens
-    #[arg(long, value_name = "N")]
+    /// Ask a person after this many tokens
+    #[arg(long, value_name = "N", requires = "accept")]
     max_tokens: Option<u64>,
 }
 
@@ -170,8 +180,14 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
         text: Some(which.text.join(" ")),
         ..of(action, which.id)
     };
-    let input = match args.verb.unwrap_or(Verb::List) {
-        Verb::List => return voice.call::<Board>(&BoardInput::default(), out, show::board).await,
+    let input = match args.verb.unwrap_or(Verb::List { all: false }) {
+        Verb::List { all: false } => {
+            return voice.call::<Board>(&BoardInput::default(), out, show::board).await;
+        }
+        Verb::List { all: true } => {
+            let input = ListTasksInput { limit: limits::TASKS_MAX, ..ListTasksInput::default() };
+            return voice.call::<ListTasks>(&input, out, show::all).await;
+        }
         Verb::Show { id, diff } => {
             let shown = if diff { show::diff } else { show::task };
             return voice.call::<Board>(&of(Action::Show, id), out, shown).await;
@@ -189,7 +205,7 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Cancel(which) => said(Action::Cancel, which),
         Verb::Reopen(which) => said(Action::Reopen, which),
 
-        Verb::HandIn { which, files, output, diff } => BoardInput {
+        Verb::Submit { which, files, output, diff } => BoardInput {
             files,
             output: piped(output)?,
             diff: piped(diff)?,
@@ -205,11 +221,10 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 async fn add(voice: &Voice, new: AddArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let input = CreateTaskInput {
+    let mut input = CreateTaskInput {
         title: Some(new.title.trim().to_owned()),
         text: piped(new.text)?,
-        criteria: Some(new.accept),
-        owner: new.owner,
+        criteria: Some(new.accept).filter(|criteria| !criteria.is_empty()),
         approver: new.approver,
         depends_on: new.after,
         project: new.project,
@@ -219,7 +234,10 @@ async fn add(voice: &Voice, new: AddArgs, out: &mut Out) -> Result<Exit, Failure
         max_tokens: new.max_tokens,
         ..CreateTaskInput::default()
     };
-    voice.call::<CreateTask>(&input, out, |done, out| out.line(&done.message)).await
+    if let Some(owner) = &new.owner {
+        input.assign_to(owner);
+    }
+    voice.call::<CreateTask>(&input, out, show::created).await
 }
 
 /// Returns the given text, or reads standard input for `-`. Trailing whitespace is kept, because a

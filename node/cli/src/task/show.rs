@@ -1,62 +1,95 @@
-//! Prints the board and its tasks.
+//! Prints tasks and lists of tasks.
 
-use nexus_contract::board::{BoardOutput, Stage};
-use nexus_contract::tasks::Task;
+use nexus_contract::board::{Action, BoardOutput, Stage};
+use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
 use nexus_node_format::time::{local_text, local_times};
 
 use crate::out::Out;
 
 pub(super) fn board(found: BoardOutput, out: &mut Out) {
-    if found.tasks.is_empty() {
-        return out.line("the board is empty: nexus task add TITLE --accept CRITERION");
-    }
-    out.table(
-        &["ID", "STAGE", "TASK", "OWNER", "TOKENS", "NOTE"],
-        found.tasks.into_iter().map(row).collect(),
-    );
+    table(&found.tasks, out);
     if found.more {
-        out.note("there are more: nexus call list_tasks");
+        out.hint("there are more: nexus task list --all");
     }
 }
 
-fn row(task: Task) -> Vec<String> {
-    let work = task.board.unwrap_or_default();
-    let after =
-        (work.stage == Stage::Waiting).then(|| format!("after {}", work.depends_on.join(", ")));
-    let asked = work.approver.filter(|_| work.stage == Stage::Review);
-    let note = work.trouble.or(after).or(asked.map(|who| format!("for {}", who.name)));
+pub(super) fn all(found: ListTasksOutput, out: &mut Out) {
+    table(&found.tasks, out);
+    if let Some(Task { id, .. }) = found.tasks.last().filter(|_| found.more) {
+        out.hint(&format!("there are older ones: nexus call list_tasks '{{\"before\": {id}}}'"));
+    }
+}
+
+pub(super) fn created(done: CreateTaskOutput, out: &mut Out) {
+    out.line(&done.message);
+    if done.task.board.is_none() {
+        out.hint("without --accept CRITERION, no agent gets this task automatically");
+    }
+}
+
+fn table(tasks: &[Task], out: &mut Out) {
+    if tasks.is_empty() {
+        return out.line("no tasks: nexus task add TITLE");
+    }
+    out.table(&["ID", "STAGE", "TASK", "OWNER", "TOKENS", "NOTE"], tasks.iter().map(row).collect());
+}
+
+fn row(task: &Task) -> Vec<String> {
+    let (stage, work) = (task.stage(), task.board.clone().unwrap_or_default());
+    let after = (stage == Stage::Waiting).then(|| format!("after {}", work.depends_on.join(", ")));
+    let reviewer = work.approver.filter(|_| stage == Stage::Review);
+    let note = work.trouble.or(after).or(reviewer.map(|who| format!("for {}", who.name)));
     let started = work.started_on.map(|machine| format!("an agent on {machine}"));
-    let cells = [
-        task.title,
-        started.or(work.owner.map(|who| who.name)),
-        work.tokens.map(|it| it.to_string()),
-        note,
-    ];
-    [task.id, work.stage.words().to_owned()]
+    let owner = started.or(task.owner_name().map(str::to_owned));
+    let tokens = work.tokens.map(|tokens| tokens.to_string());
+    [task.id.clone(), stage.words().to_owned(), task.display_title()]
         .into_iter()
-        .chain(cells.map(Option::unwrap_or_default))
+        .chain([owner, tokens, note].map(Option::unwrap_or_default))
         .collect()
 }
 
+/// Returns the subcommand for an action, if there is one.
+fn subcommand(action: Action) -> Option<&'static str> {
+    Some(match action {
+        Action::List | Action::Show | Action::Renew => return None,
+        Action::Claim => "claim",
+        Action::Release => "release",
+        Action::HandIn => "submit",
+        Action::Accept => "accept",
+        Action::Return => "return",
+        Action::Assign => "assign",
+        Action::Depend => "depend",
+        Action::Confirm => "confirm",
+        Action::Cancel => "cancel",
+        Action::Reopen => "reopen",
+        Action::Promise => "promise",
+        Action::Decline => "decline",
+    })
+}
+
 pub(super) fn task(found: BoardOutput, out: &mut Out) {
-    let Some(task) = found.task else { return };
-    let (work, evidence) = (task.board.unwrap_or_default(), found.evidence.unwrap_or_default());
-    out.line(&task.title.unwrap_or_default());
+    let Some(task) = &found.task else { return };
+    let work = task.board.clone().unwrap_or_default();
+    let evidence = found.evidence.unwrap_or_default();
+    out.line(&task.display_title());
     out.line(&local_times(&found.message));
     let steps = found.steps.iter().map(|step| {
         let colon = if step.text.is_empty() { "" } else { ": " };
         format!("{}  {} {}{colon}{}\n", local_text(&step.at), step.by.name, step.did, step.text)
     });
     let cost = work.tokens.map(|tokens| format!("{tokens} tokens, {} s", work.seconds));
+    let actions: Vec<_> = task.actions.iter().copied().filter_map(subcommand).collect();
     let parts = [
-        ("Details", task.text.unwrap_or_default()),
+        ("Details", task.text.clone().unwrap_or_default()),
         ("Accepted when", work.criteria.join("\n")),
+        ("Result", task.result_uri.clone().unwrap_or_default()),
         ("Output", evidence.output),
         ("Files", evidence.files.join("\n")),
         ("Diff", evidence.diff),
         ("Steps", steps.collect()),
         ("Cost", cost.unwrap_or_default()),
-        ("Reason", work.reason.unwrap_or_default()),
+        ("Reason", task.reason().unwrap_or_default().to_owned()),
+        ("Actions", actions.join(", ")),
     ];
     for (title, text) in parts.iter().filter(|(_, text)| !text.is_empty()) {
         out.line(&format!("\n{title}:"));
