@@ -9,7 +9,6 @@ use nexus_contract::meetings::{
     LeaveMeeting, MeetingInput, Mode, Opinion, ReopenMeeting, Stance, StanceInput, StartMeeting,
     StartMeetingInput,
 };
-use nexus_contract::tasks::{CancelTask, CancelTaskInput, TaskStatus, UpdateTask, UpdateTaskInput};
 use nexus_contract::{ApiError, ErrorCode, limits};
 use nexus_node_admin::{invites, status};
 use nexus_node_tools::messaging::meetings;
@@ -17,7 +16,7 @@ use nexus_node_tools::messaging::meetings;
 use crate::address::{Form, link};
 use crate::frame::View;
 use crate::visit::Visit;
-use crate::{agents, board, chat, conversations, decisions, editor, machines, phone, principles};
+use crate::{agents, chat, conversations, decisions, editor, machines, phone, principles, tasks};
 
 /// The response to a form.
 pub(crate) enum Outcome {
@@ -43,11 +42,10 @@ pub(crate) async fn act(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiEr
         ["meetings", id] if what.starts_with("gates") => chat::act(visit, form, id).await?,
         ["decisions"] if form.is_on("lesson") => principles::act(visit, form).await?,
         ["decisions"] => decisions::act(visit, form).await?,
-        ["tasks", id] if form.is_on("epoch") => board::act(visit, form, id).await?,
         ["meetings"] => return start_meeting(visit, form).await,
         ["meetings", id] => in_meeting(visit, form, id).await?,
-        ["tasks"] => board::create(visit, form).await?,
-        ["tasks", id] => change_task(visit, form, id).await?,
+        ["tasks"] => tasks::forms::create(visit, form).await?,
+        ["tasks", id] => tasks::forms::act(visit, form, id).await?,
         ["documents"] if what == "strategy" => return editor::save_strategy(visit, form).await,
         ["documents"] => return editor::create(visit, form).await,
         ["documents", id] => return editor::save(visit, form, id).await,
@@ -169,43 +167,6 @@ async fn in_meeting(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiE
         }
         _ => Err(unknown(what)),
     }
-}
-
-async fn change_task(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
-    let what = form.get("do");
-    let (request, task_id) = (form.request(what), id.to_owned());
-    let result = form.given("result");
-    let change = match what {
-        // A second claim fails, with an error that names the owner.
-        "claim" => UpdateTaskInput {
-            status: Some(TaskStatus::Running),
-            expected_status: Some(TaskStatus::Pending),
-            ..UpdateTaskInput::default()
-        },
-        "finish" => UpdateTaskInput {
-            status: Some(TaskStatus::Completed),
-            result_uri: result,
-            ..UpdateTaskInput::default()
-        },
-        "fail" => UpdateTaskInput {
-            status: Some(TaskStatus::Failed),
-            error_message: result,
-            ..UpdateTaskInput::default()
-        },
-        "cancel" => {
-            let input = CancelTaskInput { task_id, ..CancelTaskInput::default() };
-            return visit.call::<CancelTask>(request, &input).await.map(drop);
-        }
-        _ => return Err(unknown(what)),
-    };
-    let input = UpdateTaskInput { task_id, ..change };
-    let changed = visit.call::<UpdateTask>(request, &input).await.map(drop);
-    changed.map_err(|error| {
-        if what == "claim" && error.code == ErrorCode::Conflict {
-            return ApiError::new(ErrorCode::Conflict, "somebody else has just taken this on");
-        }
-        error
-    })
 }
 
 async fn manage(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {

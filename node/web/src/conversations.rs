@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::address::{filtered, link};
 use crate::frame::View;
 use crate::visit::Visit;
-use crate::{board, parts};
+use crate::{parts, tasks};
 
 /// Returns the online conversations and people other than the person. With `offline_too`, includes
 /// those that went offline in the last day.
@@ -47,7 +47,7 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let found = present(visit, offline_too).await?;
     let (people, agents): (Vec<_>, Vec<_>) =
         found.iter().partition(|peer| peer.client == Program::Person);
-    let focus = board::focus(visit).await?;
+    let focus = tasks::focus(visit).await?;
     let section = ["conversations"];
     let choices = [
         ("", link(&section), "Present"),

@@ -11,7 +11,7 @@ use nexus_node_tools::people::Letter;
 use crate::address::link;
 use crate::frame::View;
 use crate::visit::Visit;
-use crate::{agents, board, conversations, decisions, machines, meetings, parts};
+use crate::{agents, conversations, decisions, machines, meetings, parts, tasks};
 
 /// The number of messages with an open reply field. More would hide the others.
 const OPEN_MAX: usize = 1;
@@ -101,7 +101,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         @if !needs.pending.tasks.is_empty() {
             section #to-do aria-labelledby="tasks" {
                 h2 #tasks { "Tasks for you" }
-                (board::cards(visit, &needs.pending.tasks, "yes"))
+                (tasks::cards::list(visit, &needs.pending.tasks, "yes"))
             }
         }
         (decisions::waiting(visit, &needs.pending.decisions))

@@ -11,7 +11,6 @@
 mod act;
 mod address;
 mod agents;
-mod board;
 mod chat;
 mod conversations;
 mod decisions;
@@ -184,7 +183,7 @@ async fn section(visit: &Visit<'_>) -> Result<View, ApiError> {
         ["meetings"] => meetings::list(visit).await,
         ["meetings", id] => meetings::one(visit, id).await,
         ["tasks"] => tasks::list(visit).await,
-        ["tasks", id] => tasks::one(visit, id).await,
+        ["tasks", id] => tasks::details::page(visit, id).await,
         ["documents"] => documents::list(visit).await,
         ["documents", id] => documents::one(visit, id).await,
         ["projects"] => projects::list(visit).await,

@@ -105,8 +105,9 @@ async fn a_person_and_claude_code_decide_and_finish_a_task() {
     says(&mut browser, "decided");
 
     browser.open(of_anna.http().url());
-    press(&mut browser, "Take it on");
+    press(&mut browser, "Claim");
     browser.open(&format!("{}/tasks/1", of_anna.http().url()));
+    says(&mut browser, "in progress");
     press(&mut browser, "Done");
     let ended = claude.end(CLIENT).await;
     let told = format!("{ended}\n{:#}", json!(model.steps()));

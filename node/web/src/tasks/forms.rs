@@ -1,19 +1,17 @@
-//! The form for a new task, and the board's form actions.
+//! The form for a new task, and the handlers of all task forms.
 
 use maud::{Markup, html};
 use nexus_contract::board::{Board, BoardInput, Risk};
-use nexus_contract::tasks::ASSIGNEE;
-use nexus_contract::tasks::{CreateTask, CreateTaskInput};
+use nexus_contract::tasks::{CreateTask, CreateTaskInput, TaskStatus, UpdateTask, UpdateTaskInput};
 use nexus_contract::{ApiError, ErrorCode};
-use serde_json::Map;
 
 use crate::address::Form;
 use crate::parts;
 use crate::visit::Visit;
 
 /// Shows the form for a new task.
-pub(crate) fn new_task(names: &[&str]) -> Markup {
-    let criteria = "Accepted when (one a line; without any, it is not handed out to agents)";
+pub(super) fn new_task(names: &[&str]) -> Markup {
+    let criteria = "Accepted when (one per line; without any, no agent gets it automatically)";
     html! {
         details #new {
             summary { "New task" }
@@ -55,20 +53,30 @@ pub(crate) async fn create(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
         max_tokens: form.number("tokens")?,
         ..CreateTaskInput::default()
     };
-    let assignee = form.given("assignee").map(|name| name.trim().to_owned());
-    if input.criteria.is_some() {
-        input.owner = assignee;
-    } else if input.needs_criteria() {
-        let text = "say when it is accepted: only then can it wait, be handed out or be reviewed";
+    if input.criteria.is_none() && input.needs_criteria() {
+        let text = "an approver, project, dependency, token limit or high risk needs acceptance \
+                    criteria: fill in \"Accepted when\"";
         return Err(ApiError::new(ErrorCode::BadRequest, text));
-    } else {
-        input.metadata = assignee.map(|name| Map::from_iter([(ASSIGNEE.to_owned(), name.into())]));
+    }
+    if let Some(name) = form.given("assignee") {
+        input.assign_to(&name);
     }
     visit.call::<CreateTask>(form.request("create"), &input).await.map(drop)
 }
 
-/// Applies a board action, at the epoch that the page showed.
+/// Applies an action to a task, at the epoch that the page showed.
 pub(crate) async fn act(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
+    // Failing is a status that only `update_task` sets.
+    if form.get("do") == "fail" {
+        let input = UpdateTaskInput {
+            task_id: id.to_owned(),
+            status: Some(TaskStatus::Failed),
+            expected_status: Some(TaskStatus::Running),
+            error_message: form.given("output"),
+            ..UpdateTaskInput::default()
+        };
+        return visit.call::<UpdateTask>(form.request("fail"), &input).await.map(drop);
+    }
     let input = BoardInput {
         action: form.action()?,
         task_id: Some(id.to_owned()),

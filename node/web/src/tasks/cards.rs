@@ -1,0 +1,118 @@
+//! Task cards.
+//!
+//! Every action on a card is a button or a link. Dragging the card to a column, or pressing Shift
+//! and an arrow key, triggers the action that leads there.
+
+use maud::{Markup, html};
+use nexus_contract::board::{Action, Stage};
+use nexus_contract::tasks::{Task, TaskStatus};
+
+use crate::address::link;
+use crate::parts;
+use crate::visit::Visit;
+
+/// Renders tasks as cards. `stays` selects the page that their buttons return to.
+pub(crate) fn list(visit: &Visit<'_>, all: &[Task], stays: &str) -> Markup {
+    html! {
+        @if all.is_empty() { p.empty { "None." } }
+        ul.cards {
+            @for task in all {
+                @let to = link(&["tasks", &task.id]);
+                li id=(format!("task-{}", task.id)) draggable="true" {
+                    a.title href=(to) { bdi { (task.display_title()) } }
+                    (progress(task))
+                    div.quiet { (summary(task)) }
+                    form.moves method="post" action=(to) {
+                        input type="hidden" name="stays" value=(stays);
+                        (epoch(task))
+                        (moves(visit, task, &to))
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Renders a task's number, stage and owner.
+pub(super) fn summary(task: &Task) -> Markup {
+    let (stage, work) = (task.stage(), task.board.clone().unwrap_or_default());
+    let class = match stage {
+        _ if work.trouble.is_some() => "bad",
+        Stage::Failed => "bad",
+        Stage::InProgress | Stage::Done => "good",
+        Stage::PendingApproval | Stage::Ready | Stage::Review | Stage::Escalated => "fair",
+        Stage::Waiting | Stage::Cancelled => "away",
+    };
+    html! {
+        "#" (task.id) " " (parts::mark(class, stage.words()))
+        @if stage == Stage::Waiting { " for #" (work.depends_on.join(", #")) }
+        @if let Some(owner) = &work.owner {
+            " · "
+            @if let Some(machine) = &work.started_on {
+                a href=(link(&["agents", &format!("{}@{machine}", owner.id)])) {
+                    "an agent on " (machine)
+                }
+            } @else { (parts::somebody(owner)) }
+        } @else if let Some(name) = task.owner_name() {
+            " · " bdi { (name) }
+        }
+        @if let Some(tokens) = work.tokens { " · " (parts::count(tokens, "token")) }
+        @if let Some(trouble) = &work.trouble { " · " bdi { (trouble) } }
+    }
+}
+
+/// Renders the reported progress of a running task.
+pub(super) fn progress(task: &Task) -> Markup {
+    html! {
+        @if task.status == TaskStatus::Running && task.progress.millionths() > 0 {
+            progress max="1000000" value=(task.progress.millionths()) {}
+        }
+    }
+}
+
+/// Renders the field that ties a form to the assignment that the page shows.
+pub(super) fn epoch(task: &Task) -> Markup {
+    html! {
+        @if let Some(work) = &task.board { input type="hidden" name="epoch" value=(work.epoch); }
+    }
+}
+
+/// Returns whether a task allows an action to a person. With criteria, only the owner submits or
+/// releases it, and the owner never reviews it.
+pub(super) fn offers(task: &Task, person: &str, action: Action) -> bool {
+    let is_permitted = task.board.as_ref().is_none_or(|work| {
+        let is_owner = work.owner.as_ref().is_some_and(|owner| owner.id == person);
+        let needs_owner = matches!(action, Action::HandIn | Action::Release);
+        let is_review = matches!(action, Action::Accept | Action::Return);
+        if is_owner { !is_review } else { !needs_owner }
+    });
+    task.allows(action) && is_permitted
+}
+
+/// Renders the actions that move a card to another column: buttons, or links if input is needed.
+fn moves(visit: &Visit<'_>, task: &Task, page: &str) -> Markup {
+    let button = |what: &str, to: &str, label: &str| {
+        html! { button name="do" value=(what) data-to=(to) { (label) } }
+    };
+    let asks = |to: &str, label: &str| html! { a href={ (page) "#act" } data-to=(to) { (label) } };
+    let can = |action| offers(task, visit.person, action);
+    let (stage, has_criteria) = (task.stage(), task.board.is_some());
+    html! {
+        @if stage == Stage::PendingApproval { (button("confirm", "running", "Approve start")) }
+        @if stage == Stage::Escalated { (button("assign", "running", "Assign again")) }
+        @if can(Action::Claim) { (button("claim", "running", "Claim")) }
+        @if can(Action::HandIn) {
+            @if has_criteria { (asks("review", "Submit")) }
+            @else { (button("hand_in", "completed", "Done")) }
+        }
+        @if can(Action::Release) { (button("release", "pending", "Release")) }
+        @else if stage == Stage::InProgress { (asks("pending", "Reassign")) }
+        @if can(Action::Accept) {
+            (asks("running", "Review")) (button("accept", "completed", "Accept"))
+        }
+        @if can(Action::Reopen) {
+            @if has_criteria { (asks("running", "Reopen")) }
+            @else { (button("reopen", "pending", "Reopen")) }
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! The page of a task: its criteria, its result, its actions and its history.
+
+use maud::{Markup, html};
+use nexus_contract::ApiError;
+use nexus_contract::board::{Action, Board, BoardInput, Evidence, Risk, Stage, Work};
+use nexus_contract::tasks::{Task, TaskStatus};
+
+use super::cards;
+use crate::address::link;
+use crate::frame::View;
+use crate::parts;
+use crate::visit::Visit;
+
+/// `/tasks/{id}`
+pub(crate) async fn page(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
+    let input =
+        BoardInput { action: Action::Show, task_id: Some(id.to_owned()), ..BoardInput::default() };
+    let found = visit.ask::<Board>(&input).await?;
+    let task = found.task.ok_or_else(|| ApiError::internal("the board shows no task"))?;
+    let (work, title) = (task.board.clone().unwrap_or_default(), task.display_title());
+    let body = html! {
+        h1 { bdi { (title) } }
+        p { (cards::summary(&task)) }
+        (cards::progress(&task))
+        @if let Some(reason) = task.reason() { div.card #reason { (parts::said(reason)) } }
+        @if let Some(text) = &task.text { (parts::said(text)) }
+        @if !work.criteria.is_empty() {
+            h2 { "Accepted when" }
+            ul { @for criterion in &work.criteria { li { bdi { (criterion) } } } }
+        }
+        @if let Some(result) = &task.result_uri { h2 { "Result" } (parts::said(result)) }
+        @if let Some(evidence) = &found.evidence { (submission(evidence)) }
+        section #act { (actions(visit, &task, &work)) }
+        (facts(&task, &work))
+        h2 { "History" }
+        ol.steps {
+            li { (parts::moment(&task.created_at)) " " (visit.who(&task.created_by)) " created it" }
+            @for step in &found.steps {
+                li {
+                    (parts::moment(&step.at)) " " (parts::somebody(&step.by)) " " (step.did)
+                    @if !step.text.is_empty() { ": " bdi { (step.text) } }
+                }
+            }
+            @if found.steps.is_empty() && task.updated_at != task.created_at {
+                li {
+                    (parts::moment(&task.updated_at)) " " (visit.who(&task.updated_by))
+                    " changed it last"
+                }
+            }
+        }
+    };
+    Ok(View::new(title, body))
+}
+
+fn submission(evidence: &Evidence) -> Markup {
+    html! {
+        section #evidence {
+            h2 { "Submitted" }
+            @if !evidence.output.is_empty() { (parts::said(&evidence.output)) }
+            p { @for file in &evidence.files { code { (file) } " " } }
+            @if !evidence.diff.is_empty() {
+                pre.wish tabindex="0" {
+                    @for line in evidence.diff.split_inclusive('\n') {
+                        @if line.starts_with('+') { ins { (line) } }
+                        @else if line.starts_with('-') { del { (line) } }
+                        @else { (line) }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn facts(task: &Task, work: &Work) -> Markup {
+    html! {
+        dl {
+            @if let Some(who) = &work.approver { dt { "Approver" } dd { (parts::somebody(who)) } }
+            @if let Some(project) = &work.project { dt { "Project" } dd { bdi { (project) } } }
+            @if work.risk == Risk::High { dt { "Risk" } dd { "high" } }
+            @if !work.depends_on.is_empty() {
+                dt { "After" }
+                dd {
+                    @for id in &work.depends_on { a href=(link(&["tasks", id])) { "#" (id) } " " }
+                }
+            }
+            @if let Some(until) = &work.until { dt { "Has until" } dd { (parts::moment(until)) } }
+            @if let Some(promise) = &work.promise {
+                dt { "Promise" }
+                dd {
+                    (parts::somebody(&promise.by)) ", " (parts::moment(&promise.at)) ": "
+                    (promise.state)
+                }
+            }
+            @if work.seconds > 0 { dt { "Worked on" } dd { (work.seconds) " s" } }
+            @if let Some(most) = work.max_tokens { dt { "Limit" } dd { (most) " tokens" } }
+            @if let Some(meeting) = &task.source_meeting_id {
+                dt { "From" }
+                dd { a href=(link(&["meetings", meeting])) { "a meeting or room" } }
+            }
+            @for (key, value) in task.metadata.iter().flatten() {
+                dt { bdi { (key) } }
+                dd { bdi { (value.as_str().map_or_else(|| value.to_string(), str::to_owned)) } }
+            }
+        }
+    }
+}
+
+fn actions(visit: &Visit<'_>, task: &Task, work: &Work) -> Markup {
+    let to = link(&["tasks", &task.id]);
+    let form = |fields: Markup, buttons: &[(&str, &str)]| {
+        html! {
+            form.say method="post" action=(to) id=[buttons.first().map(|(what, _)| what)] {
+                (cards::epoch(task))
+                (fields)
+                div.row {
+                    @for (what, label) in buttons { button name="do" value=(what) { (label) } }
+                }
+            }
+        }
+    };
+    let can = |action| cards::offers(task, visit.person, action);
+    let (stage, has_criteria) = (task.stage(), task.board.is_some());
+    let is_asked = work.promise.as_ref().is_some_and(|promise| promise.by.id == visit.person);
+    let result = parts::lines_field("output", "The result: a link, files, or test output");
+    let mut endings = vec![("hand_in", if has_criteria { "Submit" } else { "Done" })];
+    if can(Action::Release) {
+        endings.extend((!has_criteria).then_some(("fail", "Mark as failed")));
+        endings.push(("release", "Release"));
+    }
+    let comment = parts::lines_field("text", "Comment, or what is missing");
+    let findings = html! { @if has_criteria { (parts::lines_field("text", "What is wrong")) } };
+    let assignment = html! {
+        (parts::line_field("owner", "To whom (empty: to anybody)", false))
+        @if work.max_tokens.is_some() { (parts::line_field("tokens", "New limit", false)) }
+    };
+    let reason = parts::line_field("text", "Reason", false);
+    html! {
+        @if stage == Stage::PendingApproval {
+            (form(html! {}, &[("confirm", "Approve start")]))
+        } @else if can(Action::Confirm) && task.status == TaskStatus::Pending {
+            (form(html! {}, &[("confirm", "Let a machine start an agent for it")]))
+        }
+        @if can(Action::Claim) { (form(html! {}, &[("claim", "Claim")])) }
+        @if can(Action::Decline) && is_asked {
+            (form(html! {}, &[("promise", "Promise that date"), ("decline", "Decline")]))
+        }
+        @if can(Action::HandIn) { (form(result, &endings)) }
+        @if can(Action::Accept) {
+            (form(comment, &[("accept", "Accept"), ("return", "Request changes")]))
+        }
+        @if can(Action::Reopen) { (form(findings, &[("reopen", "Reopen")])) }
+        @if can(Action::Cancel) {
+            @let is_of_another = stage == Stage::InProgress && !can(Action::Release);
+            details open[stage == Stage::Escalated || is_of_another] {
+                summary { "Assign or cancel" }
+                @if can(Action::Assign) { (form(assignment, &[("assign", "Assign")])) }
+                (form(reason, &[("cancel", "Cancel the task")]))
+            }
+        }
+    }
+}
