@@ -2,6 +2,7 @@
 //! themselves are in the scripts of `raft/domain`.
 
 mod board;
+mod life_cycle;
 mod measure;
 mod rooms;
 mod started;
