@@ -44,8 +44,10 @@ impl Answers for Questions {
                 .map_err(|_newer| AskError::unsupported_by(VERSION))?;
             let agents = agents.ok_or_else(|| AskError::Failed("it is stopping".to_owned()))?;
             let answer = match request {
-                PeerRequest::Agents(asked) => agents.answer_member(from, asked).await,
-                PeerRequest::Parcel { ticket, from } => agents.archive_part(&ticket, from).await,
+                PeerRequest::Agents(asked) => agents.answer_peer(from, asked).await,
+                PeerRequest::ArchivePart { ticket, offset } => {
+                    agents.archive_part(&ticket, offset).await
+                }
             };
             answer.map_err(AskError::Failed)
         })

@@ -20,7 +20,7 @@ use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
-use confirmation::Consents;
+use confirmation::Confirmations;
 use lists::ListCache;
 use nexus_agents::programs::Programs;
 use nexus_agents::runs::Runs;
@@ -33,7 +33,7 @@ use nexus_node_core::hook::{Kind, ParsedHook};
 use nexus_node_core::presence::Presence;
 use nexus_raft::Cluster;
 use nexus_rt::{Clock, Jobs};
-use remote_approval::Admissions;
+use remote_approval::AccessDecisions;
 use serde::de::DeserializeOwned;
 use submit::Submission;
 use transfer::archives::ArchiveStore;
@@ -42,10 +42,10 @@ use transfer::copies::Copies;
 use crate::access::audit::{self, AuditLog};
 use crate::access::control::AccessControl;
 use crate::approvals::pending::Approvals;
-use crate::approvals::prompts::HumanAnswers;
+use crate::approvals::prompts::PromptForwarder;
 use crate::models::Models;
 use crate::peers::Peers;
-use crate::protocol::{Asked, Question, Requester, Sender, read};
+use crate::protocol::{AgentRequest, RequestEnvelope, Requester, Sender, decode};
 use crate::runs::remote::{RemoteRun, RemoteRuns};
 use crate::runs::shared_home::Claims;
 use crate::sessions::arrivals::Arrivals;
@@ -89,9 +89,9 @@ pub struct Agents {
     /// The latest requests for runs, each with its run.
     submissions: tokio::sync::Mutex<VecDeque<Submission>>,
     /// Decisions on access requests that approvers on other machines have made.
-    pub(crate) admissions: Admissions,
+    pub(crate) access_decisions: AccessDecisions,
     /// People's confirmations of agents' requests, if `confirmOrders` is set.
-    consents: Option<Consents>,
+    confirmations: Option<Confirmations>,
     /// The last session list of each other machine.
     known: Mutex<ListCache>,
     /// Session archives that wait to be fetched.
@@ -125,7 +125,7 @@ impl Agents {
             AccessControl::new(cluster.clone(), Arc::clone(&clock), data, rules.rights.clone());
         let archive_store = ArchiveStore::new(data.join("coding/parcels"), jobs.clone());
         let arrivals = Arc::new(Arrivals::open(&data.join("coding")));
-        sessions.restore_folders(arrivals.placed());
+        sessions.restore_folders(arrivals.folders());
         let peers = Peers::new(context);
         let store = SessionStore::new(context, &sessions);
         let owners = SessionOwners::new(context, &arrivals, &peers, &store);
@@ -136,7 +136,7 @@ impl Agents {
         let audit = AuditLog::new(context);
         let remote_runs = RemoteRuns::new(context, &peers, &audit);
         let claims = Claims::new(context, &runs, &peers, &owners);
-        runs.answer_with(Arc::new(HumanAnswers(Arc::downgrade(&approvals))));
+        runs.answer_with(Arc::new(PromptForwarder(Arc::downgrade(&approvals))));
         Arc::new(Self {
             cluster,
             clock,
@@ -159,8 +159,8 @@ impl Agents {
             owners,
             usage,
             submissions: tokio::sync::Mutex::default(),
-            admissions: Admissions::default(),
-            consents: rules.confirms_orders.then(Consents::default),
+            access_decisions: AccessDecisions::default(),
+            confirmations: rules.confirms_orders.then(Confirmations::default),
             known: Mutex::default(),
             archive_store,
             archives: Mutex::default(),
@@ -177,39 +177,41 @@ impl Agents {
         self: &Arc<Self>,
         by: &str,
         machine: Option<&str>,
-        question: Question,
+        request: AgentRequest,
     ) -> Result<T, ApiError> {
-        self.put(by, machine, question, true).await
+        self.send_request(by, machine, request, true).await
     }
 
-    async fn put<T: DeserializeOwned>(
+    async fn send_request<T: DeserializeOwned>(
         self: &Arc<Self>,
         by: &str,
         machine: Option<&str>,
-        question: Question,
-        insists: bool,
+        request: AgentRequest,
+        requests_access: bool,
     ) -> Result<T, ApiError> {
-        let machine_of = question.run().and_then(|run| self.remote_runs.machine_of(run));
+        let machine_of = request.run_id().and_then(|run| self.remote_runs.machine_of(run));
         let machine = machine.filter(|name| !name.is_empty()).or(machine_of.as_deref());
-        let member = self.peers.member(machine)?;
-        let is_send = matches!(question, Question::Send { .. });
+        let member = self.peers.find_remote(machine)?;
+        let is_send = matches!(request, AgentRequest::Send { .. });
         // Local reads are not audited.
-        let entry = audit::of_question(&question);
-        let entry = entry.filter(|entry| member.is_some() || audit::is_order(entry));
+        let entry = audit::request_entry(&request);
+        let entry = entry.filter(|entry| member.is_some() || audit::is_command(entry));
         let answer = match &member {
-            Some(member) => self.peers.ask_member(member, Asked::new(by, question, insists)).await,
+            Some(member) => {
+                self.peers.send(member, RequestEnvelope::new(by, request, requests_access)).await
+            }
             None => {
-                let requester = Requester { node: self.cluster.node(), by, insists };
-                Box::pin(self.answer(requester, question)).await
+                let requester = Requester { node: self.cluster.node(), by, requests_access };
+                Box::pin(self.answer(requester, request)).await
             }
         };
         let machine = member.map(|member| member.name);
         if let Some(entry) = entry {
-            let entry = AuditEntry { by: by.to_owned(), ..audit::answered(entry, &answer) };
-            self.audit.note(
+            let entry = AuditEntry { by: by.to_owned(), ..audit::with_outcome(entry, &answer) };
+            self.audit.record(
                 entry,
-                self.peers.name(),
-                machine.clone().unwrap_or_else(|| self.peers.name()),
+                self.peers.own_name(),
+                machine.clone().unwrap_or_else(|| self.peers.own_name()),
             );
         }
         let answer = answer?;
@@ -217,23 +219,23 @@ impl Agents {
             self.remote_runs.follow(RemoteRun {
                 machine,
                 by: by.to_owned(),
-                run: read(answer.clone())?,
+                run: decode(answer.clone())?,
             });
         }
-        read(answer)
+        decode(answer)
     }
 
     /// Updates prompts, terminal state and session copies from a hook event.
-    pub fn hear(self: &Arc<Self>, event: &ParsedHook) {
-        self.approvals.dialogs.hear(event);
-        self.terminals.state.hear(event);
+    pub fn on_hook(self: &Arc<Self>, event: &ParsedHook) {
+        self.approvals.dialogs.on_hook(event);
+        self.terminals.state.on_hook(event);
         let agent = event.agent();
         if event.kind() == Kind::Prompt {
-            self.owners.mark(agent, event.session());
+            self.owners.update_closed_marker(agent, event.session());
         }
         self.runs.watch_approvals(agent);
         if matches!(event.kind(), Kind::Stop | Kind::Interrupted | Kind::End) {
-            self.renew_soon(agent, event.session());
+            self.refresh_in_background(agent, event.session());
         }
     }
 

@@ -21,15 +21,15 @@ use serde_json::Value;
 
 use crate::agents::Agents;
 use crate::approvals::pending::verdict;
-use crate::protocol::Question;
+use crate::protocol::AgentRequest;
 
 /// The timeout for fetching an approval's details from its machine.
-const CONTENTS_LIMIT: Duration = Duration::from_secs(2);
+const DETAILS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum age and number of resolved approvals to show.
-const SETTLED_MILLIS: u64 = 3_600_000;
-const SETTLED_MAX: usize = 5;
+const RESOLVED_AGE_MILLIS_MAX: u64 = 3_600_000;
+const RESOLVED_MAX: usize = 5;
 /// The events that resolve an approval.
-const ENDS: [&str; 3] = ["approval.answer", "approval.close", "approval.expire"];
+const RESOLVING_EVENTS: [&str; 3] = ["approval.answer", "approval.close", "approval.expire"];
 
 /// Lists and answers the approvals of all machines.
 #[derive(Debug, Clone)]
@@ -46,34 +46,34 @@ impl Approver {
 
     /// Returns the open requests for access to this machine's agents.
     pub fn access_requests(&self) -> Vec<GrantQuestion> {
-        self.agents.control.questions()
+        self.agents.control.pending_requests()
     }
 
     /// Returns the recently resolved approvals, newest first.
     ///
     /// # Errors
     /// If the local state cannot be read.
-    pub fn settled_approvals(&self) -> Result<Vec<EventRow>, ApiError> {
-        let mut ends = Vec::new();
-        for action in ENDS {
+    pub fn resolved_approvals(&self) -> Result<Vec<EventRow>, ApiError> {
+        let mut resolved = Vec::new();
+        for action in RESOLVING_EVENTS {
             let read = self
                 .context
                 .cluster
-                .read_local(|view| events::list(view, Some(action), SETTLED_MAX));
-            ends.extend(read.map_err(errors::read_failed)?);
+                .read_local(|view| events::list(view, Some(action), RESOLVED_MAX));
+            resolved.extend(read.map_err(errors::read_failed)?);
         }
-        let since = self.context.clock.wall_millis().saturating_sub(SETTLED_MILLIS);
-        ends.retain(|event| event.at >= since);
-        ends.sort_by_key(|event| std::cmp::Reverse(event.tick));
-        ends.truncate(SETTLED_MAX);
-        Ok(ends)
+        let since = self.context.clock.wall_millis().saturating_sub(RESOLVED_AGE_MILLIS_MAX);
+        resolved.retain(|event| event.at >= since);
+        resolved.sort_by_key(|event| std::cmp::Reverse(event.tick));
+        resolved.truncate(RESOLVED_MAX);
+        Ok(resolved)
     }
 
     /// Returns the pending approvals that a caller may answer, oldest first.
     ///
     /// # Errors
     /// If the local state cannot be read.
-    pub fn approvals(&self, by: &str) -> Result<Vec<ApprovalView>, ApiError> {
+    pub fn pending_approvals(&self, by: &str) -> Result<Vec<ApprovalView>, ApiError> {
         let own = self.context.cluster.node();
         let person = Some(by).filter(|by| by.starts_with(PERSON));
         let read = self.context.cluster.read_local(|view| {
@@ -81,33 +81,34 @@ impl Approver {
             let mut found = Vec::new();
             for approval in agents::waiting(view)? {
                 if agents::level(view, approval.node, own, person)? == Some(Level::Steer) {
-                    found.push(shown(&approval, machines.name(approval.node)));
+                    found.push(approval_view(&approval, machines.name(approval.node)));
                 }
             }
             Ok(found)
         });
         let mut found = read.map_err(errors::read_failed)?;
         if !found.is_empty() {
-            let mut away = self.context.cluster.local_status().members;
-            away.retain(|member| matches!(member.state, MemberState::Asleep | MemberState::Down));
-            found.retain(|approval| away.iter().all(|member| member.name != approval.device));
+            let mut offline = self.context.cluster.local_status().members;
+            offline
+                .retain(|member| matches!(member.state, MemberState::Asleep | MemberState::Down));
+            found.retain(|approval| offline.iter().all(|member| member.name != approval.device));
         }
         found.sort_by(|one, other| (&one.asked_at, &one.id).cmp(&(&other.asked_at, &other.id)));
         Ok(found)
     }
 
     /// Adds each approval's folder and tool input, if its machine answers in time.
-    pub async fn with_contents(&self, by: &str, approvals: Vec<ApprovalView>) -> Vec<ApprovalView> {
-        let asked = approvals.into_iter().map(|mut approval| async move {
-            let question = Question::Approval { id: approval.id.clone() };
-            let contents = self.agents.ask::<(String, Value)>(by, Some(&approval.device), question);
-            if let Ok(Ok((workspace, input))) = tokio::time::timeout(CONTENTS_LIMIT, contents).await
+    pub async fn with_details(&self, by: &str, approvals: Vec<ApprovalView>) -> Vec<ApprovalView> {
+        let requests = approvals.into_iter().map(|mut approval| async move {
+            let request = AgentRequest::Approval { id: approval.id.clone() };
+            let details = self.agents.ask::<(String, Value)>(by, Some(&approval.device), request);
+            if let Ok(Ok((workspace, input))) = tokio::time::timeout(DETAILS_TIMEOUT, details).await
             {
                 (approval.workspace, approval.input) = (workspace, input);
             }
             approval
         });
-        join_all(asked).await
+        join_all(requests).await
     }
 
     /// Answers an approval. The first answer from any machine wins.
@@ -120,7 +121,7 @@ impl Approver {
         request: AnswerRequest,
         request_id: Option<&str>,
     ) -> Result<ApprovalView, ApiError> {
-        let mut waiting = self.approvals(by)?;
+        let mut waiting = self.pending_approvals(by)?;
         waiting.retain(|approval| approval.id.starts_with(&request.id) && !request.id.is_empty());
         let [approval] = waiting.as_slice() else {
             let text = if waiting.is_empty() {
@@ -138,7 +139,7 @@ impl Approver {
             return Err(ApiError::invalid(text).with_field("answers"));
         }
         if request.allow {
-            let shown = self.with_contents(by, vec![approval.clone()]).await;
+            let shown = self.with_details(by, vec![approval.clone()]).await;
             if shown.iter().any(|shown| shown.input.is_null()) {
                 let text = "cannot approve a request whose details are too large or unavailable; \
                             try again, answer in the agent's own terminal, or deny it";
@@ -146,8 +147,9 @@ impl Approver {
             }
         }
         // Only its machine knows whether the agent still waits.
-        let question = Question::Choose { id: approval.id.clone(), answers: request.answers };
-        self.agents.ask::<Value>(by, Some(&approval.device), question).await?;
+        let request =
+            AgentRequest::StoreAnswers { id: approval.id.clone(), answers: request.answers };
+        self.agents.ask::<Value>(by, Some(&approval.device), request).await?;
         let members = self.context.cluster.local_status().members;
         let machine = members.iter().find(|member| member.name == approval.device);
         let node = machine.map_or(self.context.cluster.node(), |member| member.id);
@@ -160,7 +162,7 @@ impl Approver {
     }
 }
 
-fn shown(approval: &Approval, device: String) -> ApprovalView {
+fn approval_view(approval: &Approval, device: String) -> ApprovalView {
     ApprovalView {
         id: approval.id.clone(),
         device,

@@ -7,18 +7,18 @@ use nexus_domain::{Actor, Command};
 use nexus_raft::{Cluster, ProposeError, Request};
 
 /// Proposes an agent command as this node.
-pub(crate) async fn note(cluster: &Cluster, command: AgentCommand) -> Result<(), ProposeError> {
+pub(crate) async fn propose(cluster: &Cluster, command: AgentCommand) -> Result<(), ProposeError> {
     let request = Request { actor: Actor::Node, id: None, command: Command::Agents(command) };
-    let noted = cluster.propose(request).await.map(drop);
-    noted.inspect_err(|error| tracing::debug!(%error, "the log did not take what an agent does"))
+    let result = cluster.propose(request).await.map(drop);
+    result.inspect_err(|error| tracing::debug!(%error, "the log did not take what an agent does"))
 }
 
 /// Records the start of a run with its sender, and later its outcome.
-pub(crate) async fn follow_run(cluster: Cluster, runs: Runs, run: Run) {
+pub(crate) async fn record_run(cluster: Cluster, runs: Runs, run: Run) {
     let Run { id, agent, .. } = run;
     let agent = agent.id().to_owned();
     let (session, by) = (run.asked_session_id, run.by);
-    note(&cluster, AgentCommand::Began { run: id.clone(), agent: agent.clone(), session, by })
+    propose(&cluster, AgentCommand::Began { run: id.clone(), agent: agent.clone(), session, by })
         .await
         .ok();
     let mut changes = runs.changes();
@@ -32,7 +32,7 @@ pub(crate) async fn follow_run(cluster: Cluster, runs: Runs, run: Run) {
             Some(RunStatus::Stopped) => Outcome::Stopped,
             Some(RunStatus::Failed) | None => Outcome::Failed,
         };
-        note(&cluster, AgentCommand::Ended { run: id, agent, outcome }).await.ok();
+        propose(&cluster, AgentCommand::Ended { run: id, agent, outcome }).await.ok();
         return;
     }
 }

@@ -11,8 +11,8 @@ use nexus_contract::endpoints::{EndpointRequest, EndpointView};
 use nexus_contract::{ApiError, Reason};
 use nexus_node_core::Context;
 
-use crate::json_file::Persisted;
 use crate::peers::Peers;
+use crate::persisted::Persisted;
 
 /// Maximum number of added models; the web UI lists them all. Further ones are refused.
 const ENDPOINTS_MAX: usize = 32;
@@ -61,7 +61,7 @@ impl Models {
             EndpointError::Probe(_) => ApiError::internal(error),
         })?;
         let view = endpoint.view.clone();
-        self.endpoints.try_change(|all| {
+        self.endpoints.try_update(|all| {
             all.insert(view.name.clone(), endpoint);
             if all.len() > ENDPOINTS_MAX {
                 let text = format!("{ENDPOINTS_MAX} models are added already: remove one");
@@ -80,7 +80,7 @@ impl Models {
         let name = name.to_lowercase();
         let text = "no model was added here under this name: `nexus agents` lists them";
         let unknown = || ApiError::because(Reason::UnknownAgent, text);
-        self.endpoints.try_change(|all| all.remove(&name).map(drop).ok_or_else(unknown))?;
+        self.endpoints.try_update(|all| all.remove(&name).map(drop).ok_or_else(unknown))?;
         for run in self.runs.list(usize::MAX) {
             if run.endpoint.as_ref() == Some(&name) {
                 self.runs.stop(&run.id);
@@ -95,7 +95,7 @@ impl Models {
     }
 
     /// Resolves a name to an agent, and to an endpoint if it names an added model.
-    pub(crate) fn called(&self, name: &str) -> Result<(AgentKind, Option<String>), ApiError> {
+    pub(crate) fn resolve(&self, name: &str) -> Result<(AgentKind, Option<String>), ApiError> {
         let (all, endpoint) = (self.endpoints.read(), name.trim().to_lowercase());
         if all.contains_key(&endpoint) {
             return Ok((nexus_vendors::endpoint_host().kind(), Some(endpoint)));
@@ -108,7 +108,7 @@ impl Models {
 
     /// Checks that an agent of this name can be started here.
     pub(crate) fn check_installed(&self, name: &str) -> Result<(), ApiError> {
-        let (agent, _) = self.called(name)?;
+        let (agent, _) = self.resolve(name)?;
         let missing = || {
             ApiError::because(Reason::NotInstalled, nexus_agents::runs::RunError::NoProgram(agent))
         };
@@ -129,12 +129,14 @@ impl Models {
         }
         let Some(name) = own else { return Ok(None) };
         let found = self.endpoints.read().get(name).cloned();
-        Ok(Some(Box::new(found.ok_or_else(|| missing(name, &self.peers.name()))?)))
+        Ok(Some(Box::new(
+            found.ok_or_else(|| missing_endpoint_error(name, &self.peers.own_name()))?,
+        )))
     }
 }
 
 /// Returns the error for a machine that lacks a session's endpoint.
-pub(crate) fn missing(name: &str, machine: &str) -> ApiError {
+pub(crate) fn missing_endpoint_error(name: &str, machine: &str) -> ApiError {
     let text = format!(
         "this session is one of {name}, which {machine} does not have. Type there: nexus agents \
          add {name} --url URL --model MODEL"

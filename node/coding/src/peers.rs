@@ -12,10 +12,10 @@ use nexus_node_format::join_names;
 use nexus_raft::{AskError, MemberState, MemberStatus};
 use serde_json::Value;
 
-use crate::protocol::{Asked, PeerRequest, Question};
+use crate::protocol::{AgentRequest, PeerRequest, RequestEnvelope};
 
 /// The timeout for a request. It must exceed that of long polls.
-pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(25);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// Finds the cluster's machines, and sends requests to them.
 #[derive(Debug)]
@@ -29,17 +29,17 @@ impl Peers {
     }
 
     /// Returns this machine's name.
-    pub fn name(&self) -> String {
+    pub fn own_name(&self) -> String {
         let node = self.context.cluster.node();
         let name = self.context.cluster.read_local(|view| Ok(Machines::load(view)?.name(node)));
         name.unwrap_or_else(|_unreadable| format!("node {node}"))
     }
 
     /// Returns the machine of this name or id; `None` if it is this one.
-    pub(crate) fn member(&self, name: Option<&str>) -> Result<Option<MemberStatus>, ApiError> {
+    pub(crate) fn find_remote(&self, name: Option<&str>) -> Result<Option<MemberStatus>, ApiError> {
         let Some(name) = name.filter(|name| !name.is_empty()) else { return Ok(None) };
         let members = self.context.cluster.local_status().members;
-        if let Some(member) = called(&members, name) {
+        if let Some(member) = find_member(&members, name) {
             return Ok((member.id != self.context.cluster.node()).then(|| member.clone()));
         }
         let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
@@ -49,10 +49,10 @@ impl Peers {
     }
 
     /// Sends a request to another machine.
-    pub(crate) async fn ask_member(
+    pub(crate) async fn send(
         &self,
         member: &MemberStatus,
-        asked: Asked,
+        envelope: RequestEnvelope,
     ) -> Result<Value, ApiError> {
         let name = &member.name;
         if matches!(member.state, MemberState::Asleep | MemberState::Down) {
@@ -60,18 +60,18 @@ impl Peers {
             let text = format!("{name} is {word}: wake it, or start its node, first");
             return Err(ApiError::because(Reason::DeviceOffline, text));
         }
-        let is_order = matches!(asked.question, Question::Send { .. });
+        let is_send = matches!(envelope.request, AgentRequest::Send { .. });
         // The long timeout is safe: the connection fails much earlier if the machine goes offline.
-        let is_long = matches!(asked.question, Question::Move(_));
-        let limit = if is_long { MOVE_LIMIT } else { ANSWER_LIMIT };
-        let asked = PeerRequest::Agents(asked);
-        let put = || peer::put(&self.context.cluster, member.id, &asked, limit);
-        let mut answer = put().await;
-        if is_order && answer.is_err() {
+        let is_long = matches!(envelope.request, AgentRequest::Transfer(_));
+        let timeout = if is_long { MOVE_LIMIT } else { REQUEST_TIMEOUT };
+        let envelope = PeerRequest::Agents(envelope);
+        let attempt = || peer::put(&self.context.cluster, member.id, &envelope, timeout);
+        let mut answer = attempt().await;
+        if is_send && answer.is_err() {
             // The first attempt may have arrived; the request id deduplicates the retry.
-            answer = put().await;
+            answer = attempt().await;
         }
-        let answer = answer.map_err(|error| unanswered(name, &error))?;
+        let answer = answer.map_err(|error| no_response_error(name, &error))?;
         let answer: Result<Value, PeerError> =
             serde_json::from_slice(&answer).map_err(|error| {
                 let text = format!("the answer of {name} cannot be read: {error}");
@@ -81,7 +81,7 @@ impl Peers {
     }
 
     /// Returns the names of all machines, this one first.
-    pub fn members(&self) -> Vec<String> {
+    pub fn names(&self) -> Vec<String> {
         self.machines().into_iter().map(|member| member.name).collect()
     }
 
@@ -93,13 +93,13 @@ impl Peers {
     }
 }
 
-pub(crate) fn called<'a>(members: &'a [MemberStatus], name: &str) -> Option<&'a MemberStatus> {
+pub(crate) fn find_member<'a>(members: &'a [MemberStatus], name: &str) -> Option<&'a MemberStatus> {
     let by_name = members.iter().find(|member| member.name.eq_ignore_ascii_case(name));
     by_name.or_else(|| members.iter().find(|member| name.parse() == Ok(member.id)))
 }
 
 /// Returns the error for a machine that did not answer.
-pub(crate) fn unanswered(name: &str, error: &AskError) -> ApiError {
+pub(crate) fn no_response_error(name: &str, error: &AskError) -> ApiError {
     tracing::debug!(name, "no answer about agents: {error}");
     let text = format!("{name} does not answer now");
     match error {
@@ -119,9 +119,10 @@ mod tests {
 
     #[test]
     fn unsupported_request_is_distinguished_from_an_offline_machine() {
-        let older = unanswered("desk", &AskError::Unsupported("it runs nexus 0.4.0".into()));
+        let older = no_response_error("desk", &AskError::Unsupported("it runs nexus 0.4.0".into()));
         assert!(older.is(Reason::NotSupported) && older.to_string().contains("nexus upgrade"));
-        let silent = unanswered("desk", &AskError::Failed("the connection was lost".into()));
-        assert!(silent.is(Reason::DeviceOffline));
+        let offline =
+            no_response_error("desk", &AskError::Failed("the connection was lost".into()));
+        assert!(offline.is(Reason::DeviceOffline));
     }
 }

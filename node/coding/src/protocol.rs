@@ -18,14 +18,14 @@ use serde_json::{Map, Value};
 /// A request about coding agents. Each variant names its response type.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Question {
+pub enum AgentRequest {
     /// Lists agents and runs: [`nexus_contract::coding::AgentsView`].
     Overview {
         /// Searches for installed agents again instead of using the cache.
         fresh: bool,
     },
     /// Lists sessions: a list of [`nexus_contract::agents::Session`].
-    Sessions(Wanted),
+    Sessions(SessionFilter),
     /// Reads a session: [`nexus_contract::agents::Transcript`].
     Session {
         /// The session's agent.
@@ -47,7 +47,7 @@ pub enum Question {
         agent: Option<AgentKind>,
         /// Maximum number of hits.
         limit: usize,
-        /// Asks for a page, as [`Wanted::skip`] does.
+        /// Asks for a page, as [`SessionFilter::skip`] does.
         #[serde(default)]
         skip: Option<usize>,
     },
@@ -63,7 +63,8 @@ pub enum Question {
         /// The request id, which deduplicates retries.
         id: String,
         /// The prompt and its options.
-        order: SendRequest,
+        #[serde(rename = "order")]
+        prompt: SendRequest,
     },
     /// Reads an approval's details: its folder and the tool's input.
     Approval {
@@ -71,7 +72,8 @@ pub enum Question {
         id: String,
     },
     /// Stores a person's answers until the log decides which answer came first.
-    Choose {
+    #[serde(rename = "choose")]
+    StoreAnswers {
         /// The approval id.
         id: String,
         /// The answers, keyed by question.
@@ -106,12 +108,15 @@ pub enum Question {
         days: u32,
     },
     /// Executes a step of a session move or copy.
-    Move(Step),
+    #[serde(rename = "move")]
+    Transfer(TransferStep),
     /// Decides a third machine's access request: [`nexus_contract::rights::GrantList`].
-    Admit(RightsRequest),
+    #[serde(rename = "admit")]
+    DecideAccess(RightsRequest),
     /// Checks for an active run in a session: a boolean. Needs no permission, because the log
     /// already shows this to every member.
-    AtWork {
+    #[serde(rename = "atWork")]
+    HasActiveRun {
         /// The session's agent.
         agent: AgentKind,
         /// The session id.
@@ -119,13 +124,14 @@ pub enum Question {
     },
 }
 
-/// A step of a session move or copy. The variants up to `Copy` go to the source machine, and most
-/// others to the target. `Resume` goes to the machine where the session continues.
+/// A step of a session move or copy. The variants up to `SetCopy` go to the source machine, and
+/// most others to the target. `Resume` goes to the machine where the session continues.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Step {
+pub enum TransferStep {
     /// Stops the session. Returns the interrupted work and a description of its folder.
-    Leave {
+    #[serde(rename = "leave")]
+    Suspend {
         /// The session's agent.
         agent: AgentKind,
         /// The session id.
@@ -139,37 +145,44 @@ pub enum Step {
         /// The original sender.
         sender: Sender,
         /// The prompt.
-        order: SendRequest,
+        #[serde(rename = "order")]
+        prompt: SendRequest,
     },
-    /// Packs the session, omitting commits that the target has. Returns a `Packed`.
+    /// Packs the session, omitting commits that the target has. Returns a `SessionArchive`.
     Pack {
         /// The session's agent.
         agent: AgentKind,
         /// The session id.
         id: String,
         /// The commits that the target has.
-        known: Vec<String>,
+        #[serde(rename = "known")]
+        known_commits: Vec<String>,
     },
     /// Reopens the session after a cancelled move. Returns nothing.
-    Stay {
+    #[serde(rename = "stay")]
+    Reopen {
         /// The session's agent.
         agent: AgentKind,
         /// The session id.
         id: String,
     },
     /// Starts or stops copying the session to another machine. Returns nothing.
-    Copy {
+    #[serde(rename = "copy")]
+    SetCopy {
         /// The session's agent.
         agent: AgentKind,
         /// The session id.
         id: String,
         /// The machine that keeps the copy; `None` stops copying.
-        on: Option<String>,
+        #[serde(rename = "on")]
+        keeper: Option<String>,
     },
     /// Lists the copies sent from and kept on a machine: [`nexus_contract::moving::CopyList`].
-    Copies,
+    #[serde(rename = "copies")]
+    ListCopies,
     /// Keeps the session closed until it arrives. Returns nothing.
-    Await {
+    #[serde(rename = "await")]
+    Expect {
         /// The session's agent.
         agent: AgentKind,
         /// The session id.
@@ -178,25 +191,30 @@ pub enum Step {
         from: NodeId,
     },
     /// Returns the id of the machine from which the session is still expected, if any.
-    Awaited {
+    #[serde(rename = "awaited")]
+    ExpectedFrom {
         /// The session's agent.
         agent: AgentKind,
         /// The session id.
         id: String,
     },
     /// Returns the commits of an [`Offer`] that the target already has.
-    Know(Offer),
+    #[serde(rename = "know")]
+    KnownCommits(Offer),
     /// Fetches and installs a session: [`nexus_agents::handover::Placed`].
-    Take {
+    #[serde(rename = "take")]
+    Install {
         /// The source machine.
         from: String,
         /// The archive to fetch.
-        packed: Box<Packed>,
+        #[serde(rename = "packed")]
+        archive: Box<SessionArchive>,
         /// The target folder; by default the same as on the source.
         folder: Option<String>,
     },
     /// Installs a copy that the target keeps: [`nexus_agents::handover::Placed`].
-    TakeCopy {
+    #[serde(rename = "takeCopy")]
+    InstallCopy {
         /// The session's agent.
         agent: AgentKind,
         /// The session id.
@@ -205,21 +223,25 @@ pub enum Step {
         folder: Option<String>,
     },
     /// Fails unless archives of this format can be read. Returns nothing.
-    Supports {
+    #[serde(rename = "supports")]
+    CheckFormat {
         /// The format.
         format: u32,
     },
     /// Fetches and stores a copy. Returns nothing.
-    Keep {
+    #[serde(rename = "keep")]
+    StoreCopy {
         /// The source machine.
         from: String,
         /// The archive to fetch.
-        packed: Box<Packed>,
+        #[serde(rename = "packed")]
+        archive: Box<SessionArchive>,
         /// The entry to list while the source is offline.
         session: Box<Session>,
     },
     /// Deletes a copy. Returns nothing.
-    Drop {
+    #[serde(rename = "drop")]
+    DeleteCopy {
         /// The session's agent.
         agent: AgentKind,
         /// The session id.
@@ -230,7 +252,7 @@ pub enum Step {
 /// A filter for session lists.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Wanted {
+pub struct SessionFilter {
     /// Only sessions of this agent.
     pub agent: Option<AgentKind>,
     /// Only sessions in this folder.
@@ -245,21 +267,21 @@ pub struct Wanted {
     pub skip: Option<usize>,
 }
 
-impl Question {
+impl AgentRequest {
     /// Builds a `Send` request, generating an id if none is given.
-    pub fn send(id: Option<String>, order: SendRequest) -> Self {
+    pub fn send(id: Option<String>, prompt: SendRequest) -> Self {
         let new = || HEXLOWER.encode(&nexus_rt::unique_bytes::<12>());
-        Self::Send { id: id.unwrap_or_else(new), order }
+        Self::Send { id: id.unwrap_or_else(new), prompt }
     }
 
     /// Returns the id of the run that the request refers to.
-    pub fn run(&self) -> Option<&str> {
+    pub(crate) fn run_id(&self) -> Option<&str> {
         if let Self::Run { id: run, .. } | Self::Stop { run } = self { Some(run) } else { None }
     }
 
     /// Returns the permissions of which the requester needs at least one. Their scope is checked
     /// when the request is executed.
-    pub fn needs(&self) -> &'static [Access] {
+    pub(crate) fn required_access(&self) -> &'static [Access] {
         match self {
             Self::Overview { .. } => &[Access::Read, Access::Send, Access::Stop, Access::Approve],
             Self::Sessions(_)
@@ -271,9 +293,11 @@ impl Question {
             Self::Send { .. } => &[Access::Send],
             Self::Stop { .. } => &[Access::Stop, Access::Send],
             Self::Interrupt { .. } => &[Access::Stop],
-            Self::Move(_) | Self::Approval { .. } | Self::Choose { .. } => &[Access::Steer],
-            Self::Admit(_) => &[Access::Approve],
-            Self::AtWork { .. } => &[],
+            Self::Transfer(_) | Self::Approval { .. } | Self::StoreAnswers { .. } => {
+                &[Access::Steer]
+            }
+            Self::DecideAccess(_) => &[Access::Approve],
+            Self::HasActiveRun { .. } => &[],
         }
     }
 }
@@ -282,7 +306,7 @@ impl Question {
 #[derive(Debug, Clone, Copy)]
 pub struct Requester<'a> {
     /// Raises an access request if permission is missing. False for cluster-wide lists.
-    pub(crate) insists: bool,
+    pub(crate) requests_access: bool,
     /// The requesting machine.
     pub(crate) node: NodeId,
     /// The caller on that machine: a person or an agent.
@@ -297,7 +321,8 @@ impl Requester<'_> {
     }
 }
 
-pub(crate) fn read<T: DeserializeOwned>(answer: Value) -> Result<T, ApiError> {
+/// Parses the response to a request.
+pub(crate) fn decode<T: DeserializeOwned>(answer: Value) -> Result<T, ApiError> {
     serde_json::from_value(answer).map_err(|error| {
         ApiError::because(Reason::NotSupported, format!("the answer cannot be read: {error}"))
     })
@@ -306,16 +331,18 @@ pub(crate) fn read<T: DeserializeOwned>(answer: Value) -> Result<T, ApiError> {
 /// A request with its caller, as sent between nodes.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Asked {
+pub struct RequestEnvelope {
     pub(crate) by: String,
-    pub(crate) question: Question,
-    #[serde(default)]
-    pub(crate) insists: bool,
+    #[serde(rename = "question")]
+    pub(crate) request: AgentRequest,
+    /// Raises an access request if permission is missing.
+    #[serde(default, rename = "insists")]
+    pub(crate) requests_access: bool,
 }
 
-impl Asked {
-    pub fn new(by: &str, question: Question, insists: bool) -> Self {
-        Self { by: by.to_owned(), question, insists }
+impl RequestEnvelope {
+    pub(crate) fn new(by: &str, request: AgentRequest, requests_access: bool) -> Self {
+        Self { by: by.to_owned(), request, requests_access }
     }
 }
 
@@ -324,71 +351,78 @@ impl Asked {
 #[serde(rename_all = "camelCase")]
 pub enum PeerRequest {
     /// A query or a command.
-    Agents(Asked),
-    /// Send the next part of a session archive.
-    Parcel {
+    Agents(RequestEnvelope),
+    /// Fetches the next part of a session archive.
+    #[serde(rename = "parcel")]
+    ArchivePart {
         /// The archive's ticket.
         ticket: String,
         /// The number of bytes that were already received.
-        from: u64,
+        #[serde(rename = "from")]
+        offset: u64,
     },
 }
 
 /// A caller whose permissions are checked again after the call.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sender {
+    /// The caller's machine.
     pub node: NodeId,
+    /// The person or agent on that machine.
     pub by: String,
 }
 
 impl Sender {
     pub(crate) fn requester(&self) -> Requester<'_> {
-        Requester { node: self.node, by: &self.by, insists: false }
+        Requester { node: self.node, by: &self.by, requests_access: false }
     }
 }
 
 /// A session archive that is ready to be fetched.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Packed {
+pub struct SessionArchive {
     /// The token for fetching the archive.
     pub ticket: String,
+    /// The size of the archive.
     pub bytes: u64,
+    /// The description of its contents.
     pub manifest: Manifest,
     /// The session's agent id, whose inbox, meetings and tasks move with it.
     pub conversation: String,
 }
 
-pub(crate) fn json(answer: &impl Serialize) -> Result<Value, ApiError> {
+/// Serializes the response to a request.
+pub(crate) fn encode(answer: &impl Serialize) -> Result<Value, ApiError> {
     serde_json::to_value(answer).map_err(ApiError::internal)
 }
 
-/// Truncates a run's output to its last `OUTPUT_CHARS` characters.
-pub(crate) fn shortened(mut run: Run) -> Run {
+/// Truncates a run's output to its last `OUTPUT_CHARS_MAX` characters.
+pub(crate) fn with_short_output(mut run: Run) -> Run {
     let count = run.output.chars().count();
-    if count > OUTPUT_CHARS {
-        run.output = run.output.chars().skip(count - OUTPUT_CHARS).collect();
+    if count > OUTPUT_CHARS_MAX {
+        run.output = run.output.chars().skip(count - OUTPUT_CHARS_MAX).collect();
     }
     run
 }
 
 /// Maximum characters of a run's output in a list.
-pub(crate) const OUTPUT_CHARS: usize = 4_000;
+pub(crate) const OUTPUT_CHARS_MAX: usize = 4_000;
 
 /// Maximum number of runs in a list.
-pub const RUNS: usize = 20;
+pub const LISTED_RUNS_MAX: usize = 20;
 
-/// Adds an entry at the front, and drops the oldest beyond `ORDERS_MAX`.
-pub(crate) fn remember<T>(all: &mut VecDeque<T>, new: T) {
+/// Adds an entry at the front, and drops the oldest beyond `RECENT_MAX`.
+pub(crate) fn push_recent<T>(all: &mut VecDeque<T>, new: T) {
     all.push_front(new);
-    all.truncate(ORDERS_MAX);
+    all.truncate(RECENT_MAX);
 }
 
 /// The capacity of the lists of recent submissions, remote runs and archive tickets. It exceeds the
 /// number of runs that can be active or queued on a machine.
-pub(crate) const ORDERS_MAX: usize = 200;
+pub(crate) const RECENT_MAX: usize = 200;
 
 /// Converts an error and its causes to an internal error.
-pub(crate) fn failed(error: impl std::error::Error) -> ApiError {
+pub(crate) fn internal_error(error: impl std::error::Error) -> ApiError {
     ApiError::internal(nexus_rt::error_chain(&error))
 }

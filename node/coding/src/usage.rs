@@ -16,12 +16,12 @@ use nexus_node_core::Context;
 
 use crate::peers::Peers;
 use crate::sessions::arrivals::Arrivals;
-use crate::sessions::ids::{key, session};
+use crate::sessions::ids::{parse_session_key, session_key};
 use crate::sessions::store::SessionStore;
 
 /// Maximum number of rows per machine. The cheapest agents are merged into one further row.
 const CONVERSATIONS_MAX: usize = 200;
-const OTHERS: &str = "others";
+const OVERFLOW_ROW_NAME: &str = "others";
 
 /// Counts the tokens and time of this machine's agents.
 #[derive(Debug)]
@@ -49,31 +49,31 @@ impl Usage {
 
     /// Returns a local agent's input and output tokens since a time, excluding cache reads and
     /// including usage before a move. Returns `None` if its files record no tokens.
-    pub async fn spent(&self, conversation: &str, from_millis: u64) -> Option<u64> {
+    pub async fn tokens_since(&self, conversation: &str, from_millis: u64) -> Option<u64> {
         let spent =
-            self.store.look(move |all, _| all.spent(from_millis, &Abroad::new())).await.ok()?;
+            self.store.read(move |all, _| all.spent(from_millis, &Abroad::new())).await.ok()?;
         let own = spent.iter().flat_map(|((agent, id), answers)| {
-            let spoken = self.context.presence.spoken_for(&key(*agent, id));
-            answers.iter().filter(move |answer| spoken.at(answer.at) == conversation)
+            let agent_ids = self.context.presence.spoken_for(&session_key(*agent, id));
+            answers.iter().filter(move |answer| agent_ids.at(answer.at) == conversation)
         });
-        let cost = sum(own.map(|answer| answer.cost));
+        let cost = total_cost(own.map(|answer| answer.cost));
         if cost.usage.is_some() || cost.incomplete {
             return cost.tokens();
         }
-        let (agent, id) = session(&self.store.written_as(conversation.to_owned()))?;
-        let earlier = self.store.answers_in(agent, &id).await.ok()?;
+        let (agent, id) = parse_session_key(&self.store.resolve_agent_id(conversation.to_owned()))?;
+        let earlier = self.store.model_responses(agent, &id).await.ok()?;
         earlier.iter().any(|answer| answer.cost.usage.is_some()).then_some(0)
     }
 
-    /// Returns this machine's tokens since local midnight, counted as in [`Self::spent`].
-    pub async fn spent_today(&self) -> u64 {
+    /// Returns this machine's tokens since local midnight, counted as in [`Self::tokens_since`].
+    pub async fn tokens_today(&self) -> u64 {
         // This fails only during shutdown.
-        let rows = self.usage_here(Per::Machine, 1).await.unwrap_or_default();
-        sum(rows.iter().map(|row| row.cost)).tokens().unwrap_or(0)
+        let rows = self.local_rows(Per::Machine, 1).await.unwrap_or_default();
+        total_cost(rows.iter().map(|row| row.cost)).tokens().unwrap_or(0)
     }
 
     /// Returns the cost of tasks from the log, without querying other machines.
-    pub(crate) fn usage_of_tasks(
+    pub(crate) fn task_report(
         &self,
         days: u32,
         machine: Option<&str>,
@@ -82,38 +82,46 @@ impl Usage {
             let text = "a task may be worked on on several machines: name none";
             return Err(ApiError::invalid(text));
         }
-        let from = first_midnight(self.context.clock.wall_millis(), days, &TimeZone::system())
-            .unwrap_or(0);
-        let found = self.context.cluster.read_local(|view| costs(view, from));
-        let mut rows = merged(found.map_err(ApiError::internal)?, Per::Task);
-        shorten(&mut rows);
-        Ok(UsageReport { total: sum(rows.iter().map(|row| row.cost)), rows, machines: Vec::new() })
+        let from =
+            period_start(self.context.clock.wall_millis(), days, &TimeZone::system()).unwrap_or(0);
+        let found = self.context.cluster.read_local(|view| task_costs(view, from));
+        let mut rows = merge_rows(found.map_err(ApiError::internal)?, Per::Task);
+        cap_rows(&mut rows);
+        Ok(UsageReport {
+            total: total_cost(rows.iter().map(|row| row.cost)),
+            rows,
+            machines: Vec::new(),
+        })
     }
 
     /// Returns this machine's usage.
-    pub(crate) async fn usage_here(&self, per: Per, days: u32) -> Result<Vec<UsageRow>, ApiError> {
-        let (zone, here) = (TimeZone::system(), self.peers.name());
-        let from = first_midnight(self.context.clock.wall_millis(), days, &zone).unwrap_or(0);
-        let (abroad, presence) = (self.arrivals.abroad(), Arc::clone(&self.context.presence));
+    pub(crate) async fn local_rows(&self, per: Per, days: u32) -> Result<Vec<UsageRow>, ApiError> {
+        let (zone, here) = (TimeZone::system(), self.peers.own_name());
+        let from = period_start(self.context.clock.wall_millis(), days, &zone).unwrap_or(0);
+        let (remote_periods, presence) =
+            (self.arrivals.remote_periods(), Arc::clone(&self.context.presence));
         self.store
-            .look(move |all, _| {
-                let spent = all.spent(from, &abroad);
+            .read(move |all, _| {
+                let spent = all.spent(from, &remote_periods);
                 let (here, zone) = (&here, &zone);
                 let rows = spent.iter().flat_map(|((agent, id), answers)| {
-                    let spoken = presence.spoken_for(&key(*agent, id));
+                    let agent_ids = presence.spoken_for(&session_key(*agent, id));
                     answers.iter().map(move |answer| {
                         let name = match per {
-                            Per::Conversation => spoken.at(answer.at).to_owned(),
+                            Per::Conversation => agent_ids.at(answer.at).to_owned(),
                             Per::Machine | Per::Task => here.clone(),
-                            Per::Day => day(answer.at, zone).unwrap_or(Date::MAX).to_string(),
+                            Per::Day => {
+                                local_date(answer.at, zone).unwrap_or(Date::MAX).to_string()
+                            }
                         };
                         UsageRow { name, title: String::new(), cost: answer.cost }
                     })
                 });
-                let mut rows = merged(rows, per);
+                let mut rows = merge_rows(rows, per);
                 if per == Per::Conversation {
-                    shorten(&mut rows);
-                    let named: Vec<_> = rows.iter().map_while(|row| session(&row.name)).collect();
+                    cap_rows(&mut rows);
+                    let named: Vec<_> =
+                        rows.iter().map_while(|row| parse_session_key(&row.name)).collect();
                     rows.iter_mut()
                         .zip(all.titles(&named))
                         .for_each(|(row, title)| row.title = title);
@@ -124,14 +132,14 @@ impl Usage {
     }
 }
 
-pub(crate) fn sum(costs: impl Iterator<Item = Cost>) -> Cost {
+pub(crate) fn total_cost(costs: impl Iterator<Item = Cost>) -> Cost {
     let mut sum = Cost::default();
     costs.for_each(|cost| sum.add(cost));
     sum
 }
 
 /// Merges rows with the same name, and sorts them.
-pub(crate) fn merged(rows: impl IntoIterator<Item = UsageRow>, per: Per) -> Vec<UsageRow> {
+pub(crate) fn merge_rows(rows: impl IntoIterator<Item = UsageRow>, per: Per) -> Vec<UsageRow> {
     let mut named = BTreeMap::<String, UsageRow>::new();
     for row in rows {
         let sum = named.entry(row.name).or_default();
@@ -150,21 +158,23 @@ pub(crate) fn merged(rows: impl IntoIterator<Item = UsageRow>, per: Per) -> Vec<
     rows
 }
 
-fn shorten(rows: &mut Vec<UsageRow>) {
+/// Merges the rows beyond `CONVERSATIONS_MAX` into one.
+fn cap_rows(rows: &mut Vec<UsageRow>) {
     if rows.len() > CONVERSATIONS_MAX {
-        let cost = sum(rows.drain(CONVERSATIONS_MAX..).map(|row| row.cost));
-        rows.push(UsageRow { name: OTHERS.to_owned(), title: String::new(), cost });
+        let cost = total_cost(rows.drain(CONVERSATIONS_MAX..).map(|row| row.cost));
+        rows.push(UsageRow { name: OVERFLOW_ROW_NAME.to_owned(), title: String::new(), cost });
     }
 }
 
-fn day(millis: u64, zone: &TimeZone) -> Option<Date> {
+fn local_date(millis: u64, zone: &TimeZone) -> Option<Date> {
     let time = jiff::Timestamp::from_millisecond(millis.try_into().ok()?).ok()?;
     Some(time.to_zoned_datetime(zone.clone()).date())
 }
 
 /// Returns the start of a period of `days` days that ends today.
-fn first_midnight(now: u64, days: u32, zone: &TimeZone) -> Option<u64> {
-    let first = (1..days.min(DAYS_MAX)).try_fold(day(now, zone)?, |day, _| day.yesterday().ok())?;
+fn period_start(now: u64, days: u32, zone: &TimeZone) -> Option<u64> {
+    let first =
+        (1..days.min(DAYS_MAX)).try_fold(local_date(now, zone)?, |day, _| day.yesterday().ok())?;
     zone.to_timestamp(first.into()).ok()?.as_millisecond().try_into().ok()
 }
 
@@ -181,7 +191,7 @@ const STAGES: [tasks::Stage; 8] = [
 ];
 
 /// Returns the costs of the tasks that were worked on since a time.
-pub(crate) fn costs(state: &impl Read, from: u64) -> Result<Vec<UsageRow>, Fault> {
+pub(crate) fn task_costs(state: &impl Read, from: u64) -> Result<Vec<UsageRow>, Fault> {
     let mut rows = Vec::new();
     for task in STAGES.into_iter().flat_map(|stage| tasks::in_stage(state, stage)) {
         let tasks::Task { id, title, work, updated_at, .. } = task?;
@@ -200,10 +210,10 @@ mod tests {
     use nexus_node_format::time;
 
     #[test]
-    fn days_begin_at_the_machines_own_midnight() {
+    fn days_start_at_local_midnight() {
         let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
         let now = time::millis("2026-03-29T22:30:00Z").unwrap();
-        let first = |days| time::text(first_midnight(now, days, &zone).unwrap());
+        let first = |days| time::text(period_start(now, days, &zone).unwrap());
         assert_eq!(first(1), "2026-03-29T22:00:00.000Z");
         assert_eq!(first(2), "2026-03-28T23:00:00.000Z");
     }
@@ -212,7 +222,7 @@ mod tests {
     fn rows_beyond_the_limit_are_summed_into_one() {
         let cost = Cost { duration_ms: Some(1), ..Cost::default() };
         let mut rows = vec![UsageRow { cost, ..UsageRow::default() }; CONVERSATIONS_MAX + 3];
-        shorten(&mut rows);
+        cap_rows(&mut rows);
         assert_eq!(rows.len(), CONVERSATIONS_MAX + 1);
         assert_eq!(rows[CONVERSATIONS_MAX].cost.duration_ms, Some(3));
     }

@@ -32,11 +32,11 @@ pub(super) async fn receive(
     // Without the token, a hook must not end an approval or name a process that gets signals.
     let has_token = tokenless::has_token(&headers);
     if has_token {
-        agents.hear(&event);
+        agents.on_hook(&event);
     }
-    shared.node.worker.note_progress(&event);
-    let remark = has_token.then(|| agents.approvals.dialogs.take_untold(&event)).flatten();
-    let mut answer = match agents.terminals.gate(&event) {
+    shared.node.worker.on_hook(&event);
+    let remark = has_token.then(|| agents.approvals.dialogs.take_notice(&event)).flatten();
+    let mut answer = match agents.terminals.override_hook(&event) {
         Some(answer) => answer,
         None => shared.node.delivery.handle_hook(event),
     };
@@ -60,7 +60,7 @@ pub(super) async fn ask(
 ) -> Result<Json<AskAnswer>, ErrorResponse> {
     let call: AskCall = parse_body(body)?;
     tokio::select! {
-        answer = shared.node.agents.approvals.hold(call) => Ok(Json(answer)),
+        answer = shared.node.agents.approvals.wait_for_answer(call) => Ok(Json(answer)),
         () = shared.node.stops() => Ok(Json(AskAnswer::default())),
     }
 }

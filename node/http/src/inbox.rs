@@ -38,6 +38,6 @@ pub(super) async fn get(
     let person = by.ok_or_else(|| bad_query("by is missing: give by=person:NAME"))?;
     let Node { context, approver, .. } = &*shared.node;
     let pending = inbox::pending(context, approver, &person).await?;
-    let approvals = approver.with_contents(&person, pending.approvals).await;
+    let approvals = approver.with_details(&person, pending.approvals).await;
     Ok(Json(Pending { approvals, ..pending }))
 }

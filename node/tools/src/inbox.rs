@@ -10,7 +10,7 @@ use crate::people;
 use crate::work::decisions;
 
 /// Returns the items that wait for a person. Approvals come without their contents, which
-/// [`Approver::with_contents`] fetches from their machines.
+/// [`Approver::with_details`] fetches from their machines.
 ///
 /// # Errors
 /// If the local state cannot be read.
@@ -21,7 +21,7 @@ pub async fn pending(
 ) -> Result<Pending, ApiError> {
     let (drafts, tasks) = people::waits_for(context, person).await?;
     Ok(Pending {
-        approvals: approver.approvals(person)?,
+        approvals: approver.pending_approvals(person)?,
         access_requests: approver.access_requests(),
         drafts,
         tasks,

@@ -18,7 +18,7 @@ use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::agents::{Agent, AgentKind, Run, RunStatus, Session, SessionStatus};
 use nexus_contract::coding::{AgentMachine, SearchResult, SessionList};
-use nexus_node_coding::{Follows, Wanted};
+use nexus_node_coding::{SessionFilter, WatchTarget};
 use nexus_node_format::time;
 use place::Place;
 pub(crate) use rights::guest;
@@ -42,21 +42,21 @@ const PERMISSION_MODES: [(&str, &str); 3] =
 
 /// `/agents`
 pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
-    visit.follow(Follows::Runs);
+    visit.follow(WatchTarget::Runs);
     let chosen = visit.address.get("agent").and_then(|agent| agent.parse::<AgentKind>().ok());
     let words = visit.address.get("words").map(str::to_owned);
     let agents = &visit.node().agents;
     let limit =
         visit.address.get("limit").and_then(|it| it.parse().ok()).unwrap_or(SESSIONS).max(1);
-    let wanted = Wanted { agent: chosen, limit, ..Wanted::default() };
-    let found = agents.everywhere(visit.person, &wanted).await;
+    let wanted = SessionFilter { agent: chosen, limit, ..SessionFilter::default() };
+    let found = agents.list_all(visit.person, &wanted).await;
     let hits = match &words {
         Some(words) => Some(agents.search(visit.person, words, chosen, limit).await),
         None => None,
     };
     let omitted = omitted(visit, limit, &found, hits.as_ref());
     let hits = hits.map(|result| result.hits);
-    let grants = visit.node().grants.grants()?;
+    let grants = visit.node().grants.list()?;
     let section = ["agents"];
     let mut choices = vec![("", link(&section), "All")];
     let of = |agent: AgentKind| filtered(&section, &[("agent", agent.id())]);

@@ -56,7 +56,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         drafts.push(meetings::draft(visit, meeting, true).await?);
     }
     let approver = &visit.node().approver;
-    let approvals = approver.with_contents(visit.person, needs.pending.approvals.clone()).await;
+    let approvals = approver.with_details(visit.person, needs.pending.approvals.clone()).await;
     let settled = agents::settled(visit)?;
     let there = conversations::present(visit, false).await?;
     let cluster = machines::sentence(visit).await;

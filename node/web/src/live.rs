@@ -11,7 +11,7 @@ use axum::http::HeaderMap;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
 use futures::stream;
-use nexus_node_coding::Follows;
+use nexus_node_coding::WatchTarget;
 use nexus_node_http::node::Node;
 use nexus_node_tools::messaging::posting;
 use nexus_node_tools::visitors::OpenPage;
@@ -47,7 +47,7 @@ struct Live {
     /// The local status at the last render.
     seen: Option<LocalStatus>,
     /// The coding agent activity that the page follows.
-    follows: Option<Follows>,
+    follows: Option<WatchTarget>,
     hints: Receiver<Hint>,
     /// The earliest time of the next render.
     rests_until: Instant,
@@ -117,7 +117,7 @@ impl Live {
             let Ok(view) = crate::view(&visit).await else { continue };
             let content = frame::content(&visit, &view).await;
             self.follows = visit.follows();
-            let is_live = matches!(self.follows, Some(Follows::Run { .. }));
+            let is_live = matches!(self.follows, Some(WatchTarget::Run { .. }));
             let rest =
                 since.elapsed().saturating_mul(if is_live { 1 } else { RENDER_DELAY_FACTOR });
             let rest = rest.clamp(RENDER_DELAY_MIN, RENDER_DELAY_MAX);
@@ -141,7 +141,7 @@ impl Live {
         let hints = &mut self.hints;
         let news = async {
             match follows {
-                Some(follows) => agents.news(person, follows).await,
+                Some(follows) => agents.wait_for_change_of(person, follows).await,
                 None => std::future::pending().await,
             }
         };
@@ -184,7 +184,7 @@ impl LocalStatus {
             leader: status.leader,
             members: status.members.iter().map(|member| (member.id, member.state)).collect(),
             waiting: posting::waiting(&node.context),
-            asking: node.agents.control.questions().len(),
+            asking: node.agents.control.pending_requests().len(),
         }
     }
 }

@@ -7,7 +7,7 @@ use maud::Markup;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::http::ToolCall;
 use nexus_contract::{ApiError, ErrorCode, Tool};
-use nexus_node_coding::Follows;
+use nexus_node_coding::WatchTarget;
 use nexus_node_core::caller::display_name;
 use nexus_node_http::node::Node;
 use serde_json::{Map, Value};
@@ -31,7 +31,7 @@ pub(crate) struct Visit<'a> {
     /// The time of the data, if any of it is stale.
     stale: Mutex<Option<String>>,
     /// The coding agent activity that the page follows, in addition to the log.
-    follows: Mutex<Option<Follows>>,
+    follows: Mutex<Option<WatchTarget>>,
     needs: OnceCell<Needs>,
 }
 
@@ -98,12 +98,12 @@ impl<'a> Visit<'a> {
     }
 
     /// Makes the open page update with this coding agent activity.
-    pub(crate) fn follow(&self, follows: Follows) {
+    pub(crate) fn follow(&self, follows: WatchTarget) {
         *nexus_rt::lock(&self.follows) = Some(follows);
     }
 
     /// Takes the coding agent activity that the page follows.
-    pub(crate) fn follows(&self) -> Option<Follows> {
+    pub(crate) fn follows(&self) -> Option<WatchTarget> {
         nexus_rt::lock(&self.follows).take()
     }
 

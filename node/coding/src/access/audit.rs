@@ -25,21 +25,21 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use super::task_authors::TaskAuthors;
-use crate::protocol::{Question, Step, failed};
+use crate::protocol::{AgentRequest, TransferStep, internal_error};
 
 /// The file size at which the log is rotated. One older file is kept.
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// The window in which a repeated read or refusal is recorded only once.
-const AGAIN_MILLIS: u64 = 600_000;
+const DEDUP_WINDOW_MILLIS: u64 = 600_000;
 /// Maximum number of reads and of refusals recorded per machine in that window.
-const LOOKS_MAX: usize = 200;
+const READS_MAX: usize = 200;
 const REFUSALS_MAX: usize = 20;
 /// Maximum recorded lengths of a session id, a prompt, and other names.
-const SESSION_CHARS: usize = 12;
-const TEXT_CHARS: usize = 100;
-const NAME_CHARS: usize = 32;
+const SESSION_CHARS_MAX: usize = 12;
+const TEXT_CHARS_MAX: usize = 100;
+const NAME_CHARS_MAX: usize = 32;
 /// The outcome of a successful request.
-const OK: &str = "ok";
+const OUTCOME_OK: &str = "ok";
 
 /// This machine's audit file.
 #[derive(Debug)]
@@ -56,15 +56,15 @@ impl AuditFile {
     }
 
     /// Records an entry. A failed write is logged and does not fail the request.
-    pub(crate) fn note(&self, entry: AuditEntry, now: u64) {
+    pub(crate) fn record(&self, entry: AuditEntry, now: u64) {
         let mut recent = nexus_rt::lock(&self.recent);
-        if entry.action != END && !(entry.outcome == OK && is_order(&entry)) {
-            recent.retain(|_, at| now.abs_diff(*at) < AGAIN_MILLIS);
-            let is_look = entry.outcome == OK;
+        if entry.action != ACTION_END && !(entry.outcome == OUTCOME_OK && is_command(&entry)) {
+            recent.retain(|_, at| now.abs_diff(*at) < DEDUP_WINDOW_MILLIS);
+            let is_read = entry.outcome == OUTCOME_OK;
             let is_alike =
-                |it: &&AuditEntry| it.from == entry.from && (it.outcome == OK) == is_look;
-            let most = if is_look { LOOKS_MAX } else { REFUSALS_MAX };
-            if recent.contains_key(&entry) || recent.keys().filter(is_alike).count() >= most {
+                |it: &&AuditEntry| it.from == entry.from && (it.outcome == OUTCOME_OK) == is_read;
+            let limit = if is_read { READS_MAX } else { REFUSALS_MAX };
+            if recent.contains_key(&entry) || recent.keys().filter(is_alike).count() >= limit {
                 return;
             }
             recent.insert(entry.clone(), now);
@@ -75,9 +75,9 @@ impl AuditFile {
     }
 
     /// Returns the latest entries, newest first. Blocks on file reads.
-    pub(crate) fn last(&self, limit: usize) -> Vec<AuditEntry> {
+    pub(crate) fn latest(&self, limit: usize) -> Vec<AuditEntry> {
         let mut entries = Vec::new();
-        for file in [self.file.clone(), self.earlier()] {
+        for file in [self.file.clone(), self.rotated_path()] {
             if entries.len() < limit {
                 entries.extend(self.load(file).into_iter().rev());
             }
@@ -109,7 +109,7 @@ impl AuditFile {
     fn append(&self, entry: &AuditEntry) -> io::Result<()> {
         self.file.parent().map_or(Ok(()), fs::create_dir_all)?;
         if fs::metadata(&self.file).is_ok_and(|file| file.len() >= FILE_BYTES_MAX) {
-            fs::rename(&self.file, self.earlier())?;
+            fs::rename(&self.file, self.rotated_path())?;
         }
         let line = format!("{}\n", serde_json::to_string(entry)?);
         let mut file =
@@ -125,15 +125,15 @@ impl AuditFile {
         file.write_all(line.as_bytes())
     }
 
-    fn earlier(&self) -> PathBuf {
+    fn rotated_path(&self) -> PathBuf {
         self.file.with_extension("1.jsonl")
     }
 }
 
 /// The action recorded for the end of a run.
-const END: &str = "end";
+const ACTION_END: &str = "end";
 
-/// Records who used whose agents.
+/// Records every use of this machine's agents, and this machine's use of others.
 #[derive(Debug)]
 pub struct AuditLog {
     context: Context,
@@ -154,105 +154,116 @@ impl AuditLog {
     ///
     /// # Errors
     /// If the node stops.
-    pub async fn last(self: &Arc<Self>, limit: usize) -> Result<Vec<AuditEntry>, ApiError> {
+    pub async fn latest(self: &Arc<Self>, limit: usize) -> Result<Vec<AuditEntry>, ApiError> {
         let this = Arc::clone(self);
-        let read = self.context.jobs.blocking("read audit", move || this.file.last(limit));
-        read.await.map_err(failed)
+        let read = self.context.jobs.blocking("read audit", move || this.file.latest(limit));
+        read.await.map_err(internal_error)
     }
 
-    pub(crate) fn note(&self, entry: AuditEntry, from: String, on: String) {
+    pub(crate) fn record(&self, entry: AuditEntry, from: String, on: String) {
         let entry = if from == on { self.task_authors.attribute(entry) } else { entry };
-        self.file.note(AuditEntry { from, on, ..entry }, self.context.clock.wall_millis());
+        self.file.record(AuditEntry { from, on, ..entry }, self.context.clock.wall_millis());
     }
 }
 
 /// Returns whether an entry records a command to an agent or a change of permissions.
-pub(crate) fn is_order(entry: &AuditEntry) -> bool {
+pub(crate) fn is_command(entry: &AuditEntry) -> bool {
     ["send", "stop", "interrupt", "answer", "admit", "leave", "arrive"]
         .contains(&entry.action.as_str())
 }
 
 /// Builds the entry for a request, without its caller and outcome.
-pub(crate) fn of_question(question: &Question) -> Option<AuditEntry> {
-    let of = |action: &str| AuditEntry { action: action.to_owned(), ..AuditEntry::default() };
-    let about = |action, agent: &str, session: &str| AuditEntry {
-        agent: cut(agent, NAME_CHARS),
-        session: cut(session, SESSION_CHARS),
-        ..of(action)
+pub(crate) fn request_entry(request: &AgentRequest) -> Option<AuditEntry> {
+    let entry = |action: &str| AuditEntry { action: action.to_owned(), ..AuditEntry::default() };
+    let session_entry = |action, agent: &str, session: &str| AuditEntry {
+        agent: truncated(agent, NAME_CHARS_MAX),
+        session: truncated(session, SESSION_CHARS_MAX),
+        ..entry(action)
     };
-    Some(match question {
-        Question::Overview { .. } => of("agents"),
-        Question::Sessions(_) => of("sessions"),
-        Question::Search { .. } => of("search"),
-        Question::Usage { .. } => of("usage"),
-        Question::Move(step) => {
-            let (action, session) = of_step(step);
-            session.map_or_else(|| of(action), |(agent, id)| about(action, agent.id(), id))
+    Some(match request {
+        AgentRequest::Overview { .. } => entry("agents"),
+        AgentRequest::Sessions(_) => entry("sessions"),
+        AgentRequest::Search { .. } => entry("search"),
+        AgentRequest::Usage { .. } => entry("usage"),
+        AgentRequest::Transfer(step) => {
+            let (action, session) = step_action(step);
+            session
+                .map_or_else(|| entry(action), |(agent, id)| session_entry(action, agent.id(), id))
         }
-        Question::Approval { .. } => of("question"),
-        Question::Choose { .. } => of("answer"),
-        Question::Session { agent, id, .. } => about("session", agent.id(), id),
-        Question::Changes { agent, id } => about("changes", agent.id(), id),
-        Question::Interrupt { agent, id, .. } => about("interrupt", agent.id(), id),
-        Question::Run { id, .. } => AuditEntry { run: cut(id, NAME_CHARS), ..of("run") },
-        Question::Stop { run } => AuditEntry { run: cut(run, NAME_CHARS), ..of("stop") },
-        Question::Admit(request) => {
+        AgentRequest::Approval { .. } => entry("question"),
+        AgentRequest::StoreAnswers { .. } => entry("answer"),
+        AgentRequest::Session { agent, id, .. } => session_entry("session", agent.id(), id),
+        AgentRequest::Changes { agent, id } => session_entry("changes", agent.id(), id),
+        AgentRequest::Interrupt { agent, id, .. } => session_entry("interrupt", agent.id(), id),
+        AgentRequest::Run { id, .. } => {
+            AuditEntry { run: truncated(id, NAME_CHARS_MAX), ..entry("run") }
+        }
+        AgentRequest::Stop { run } => {
+            AuditEntry { run: truncated(run, NAME_CHARS_MAX), ..entry("stop") }
+        }
+        AgentRequest::DecideAccess(request) => {
             let text = format!("{}: {}", request.who, request.terms());
-            AuditEntry { text: cut(&text, TEXT_CHARS), ..of("admit") }
+            AuditEntry { text: truncated(&text, TEXT_CHARS_MAX), ..entry("admit") }
         }
-        Question::Send { order, .. } => AuditEntry {
-            workspace: cut(order.workspace.as_deref().unwrap_or_default(), folder_chars()),
-            text: cut(&order.text, TEXT_CHARS),
-            text_sha256: HEXLOWER.encode(&Sha256::digest(order.text.as_bytes())),
-            ..about("send", &order.agent, order.session_id.as_deref().unwrap_or_default())
+        AgentRequest::Send { prompt, .. } => AuditEntry {
+            workspace: truncated(
+                prompt.workspace.as_deref().unwrap_or_default(),
+                folder_chars_max(),
+            ),
+            text: truncated(&prompt.text, TEXT_CHARS_MAX),
+            text_sha256: HEXLOWER.encode(&Sha256::digest(prompt.text.as_bytes())),
+            ..session_entry("send", &prompt.agent, prompt.session_id.as_deref().unwrap_or_default())
         },
         // Nodes send this automatically before a run, which has its own entry.
-        Question::AtWork { .. } => return None,
+        AgentRequest::HasActiveRun { .. } => return None,
     })
 }
 
 /// Returns the audit action and the session of a transfer step.
-fn of_step(step: &Step) -> (&'static str, Option<(AgentKind, &str)>) {
+fn step_action(step: &TransferStep) -> (&'static str, Option<(AgentKind, &str)>) {
     match step {
-        Step::Leave { agent, id, .. } => ("leave", Some((*agent, id))),
-        Step::TakeCopy { agent, id, .. } => ("arrive", Some((*agent, id))),
-        Step::Take { packed, .. } => {
-            ("arrive", Some((packed.manifest.agent, &packed.manifest.session)))
+        TransferStep::Suspend { agent, id, .. } => ("leave", Some((*agent, id))),
+        TransferStep::InstallCopy { agent, id, .. } => ("arrive", Some((*agent, id))),
+        TransferStep::Install { archive, .. } => {
+            ("arrive", Some((archive.manifest.agent, &archive.manifest.session)))
         }
-        Step::Keep { session, .. } => ("copy", Some((session.agent, &session.id))),
-        Step::Copy { agent, id, .. } | Step::Drop { agent, id } => ("copy", Some((*agent, id))),
-        Step::Pack { agent, id, .. }
-        | Step::Stay { agent, id }
-        | Step::Await { agent, id, .. }
-        | Step::Awaited { agent, id } => ("move", Some((*agent, id))),
-        Step::Copies | Step::Know(_) | Step::Resume { .. } | Step::Supports { .. } => {
-            ("move", None)
+        TransferStep::StoreCopy { session, .. } => ("copy", Some((session.agent, &session.id))),
+        TransferStep::SetCopy { agent, id, .. } | TransferStep::DeleteCopy { agent, id } => {
+            ("copy", Some((*agent, id)))
         }
+        TransferStep::Pack { agent, id, .. }
+        | TransferStep::Reopen { agent, id }
+        | TransferStep::Expect { agent, id, .. }
+        | TransferStep::ExpectedFrom { agent, id } => ("move", Some((*agent, id))),
+        TransferStep::ListCopies
+        | TransferStep::KnownCommits(_)
+        | TransferStep::Resume { .. }
+        | TransferStep::CheckFormat { .. } => ("move", None),
     }
 }
 
 /// Adds the outcome of a request to its entry.
-pub(crate) fn answered(mut entry: AuditEntry, answer: &Result<Value, ApiError>) -> AuditEntry {
+pub(crate) fn with_outcome(mut entry: AuditEntry, answer: &Result<Value, ApiError>) -> AuditEntry {
     let text = |value: Option<&Value>| value.and_then(Value::as_str).unwrap_or_default().to_owned();
     entry.outcome = match answer {
         Ok(run) if entry.action == "send" => {
             (entry.run, entry.workspace) = (text(run.get("id")), text(run.get("workspace")));
-            OK.to_owned()
+            OUTCOME_OK.to_owned()
         }
         Ok(answer) if answer.get("stopped") == Some(&Value::Bool(false)) => "idle".to_owned(),
-        Ok(_) => OK.to_owned(),
+        Ok(_) => OUTCOME_OK.to_owned(),
         Err(error) => CodingCode::of(error).to_string(),
     };
     entry
 }
 
 /// Builds the entry for the end of a run, without the machine names.
-pub(crate) fn of_end(run: &Run) -> AuditEntry {
+pub(crate) fn run_end_entry(run: &Run) -> AuditEntry {
     AuditEntry {
         by: run.by.clone(),
-        action: END.to_owned(),
+        action: ACTION_END.to_owned(),
         agent: run.endpoint.as_deref().unwrap_or(run.agent.id()).to_owned(),
-        session: cut(&run.session_id, SESSION_CHARS),
+        session: truncated(&run.session_id, SESSION_CHARS_MAX),
         workspace: run.workspace.clone(),
         run: run.id.clone(),
         outcome: run.status.word().to_owned(),
@@ -260,11 +271,11 @@ pub(crate) fn of_end(run: &Run) -> AuditEntry {
     }
 }
 
-fn folder_chars() -> usize {
+fn folder_chars_max() -> usize {
     FOLDER_CHARS_MAX.try_into().unwrap_or(usize::MAX)
 }
 
-fn cut(text: &str, characters: usize) -> String {
+fn truncated(text: &str, characters: usize) -> String {
     text.chars().take(characters).collect()
 }
 
@@ -278,36 +289,36 @@ mod tests {
 
     use super::*;
 
-    fn sent(text: &str, answer: &Result<Value, ApiError>) -> AuditEntry {
-        let order = SendRequest {
+    fn send_entry(text: &str, answer: &Result<Value, ApiError>) -> AuditEntry {
+        let prompt = SendRequest {
             agent: "codex".into(),
             text: text.into(),
             session_id: Some("0123456789abcdef".into()),
             ..SendRequest::default()
         };
-        answered(of_question(&Question::send(None, order)).unwrap(), answer)
+        with_outcome(request_entry(&AgentRequest::send(None, prompt)).unwrap(), answer)
     }
 
     #[test]
     fn audit_records_the_start_and_hash_of_a_prompt() {
         let run = Ok(json!({"id": "run_1", "workspace": "/srv", "output": "private"}));
-        let entry = sent(&"ü".repeat(101), &run);
+        let entry = send_entry(&"ü".repeat(101), &run);
         assert_eq!((&entry.text, &*entry.session), (&"ü".repeat(100), "0123456789ab"));
         assert_eq!((&*entry.run, &*entry.workspace, &*entry.outcome), ("run_1", "/srv", "ok"));
         assert!(!serde_json::to_string(&entry).unwrap().contains("private"));
-        assert!(sent("abc", &run).text_sha256.starts_with("ba7816bf8f01cfea"));
+        assert!(send_entry("abc", &run).text_sha256.starts_with("ba7816bf8f01cfea"));
     }
 
     #[test]
     fn audit_records_every_command_and_deduplicates_refusals() {
         let folder = tempfile::tempdir().unwrap();
         let audit = AuditFile::new(&folder.path().join("coding"));
-        let refused = sent("x", &Err(ApiError::because(Reason::NotAllowed, "no")));
-        for now in [0, AGAIN_MILLIS - 1, AGAIN_MILLIS] {
-            audit.note(sent("x", &Ok(json!({}))), now);
-            audit.note(refused.clone(), now);
+        let refused = send_entry("x", &Err(ApiError::because(Reason::NotAllowed, "no")));
+        for now in [0, DEDUP_WINDOW_MILLIS - 1, DEDUP_WINDOW_MILLIS] {
+            audit.record(send_entry("x", &Ok(json!({}))), now);
+            audit.record(refused.clone(), now);
         }
-        let outcomes: Vec<_> = audit.last(9).into_iter().map(|entry| entry.outcome).collect();
+        let outcomes: Vec<_> = audit.latest(9).into_iter().map(|entry| entry.outcome).collect();
         assert_eq!(outcomes, ["not_allowed", "ok", "ok", "not_allowed", "ok"]);
         assert_eq!(fs::metadata(&audit.file).unwrap().permissions().mode() & 0o777, 0o600);
     }
@@ -317,10 +328,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (audit, no) =
             (AuditFile::new(folder.path()), Err(ApiError::because(Reason::NotAllowed, "")));
-        (0..500).for_each(|number| audit.note(sent(&number.to_string(), &no), 0));
-        audit.note(AuditEntry { from: "other".into(), ..sent("x", &no) }, 0);
-        audit.note(sent("x", &Ok(json!({}))), 0);
-        assert_eq!(audit.last(999).len(), REFUSALS_MAX + 2);
+        (0..500).for_each(|number| audit.record(send_entry(&number.to_string(), &no), 0));
+        audit.record(AuditEntry { from: "other".into(), ..send_entry("x", &no) }, 0);
+        audit.record(send_entry("x", &Ok(json!({}))), 0);
+        assert_eq!(audit.latest(999).len(), REFUSALS_MAX + 2);
     }
 
     #[test]
@@ -330,9 +341,12 @@ mod tests {
         let long = "x".repeat((FILE_BYTES_MAX / 2).try_into().unwrap());
         for run in 1..=5 {
             let (run, workspace) = (run.to_string(), long.clone());
-            audit.note(AuditEntry { action: END.into(), run, workspace, ..Default::default() }, 0);
+            audit.record(
+                AuditEntry { action: ACTION_END.into(), run, workspace, ..Default::default() },
+                0,
+            );
         }
-        let runs = |limit| audit.last(limit).into_iter().map(|it| it.run).collect::<String>();
+        let runs = |limit| audit.latest(limit).into_iter().map(|it| it.run).collect::<String>();
         assert_eq!((runs(9), runs(2)), ("543".into(), "54".into()));
     }
 }

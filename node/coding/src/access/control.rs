@@ -18,7 +18,7 @@ use nexus_raft::{Cluster, ReadError};
 use nexus_rt::Clock;
 
 use super::expiries::LocalExpiries;
-use super::permissions::{ALL, Rights, of_log};
+use super::permissions::{EVERYBODY, Permissions, terms_from_log};
 use super::requests::{AccessRequest, AccessRequests};
 use crate::protocol::Requester;
 
@@ -28,7 +28,7 @@ pub struct AccessControl {
     cluster: Cluster,
     clock: Arc<dyn Clock>,
     /// The grants from the settings, each with its grantee.
-    pub(crate) settled: Vec<(String, Terms)>,
+    pub(crate) configured: Vec<(String, Terms)>,
     /// Expiries that are not in the log.
     pub(crate) expiries: LocalExpiries,
     /// Pending and recently denied access requests.
@@ -36,46 +36,50 @@ pub struct AccessControl {
 }
 
 impl AccessControl {
-    /// Loads the local expiries; `settled` holds the grants from the settings.
+    /// Loads the local expiries; `configured` holds the grants from the settings.
     pub fn new(
         cluster: Cluster,
         clock: Arc<dyn Clock>,
         data: &Path,
-        settled: Vec<(String, Terms)>,
+        configured: Vec<(String, Terms)>,
     ) -> Self {
         Self {
             cluster,
             clock,
-            settled,
+            configured,
             expiries: LocalExpiries::open(data),
             requests: AccessRequests::default(),
         }
     }
 
     /// Returns a requester's current permissions on this machine.
-    pub fn rights(&self, requester: Requester<'_>) -> Result<Rights, ApiError> {
-        self.granted(requester, true)
+    pub fn permissions(&self, requester: Requester<'_>) -> Result<Permissions, ApiError> {
+        self.collect_permissions(requester, true)
     }
 
-    /// Returns a requester's permissions, including grants to everybody if `as_anybody` is set.
-    fn granted(&self, requester: Requester<'_>, as_anybody: bool) -> Result<Rights, ApiError> {
+    /// Returns a requester's permissions, with or without the grants to everybody.
+    fn collect_permissions(
+        &self,
+        requester: Requester<'_>,
+        includes_everybody: bool,
+    ) -> Result<Permissions, ApiError> {
         let own = self.cluster.node();
         if requester.node == own {
-            return Ok(Rights::all());
+            return Ok(Permissions::all());
         }
         let person = Some(requester.by).filter(|by| by.starts_with(PERSON));
-        let failed = |error: ReadError| ApiError::internal(error);
+        let read_error = |error: ReadError| ApiError::internal(error);
         let member = self.cluster.read_local(|view| cluster::member(view, requester.node));
-        if member.map_err(failed)?.is_none() {
+        if member.map_err(read_error)?.is_none() {
             // Grants to everybody or to a person do not outlive the removal of the machine.
-            return Ok(Rights::default());
+            return Ok(Permissions::default());
         }
-        let mut granted = self.in_force().map_err(failed)?;
+        let mut granted = self.active_grants().map_err(read_error)?;
         granted.retain(|who, _| {
-            who.includes(requester.node, person) && (as_anybody || *who != Who::Everybody)
+            who.includes(requester.node, person) && (includes_everybody || *who != Who::Everybody)
         });
         let mut all: Vec<Terms> = granted.into_values().map(|(terms, _)| terms).collect();
-        if !self.settled.is_empty() {
+        if !self.configured.is_empty() {
             let machine = self.name(requester.node).to_lowercase();
             let is_bound_here = |who: &str| {
                 let id = who.strip_suffix(&machine).and_then(|id| id.strip_suffix('@'));
@@ -83,28 +87,32 @@ impl AccessControl {
                     Who::PersonAt(id.into(), requester.node).includes(requester.node, person)
                 })
             };
-            let applies = |who: &str| match self.bound_person(who) {
+            let applies = |who: &str| match self.parse_bound_person(who) {
                 Some(_) => is_bound_here(who),
-                None => (as_anybody && who == ALL) || who == machine || Some(who) == person,
+                None => {
+                    (includes_everybody && who == EVERYBODY)
+                        || who == machine
+                        || Some(who) == person
+                }
             };
-            let settled = self.settled.iter().filter(|(who, _)| applies(who));
-            all.extend(settled.map(|(_, terms)| terms.clone()));
+            let configured = self.configured.iter().filter(|(who, _)| applies(who));
+            all.extend(configured.map(|(_, terms)| terms.clone()));
         }
         all.retain(|terms| !terms.rights.is_empty());
-        Ok(Rights(all))
+        Ok(Permissions(all))
     }
 
     /// Returns this machine's grants in the log that are in force, each with its expiry if it has
     /// one. The local clock decides, so a grant also expires without a quorum.
-    pub(crate) fn in_force(&self) -> Result<BTreeMap<Who, (Terms, Option<u64>)>, ReadError> {
+    pub(crate) fn active_grants(&self) -> Result<BTreeMap<Who, (Terms, Option<u64>)>, ReadError> {
         let (own, now) = (self.cluster.node(), self.clock.wall_millis());
         // Read first: an entry is removed from the file only after the log has replaced it.
         let local = self.expiries.snapshot();
         let logged = self.cluster.read_local(|view| agents::grants(view, own, now))?;
         let current = |(who, grant): (Who, agents::Grant)| {
             let current = match grant.deadline {
-                Some(_) => (of_log(&grant.terms), grant.deadline),
-                None => local.apply(&who, of_log(&grant.terms), now),
+                Some(_) => (terms_from_log(&grant.terms), grant.deadline),
+                None => local.apply(&who, terms_from_log(&grant.terms), now),
             };
             (who, current)
         };
@@ -113,11 +121,11 @@ impl AccessControl {
 
     /// Returns when the next temporary grant expires.
     pub(crate) fn next_deadline(&self) -> Option<u64> {
-        self.in_force().ok()?.values().filter_map(|(_, deadline)| *deadline).min()
+        self.active_grants().ok()?.values().filter_map(|(_, deadline)| *deadline).min()
     }
 
     /// Parses `person:NAME@MACHINE`; `None` unless MACHINE is a member. Names can contain `@`.
-    pub(crate) fn bound_person(&self, word: &str) -> Option<Who> {
+    pub(crate) fn parse_bound_person(&self, word: &str) -> Option<Who> {
         let members = self.cluster.local_status().members;
         let bound = |(at, _): (usize, &str)| {
             let (person, machine) = (word.get(..at)?, word.get(at + 1..)?);
@@ -129,13 +137,15 @@ impl AccessControl {
 
     /// Returns the requester's permissions if they include one of `any`, or if `any` is empty.
     /// Otherwise fails, and may raise an access request for the first one.
-    pub fn check(&self, requester: Requester<'_>, any: &[Access]) -> Result<Rights, ApiError> {
-        let rights = self.rights(requester)?;
-        let is_missing = |_: &&Access| !any.iter().any(|access| rights.has(*access));
-        let Some(&missing) = any.first().filter(is_missing) else { return Ok(rights) };
+    pub fn check(&self, requester: Requester<'_>, any: &[Access]) -> Result<Permissions, ApiError> {
+        let permissions = self.permissions(requester)?;
+        let is_missing = |_: &&Access| !any.iter().any(|access| permissions.has(*access));
+        let Some(&missing) = any.first().filter(is_missing) else { return Ok(permissions) };
         // Raise no request if the owner chose specific permissions: approving would replace them.
-        if missing == Access::Approve || self.granted(requester, false)?.are_chosen() {
-            return Err(self.beyond(requester, &rights, missing));
+        if missing == Access::Approve
+            || self.collect_permissions(requester, false)?.are_customized()
+        {
+            return Err(self.denied_error(requester, &permissions, missing));
         }
         let (here, there) = (self.name(self.cluster.node()), self.name(requester.node));
         let (access, verb) =
@@ -145,9 +155,9 @@ impl AccessControl {
             Access::Send => " (or only `read,send --folder DIR` in place of `steer`)",
             Access::Read | Access::Stop | Access::Full | Access::Steer | Access::Approve => "",
         };
-        let refused = match self.requests.is_refused(&request, requester.insists) {
+        let text = match self.requests.is_denied_or_raise(&request, requester.requests_access) {
             true => format!("whoever uses {here} does not let you {verb} its coding agents"),
-            false if !requester.insists => {
+            false if !requester.requests_access => {
                 format!("{here} has not let you {verb} its coding agents")
             }
             false => format!(
@@ -156,19 +166,20 @@ impl AccessControl {
                 access.word()
             ),
         };
-        Err(ApiError::because(Reason::NotAllowed, refused))
+        Err(ApiError::because(Reason::NotAllowed, text))
     }
 
     /// Returns the error for a requester whose permissions are insufficient.
-    pub(crate) fn beyond(
+    pub(crate) fn denied_error(
         &self,
         requester: Requester<'_>,
-        rights: &Rights,
+        permissions: &Permissions,
         needed: Access,
     ) -> ApiError {
         let (here, there) = (self.name(self.cluster.node()), self.name(requester.node));
-        let has = if rights.0.is_empty() { "none".to_owned() } else { rights.to_string() };
-        let further = if rights.has(needed) { " for other agents or folders" } else { "" };
+        let has =
+            if permissions.0.is_empty() { "none".to_owned() } else { permissions.to_string() };
+        let further = if permissions.has(needed) { " for other agents or folders" } else { "" };
         let text = format!(
             "this needs the right {}{further}, and your rights on {here} are: {has}. Each machine \
              decides for itself",
@@ -184,21 +195,21 @@ impl AccessControl {
     }
 
     /// Returns the pending access requests.
-    pub fn questions(&self) -> Vec<GrantQuestion> {
+    pub fn pending_requests(&self) -> Vec<GrantQuestion> {
         let named = |AccessRequest { node, by, access }| GrantQuestion {
             machine: self.name(node),
             by,
             access,
         };
-        self.requests.open().into_iter().map(named).collect()
+        self.requests.pending().into_iter().map(named).collect()
     }
 
     /// Denies an access request, and suppresses repeats of it for a limited time.
-    pub fn refuse(&self, question: &GrantQuestion) {
+    pub fn deny_request(&self, request: &GrantQuestion) {
         let members = self.cluster.local_status().members;
-        if let Some(member) = members.iter().find(|member| member.name == question.machine) {
-            let (node, by, access) = (member.id, question.by.clone(), question.access);
-            self.requests.refuse(AccessRequest { node, by, access });
+        if let Some(member) = members.iter().find(|member| member.name == request.machine) {
+            let (node, by, access) = (member.id, request.by.clone(), request.access);
+            self.requests.deny(AccessRequest { node, by, access });
         }
     }
 }

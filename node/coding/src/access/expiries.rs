@@ -11,20 +11,21 @@ use nexus_rt::state_file::StateFile;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
-use super::permissions::ALL;
-use crate::json_file::Persisted;
+use super::permissions::EVERYBODY;
+use crate::persisted::Persisted;
 
 /// The expiries that are not in the log, by grantee: a node id, a person, or all.
 #[derive(Debug)]
 pub(crate) struct LocalExpiries {
-    pub(crate) all: Persisted<BTreeMap<String, Expiry>>,
+    pub(crate) entries: Persisted<BTreeMap<String, Expiry>>,
     /// Set from finding a damaged file until the grants it may have limited are revoked.
     pub(crate) is_lost: AtomicBool,
     /// Keeps `is_lost` across a restart.
     pub(crate) lost_marker: StateFile,
+    /// Notified when an expiry is stored or removed.
     pub(crate) changed: Notify,
     /// Held while grants change, so that an expiry undoes nothing that came later.
-    pub(crate) changing: tokio::sync::Mutex<()>,
+    pub(crate) change_lock: tokio::sync::Mutex<()>,
 }
 
 impl LocalExpiries {
@@ -32,29 +33,29 @@ impl LocalExpiries {
     pub(crate) fn open(folder: &Path) -> Self {
         let lost_marker = StateFile::new(folder.join("lent.lost"));
         let mut is_lost = lost_marker.path().exists();
-        let all = Persisted::open_or_else(folder.join("lent.json"), || {
+        let entries = Persisted::open_or_else(folder.join("lent.json"), || {
             is_lost = true;
             if let Err(error) = lost_marker.save(b"") {
                 tracing::error!("cannot write {}: {error}", lost_marker.path().display());
             }
         });
-        let (is_lost, changing) = (is_lost.into(), tokio::sync::Mutex::default());
-        Self { all, is_lost, lost_marker, changed: Notify::new(), changing }
+        let (is_lost, change_lock) = (is_lost.into(), tokio::sync::Mutex::default());
+        Self { entries, is_lost, lost_marker, changed: Notify::new(), change_lock }
     }
 
     /// Returns the current expiries.
-    pub(crate) fn snapshot(&self) -> Expiries {
-        Expiries((!self.is_lost.load(Ordering::SeqCst)).then(|| self.all.read().clone()))
+    pub(crate) fn snapshot(&self) -> ExpirySnapshot {
+        ExpirySnapshot((!self.is_lost.load(Ordering::SeqCst)).then(|| self.entries.read().clone()))
     }
 
     /// Stores or removes an expiry; nothing changes if the file cannot be written.
-    pub(crate) fn set(&self, who: &Who, loan: Option<Expiry>) -> Result<(), ApiError> {
-        if loan.is_none() && self.get(who).is_none() {
+    pub(crate) fn set(&self, who: &Who, expiry: Option<Expiry>) -> Result<(), ApiError> {
+        if expiry.is_none() && self.get(who).is_none() {
             return Ok(());
         }
-        self.all.try_change(|all| {
-            all.remove(&key(who));
-            all.extend(loan.map(|loan| (key(who), loan)));
+        self.entries.try_update(|entries| {
+            entries.remove(&grantee_key(who));
+            entries.extend(expiry.map(|expiry| (grantee_key(who), expiry)));
             Ok(())
         })?;
         self.changed.notify_one();
@@ -62,40 +63,42 @@ impl LocalExpiries {
     }
 
     pub(crate) fn get(&self, who: &Who) -> Option<Expiry> {
-        self.all.read().get(&key(who)).cloned()
+        self.entries.read().get(&grantee_key(who)).cloned()
     }
 }
 
 /// The expiries at one moment; `None` if they are lost.
-pub(crate) struct Expiries(Option<BTreeMap<String, Expiry>>);
+pub(crate) struct ExpirySnapshot(Option<BTreeMap<String, Expiry>>);
 
-impl Expiries {
+impl ExpirySnapshot {
     /// Returns the current terms and the expiry of a grant that is permanent in the log.
     pub(crate) fn apply(&self, who: &Who, logged: Terms, now: u64) -> (Terms, Option<u64>) {
-        match self.0.as_ref().map(|all| all.get(&key(who))) {
+        match self.0.as_ref().map(|entries| entries.get(&grantee_key(who))) {
             None => (Terms::default(), None),
             Some(None) => (logged, None),
-            Some(Some(loan)) if loan.until <= now => (loan.before(), None),
-            Some(Some(loan)) => (logged, Some(loan.until)),
+            Some(Some(expiry)) if expiry.until <= now => (expiry.previous_terms(), None),
+            Some(Some(expiry)) => (logged, Some(expiry.until)),
         }
     }
 }
 
+/// The expiry of a temporary grant.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Expiry {
     /// The expiry time, in milliseconds since 1970.
     pub(crate) until: u64,
     /// The previous permissions, which apply again after the expiry.
-    pub(crate) before: Option<Before>,
+    #[serde(rename = "before")]
+    pub(crate) previous: Option<PreviousTerms>,
     /// The person who made the grant.
     pub(crate) by: String,
 }
 
 impl Expiry {
-    pub(crate) fn before(&self) -> Terms {
-        match self.before.clone() {
-            Some(Before::Level(access)) => access.into(),
-            Some(Before::Terms(terms)) => terms,
+    pub(crate) fn previous_terms(&self) -> Terms {
+        match self.previous.clone() {
+            Some(PreviousTerms::Level(access)) => access.into(),
+            Some(PreviousTerms::Terms(terms)) => terms,
             None => Terms::default(),
         }
     }
@@ -103,15 +106,16 @@ impl Expiry {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(untagged)]
-pub(crate) enum Before {
+pub(crate) enum PreviousTerms {
     /// The format of nexus 0.3 and 0.4.
     Level(Access),
     Terms(Terms),
 }
 
-pub(crate) fn key(who: &Who) -> String {
+/// Returns a grantee's key in the file.
+pub(crate) fn grantee_key(who: &Who) -> String {
     match who {
-        Who::Everybody => ALL.to_owned(),
+        Who::Everybody => EVERYBODY.to_owned(),
         Who::Member(node) => node.to_string(),
         Who::Person(person) => person.clone(),
         Who::PersonAt(person, node) => format!("{person}/{node}"),
@@ -122,23 +126,23 @@ pub(crate) fn key(who: &Who) -> String {
 ///
 /// The first is safe whether or not the write commits: it extends no temporary grant and restores
 /// no revoked permission.
-pub(crate) fn loans(
+pub(crate) fn expiries_for_write(
     earlier: Option<&Expiry>,
     in_log: Option<Terms>,
     (terms, until): (&Terms, Option<u64>),
     by: &str,
 ) -> (Option<Expiry>, Option<Expiry>) {
-    let loan = |until, before: Option<Terms>| Expiry {
+    let expiry = |until, previous: Option<Terms>| Expiry {
         until,
-        before: before.map(Before::Terms),
+        previous: previous.map(PreviousTerms::Terms),
         by: by.to_owned(),
     };
     let Some(until) = until else {
-        return (earlier.map(|earlier| loan(earlier.until, Some(terms.clone()))), None);
+        return (earlier.map(|earlier| expiry(earlier.until, Some(terms.clone()))), None);
     };
-    let before = earlier.map(Expiry::before).or(in_log);
+    let previous = earlier.map(Expiry::previous_terms).or(in_log);
     let sooner = earlier.map_or(until, |earlier| earlier.until.min(until));
-    (Some(loan(sooner, before.clone())), Some(loan(until, before)))
+    (Some(expiry(sooner, previous.clone())), Some(expiry(until, previous)))
 }
 
 #[cfg(test)]
@@ -148,23 +152,23 @@ mod tests {
     #[test]
     fn expiry_survives_a_restart_and_takes_effect() {
         let folder = tempfile::tempdir().unwrap();
-        let before = Terms { folders: vec!["/srv".into()], ..Access::Send.into() };
-        let loan = |until| {
-            let before = Some(Before::Terms(before.clone()));
-            Some(Expiry { until, before, by: "person:anna".to_owned() })
+        let previous = Terms { folders: vec!["/srv".into()], ..Access::Send.into() };
+        let expiry = |until| {
+            let previous = Some(PreviousTerms::Terms(previous.clone()));
+            Some(Expiry { until, previous, by: "person:anna".to_owned() })
         };
-        let guests = [Who::Member(1), Who::Person("person:ben".into()), Who::Everybody];
+        let grantees = [Who::Member(1), Who::Person("person:ben".into()), Who::Everybody];
         let expiries = LocalExpiries::open(folder.path());
-        for (who, until) in guests.iter().zip([50, 55, 70]) {
-            expiries.set(who, loan(until)).unwrap();
+        for (who, until) in grantees.iter().zip([50, 55, 70]) {
+            expiries.set(who, expiry(until)).unwrap();
         }
         let (expiries, steer) = (LocalExpiries::open(folder.path()), Terms::from(Access::Steer));
         let at = |expiries: &LocalExpiries, now| {
-            expiries.snapshot().apply(&guests[0], steer.clone(), now)
+            expiries.snapshot().apply(&grantees[0], steer.clone(), now)
         };
         assert_eq!(at(&expiries, 49), (steer.clone(), Some(50)));
-        assert_eq!(at(&expiries, 50), (before.clone(), None));
-        expiries.set(&guests[0], None).unwrap();
+        assert_eq!(at(&expiries, 50), (previous.clone(), None));
+        expiries.set(&grantees[0], None).unwrap();
         assert_eq!(at(&LocalExpiries::open(folder.path()), 50), (steer.clone(), None));
         std::fs::write(folder.path().join("lent.json"), "{").unwrap();
         for _start in 0..2 {
@@ -175,16 +179,18 @@ mod tests {
     #[test]
     fn uncertain_write_neither_extends_nor_restores_a_grant() {
         let (read, steer) = (Terms::from(Access::Read), Terms::from(Access::Steer));
-        let shown = |(meanwhile, afterwards): (Option<Expiry>, Option<Expiry>)| {
-            [meanwhile, afterwards].map(|loan| loan.map(|loan| (loan.until, loan.before())))
+        let shown = |(during, afterwards): (Option<Expiry>, Option<Expiry>)| {
+            [during, afterwards]
+                .map(|expiry| expiry.map(|expiry| (expiry.until, expiry.previous_terms())))
         };
-        let (_, hour) = loans(None, Some(read.clone()), (&steer, Some(60)), "anna");
-        let next =
-            |terms, until| shown(loans(hour.as_ref(), Some(steer.clone()), (terms, until), "anna"));
+        let (_, hour) = expiries_for_write(None, Some(read.clone()), (&steer, Some(60)), "anna");
+        let next = |terms, until| {
+            shown(expiries_for_write(hour.as_ref(), Some(steer.clone()), (terms, until), "anna"))
+        };
         assert_eq!(next(&read, Some(900)), [Some((60, read.clone())), Some((900, read.clone()))]);
         let nothing = Terms::default();
         assert_eq!(next(&nothing, None), [Some((60, Terms::default())), None]);
-        assert_eq!(shown(loans(None, None, (&steer, None), "anna")), [None, None]);
+        assert_eq!(shown(expiries_for_write(None, None, (&steer, None), "anna")), [None, None]);
     }
 
     #[test]

@@ -10,9 +10,9 @@ use nexus_domain::command::agents::Right;
 
 /// All grants that apply to a caller: to its machine, to the person, and to everybody.
 #[derive(Debug, Clone, Default)]
-pub struct Rights(pub(crate) Vec<Terms>);
+pub struct Permissions(pub(crate) Vec<Terms>);
 
-impl Rights {
+impl Permissions {
     /// Returns the permissions of callers on this machine.
     pub fn all() -> Self {
         Self(vec![Access::Steer.into()])
@@ -24,39 +24,39 @@ impl Rights {
     }
 
     /// Returns whether a permission covers all agents and all folders.
-    pub(crate) fn has_everywhere(&self, access: Access) -> bool {
+    pub(crate) fn has_unscoped(&self, access: Access) -> bool {
         self.0.iter().any(|terms| terms.has(access) && !terms.is_limited())
     }
 
     /// Returns whether a permission covers an agent in a folder, after resolving symlinks.
     pub fn covers(&self, access: Access, agent: AgentKind, folder: &str) -> bool {
-        if self.has_everywhere(access) {
+        if self.has_unscoped(access) {
             return true;
         }
-        let whole = Some(Path::new(folder)).filter(|folder| folder.is_absolute());
-        let real = whole.and_then(|folder| folder.canonicalize().ok());
-        self.of(access, agent).any(|terms| terms.is_in(real.as_deref()))
+        let absolute = Some(Path::new(folder)).filter(|folder| folder.is_absolute());
+        let real = absolute.and_then(|folder| folder.canonicalize().ok());
+        self.matching(access, agent).any(|terms| terms.is_in(real.as_deref()))
     }
 
     /// Returns the folders to which a permission is limited for an agent; empty if unlimited.
-    pub(crate) fn roots(&self, access: Access, agent: AgentKind) -> Vec<PathBuf> {
-        if self.of(access, agent).any(|terms| terms.folders.is_empty()) {
+    pub(crate) fn allowed_folders(&self, access: Access, agent: AgentKind) -> Vec<PathBuf> {
+        if self.matching(access, agent).any(|terms| terms.folders.is_empty()) {
             return Vec::new();
         }
-        self.of(access, agent).flat_map(|terms| &terms.folders).map(PathBuf::from).collect()
+        self.matching(access, agent).flat_map(|terms| &terms.folders).map(PathBuf::from).collect()
     }
 
     /// Returns whether any grant differs from plain, unscoped read access.
-    pub(crate) fn are_chosen(&self) -> bool {
+    pub(crate) fn are_customized(&self) -> bool {
         self.0.iter().any(|terms| *terms != Terms::from(Access::Read))
     }
 
-    fn of(&self, access: Access, agent: AgentKind) -> impl Iterator<Item = &Terms> {
+    fn matching(&self, access: Access, agent: AgentKind) -> impl Iterator<Item = &Terms> {
         self.0.iter().filter(move |terms| terms.has(access) && terms.is_for(agent))
     }
 }
 
-impl fmt::Display for Rights {
+impl fmt::Display for Permissions {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let all: Vec<_> = self.0.iter().map(Terms::to_string).collect();
         formatter.write_str(&all.join("; "))
@@ -64,7 +64,7 @@ impl fmt::Display for Rights {
 }
 
 /// Returns the permission that a run in this permission mode needs.
-pub(crate) fn needed_for(freedom: Freedom) -> Access {
+pub(crate) fn required_for(freedom: Freedom) -> Access {
     match freedom {
         Freedom::ReadOnly | Freedom::Edit => Access::Send,
         Freedom::Full => Access::Full,
@@ -72,10 +72,10 @@ pub(crate) fn needed_for(freedom: Freedom) -> Access {
 }
 
 /// The grantee name that matches everybody.
-pub(crate) const ALL: &str = "all";
+pub(crate) const EVERYBODY: &str = "all";
 
 /// Maps each permission to its representation in the log.
-pub(crate) const RIGHTS: [(Access, Right); 6] = [
+pub(crate) const LOG_RIGHTS: [(Access, Right); 6] = [
     (Access::Read, Right::Read),
     (Access::Send, Right::Send),
     (Access::Stop, Right::Stop),
@@ -85,8 +85,8 @@ pub(crate) const RIGHTS: [(Access, Right); 6] = [
 ];
 
 /// Converts terms from their representation in the log.
-pub(crate) fn of_log(terms: &logged::Terms) -> Terms {
-    let rights = RIGHTS.into_iter().filter(|(_, right)| terms.rights.contains(right));
+pub(crate) fn terms_from_log(terms: &logged::Terms) -> Terms {
+    let rights = LOG_RIGHTS.into_iter().filter(|(_, right)| terms.rights.contains(right));
     let agents = terms.agents.iter().filter_map(|agent| agent.parse().ok()).collect();
     let read = Terms {
         rights: rights.map(|(access, _)| access).collect(),
@@ -115,16 +115,22 @@ mod tests {
         std::os::unix::fs::symlink(path("shop"), path("in")).unwrap();
         let in_shop = Terms { folders: vec![path("shop")], ..Access::Send.into() };
         let of_codex = Terms { agents: [Codex].into(), ..Access::Read.into() };
-        let rights = Rights(vec![in_shop, of_codex]);
-        let sends = |name| rights.covers(Access::Send, Claude, &path(name));
+        let permissions = Permissions(vec![in_shop, of_codex]);
+        let sends = |name| permissions.covers(Access::Send, Claude, &path(name));
         assert!(sends("shop/cart") && sends("in/cart"));
         assert!(!sends("private") && !sends("shop/out") && !sends("shop/../private"));
-        assert!(!sends("shop/gone") && !rights.covers(Access::Send, Claude, ""));
-        assert!(rights.covers(Access::Read, Codex, "gone"));
-        assert!(!rights.covers(Access::Read, Claude, &path("shop")));
-        assert!(!rights.covers(Access::Stop, Codex, &path("shop")));
-        assert_eq!(rights.roots(Access::Send, Codex), [top.join("shop")]);
-        assert!(rights.roots(Access::Read, Codex).is_empty() && rights.are_chosen());
-        assert!(!rights.has_everywhere(Access::Read) && Rights::all().has_everywhere(Access::Full));
+        assert!(!sends("shop/gone") && !permissions.covers(Access::Send, Claude, ""));
+        assert!(permissions.covers(Access::Read, Codex, "gone"));
+        assert!(!permissions.covers(Access::Read, Claude, &path("shop")));
+        assert!(!permissions.covers(Access::Stop, Codex, &path("shop")));
+        assert_eq!(permissions.allowed_folders(Access::Send, Codex), [top.join("shop")]);
+        assert!(
+            permissions.allowed_folders(Access::Read, Codex).is_empty()
+                && permissions.are_customized()
+        );
+        assert!(
+            !permissions.has_unscoped(Access::Read)
+                && Permissions::all().has_unscoped(Access::Full)
+        );
     }
 }

@@ -10,15 +10,15 @@ use nexus_domain::command::agents::Who;
 use tokio::time::Instant;
 
 /// The time for which a request stays pending after its last repeat.
-const ASKS: Duration = Duration::from_secs(120);
+const PENDING_TTL: Duration = Duration::from_secs(120);
 /// The time for which a denial suppresses the same request.
-const NO: Duration = Duration::from_secs(600);
+const DENIAL_TTL: Duration = Duration::from_secs(600);
 /// Maximum number of requests. Further callers are refused without raising one.
-const QUESTIONS_MAX: usize = 50;
+const REQUESTS_MAX: usize = 50;
 
 /// Pending and denied access requests.
 #[derive(Debug, Default)]
-pub(crate) struct AccessRequests(Mutex<BTreeMap<AccessRequest, Word>>);
+pub(crate) struct AccessRequests(Mutex<BTreeMap<AccessRequest, RequestState>>);
 
 /// A caller's request for one permission.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,43 +30,47 @@ pub(crate) struct AccessRequest {
 
 /// The state of a request: pending or denied, and its expiry.
 #[derive(Debug, Clone, Copy)]
-struct Word {
-    is_no: bool,
+struct RequestState {
+    is_denied: bool,
     until: Instant,
 }
 
 impl AccessRequests {
-    /// Returns whether a request was denied. If not, and `insists` is set, raises or renews it.
-    pub(crate) fn is_refused(&self, request: &AccessRequest, insists: bool) -> bool {
-        let mut asked = nexus_rt::lock(&self.0);
+    /// Returns whether a request was denied. If not, raises or renews it if `may_raise` is set.
+    pub(crate) fn is_denied_or_raise(&self, request: &AccessRequest, may_raise: bool) -> bool {
+        let mut requests = nexus_rt::lock(&self.0);
         let now = Instant::now();
-        asked.retain(|_, word| word.until > now);
-        if let Some(word) = asked.get_mut(request) {
-            if !word.is_no && insists {
-                word.until = now + ASKS;
+        requests.retain(|_, state| state.until > now);
+        if let Some(state) = requests.get_mut(request) {
+            if !state.is_denied && may_raise {
+                state.until = now + PENDING_TTL;
             }
-            return word.is_no;
+            return state.is_denied;
         }
-        if insists && asked.len() < QUESTIONS_MAX {
-            asked.insert(request.clone(), Word { is_no: false, until: now + ASKS });
+        if may_raise && requests.len() < REQUESTS_MAX {
+            requests.insert(
+                request.clone(),
+                RequestState { is_denied: false, until: now + PENDING_TTL },
+            );
         }
         false
     }
 
     /// Returns the pending requests.
-    pub(crate) fn open(&self) -> Vec<AccessRequest> {
-        let (asked, now) = (nexus_rt::lock(&self.0), Instant::now());
-        let open = asked.iter().filter(|(_, word)| !word.is_no && word.until > now);
-        open.map(|(request, _)| request.clone()).collect()
+    pub(crate) fn pending(&self) -> Vec<AccessRequest> {
+        let (requests, now) = (nexus_rt::lock(&self.0), Instant::now());
+        let pending = requests.iter().filter(|(_, state)| !state.is_denied && state.until > now);
+        pending.map(|(request, _)| request.clone()).collect()
     }
 
     /// Denies a request for a limited time.
-    pub(crate) fn refuse(&self, request: AccessRequest) {
-        nexus_rt::lock(&self.0).insert(request, Word { is_no: true, until: Instant::now() + NO });
+    pub(crate) fn deny(&self, request: AccessRequest) {
+        nexus_rt::lock(&self.0)
+            .insert(request, RequestState { is_denied: true, until: Instant::now() + DENIAL_TTL });
     }
 
     /// Removes the requests of a grantee whose permissions have changed.
-    pub(crate) fn forget(&self, who: &Who) {
+    pub(crate) fn remove_for(&self, who: &Who) {
         let concerns = |request: &AccessRequest| match who {
             Who::Everybody => true,
             Who::Member(node) => request.node == *node,
@@ -83,19 +87,19 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_question_without_an_answer_goes_and_a_no_lasts_longer() {
+    async fn pending_request_expires_sooner_than_a_denial() {
         let (requests, second) = (AccessRequests::default(), Duration::from_secs(1));
         let request = AccessRequest { node: 2, by: "person:anna".into(), access: Access::Read };
-        assert!(!requests.is_refused(&request, false) && requests.open().is_empty());
-        assert!(!requests.is_refused(&request, true));
+        assert!(!requests.is_denied_or_raise(&request, false) && requests.pending().is_empty());
+        assert!(!requests.is_denied_or_raise(&request, true));
         advance(second * 119).await;
-        assert_eq!(requests.open(), std::slice::from_ref(&request));
+        assert_eq!(requests.pending(), std::slice::from_ref(&request));
         advance(second).await;
-        assert!(requests.open().is_empty());
-        requests.refuse(request.clone());
+        assert!(requests.pending().is_empty());
+        requests.deny(request.clone());
         advance(second * 599).await;
-        assert!(requests.is_refused(&request, true) && requests.open().is_empty());
+        assert!(requests.is_denied_or_raise(&request, true) && requests.pending().is_empty());
         advance(second).await;
-        assert!(!requests.is_refused(&request, true) && requests.open().len() == 1);
+        assert!(!requests.is_denied_or_raise(&request, true) && requests.pending().len() == 1);
     }
 }

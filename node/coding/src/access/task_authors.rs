@@ -26,7 +26,7 @@ struct Prompt {
 
 impl TaskAuthors {
     /// Records the author of a prompt that is about to be sent.
-    pub(crate) fn expect(&self, text: &str, author: &str) {
+    pub(crate) fn register(&self, text: &str, author: &str) {
         let sha256 = HEXLOWER.encode(&Sha256::digest(text.as_bytes()));
         let mut prompts = nexus_rt::lock(&self.0);
         prompts.push_front(Prompt { sha256, author: author.to_owned(), run: None });
@@ -34,7 +34,7 @@ impl TaskAuthors {
     }
 
     /// Returns whether a prompt is that of a task which has no run yet.
-    pub(crate) fn is_expected(&self, text: &str) -> bool {
+    pub(crate) fn is_pending(&self, text: &str) -> bool {
         let sha256 = HEXLOWER.encode(&Sha256::digest(text.as_bytes()));
         nexus_rt::lock(&self.0).iter().any(|prompt| prompt.run.is_none() && prompt.sha256 == sha256)
     }

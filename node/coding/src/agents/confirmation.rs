@@ -18,121 +18,129 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use super::Agents;
-use crate::approvals::prompts::HumanAnswers;
-use crate::sessions::ids::session;
+use crate::approvals::prompts::PromptForwarder;
+use crate::sessions::ids::parse_session_key;
 
 /// The timeout for a person's answer.
-const STANDS: Duration = Duration::from_secs(600);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(600);
 /// The time for which an outcome is kept, counted from the request.
-const KEPT: Duration = Duration::from_secs(1_200);
+const OUTCOME_TTL: Duration = Duration::from_secs(1_200);
 /// The time for which a tool call waits for the outcome.
-const WAIT: Duration = Duration::from_secs(8);
+const CALL_TIMEOUT: Duration = Duration::from_secs(8);
 /// Maximum number of pending and answered confirmations. Further calls are refused.
-const KEPT_MAX: usize = 32;
+const CONFIRMATIONS_MAX: usize = 32;
 
-const NOT_YET: &str = "Not done yet: a person is asked under \"Needs you\" for ten minutes, and it \
-                       is done when they say yes. The same call again says what has come of it.";
+const PENDING_NOTE: &str = "Not done yet: a person is asked under \"Needs you\" for ten minutes, \
+                            and it is done when they say yes. The same call again says what has \
+                            come of it.";
 
 type Outcome = Result<CodingAgentsOutput, ApiError>;
 
 /// Confirmations, keyed by the text shown to the person.
 #[derive(Debug, Default)]
-pub(crate) struct Consents(Mutex<BTreeMap<String, Consent>>);
+pub(crate) struct Confirmations(Mutex<BTreeMap<String, Confirmation>>);
 
 #[derive(Debug)]
-struct Consent {
-    asked: Instant,
+struct Confirmation {
+    requested_at: Instant,
     outcome: watch::Receiver<Option<Outcome>>,
     /// The request id of the call that received the outcome. Any other call is a new request.
-    told: Option<Option<String>>,
+    delivered_to: Option<Option<String>>,
 }
 
 impl Agents {
     /// Executes a tool call, after a person's confirmation if the settings require one.
-    pub(crate) async fn act_with_consent(
+    pub(crate) async fn execute_confirmed(
         self: &Arc<Self>,
         by: &str,
-        request: Option<&str>,
+        request_id: Option<&str>,
         input: CodingAgentsInput,
     ) -> Outcome {
-        let words = sentence(by, &input, &self.peers.name());
-        let Some((consents, words)) = self.consents.as_ref().zip(words) else {
-            return super::tool::act(self, by, request, input).await;
+        let description = describe_call(by, &input, &self.peers.own_name());
+        let Some((confirmations, description)) = self.confirmations.as_ref().zip(description)
+        else {
+            return super::tool::execute_action(self, by, request_id, input).await;
         };
         let action = input.action;
-        let is_same = |consent: &Consent| {
-            consent.told.as_ref().is_none_or(|told| request.is_some() && told.as_deref() == request)
+        let is_same = |confirmation: &Confirmation| {
+            confirmation.delivered_to.as_ref().is_none_or(|delivered_to| {
+                request_id.is_some() && delivered_to.as_deref() == request_id
+            })
         };
         let mut outcome = {
-            let mut all = nexus_rt::lock(&consents.0);
-            all.retain(|known, it| it.asked.elapsed() < KEPT && (*known != words || is_same(it)));
-            if all.len() >= KEPT_MAX && !all.contains_key(&words) {
+            let mut all = nexus_rt::lock(&confirmations.0);
+            all.retain(|known, it| {
+                it.requested_at.elapsed() < OUTCOME_TTL && (*known != description || is_same(it))
+            });
+            if all.len() >= CONFIRMATIONS_MAX && !all.contains_key(&description) {
                 let text = "people were asked too much in the last minutes: try again later";
                 return Err(ApiError::busy(text));
             }
-            let ask = || self.ask_people(by, request, input, &words);
-            all.entry(words.clone()).or_insert_with(ask).outcome.clone()
+            let ask = || self.request_confirmation(by, request_id, input, &description);
+            all.entry(description.clone()).or_insert_with(ask).outcome.clone()
         };
-        let came = timeout(WAIT, outcome.wait_for(Option::is_some)).await;
-        let Some(outcome) = came.ok().and_then(|came| came.ok()?.clone()) else {
+        let waited = timeout(CALL_TIMEOUT, outcome.wait_for(Option::is_some)).await;
+        let Some(outcome) = waited.ok().and_then(|waited| waited.ok()?.clone()) else {
             return Ok(CodingAgentsOutput {
                 action,
-                note: Some(NOT_YET.into()),
+                note: Some(PENDING_NOTE.into()),
                 ..Default::default()
             });
         };
-        if let Some(consent) = nexus_rt::lock(&consents.0).get_mut(&words) {
-            consent.told = Some(request.map(str::to_owned));
+        if let Some(confirmation) = nexus_rt::lock(&confirmations.0).get_mut(&description) {
+            confirmation.delivered_to = Some(request_id.map(str::to_owned));
         }
         outcome
     }
 
-    fn ask_people(
+    fn request_confirmation(
         self: &Arc<Self>,
         by: &str,
-        request: Option<&str>,
+        request_id: Option<&str>,
         input: CodingAgentsInput,
-        words: &str,
-    ) -> Consent {
+        description: &str,
+    ) -> Confirmation {
         // Show the approval under the calling session, if the caller is a session.
-        let (agent, session_id) = session(by).unwrap_or_else(|| {
+        let (agent, session_id) = parse_session_key(by).unwrap_or_else(|| {
             (input.agent.unwrap_or_else(nexus_vendors::default_agent), by.to_owned())
         });
-        let (tool, wish) = (CodingAgents::NAME.to_owned(), json!({"command": words}));
-        let asked = Asked { agent, session_id, folder: PathBuf::new(), tool, input: wish };
-        let asking = HumanAnswers(Arc::downgrade(&self.approvals)).answer(asked);
-        let (agents, by, request) = (Arc::clone(self), by.to_owned(), request.map(str::to_owned));
+        let (tool, shown_input) = (CodingAgents::NAME.to_owned(), json!({"command": description}));
+        let asked = Asked { agent, session_id, folder: PathBuf::new(), tool, input: shown_input };
+        let answer = PromptForwarder(Arc::downgrade(&self.approvals)).answer(asked);
+        let (agents, by, request_id) =
+            (Arc::clone(self), by.to_owned(), request_id.map(str::to_owned));
         let work = async move {
-            let why = match timeout(STANDS, asking).await {
+            let why = match timeout(ANSWER_TIMEOUT, answer).await {
                 Ok(Decision::Allow(_)) => {
-                    return super::tool::act(&agents, &by, request.as_deref(), input).await;
+                    return super::tool::execute_action(&agents, &by, request_id.as_deref(), input)
+                        .await;
                 }
                 Ok(Decision::Deny(why)) => why,
                 Err(_elapsed) => "nobody has allowed this in time, and nothing was done".to_owned(),
             };
             Err(ApiError::because(Reason::NotAllowed, why))
         };
-        let ((tell, outcome), token) = (watch::channel(None), self.jobs.token());
-        self.jobs.spawn("coding consent", async move {
-            tell.send_replace(Box::pin(token.run_until_cancelled(work)).await);
+        let ((sender, outcome), token) = (watch::channel(None), self.jobs.token());
+        self.jobs.spawn("coding confirmation", async move {
+            sender.send_replace(Box::pin(token.run_until_cancelled(work)).await);
         });
-        Consent { asked: Instant::now(), outcome, told: None }
+        Confirmation { requested_at: Instant::now(), outcome, delivered_to: None }
     }
 }
 
 /// Describes a call for confirmation; `None` for reads. Different calls get different texts.
-fn sentence(by: &str, input: &CodingAgentsInput, here: &str) -> Option<String> {
+fn describe_call(by: &str, input: &CodingAgentsInput, here: &str) -> Option<String> {
     let given = |text: &Option<String>| text.clone().filter(|text| !text.is_empty());
     let machine = given(&input.device);
     match input.action {
         Action::Send => {
-            let chat = given(&input.session_id).map(|id| format!("session {id:?}"));
+            let session = given(&input.session_id).map(|id| format!("session {id:?}"));
             let folder = given(&input.workspace).map(|folder| format!(" in {folder:?}"));
             Some(format!(
                 "{by} wants to tell {} on {}, in {}{}: {:?}",
                 input.agent?,
                 machine.as_deref().unwrap_or(here).escape_debug(),
-                chat.as_deref().unwrap_or("a new session"),
+                session.as_deref().unwrap_or("a new session"),
                 folder.unwrap_or_default(),
                 input.text.as_deref()?
             ))

@@ -11,92 +11,95 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
 use super::Agents;
-use crate::protocol::Question;
+use crate::protocol::AgentRequest;
 use crate::runs::remote::RemoteRun;
 
 /// The number of messages buffered for a slow reader before backpressure applies.
-const WAITING_MAX: usize = 64;
+const BUFFERED_MAX: usize = 64;
 /// The number of most recent runs to follow.
-const RUNS: usize = 50;
+const FOLLOWED_RUNS_MAX: usize = 50;
 /// The delay before retrying an offline machine.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 impl Agents {
     /// Streams run events until the receiver is dropped.
     pub fn events(self: &Arc<Self>) -> mpsc::Receiver<Value> {
-        let (sender, receiver) = mpsc::channel(WAITING_MAX);
+        let (sender, receiver) = mpsc::channel(BUFFERED_MAX);
         let (agents, token) = (Arc::clone(self), self.jobs.token());
         self.jobs.spawn("coding events", async move {
-            token.run_until_cancelled(agents.tell(sender)).await;
+            token.run_until_cancelled(agents.stream_all(sender)).await;
         });
         receiver
     }
 
-    async fn tell(self: Arc<Self>, sender: mpsc::Sender<Value>) {
-        let (mut changes, mut sent) = (self.runs.changes(), self.remote_runs.sent.subscribe());
+    async fn stream_all(self: Arc<Self>, sender: mpsc::Sender<Value>) {
+        let (mut changes, mut remote) = (self.runs.changes(), self.remote_runs.records.subscribe());
         let mut known = BTreeSet::new();
         // For runs that predate the reader, only later events are sent.
         let mut is_new = false;
         loop {
             let own = |run: Run| RemoteRun { machine: String::new(), by: run.by.clone(), run };
-            let mut runs: Vec<_> = self.runs.list(RUNS).into_iter().map(own).collect();
-            runs.extend(sent.borrow_and_update().iter().take(RUNS).cloned());
+            let mut runs: Vec<_> = self.runs.list(FOLLOWED_RUNS_MAX).into_iter().map(own).collect();
+            runs.extend(remote.borrow_and_update().iter().take(FOLLOWED_RUNS_MAX).cloned());
             known.retain(|known| runs.iter().any(|run| run.run.id == *known));
             for run in runs.into_iter().filter(|run| known.insert(run.run.id.clone())) {
                 let (agents, sender, token) =
                     (Arc::clone(&self), sender.clone(), self.jobs.token());
                 self.jobs.spawn("coding run", async move {
-                    token.run_until_cancelled(agents.tell_run(run, is_new, sender)).await;
+                    token.run_until_cancelled(agents.stream_run(run, is_new, sender)).await;
                 });
             }
             is_new = true;
             tokio::select! {
                 changed = changes.changed() => if changed.is_err() { return },
-                _ = sent.changed() => {}
+                _ = remote.changed() => {}
                 () = sender.closed() => return,
             }
         }
     }
 
     /// Streams one run; `None` if the stream ends before the run does.
-    async fn tell_run(
+    async fn stream_run(
         self: Arc<Self>,
-        of: RemoteRun,
+        record: RemoteRun,
         is_new: bool,
         sender: mpsc::Sender<Value>,
     ) -> Option<()> {
-        let run = self.next_of(&of, None, &sender).await?.run;
+        let run = self.poll_run(&record, None, &sender).await?.run;
         if !is_new && run.ended_at.is_some() {
             return Some(());
         }
         sender.send(message(&run, None, true)).await.ok()?;
         let mut after = if is_new { 0 } else { run.seq };
         loop {
-            let Followed { run, events } = self.next_of(&of, Some(after), &sender).await?;
+            let Followed { run, events } = self.poll_run(&record, Some(after), &sender).await?;
             if events.is_empty() && run.ended_at.is_some() {
                 return sender.send(message(&run, None, true)).await.ok();
             }
             for event in events {
                 after = event.seq;
-                let is_mark = !matches!(event.kind, RunEventKind::Text | RunEventKind::Tool);
+                let is_boundary = !matches!(event.kind, RunEventKind::Text | RunEventKind::Tool);
                 let event = serde_json::to_value(&event).unwrap_or_default();
-                sender.send(message(&run, Some(event), is_mark)).await.ok()?;
+                sender.send(message(&run, Some(event), is_boundary)).await.ok()?;
             }
         }
     }
 
     /// Polls a run, retrying while its machine is offline; `None` if refused or the reader is gone.
-    async fn next_of(
+    async fn poll_run(
         self: &Arc<Self>,
-        of: &RemoteRun,
+        record: &RemoteRun,
         after: Option<u64>,
         sender: &mpsc::Sender<Value>,
     ) -> Option<Followed> {
         while !sender.is_closed() {
-            let question = Question::Run { id: of.run.id.clone(), after };
-            match self.put::<Followed>(&of.by, Some(&of.machine), question, false).await {
+            let request = AgentRequest::Run { id: record.run.id.clone(), after };
+            match self
+                .send_request::<Followed>(&record.by, Some(&record.machine), request, false)
+                .await
+            {
                 Ok(mut found) => {
-                    found.run.device = Some(of.machine.clone()).filter(|name| !name.is_empty());
+                    found.run.device = Some(record.machine.clone()).filter(|name| !name.is_empty());
                     return Some(found);
                 }
                 Err(error) if error.is(Reason::DeviceOffline) => {

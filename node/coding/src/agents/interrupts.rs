@@ -15,9 +15,9 @@ impl Agents {
         requester: Requester<'_>,
         (agent, id): (AgentKind, &str),
     ) -> Result<Stopped, ApiError> {
-        let stopped = self.terminals.is_working(agent, id).await?;
+        let stopped = self.terminals.has_active_turn(agent, id).await?;
         if stopped && !self.runs.interrupt(agent, id).await {
-            self.terminals.state.halt(id, requester.by);
+            self.terminals.state.record_interrupt(id, requester.by);
             self.approvals.dialogs.wake();
             terminals::end_commands(&self.sessions, agent, id).await;
         }

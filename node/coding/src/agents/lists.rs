@@ -18,18 +18,18 @@ use nexus_raft::MemberStatus;
 
 use super::Agents;
 use crate::access::audit;
-use crate::peers::{ANSWER_LIMIT, called};
-use crate::protocol::{Asked, Question, Requester, Wanted};
+use crate::peers::{REQUEST_TIMEOUT, find_member};
+use crate::protocol::{AgentRequest, RequestEnvelope, Requester, SessionFilter};
 use crate::runs::shared_home;
-use crate::sessions::ids::own_part;
+use crate::sessions::ids::without_prefix;
 
 /// The timeout for each machine in a cluster-wide list.
-const LIST_LIMIT: Duration = Duration::from_secs(3);
+const LIST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Maximum number of cached sessions per machine.
-const KEPT: usize = 200;
+const CACHED_SESSIONS_MAX: usize = 200;
 /// Maximum length of a caller id. Valid ids are shorter.
-const BY_CHARS: usize = 200;
+const CALLER_CHARS_MAX: usize = 200;
 
 /// The last known agents and sessions of each other machine.
 #[derive(Debug, Default)]
@@ -37,22 +37,22 @@ pub(crate) struct ListCache(BTreeMap<NodeId, CachedList>);
 
 #[derive(Debug, Clone, Default)]
 struct CachedList {
-    at: u64,
+    fetched_at: u64,
     view: AgentsView,
     sessions: Vec<Session>,
 }
 
 impl CachedList {
     /// Merges a new response into the cache. The response may cover only some sessions.
-    fn renew(&mut self, now: &Self) {
+    fn merge(&mut self, new: &Self) {
         let is_same =
             |one: &Session, other: &Session| one.agent == other.agent && one.id == other.id;
-        self.sessions.retain(|old| !now.sessions.iter().any(|new| is_same(old, new)));
-        self.sessions.splice(..0, now.sessions.iter().cloned());
-        self.sessions.truncate(KEPT);
+        self.sessions.retain(|old| !new.sessions.iter().any(|fresh| is_same(old, fresh)));
+        self.sessions.splice(..0, new.sessions.iter().cloned());
+        self.sessions.truncate(CACHED_SESSIONS_MAX);
         // Permissions and access requests depend on the caller and the time, so are not cached.
-        let view = AgentsView { may: Vec::new(), requests: Vec::new(), ..now.view.clone() };
-        (self.at, self.view) = (now.at, view);
+        let view = AgentsView { may: Vec::new(), requests: Vec::new(), ..new.view.clone() };
+        (self.fetched_at, self.view) = (new.fetched_at, view);
     }
 }
 
@@ -61,19 +61,19 @@ impl Agents {
     ///
     /// # Errors
     /// If the answer cannot be encoded.
-    pub async fn answer_member(
+    pub async fn answer_peer(
         self: Arc<Self>,
         from: NodeId,
-        asked: Asked,
+        envelope: RequestEnvelope,
     ) -> Result<Bytes, String> {
-        let Asked { by, question, insists } = asked;
+        let RequestEnvelope { by, request, requests_access } = envelope;
         // Limit the caller id, because it is stored and displayed.
-        let by: String = by.chars().take(BY_CHARS).collect();
-        let entry = audit::of_question(&question);
-        let answer = self.answer(Requester { node: from, by: &by, insists }, question).await;
+        let by: String = by.chars().take(CALLER_CHARS_MAX).collect();
+        let entry = audit::request_entry(&request);
+        let answer = self.answer(Requester { node: from, by: &by, requests_access }, request).await;
         if let Some(entry) = entry {
-            let entry = AuditEntry { by, ..audit::answered(entry, &answer) };
-            self.audit.note(entry, self.control.name(from), self.peers.name());
+            let entry = AuditEntry { by, ..audit::with_outcome(entry, &answer) };
+            self.audit.record(entry, self.control.name(from), self.peers.own_name());
         }
         serde_json::to_vec(&answer.map_err(PeerError::from))
             .map(Bytes::from)
@@ -81,30 +81,31 @@ impl Agents {
     }
 
     /// Lists the sessions and agents of all machines, using cached data for offline ones.
-    pub async fn everywhere(self: &Arc<Self>, by: &str, wanted: &Wanted) -> SessionList {
-        self.among(by, wanted, None).await
+    pub async fn list_all(self: &Arc<Self>, by: &str, filter: &SessionFilter) -> SessionList {
+        self.list_sessions(by, filter, None).await
     }
 
-    /// Lists like [`Self::everywhere`], restricted to one machine if `only` names one.
-    pub(crate) async fn among(
+    /// Lists like [`Self::list_all`], restricted to one machine if `only` names one.
+    pub(crate) async fn list_sessions(
         self: &Arc<Self>,
         by: &str,
-        wanted: &Wanted,
+        filter: &SessionFilter,
         only: Option<&str>,
     ) -> SessionList {
         let mut machines = self.peers.machines();
         if let Some(name) = only {
-            machines = called(&machines, name).cloned().into_iter().collect();
+            machines = find_member(&machines, name).cloned().into_iter().collect();
         }
         let ask = |member: MemberStatus| async move {
             let name = Some(member.name.as_str());
-            let overview = Question::Overview { fresh: false };
-            let overview = self.put::<AgentsView>(by, name, overview, false);
-            let sessions = self.sessions_of((by, name, false), wanted);
+            let overview = AgentRequest::Overview { fresh: false };
+            let overview = self.send_request::<AgentsView>(by, name, overview, false);
+            let sessions = self.sessions_of((by, name, false), filter);
             let answers = async { tokio::join!(overview, sessions) };
             // A long list is asked for explicitly, and may have to read many files.
-            let limit = if wanted.limit > KEPT { ANSWER_LIMIT } else { LIST_LIMIT };
-            let said = match tokio::time::timeout(limit, answers).await {
+            let limit =
+                if filter.limit > CACHED_SESSIONS_MAX { REQUEST_TIMEOUT } else { LIST_TIMEOUT };
+            let response = match tokio::time::timeout(limit, answers).await {
                 Ok((Ok(view), Ok(sessions))) => Ok((view, sessions)),
                 // The caller may have permission to send or approve, but not to read.
                 Ok((Ok(view), Err(error))) if error.is(Reason::NotAllowed) => {
@@ -116,68 +117,73 @@ impl Agents {
                     Err(ApiError::because(Reason::DeviceOffline, text))
                 }
             };
-            (member, said)
+            (member, response)
         };
         let mut list = SessionList::default();
-        for (member, said) in join_all(machines.into_iter().map(ask)).await {
-            let said = said.map(|(view, own)| {
+        for (member, response) in join_all(machines.into_iter().map(ask)).await {
+            let response = response.map(|(view, own)| {
                 list.more |= own.more;
                 list.left_out.extend(own.left_out);
                 (view, own.sessions)
             });
-            self.add(&mut list, &member, said, (by, wanted));
+            self.add_machine(&mut list, &member, response, (by, filter));
         }
         let newest_first = |one: &Session, other: &Session| {
             let by_time = other.updated_at.total_cmp(&one.updated_at);
             by_time.then_with(|| (one.agent, &one.id).cmp(&(other.agent, &other.id)))
         };
-        leave_out_moved(&mut list.sessions, |session| session);
-        shared_home::mark(&mut list.sessions, &self.peers.name());
+        remove_moved(&mut list.sessions, |session| session);
+        shared_home::fill_also_on(&mut list.sessions, &self.peers.own_name());
         list.sessions.sort_by(newest_first);
-        list.more |= list.sessions.len() > wanted.limit;
-        list.sessions.truncate(wanted.limit);
+        list.more |= list.sessions.len() > filter.limit;
+        list.sessions.truncate(filter.limit);
         list
     }
 
     /// Adds one machine's response to the list, or its cached data if it is offline.
-    fn add(
+    fn add_machine(
         &self,
         list: &mut SessionList,
         member: &MemberStatus,
-        said: Result<(AgentsView, Vec<Session>), ApiError>,
-        (by, wanted): (&str, &Wanted),
+        response: Result<(AgentsView, Vec<Session>), ApiError>,
+        (by, filter): (&str, &SessionFilter),
     ) {
         let is_own = member.id == self.cluster.node();
-        let mut known = nexus_rt::lock(&self.known);
-        let (said, trouble) = match said {
+        let mut cache = nexus_rt::lock(&self.known);
+        let (response, trouble) = match response {
             Ok((view, sessions)) => {
-                let said = CachedList { at: self.clock.wall_millis(), view, sessions };
+                let response = CachedList { fetched_at: self.clock.wall_millis(), view, sessions };
                 if !is_own {
-                    known.0.entry(member.id).or_default().renew(&said);
+                    cache.0.entry(member.id).or_default().merge(&response);
                 }
-                (said, None)
+                (response, None)
             }
             // Check the permission: another caller may have filled the cache, or it was revoked.
-            Err(error) if error.is(Reason::DeviceOffline) && self.may_see(member.id, by) => {
-                let mut said = known.0.get(&member.id).cloned().unwrap_or_default();
-                let (id, copies) = (wanted.id.as_deref(), &self.copies);
-                let mut kept = copies.kept_for(&member.name, id);
+            Err(error) if error.is(Reason::DeviceOffline) && self.may_read(member.id, by) => {
+                let mut response = cache.0.get(&member.id).cloned().unwrap_or_default();
+                let (id, copies) = (filter.id.as_deref(), &self.copies);
+                let mut copied = copies.sessions_from(&member.name, id);
                 // An agent's id also matches the earlier session that it has left.
-                let is_found = !kept.is_empty() && id.is_some_and(|id| id.contains(':'));
-                said.sessions.retain(|session| !is_found && session.id.starts_with(own_part(id)));
-                kept.retain(|copy| said.sessions.iter().all(|session| session.id != copy.id));
-                said.sessions.extend(kept);
+                let is_found = !copied.is_empty() && id.is_some_and(|id| id.contains(':'));
+                response
+                    .sessions
+                    .retain(|session| !is_found && session.id.starts_with(without_prefix(id)));
+                copied.retain(|copy| response.sessions.iter().all(|session| session.id != copy.id));
+                response.sessions.extend(copied);
                 // The current status is unknown.
-                said.sessions.iter_mut().for_each(|session| session.status = SessionStatus::Idle);
-                (said, Some(error))
+                response
+                    .sessions
+                    .iter_mut()
+                    .for_each(|session| session.status = SessionStatus::Idle);
+                (response, Some(error))
             }
             Err(error) => (CachedList::default(), Some(error)),
         };
         let is_wanted = |session: &Session| {
-            wanted.agent.is_none_or(|agent| agent == session.agent)
-                && wanted.workspace.as_ref().is_none_or(|folder| *folder == session.workspace)
+            filter.agent.is_none_or(|agent| agent == session.agent)
+                && filter.workspace.as_ref().is_none_or(|folder| *folder == session.workspace)
         };
-        list.sessions.extend(said.sessions.into_iter().filter(is_wanted).map(|mut session| {
+        list.sessions.extend(response.sessions.into_iter().filter(is_wanted).map(|mut session| {
             session.device = (!is_own).then(|| member.name.clone());
             session
         }));
@@ -186,18 +192,19 @@ impl Agents {
             Some(name) => *name == member.name,
             None => is_own,
         };
-        self.owners.note_moves(member.id, list.sessions.iter_mut().filter(of_member));
+        self.owners.fill_moved_to(member.id, list.sessions.iter_mut().filter(of_member));
         list.machines.push(AgentMachine {
             is_this: is_own,
-            as_of: (trouble.is_some() && said.at > 0).then(|| time::text(said.at)),
+            as_of: (trouble.is_some() && response.fetched_at > 0)
+                .then(|| time::text(response.fetched_at)),
             is_refused: trouble.as_ref().is_some_and(|error| error.is(Reason::NotAllowed)),
             trouble: trouble.map(|error| error.to_string()),
-            ..AgentMachine::of(member.name.clone(), said.view)
+            ..AgentMachine::of(member.name.clone(), response.view)
         });
     }
 
     /// Returns whether the log permits a caller to read all agents of another machine.
-    fn may_see(&self, machine: NodeId, by: &str) -> bool {
+    fn may_read(&self, machine: NodeId, by: &str) -> bool {
         let (own, person) = (self.cluster.node(), Some(by).filter(|by| by.starts_with(PERSON)));
         let now = self.clock.wall_millis();
         let level =
@@ -213,7 +220,7 @@ impl Agents {
         agent: Option<AgentKind>,
         limit: usize,
     ) -> SearchResult {
-        let page = |skip, limit| Question::Search {
+        let page = |skip, limit| AgentRequest::Search {
             words: words.to_owned(),
             agent,
             limit,
@@ -221,11 +228,12 @@ impl Agents {
         };
         let ask = |member: MemberStatus| async move {
             let found = self.fetch_pages::<Hit>((by, Some(&member.name), false), limit, page);
-            let late = |_elapsed| {
+            let timed_out = |_elapsed| {
                 let text = format!("{} does not answer in time", member.name);
                 ApiError::because(Reason::DeviceOffline, text)
             };
-            let found = tokio::time::timeout(ANSWER_LIMIT, found).await.map_err(late).flatten();
+            let found =
+                tokio::time::timeout(REQUEST_TIMEOUT, found).await.map_err(timed_out).flatten();
             (member, found)
         };
         let mut result = SearchResult::default();
@@ -246,7 +254,7 @@ impl Agents {
                 ..AgentMachine::default()
             });
         }
-        leave_out_moved(&mut result.hits, |hit| &hit.session);
+        remove_moved(&mut result.hits, |hit| &hit.session);
         result
             .hits
             .sort_by(|one, other| other.session.updated_at.total_cmp(&one.session.updated_at));
@@ -257,9 +265,9 @@ impl Agents {
 }
 
 /// Drops the old entries of moved sessions that are also listed on their new machine.
-fn leave_out_moved<T>(found: &mut Vec<T>, session: impl Fn(&T) -> &Session) {
+fn remove_moved<T>(found: &mut Vec<T>, session: impl Fn(&T) -> &Session) {
     let key = |found: &T| (session(found).agent, session(found).id.clone());
-    let goes_on: BTreeSet<_> =
+    let current: BTreeSet<_> =
         found.iter().filter(|found| session(found).moved_to.is_none()).map(key).collect();
-    found.retain(|found| session(found).moved_to.is_none() || !goes_on.contains(&key(found)));
+    found.retain(|found| session(found).moved_to.is_none() || !current.contains(&key(found)));
 }

@@ -12,25 +12,25 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::Agents;
-use crate::protocol::{self, Question, Wanted};
+use crate::protocol::{AgentRequest, SessionFilter, decode};
 
 /// Maximum number of sessions in one answer.
 pub(crate) const PAGE_MAX: usize = 500;
 /// Maximum number of unreadable sessions that a note names.
-const NAMED_MAX: usize = 10;
+const UNREADABLE_NAMED_MAX: usize = 10;
 /// Maximum number of entries of unknown agents that a list skips before it ends.
 const SKIPPED_MAX: usize = 20 * PAGE_MAX;
 
 /// One machine's answer to a list or a search.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(untagged)]
-pub(crate) enum Reply<T> {
+pub(crate) enum PageResponse<T> {
     /// The form of versions up to 0.5, and the answer to them.
     Plain(Vec<T>),
     Page(Listing<T>),
 }
 
-impl<T> Reply<T> {
+impl<T> PageResponse<T> {
     /// Returns the part of a listing that was asked for.
     pub(crate) fn new(mut listing: Listing<T>, skip: Option<usize>) -> Self {
         let Some(skip) = skip else { return Self::Plain(listing.found) };
@@ -41,38 +41,42 @@ impl<T> Reply<T> {
 
 impl Agents {
     /// Fetches one more entry than `limit`, if there is one, with notes about what may be missing.
-    /// `question` builds the question from the number of entries to skip and to return.
+    /// `request` builds the request from the number of entries to skip and to return.
     pub(crate) async fn fetch_pages<T: DeserializeOwned>(
         self: &Arc<Self>,
-        (by, machine, insists): (&str, Option<&str>, bool),
+        (by, machine, requests_access): (&str, Option<&str>, bool),
         limit: usize,
-        question: impl Fn(usize, usize) -> Question,
+        request: impl Fn(usize, usize) -> AgentRequest,
     ) -> Result<(Vec<T>, Vec<String>), ApiError> {
-        let name = machine.map_or_else(|| self.peers.name(), str::to_owned);
+        let name = machine.map_or_else(|| self.peers.own_name(), str::to_owned);
         let (mut found, wanted) = (Vec::new(), limit.saturating_add(1));
         let mut skipped: usize = 0;
         loop {
             // Pages grow with the number of skipped entries, to keep the number of requests low.
             let count = (wanted - found.len()).saturating_add(skipped).min(PAGE_MAX);
-            let question = question(found.len() + skipped, count);
-            let is_search = matches!(question, Question::Search { .. });
-            let page = match self.put::<Reply<Value>>(by, machine, question, insists).await? {
-                Reply::Page(page) => page,
-                Reply::Plain(found) => {
-                    let is_cut = is_search || (found.len() == PAGE_MAX && wanted > PAGE_MAX);
+            let request = request(found.len() + skipped, count);
+            let is_search = matches!(request, AgentRequest::Search { .. });
+            let page = match self
+                .send_request::<PageResponse<Value>>(by, machine, request, requests_access)
+                .await?
+            {
+                PageResponse::Page(page) => page,
+                PageResponse::Plain(found) => {
+                    let is_truncated = is_search || (found.len() == PAGE_MAX && wanted > PAGE_MAX);
                     let note = format!(
                         "{name} runs an older nexus, which lists {PAGE_MAX} sessions and searches \
                          512 MiB at most: run `nexus upgrade` there"
                     );
-                    let found = protocol::read(Value::Array(found))?;
-                    return Ok((found, is_cut.then_some(note).into_iter().collect()));
+                    let found = decode(Value::Array(found))?;
+                    return Ok((found, is_truncated.then_some(note).into_iter().collect()));
                 }
             };
             let is_last = page.found.len() < count;
             skipped += add_known(&mut found, page.found)?;
             if is_last || found.len() >= wanted || skipped >= SKIPPED_MAX {
                 found.truncate(wanted);
-                let notes = [unreadable(&name, &page.unreadable), unknown_agents(&name, skipped)];
+                let notes =
+                    [unreadable_note(&name, &page.unreadable), unknown_agents_note(&name, skipped)];
                 return Ok((found, notes.into_iter().flatten().collect()));
             }
         }
@@ -85,14 +89,15 @@ impl Agents {
     pub async fn sessions_of(
         self: &Arc<Self>,
         requester: (&str, Option<&str>, bool),
-        wanted: &Wanted,
+        filter: &SessionFilter,
     ) -> Result<SessionList, ApiError> {
-        let page =
-            |skip, limit| Question::Sessions(Wanted { skip: Some(skip), limit, ..wanted.clone() });
+        let page = |skip, limit| {
+            AgentRequest::Sessions(SessionFilter { skip: Some(skip), limit, ..filter.clone() })
+        };
         let (mut sessions, left_out) =
-            self.fetch_pages::<Session>(requester, wanted.limit, page).await?;
-        let more = sessions.len() > wanted.limit;
-        sessions.truncate(wanted.limit);
+            self.fetch_pages::<Session>(requester, filter.limit, page).await?;
+        let more = sessions.len() > filter.limit;
+        sessions.truncate(filter.limit);
         Ok(SessionList { sessions, machines: Vec::new(), more, left_out })
     }
 }
@@ -100,11 +105,11 @@ impl Agents {
 /// Appends the entries whose agent this version knows. Returns the number of other entries.
 fn add_known<T: DeserializeOwned>(found: &mut Vec<T>, page: Vec<Value>) -> Result<usize, ApiError> {
     let (unknown, known): (Vec<_>, Vec<_>) = page.into_iter().partition(has_unknown_agent);
-    found.extend(protocol::read::<Vec<T>>(Value::Array(known))?);
+    found.extend(decode::<Vec<T>>(Value::Array(known))?);
     Ok(unknown.len())
 }
 
-fn unknown_agents(machine: &str, skipped: usize) -> Option<String> {
+fn unknown_agents_note(machine: &str, skipped: usize) -> Option<String> {
     (skipped > 0).then(|| {
         format!(
             "{machine} has sessions of an agent that this version of nexus does not know: run \
@@ -113,9 +118,14 @@ fn unknown_agents(machine: &str, skipped: usize) -> Option<String> {
     })
 }
 
-fn unreadable(machine: &str, sessions: &[String]) -> Option<String> {
-    let named = sessions.iter().take(NAMED_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
-    let others = match sessions.len().saturating_sub(NAMED_MAX) {
+fn unreadable_note(machine: &str, sessions: &[String]) -> Option<String> {
+    let named = sessions
+        .iter()
+        .take(UNREADABLE_NAMED_MAX)
+        .map(String::as_str)
+        .collect::<Vec<_>>()
+        .join(", ");
+    let others = match sessions.len().saturating_sub(UNREADABLE_NAMED_MAX) {
         0 => String::new(),
         count => format!(" and {count} more"),
     };

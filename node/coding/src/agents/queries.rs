@@ -18,17 +18,20 @@ use serde_json::Value;
 use tokio::time::{Instant, timeout};
 
 use super::Agents;
-use super::paging::{PAGE_MAX, Reply};
-use crate::access::permissions::Rights;
-use crate::protocol::{Question, RUNS, Requester, Wanted, failed, json, shortened};
-use crate::sessions::ids::{no_session, own_part};
+use super::paging::{PAGE_MAX, PageResponse};
+use crate::access::permissions::Permissions;
+use crate::protocol::{
+    AgentRequest, LISTED_RUNS_MAX, Requester, SessionFilter, encode, internal_error,
+    with_short_output,
+};
+use crate::sessions::ids::{no_session_error, without_prefix};
 
 /// Maximum number of session messages in one response.
-const MESSAGES: usize = 400;
+const MESSAGES_MAX: usize = 400;
 /// The timeout of a long poll.
-const WAIT: Duration = Duration::from_secs(10);
+const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time in seconds for which an agent may still write after its run has ended.
-const JUST_NOW: f64 = 2.0;
+const TRAILING_WRITE_SECONDS: f64 = 2.0;
 /// The interval for checking a session file during a long poll.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -40,67 +43,86 @@ impl Agents {
     pub async fn answer(
         self: &Arc<Self>,
         requester: Requester<'_>,
-        question: Question,
+        request: AgentRequest,
     ) -> Result<Value, ApiError> {
-        let rights = self.control.check(requester, question.needs())?;
-        match question {
-            Question::Overview { fresh } => json(&self.overview(requester, rights, fresh).await),
-            Question::Sessions(wanted) => json(&self.list(rights, wanted).await?),
-            Question::Session { agent, id, before, limit, since } => {
-                let page = Page { before, limit: limit.unwrap_or(MESSAGES).min(MESSAGES) };
+        let permissions = self.control.check(requester, request.required_access())?;
+        match request {
+            AgentRequest::Overview { fresh } => {
+                encode(&self.overview(requester, permissions, fresh).await)
+            }
+            AgentRequest::Sessions(wanted) => encode(&self.list(permissions, wanted).await?),
+            AgentRequest::Session { agent, id, before, limit, since } => {
+                let page = Page { before, limit: limit.unwrap_or(MESSAGES_MAX).min(MESSAGES_MAX) };
                 if let Some(since) = since {
-                    let id = self.store.latest(agent, id.clone());
+                    let id = self.store.latest_id(agent, id.clone());
                     self.check_session(requester, Access::Read, agent, &id).await?;
                     self.wait_for_change(agent, &id, since).await;
                 }
                 // Check again: the permission may have been revoked during the wait.
-                let id = self.store.latest(agent, id);
-                let rights = self.check_session(requester, Access::Read, agent, &id).await?;
+                let id = self.store.latest_id(agent, id);
+                let permissions = self.check_session(requester, Access::Read, agent, &id).await?;
                 let mut found = self.transcript(agent, id, page).await?;
-                found.runs.retain(|run| rights.covers(Access::Read, run.agent, &run.workspace));
-                json(&found)
+                found
+                    .runs
+                    .retain(|run| permissions.covers(Access::Read, run.agent, &run.workspace));
+                encode(&found)
             }
-            Question::Search { words, agent, limit, skip } => {
-                json(&self.hits(rights, words, agent, (skip, limit)).await?)
+            AgentRequest::Search { words, agent, limit, skip } => {
+                encode(&self.hits(permissions, words, agent, (skip, limit)).await?)
             }
-            Question::Run { id, after } => {
+            AgentRequest::Run { id, after } => {
                 let events = match after {
-                    Some(after) => self.runs.follow(&id, after, WAIT).await.unwrap_or_default(),
+                    Some(after) => {
+                        self.runs.follow(&id, after, LONG_POLL_TIMEOUT).await.unwrap_or_default()
+                    }
                     None => Vec::new(),
                 };
-                let run = self.runs.get(&id).ok_or_else(|| no_run(&id))?;
+                let run = self.runs.get(&id).ok_or_else(|| no_run_error(&id))?;
                 self.check_run(requester, Access::Read, &run)?;
-                json(&Followed { run, events })
+                encode(&Followed { run, events })
             }
-            Question::Send { id, order } => json(&self.take_order(requester, id, order).await?),
-            Question::Approval { id } => {
-                json(&self.approvals.dialogs.contents(&id).unwrap_or_default())
+            AgentRequest::Send { id, prompt } => {
+                encode(&self.start_run(requester, id, prompt).await?)
             }
-            Question::Choose { id, answers } => {
-                json(&self.approvals.dialogs.keep(&id, requester.by, answers)?)
+            AgentRequest::Approval { id } => {
+                encode(&self.approvals.dialogs.details(&id).unwrap_or_default())
             }
-            Question::Stop { run } => json(&self.stop(requester, &run)?),
-            Question::Interrupt { agent, id, close } => {
-                json(&self.stop_turn(requester, agent, id, close).await?)
+            AgentRequest::StoreAnswers { id, answers } => {
+                encode(&self.approvals.dialogs.store_answers(&id, requester.by, answers)?)
             }
-            Question::Changes { agent, id } => json(&self.changes(requester, agent, &id).await?),
-            Question::Usage { .. } if !rights.has_everywhere(Access::Read) => {
-                Err(self.control.beyond(requester, &rights, Access::Read))
+            AgentRequest::Stop { run } => encode(&self.stop(requester, &run)?),
+            AgentRequest::Interrupt { agent, id, close } => {
+                encode(&self.stop_turn(requester, agent, id, close).await?)
             }
-            Question::Usage { per, days } => json(&self.usage.usage_here(per, days).await?),
-            Question::Move(step) => self.step(requester, step).await,
-            Question::Admit(request) => json(&self.admit(requester, request).await?),
-            Question::AtWork { agent, id } => json(&self.claims.is_at_work(agent, &id)),
+            AgentRequest::Changes { agent, id } => {
+                encode(&self.changes(requester, agent, &id).await?)
+            }
+            AgentRequest::Usage { .. } if !permissions.has_unscoped(Access::Read) => {
+                Err(self.control.denied_error(requester, &permissions, Access::Read))
+            }
+            AgentRequest::Usage { per, days } => encode(&self.usage.local_rows(per, days).await?),
+            AgentRequest::Transfer(step) => self.step(requester, step).await,
+            AgentRequest::DecideAccess(request) => {
+                encode(&self.decide_access(requester, request).await?)
+            }
+            AgentRequest::HasActiveRun { agent, id } => {
+                encode(&self.claims.has_active_run(agent, &id))
+            }
         }
     }
 
-    async fn overview(&self, requester: Requester<'_>, rights: Rights, fresh: bool) -> AgentsView {
+    async fn overview(
+        &self,
+        requester: Requester<'_>,
+        permissions: Permissions,
+        fresh: bool,
+    ) -> AgentsView {
         let runs = self.runs.list(usize::MAX).into_iter();
-        let runs = runs.filter(|run| reaches(requester, &rights, Access::Read, run));
-        let runs = runs.take(RUNS).map(shortened).collect();
+        let runs = runs.filter(|run| covers_run(requester, &permissions, Access::Read, run));
+        let runs = runs.take(LISTED_RUNS_MAX).map(with_short_output).collect();
         let (agents, endpoints) = (self.programs.agents(fresh).await, self.models.endpoint_views());
-        let requests = self.guests_for(requester);
-        AgentsView { agents, endpoints, runs, may: rights.0, requests, device: None }
+        let requests = self.decidable_requests(requester);
+        AgentsView { agents, endpoints, runs, may: permissions.0, requests, device: None }
     }
 
     /// Checks that a permission covers a session, and returns the requester's permissions.
@@ -110,15 +132,19 @@ impl Agents {
         access: Access,
         agent: AgentKind,
         id: &str,
-    ) -> Result<Rights, ApiError> {
-        let rights = self.control.check(requester, &[access])?;
-        let is_covered = rights.has_everywhere(access)
-            || rights.covers(
+    ) -> Result<Permissions, ApiError> {
+        let permissions = self.control.check(requester, &[access])?;
+        let is_covered = permissions.has_unscoped(access)
+            || permissions.covers(
                 access,
                 agent,
                 &self.store.origin_of(agent, id).await?.session.workspace,
             );
-        if is_covered { Ok(rights) } else { Err(self.control.beyond(requester, &rights, access)) }
+        if is_covered {
+            Ok(permissions)
+        } else {
+            Err(self.control.denied_error(requester, &permissions, access))
+        }
     }
 
     /// Checks that the requester currently has a permission for a run.
@@ -128,9 +154,13 @@ impl Agents {
         access: Access,
         run: &Run,
     ) -> Result<(), ApiError> {
-        let rights = self.control.check(requester, &[access, Access::Send])?;
-        let is_covered = reaches(requester, &rights, access, run);
-        if is_covered { Ok(()) } else { Err(self.control.beyond(requester, &rights, access)) }
+        let permissions = self.control.check(requester, &[access, Access::Send])?;
+        let is_covered = covers_run(requester, &permissions, access, run);
+        if is_covered {
+            Ok(())
+        } else {
+            Err(self.control.denied_error(requester, &permissions, access))
+        }
     }
 
     fn stop(&self, requester: Requester<'_>, id: &str) -> Result<Stopped, ApiError> {
@@ -169,70 +199,76 @@ impl Agents {
         agent: AgentKind,
         id: &str,
     ) -> Result<Changes, ApiError> {
-        let rights = self.check_session(requester, Access::Read, agent, id).await?;
-        let beyond = self.control.beyond(requester, &rights, Access::Read);
+        let permissions = self.check_session(requester, Access::Read, agent, id).await?;
+        let denied = self.control.denied_error(requester, &permissions, Access::Read);
         let folder = self.store.origin_of(agent, id).await?.folder;
-        let look = move || {
+        let read = move || {
             let text = "nobody knows the folder of this session";
             let folder = folder.ok_or_else(|| ApiError::internal(text))?;
             let is_allowed =
-                |folder: &Path| rights.covers(Access::Read, agent, &folder.to_string_lossy());
+                |folder: &Path| permissions.covers(Access::Read, agent, &folder.to_string_lossy());
             match changes_within(&folder, is_allowed) {
-                Err(ChangesError::NotAllowed) => Err(beyond),
+                Err(ChangesError::NotAllowed) => Err(denied),
                 // git quotes files that it cannot parse, and those can be links to any file.
                 Err(ChangesError::Git(GitError::Failed { .. } | GitError::File { .. }))
-                    if !rights.has(Access::Steer) =>
+                    if !permissions.has(Access::Steer) =>
                 {
                     let text = "git cannot read the repository: run `git status` there to see why";
                     Err(ApiError::internal(text))
                 }
-                changes => changes.map_err(failed),
+                changes => changes.map_err(internal_error),
             }
         };
-        self.jobs.blocking("read changes", look).await.map_err(failed).flatten()
+        self.jobs.blocking("read changes", read).await.map_err(internal_error).flatten()
     }
 
-    async fn list(&self, rights: Rights, wanted: Wanted) -> Result<Reply<Session>, ApiError> {
-        let (id, skip) = (wanted.id.map(|id| self.store.written_as(id)), wanted.skip);
+    async fn list(
+        &self,
+        permissions: Permissions,
+        filter: SessionFilter,
+    ) -> Result<PageResponse<Session>, ApiError> {
+        let (id, skip) = (filter.id.map(|id| self.store.resolve_agent_id(id)), filter.skip);
         let wanted = sessions::Wanted {
-            agent: wanted.agent,
-            workspace: wanted.workspace.map(PathBuf::from),
-            limit: wanted.limit.min(PAGE_MAX).saturating_add(skip.unwrap_or(0)),
+            agent: filter.agent,
+            workspace: filter.workspace.map(PathBuf::from),
+            limit: filter.limit.min(PAGE_MAX).saturating_add(skip.unwrap_or(0)),
         };
         let list = move |all: &Sessions, now| {
-            let visible: Visible<'_> = &|agent, folder| rights.covers(Access::Read, agent, folder);
-            let visible = Some(visible).filter(|_| !rights.has_everywhere(Access::Read));
-            all.list_named(own_part(id.as_deref()), &wanted, visible, now)
+            let visible: Visible<'_> =
+                &|agent, folder| permissions.covers(Access::Read, agent, folder);
+            let visible = Some(visible).filter(|_| !permissions.has_unscoped(Access::Read));
+            all.list_named(without_prefix(id.as_deref()), &wanted, visible, now)
         };
-        let mut found = self.store.look(list).await?;
-        self.note_present(found.found.iter_mut().collect()).await?;
-        Ok(Reply::new(found, skip))
+        let mut found = self.store.read(list).await?;
+        self.add_live_status(found.found.iter_mut().collect()).await?;
+        Ok(PageResponse::new(found, skip))
     }
 
     async fn hits(
         &self,
-        rights: Rights,
+        permissions: Permissions,
         words: String,
         agent: Option<AgentKind>,
         (skip, limit): (Option<usize>, usize),
-    ) -> Result<Reply<Hit>, ApiError> {
+    ) -> Result<PageResponse<Hit>, ApiError> {
         let limit = limit.min(PAGE_MAX).saturating_add(skip.unwrap_or(0));
         let search = move |all: &Sessions, now| {
-            let visible: Visible<'_> = &|agent, folder| rights.covers(Access::Read, agent, folder);
+            let visible: Visible<'_> =
+                &|agent, folder| permissions.covers(Access::Read, agent, folder);
             all.search_visible(&words, agent, limit, visible, now)
         };
-        let mut hits = self.store.look(search).await?;
-        self.note_present(hits.found.iter_mut().map(|hit| &mut hit.session).collect()).await?;
-        Ok(Reply::new(hits, skip))
+        let mut hits = self.store.read(search).await?;
+        self.add_live_status(hits.found.iter_mut().map(|hit| &mut hit.session).collect()).await?;
+        Ok(PageResponse::new(hits, skip))
     }
 
     /// Adds live state that session files lack: current activity and moves.
-    pub(crate) async fn note_present(
+    pub(crate) async fn add_live_status(
         &self,
         mut sessions: Vec<&mut Session>,
     ) -> Result<(), ApiError> {
         let (open, turns) =
-            (self.terminals.in_terminals().await?, self.store.look(|all, _| all.turns()).await?);
+            (self.terminals.open_sessions().await?, self.store.read(|all, _| all.turns()).await?);
         let runs = self.runs.list(usize::MAX);
         for session in &mut sessions {
             session.status = match (turns.get(&session.id), session.status) {
@@ -240,9 +276,9 @@ impl Agents {
                 (Some(false), SessionStatus::Running) => SessionStatus::Active,
                 (_, written) => written,
             };
-            note_work(session, &runs, &open);
+            apply_activity(session, &runs, &open);
         }
-        self.owners.note_moves(self.cluster.node(), sessions.into_iter());
+        self.owners.fill_moved_to(self.cluster.node(), sessions.into_iter());
         Ok(())
     }
 
@@ -253,11 +289,12 @@ impl Agents {
         page: Page,
     ) -> Result<Transcript, ApiError> {
         let wanted = id.clone();
-        let found = self.store.look(move |all, now| all.read(agent, &wanted, page, now)).await?;
-        let mut found = found.ok_or_else(|| no_session(agent, &id))?;
-        self.note_present(vec![&mut found.session]).await?;
-        let of_session = |run: &Run| run.agent == agent && is_about(run, &id);
-        let runs = self.runs.list(RUNS).into_iter().filter(of_session).map(shortened);
+        let found = self.store.read(move |all, now| all.read(agent, &wanted, page, now)).await?;
+        let mut found = found.ok_or_else(|| no_session_error(agent, &id))?;
+        self.add_live_status(vec![&mut found.session]).await?;
+        let of_session = |run: &Run| run.agent == agent && belongs_to(run, &id);
+        let runs =
+            self.runs.list(LISTED_RUNS_MAX).into_iter().filter(of_session).map(with_short_output);
         found.runs = runs.collect();
         found.runs.reverse();
         Ok(found)
@@ -266,12 +303,12 @@ impl Agents {
     /// Waits until a session's file changes, or a turn starts or ends.
     async fn wait_for_change(&self, agent: AgentKind, id: &str, since: f64) {
         let mut runs = self.runs.changes();
-        let until = Instant::now() + WAIT;
+        let until = Instant::now() + LONG_POLL_TIMEOUT;
         let was_busy = self.sessions.is_busy(agent, id);
         while Instant::now() < until && self.sessions.is_busy(agent, id) == was_busy {
             let id = id.to_owned();
             let written =
-                self.store.look(move |all, _| all.changed(agent, &id)).await.ok().flatten();
+                self.store.read(move |all, _| all.changed(agent, &id)).await.ok().flatten();
             let is_new = |at: SystemTime| {
                 let at = at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
                 (at.as_secs_f64() - since).abs() > 0.000_5
@@ -287,19 +324,25 @@ impl Agents {
 }
 
 /// Returns whether permissions cover a run. `send` covers following and stopping one's own runs.
-fn reaches(requester: Requester<'_>, rights: &Rights, access: Access, run: &Run) -> bool {
+fn covers_run(
+    requester: Requester<'_>,
+    permissions: &Permissions,
+    access: Access,
+    run: &Run,
+) -> bool {
     let is_own = run.from_node == Some(requester.node) && run.by == requester.by;
-    (is_own && rights.has(Access::Send)) || rights.covers(access, run.agent, &run.workspace)
+    (is_own && permissions.has(Access::Send))
+        || permissions.covers(access, run.agent, &run.workspace)
 }
 
-fn is_about(run: &Run, session: &str) -> bool {
+fn belongs_to(run: &Run, session: &str) -> bool {
     run.session_id == session || run.asked_session_id == session
 }
 
 /// Updates a session's status from its runs and from the terminals that have it open.
-fn note_work(session: &mut Session, runs: &[Run], open: &BTreeSet<String>) {
-    let is_there = |run: &&Run| run.agent == session.agent && is_about(run, &session.id);
-    let own = || runs.iter().filter(is_there);
+fn apply_activity(session: &mut Session, runs: &[Run], open: &BTreeSet<String>) {
+    let is_in_session = |run: &&Run| run.agent == session.agent && belongs_to(run, &session.id);
+    let own = || runs.iter().filter(is_in_session);
     if let Some(run) = own().find(|run| run.status == RunStatus::Running) {
         session.status = SessionStatus::Running;
         session.run = Some(run.id.clone());
@@ -315,13 +358,14 @@ fn note_work(session: &mut Session, runs: &[Run], open: &BTreeSet<String>) {
                 && run.text.starts_with(session.last_user.trim_end_matches('…'))
         });
     if session.status == SessionStatus::Running
-        && ended.is_some_and(|ended| has_died || ended + JUST_NOW >= session.updated_at)
+        && ended
+            .is_some_and(|ended| has_died || ended + TRAILING_WRITE_SECONDS >= session.updated_at)
     {
         session.status = SessionStatus::Active;
     }
 }
 
-fn no_run(id: &str) -> ApiError {
+fn no_run_error(id: &str) -> ApiError {
     let id: String = id.chars().take(64).collect();
     ApiError::because(
         Reason::NoRun,

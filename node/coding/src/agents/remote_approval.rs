@@ -13,79 +13,81 @@ use super::Agents;
 use crate::protocol::Requester;
 
 /// The capacity of the queue of decisions. Further senders wait.
-const WAITING_MAX: usize = 8;
+const QUEUED_MAX: usize = 8;
 
 /// The queue of decisions that `Grants` writes to the log on behalf of the approver.
 #[derive(Debug)]
-pub(crate) struct Admissions {
-    pub(crate) sender: mpsc::Sender<Admission>,
-    pub(crate) receiver: Mutex<Option<mpsc::Receiver<Admission>>>,
+pub(crate) struct AccessDecisions {
+    pub(crate) sender: mpsc::Sender<AccessDecision>,
+    pub(crate) receiver: Mutex<Option<mpsc::Receiver<AccessDecision>>>,
 }
 
 #[derive(Debug)]
-pub(crate) struct Admission {
+pub(crate) struct AccessDecision {
     pub(crate) by: String,
     /// The permissions to grant; `None` for a denial.
     pub(crate) request: Option<RightsRequest>,
     pub(crate) done: oneshot::Sender<Result<GrantList, ApiError>>,
 }
 
-impl Default for Admissions {
+impl Default for AccessDecisions {
     fn default() -> Self {
-        let (sender, receiver) = mpsc::channel(WAITING_MAX);
+        let (sender, receiver) = mpsc::channel(QUEUED_MAX);
         Self { sender, receiver: Mutex::new(Some(receiver)) }
     }
 }
 
 impl Agents {
     /// Returns the access requests that a remote requester may decide.
-    pub(crate) fn guests_for(&self, requester: Requester<'_>) -> Vec<GrantQuestion> {
+    pub(crate) fn decidable_requests(&self, requester: Requester<'_>) -> Vec<GrantQuestion> {
         let approves = |by| {
             self.control
-                .rights(Requester { by, ..requester })
-                .is_ok_and(|rights| rights.has(Access::Approve))
+                .permissions(Requester { by, ..requester })
+                .is_ok_and(|permissions| permissions.has(Access::Approve))
         };
         if !requester.is_person() || !approves(requester.by) {
             return Vec::new();
         }
         // One owner may use the same name everywhere; then the approver's machine must be trusted.
         let (own, is_trusted) = (self.control.name(requester.node), approves(""));
-        let mut guests = self.control.questions();
-        guests.retain(|guest| guest.machine != own && (is_trusted || guest.by != requester.by));
-        guests
+        let mut pending = self.control.pending_requests();
+        pending.retain(|candidate| {
+            candidate.machine != own && (is_trusted || candidate.by != requester.by)
+        });
+        pending
     }
 
     /// Approves or denies another machine's access request.
-    pub(crate) async fn admit(
+    pub(crate) async fn decide_access(
         &self,
         requester: Requester<'_>,
         request: RightsRequest,
     ) -> Result<GrantList, ApiError> {
-        let mut guests = self.guests_for(requester);
-        guests.retain(|guest| guest.machine.eq_ignore_ascii_case(request.who.trim()));
-        let (here, who) = (self.peers.name(), &request.who);
-        let Some(asked) = guests.iter().map(|guest| guest.access).max() else {
+        let mut pending = self.decidable_requests(requester);
+        pending.retain(|candidate| candidate.machine.eq_ignore_ascii_case(request.who.trim()));
+        let (here, who) = (self.peers.own_name(), &request.who);
+        let Some(requested) = pending.iter().map(|candidate| candidate.access).max() else {
             let text = format!(
                 "from elsewhere, {here} lets in only other machines that have just asked there, \
                  and {who} is none: `nexus agents` lists them"
             );
             return Err(ApiError::because(Reason::NotAllowed, text));
         };
-        if !request.rights.iter().all(|right| asked.includes(*right)) {
-            let text = format!("{who} has asked {here} for {}: give no more", asked.word());
+        if !request.rights.iter().all(|right| requested.includes(*right)) {
+            let text = format!("{who} has asked {here} for {}: give no more", requested.word());
             return Err(ApiError::because(Reason::NotAllowed, text));
         }
         let request = Some(request).filter(|request| !request.rights.is_empty());
         if request.is_none() {
-            guests.iter().for_each(|guest| self.control.refuse(guest));
+            pending.iter().for_each(|candidate| self.control.deny_request(candidate));
         }
-        let stops = || ApiError::busy(format!("{here} stops: try again"));
+        let stopping_error = || ApiError::busy(format!("{here} stops: try again"));
         let (done, is_done) = oneshot::channel();
-        let admission = Admission { by: requester.by.to_owned(), request, done };
-        self.admissions.sender.send(admission).await.map_err(|_closed| stops())?;
-        is_done.await.map_err(|_closed| stops())?.map_err(|error| {
-            let is_wrong = error.code == ErrorCode::InvalidArguments;
-            if is_wrong { error } else { error.with_code(ErrorCode::Busy) }
+        let decision = AccessDecision { by: requester.by.to_owned(), request, done };
+        self.access_decisions.sender.send(decision).await.map_err(|_closed| stopping_error())?;
+        is_done.await.map_err(|_closed| stopping_error())?.map_err(|error| {
+            let is_invalid = error.code == ErrorCode::InvalidArguments;
+            if is_invalid { error } else { error.with_code(ErrorCode::Busy) }
         })
     }
 }

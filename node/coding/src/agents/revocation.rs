@@ -13,21 +13,21 @@ const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
 impl Agents {
     /// Stops the runs and ends the session copies that the current grants do not cover.
     pub(crate) async fn enforce_grants(&self) {
-        self.end_forbidden_copies();
-        self.stop_forbidden().await;
+        self.revoke_unauthorized_copies();
+        self.stop_unauthorized_runs().await;
     }
 
     /// Returns a part of a session archive while the caller it was packed for may still steer.
     ///
     /// # Errors
     /// If the ticket is unknown, or its permission was revoked.
-    pub async fn archive_part(&self, ticket: &str, from: u64) -> Result<Bytes, String> {
+    pub async fn archive_part(&self, ticket: &str, offset: u64) -> Result<Bytes, String> {
         let owner = nexus_rt::lock(&self.archives).iter().find(|it| it.0 == ticket).cloned();
         let (_, owner) = owner.ok_or("the session archive is gone: pack the session again")?;
         self.control
             .check(owner.requester(), &[Access::Steer])
             .map_err(|error| error.to_string())?;
-        self.archive_store.part(ticket, from).await
+        self.archive_store.part(ticket, offset).await
     }
 
     /// Waits until a grant's deadline has passed; never returns if there is none.

@@ -8,8 +8,8 @@ use nexus_contract::usage::{DAYS_MAX, Per, UsageReport, UsageRow};
 use nexus_contract::{ApiError, Reason};
 
 use super::Agents;
-use crate::protocol::Question;
-use crate::usage::{merged, sum};
+use crate::protocol::AgentRequest;
+use crate::usage::{merge_rows, total_cost};
 
 impl Agents {
     /// Collects the usage of one machine or all for the last `days` days, including today.
@@ -28,34 +28,34 @@ impl Agents {
             return Err(ApiError::invalid(text));
         }
         if per == Per::Task {
-            return self.usage.usage_of_tasks(days, machine);
+            return self.usage.task_report(days, machine);
         }
-        let names = machine.map_or_else(|| self.peers.members(), |name| vec![name.to_owned()]);
-        let asked = names.iter().map(|name| {
-            self.put::<Vec<UsageRow>>(
+        let names = machine.map_or_else(|| self.peers.names(), |name| vec![name.to_owned()]);
+        let requests = names.iter().map(|name| {
+            self.send_request::<Vec<UsageRow>>(
                 by,
                 Some(name),
-                Question::Usage { per, days },
+                AgentRequest::Usage { per, days },
                 machine.is_some(),
             )
         });
-        let answers = join_all(asked).await;
+        let answers = join_all(requests).await;
         let (mut rows, mut machines) = (Vec::new(), Vec::new());
         for (name, answer) in names.into_iter().zip(answers) {
-            let mut said =
-                AgentMachine { is_this: name == self.peers.name(), name, ..Default::default() };
+            let mut status =
+                AgentMachine { is_this: name == self.peers.own_name(), name, ..Default::default() };
             match answer {
                 Ok(more) => rows.extend(more),
                 Err(error) if machine.is_some() => return Err(error),
                 Err(error) => {
-                    said.is_refused = error.is(Reason::NotAllowed);
-                    said.trouble = Some(error.to_string());
+                    status.is_refused = error.is(Reason::NotAllowed);
+                    status.trouble = Some(error.to_string());
                 }
             }
-            machines.push(said);
+            machines.push(status);
         }
-        let mut total = sum(rows.iter().map(|row| row.cost));
+        let mut total = total_cost(rows.iter().map(|row| row.cost));
         total.incomplete |= machines.iter().any(|machine| machine.trouble.is_some());
-        Ok(UsageReport { rows: merged(rows, per), total, machines })
+        Ok(UsageReport { rows: merge_rows(rows, per), total, machines })
     }
 }

@@ -8,16 +8,16 @@ use nexus_contract::agents::{AgentKind, Transcript};
 use nexus_contract::coding::Followed;
 
 use super::Agents;
-use crate::protocol::Question;
+use crate::protocol::AgentRequest;
 
 /// The refresh interval of an open session list.
-const LIST: Duration = Duration::from_secs(5);
+const LIST_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 /// The delay after a failed request.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// The subject that a page watches.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Follows {
+pub enum WatchTarget {
     /// The sessions and runs of all machines.
     Runs,
     /// A run.
@@ -44,25 +44,26 @@ pub enum Follows {
 
 impl Agents {
     /// Waits until the watched subject may have changed.
-    pub async fn news(self: &Arc<Self>, by: &str, of: &Follows) {
-        let asked: Result<(), ApiError> = match of {
-            Follows::Runs => {
+    pub async fn wait_for_change_of(self: &Arc<Self>, by: &str, target: &WatchTarget) {
+        let result: Result<(), ApiError> = match target {
+            WatchTarget::Runs => {
                 let mut runs = self.runs.changes();
                 // Other machines and terminals send no notifications, so poll as well.
-                tokio::time::timeout(LIST, runs.changed()).await.ok();
+                tokio::time::timeout(LIST_REFRESH_INTERVAL, runs.changed()).await.ok();
                 Ok(())
             }
-            Follows::Run { machine, run, after } => {
-                let question = Question::Run { id: run.clone(), after: Some(*after) };
-                self.ask::<Followed>(by, Some(machine), question).await.map(drop)
+            WatchTarget::Run { machine, run, after } => {
+                let request = AgentRequest::Run { id: run.clone(), after: Some(*after) };
+                self.ask::<Followed>(by, Some(machine), request).await.map(drop)
             }
-            Follows::Session { machine, agent, id, since } => {
+            WatchTarget::Session { machine, agent, id, since } => {
                 let (agent, id, since) = (*agent, id.clone(), Some(*since));
-                let question = Question::Session { agent, id, before: None, since, limit: Some(0) };
-                self.ask::<Transcript>(by, Some(machine), question).await.map(drop)
+                let request =
+                    AgentRequest::Session { agent, id, before: None, since, limit: Some(0) };
+                self.ask::<Transcript>(by, Some(machine), request).await.map(drop)
             }
         };
-        if asked.is_err() {
+        if result.is_err() {
             tokio::time::sleep(RETRY_DELAY).await;
         }
     }

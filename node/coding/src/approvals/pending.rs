@@ -1,8 +1,9 @@
 //! The open permission prompts and questions of this machine's agents.
 //!
 //! The log records that a prompt is pending and which answer came first; the prompt's details stay
-//! on this machine. A client hook waits in [`Approvals::hold`] for each dialog and delivers the
-//! answer. A later hook reports an answer at the keyboard. If the dialog closes, its hook exits.
+//! on this machine. A client hook waits in [`Approvals::wait_for_answer`] for each dialog and
+//! delivers the answer. A later hook reports an answer at the keyboard. If the dialog closes, its
+//! hook exits.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -28,7 +29,7 @@ use crate::log_entries;
 use crate::sessions::terminals::Terminals;
 
 /// The time for which a dialog stays open after its hook's last poll. A live hook polls at once.
-const GONE: Duration = Duration::from_secs(3);
+const HOOK_TIMEOUT: Duration = Duration::from_secs(3);
 /// The delay before retrying a failed write to the log.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// The keyboard idle time after which the user counts as away.
@@ -46,7 +47,7 @@ pub struct Dialogs {
     /// Set if the user has declared that they are away.
     is_away: AtomicBool,
     /// Notices of remote answers, by session, that a hook has yet to display.
-    untold: std::sync::Mutex<VecDeque<(String, String)>>,
+    notices: std::sync::Mutex<VecDeque<(String, String)>>,
 }
 
 /// An open permission prompt or question.
@@ -54,25 +55,25 @@ pub struct Dialogs {
 struct Dialog {
     call: AskCall,
     /// The number of hook requests that are waiting.
-    held: u32,
+    waiting_hooks: u32,
     /// The time at which the last hook request ended.
-    heard: Instant,
+    last_poll: Instant,
     /// The answers to its questions, by person.
     answers: BTreeMap<String, Map<String, Value>>,
     end: Option<End>,
 }
 
 /// A guard for a waiting hook request.
-struct Held<'a> {
-    approvals: &'a Dialogs,
+struct WaitingHook<'a> {
+    dialogs: &'a Dialogs,
     id: &'a str,
 }
 
-impl Drop for Held<'_> {
+impl Drop for WaitingHook<'_> {
     fn drop(&mut self) {
-        self.approvals.change(self.id, |dialog| {
-            dialog.held = dialog.held.saturating_sub(1);
-            dialog.heard = Instant::now();
+        self.dialogs.update(self.id, |dialog| {
+            dialog.waiting_hooks = dialog.waiting_hooks.saturating_sub(1);
+            dialog.last_poll = Instant::now();
         });
     }
 }
@@ -84,11 +85,11 @@ impl Dialogs {
     }
 
     /// Returns whether the user is away, given the keyboard idle time.
-    fn is_nobody_there(&self, idle_seconds: u64) -> bool {
+    fn is_user_away(&self, idle_seconds: u64) -> bool {
         idle_seconds >= AWAY_SECONDS || self.is_away.load(Ordering::Relaxed)
     }
 
-    fn change(&self, id: &str, change: impl FnOnce(&mut Dialog)) {
+    fn update(&self, id: &str, change: impl FnOnce(&mut Dialog)) {
         if let Some(dialog) = nexus_rt::lock(&self.open).get_mut(id) {
             change(dialog);
         }
@@ -97,7 +98,7 @@ impl Dialogs {
 
     /// Marks a dialog as ended, unless it has ended already.
     pub fn end(&self, id: &str, end: End) {
-        self.change(id, |dialog| dialog.end = dialog.end.or(Some(end)));
+        self.update(id, |dialog| dialog.end = dialog.end.or(Some(end)));
     }
 
     /// Wakes all tasks that wait on a dialog.
@@ -110,7 +111,7 @@ impl Dialogs {
     }
 
     /// Returns a dialog's folder and tool input.
-    pub(crate) fn contents(&self, id: &str) -> Option<(String, Value)> {
+    pub(crate) fn details(&self, id: &str) -> Option<(String, Value)> {
         self.get(id).map(|dialog| (dialog.call.cwd, dialog.call.input))
     }
 
@@ -118,7 +119,12 @@ impl Dialogs {
     ///
     /// # Errors
     /// If the dialog has gone, or if only some of its questions are answered.
-    pub fn keep(&self, id: &str, by: &str, answers: Map<String, Value>) -> Result<(), ApiError> {
+    pub fn store_answers(
+        &self,
+        id: &str,
+        by: &str,
+        answers: Map<String, Value>,
+    ) -> Result<(), ApiError> {
         let Some(dialog) = self.get(id).filter(|dialog| dialog.end.is_none()) else {
             return Err(ApiError::invalid("the agent does not ask this any more"));
         };
@@ -130,23 +136,23 @@ impl Dialogs {
             let text = format!("{open:?} has none; give one for each question");
             return Err(ApiError::of_field(ErrorCode::InvalidArguments, "answers", text));
         }
-        self.change(id, |dialog| drop(dialog.answers.insert(by.to_owned(), answers)));
+        self.update(id, |dialog| drop(dialog.answers.insert(by.to_owned(), answers)));
         Ok(())
     }
 
     /// Takes the notice of a remote answer, if this hook can display it. The hook that delivers the
     /// answer cannot.
-    pub fn take_untold(&self, event: &ParsedHook) -> Option<String> {
+    pub fn take_notice(&self, event: &ParsedHook) -> Option<String> {
         if !matches!(event.kind(), Kind::AfterTool | Kind::AfterTools | Kind::Stop) {
             return None;
         }
-        let mut untold = nexus_rt::lock(&self.untold);
-        let place = untold.iter().rposition(|(session, _)| session == event.session())?;
-        untold.remove(place).map(|(_, line)| line)
+        let mut notices = nexus_rt::lock(&self.notices);
+        let index = notices.iter().rposition(|(session, _)| session == event.session())?;
+        notices.remove(index).map(|(_, line)| line)
     }
 
     /// Ends the dialogs that a hook event shows to have been answered at the keyboard.
-    pub fn hear(&self, event: &ParsedHook) {
+    pub fn on_hook(&self, event: &ParsedHook) {
         let is_over = |call: &AskCall| match event.kind() {
             Kind::AfterTool => event.is_use_of(&call.tool, &call.input_hash),
             Kind::Stop | Kind::Interrupted | Kind::Prompt | Kind::Start | Kind::End => true,
@@ -197,11 +203,11 @@ impl Approvals {
     }
 
     /// Holds a hook request until its dialog is answered or ends, or the poll times out.
-    pub async fn hold(self: &Arc<Self>, call: AskCall) -> AskAnswer {
+    pub async fn wait_for_answer(self: &Arc<Self>, call: AskCall) -> AskAnswer {
         let ended = AskAnswer { output: None, ended: true };
         let limit = match call.idle_seconds {
             None => Duration::from_secs(WAIT_SECONDS),
-            Some(idle) if self.may_hold_back(&call, idle).await => POLL_INTERVAL,
+            Some(idle) if self.may_delay_dialog(&call, idle).await => POLL_INTERVAL,
             Some(_) => return ended,
         };
         let id = call.id.clone();
@@ -210,17 +216,17 @@ impl Approvals {
             if open.len() >= OPEN_MAX && !open.contains_key(&id) {
                 return ended;
             }
-            let (heard, answers) = (Instant::now(), BTreeMap::new());
-            let dialog = Dialog { call, held: 0, heard, answers, end: None };
+            let (last_poll, answers) = (Instant::now(), BTreeMap::new());
+            let dialog = Dialog { call, waiting_hooks: 0, last_poll, answers, end: None };
             let is_new = !open.contains_key(&id);
-            open.entry(id.clone()).or_insert(dialog).held += 1;
+            open.entry(id.clone()).or_insert(dialog).waiting_hooks += 1;
             is_new
         };
-        let _held = Held { approvals: &self.dialogs, id: &id };
+        let _waiting = WaitingHook { dialogs: &self.dialogs, id: &id };
         if is_new {
             let (this, token, id) = (Arc::clone(self), self.context.jobs.token(), id.clone());
             self.context.jobs.spawn("approval", async move {
-                token.run_until_cancelled(this.follow_dialog(&id)).await;
+                token.run_until_cancelled(this.log_dialog(&id)).await;
             });
         }
         let answered = async {
@@ -228,8 +234,8 @@ impl Approvals {
             let mut hints = self.context.cluster.hints();
             loop {
                 let Some(dialog) = self.dialogs.get(&id) else { return ended };
-                if let Some(output) = self.output(&dialog) {
-                    self.dialogs.change(&id, |dialog| dialog.end = Some(End::Gone));
+                if let Some(output) = self.hook_output(&dialog) {
+                    self.dialogs.update(&id, |dialog| dialog.end = Some(End::Gone));
                     return AskAnswer { output: Some(output), ended: true };
                 }
                 if dialog.end.is_some() {
@@ -247,14 +253,14 @@ impl Approvals {
 
     /// Returns whether a hook may delay its dialog: the user is away, and no shared server reports
     /// the session's prompts.
-    async fn may_hold_back(&self, call: &AskCall, idle_seconds: u64) -> bool {
-        self.dialogs.is_nobody_there(idle_seconds)
+    async fn may_delay_dialog(&self, call: &AskCall, idle_seconds: u64) -> bool {
+        self.dialogs.is_user_away(idle_seconds)
             && !self.runs.shared(call.agent).await.contains(&call.session_id)
     }
 
     /// Returns the hook's output, if the log has an answer or the turn must end.
-    fn output(&self, dialog: &Dialog) -> Option<Value> {
-        if let Some(why) = self.terminals.held_back(dialog.call.agent, &dialog.call.session_id) {
+    fn hook_output(&self, dialog: &Dialog) -> Option<Value> {
+        if let Some(why) = self.terminals.block_reason(dialog.call.agent, &dialog.call.session_id) {
             return Some(permission::deny(&why));
         }
         let (id, node) = (&dialog.call.id, self.context.cluster.node());
@@ -275,39 +281,39 @@ impl Approvals {
             }
         };
         let line = format!("{name} has answered this through nexus: {}", dialog.call.tool);
-        let mut untold = nexus_rt::lock(&self.dialogs.untold);
-        untold.push_front((dialog.call.session_id.clone(), line));
-        untold.truncate(OPEN_MAX);
+        let mut notices = nexus_rt::lock(&self.dialogs.notices);
+        notices.push_front((dialog.call.session_id.clone(), line));
+        notices.truncate(OPEN_MAX);
         Some(decision)
     }
 
     /// Records the opening and closing of a dialog in the log.
-    async fn follow_dialog(&self, id: &str) {
+    async fn log_dialog(&self, id: &str) {
         let Some(Dialog { call, .. }) = self.dialogs.get(id) else { return };
-        let asked = AgentCommand::Ask {
+        let ask = AgentCommand::Ask {
             id: id.to_owned(),
             agent: call.agent.id().to_owned(),
             session: call.session_id,
             tool: call.tool,
         };
         let mut changes = self.dialogs.changes.subscribe();
-        let (mut tries, mut may_be_there) = (true, false);
+        let (mut should_write, mut may_be_logged) = (true, false);
         let mut was_shown = false;
         let end = loop {
-            if tries {
-                let noted = log_entries::note(&self.context.cluster, asked.clone()).await;
+            if should_write {
+                let written = log_entries::propose(&self.context.cluster, ask.clone()).await;
                 // A cluster with an older member rejects this; the dialog then stays local.
-                let is_refused = matches!(noted, Err(ProposeError::Rejected(_)));
-                let is_lost = matches!(noted, Err(ProposeError::NoQuorum { .. }));
-                tries = noted.is_err() && !is_refused;
-                may_be_there |= !is_refused && !is_lost;
+                let is_refused = matches!(written, Err(ProposeError::Rejected(_)));
+                let is_lost = matches!(written, Err(ProposeError::NoQuorum { .. }));
+                should_write = written.is_err() && !is_refused;
+                may_be_logged |= !is_refused && !is_lost;
             }
             changes.mark_unchanged();
             let Some(dialog) = self.dialogs.get(id) else { return };
             if let Some(end) = dialog.end {
                 break end;
             }
-            if dialog.held == 0 && dialog.heard.elapsed() >= GONE {
+            if dialog.waiting_hooks == 0 && dialog.last_poll.elapsed() >= HOOK_TIMEOUT {
                 break End::Gone;
             }
             // Check the session's status: the next hook fires only after the tool has finished.
@@ -316,17 +322,17 @@ impl Approvals {
             if std::mem::replace(&mut was_shown, is_shown) && !is_shown {
                 break End::Keyboard;
             }
-            let pause = if tries { RETRY_DELAY } else { POLL_INTERVAL };
+            let pause = if should_write { RETRY_DELAY } else { POLL_INTERVAL };
             // On a timeout, check whether the hook is still alive.
             tokio::time::timeout(pause, changes.changed()).await.ok();
         };
         let close = AgentCommand::Close { id: id.to_owned(), end };
         nexus_rt::lock(&self.dialogs.open).remove(id);
         self.dialogs.wake();
-        while may_be_there {
-            let closed = log_entries::note(&self.context.cluster, close.clone()).await;
-            may_be_there = closed.is_err_and(|error| !matches!(error, ProposeError::Rejected(_)));
-            if may_be_there {
+        while may_be_logged {
+            let closed = log_entries::propose(&self.context.cluster, close.clone()).await;
+            may_be_logged = closed.is_err_and(|error| !matches!(error, ProposeError::Rejected(_)));
+            if may_be_logged {
                 tokio::time::sleep(RETRY_DELAY).await;
             }
         }
@@ -348,12 +354,12 @@ mod tests {
 
     #[test]
     fn user_is_away_after_five_idle_minutes_or_when_declared() {
-        let approvals = Dialogs::default();
-        let away = || [0, 299, 300].map(|seconds| approvals.is_nobody_there(seconds));
+        let dialogs = Dialogs::default();
+        let away = || [0, 299, 300].map(|seconds| dialogs.is_user_away(seconds));
         assert_eq!(away(), [false, false, true]);
-        approvals.set_away(true);
+        dialogs.set_away(true);
         assert_eq!(away(), [true; 3]);
-        approvals.set_away(false);
+        dialogs.set_away(false);
         assert_eq!(away(), [false, false, true]);
     }
 }

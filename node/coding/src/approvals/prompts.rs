@@ -14,22 +14,22 @@ use super::pending::Approvals;
 
 /// Forwards agents' prompts to people as approvals.
 #[derive(Debug)]
-pub(crate) struct HumanAnswers(pub(crate) Weak<Approvals>);
+pub(crate) struct PromptForwarder(pub(crate) Weak<Approvals>);
 
 /// A guard that ends an open prompt when its agent stops waiting for the answer.
-struct Asking<'a> {
+struct OpenPrompt<'a> {
     approvals: &'a Approvals,
     call: &'a AskCall,
 }
 
-impl Drop for Asking<'_> {
+impl Drop for OpenPrompt<'_> {
     fn drop(&mut self) {
         let is_run = self.approvals.runs.is_live(self.call.agent, &self.call.session_id);
         self.approvals.dialogs.end(&self.call.id, if is_run { End::Gone } else { End::Keyboard });
     }
 }
 
-impl Answers for HumanAnswers {
+impl Answers for PromptForwarder {
     fn answer(&self, asked: Asked) -> Pin<Box<dyn Future<Output = Decision> + Send>> {
         let approvals = self.0.upgrade();
         let input = asked.input.clone();
@@ -45,29 +45,29 @@ impl Answers for HumanAnswers {
             idle_seconds: None,
         };
         Box::pin(async move {
-            let Some(approvals) = approvals else { return refused("the node stops.") };
-            let _asking = Asking { approvals: &approvals, call: &call };
+            let Some(approvals) = approvals else { return denial("the node stops.") };
+            let _open = OpenPrompt { approvals: &approvals, call: &call };
             loop {
-                let answer = approvals.hold(call.clone()).await;
+                let answer = approvals.wait_for_answer(call.clone()).await;
                 if let Some(output) = answer.output {
                     return decision(&output, input);
                 }
                 if answer.ended {
-                    return refused("too many agents wait for an answer on this machine.");
+                    return denial("too many agents wait for an answer on this machine.");
                 }
             }
         })
     }
 }
 
-fn refused(reason: &str) -> Decision {
+fn denial(reason: &str) -> Decision {
     Decision::Deny(format!("This was not allowed: {reason}"))
 }
 
 /// Converts hook output to a decision.
 fn decision(output: &Value, input: Value) -> Decision {
     permission::read(output)
-        .map_or_else(refused, |new| Decision::Allow(new.cloned().unwrap_or(input)))
+        .map_or_else(denial, |new| Decision::Allow(new.cloned().unwrap_or(input)))
 }
 
 #[cfg(test)]

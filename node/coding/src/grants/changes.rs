@@ -9,14 +9,14 @@ use nexus_domain::command::agents::{AgentCommand, Who};
 use nexus_domain::{VERSION_TEMPORARY_GRANTS, agents, limits, system};
 use nexus_node_core::errors;
 
-use super::{Grants, command, to_log};
-use crate::access::expiries::{Expiry, key, loans};
-use crate::access::permissions::of_log;
-use crate::protocol::failed;
+use super::{Grants, grant_command, terms_to_log};
+use crate::access::expiries::{Expiry, expiries_for_write, grantee_key};
+use crate::access::permissions::terms_from_log;
+use crate::protocol::internal_error;
 
 impl Grants {
     /// Replaces a grantee's permissions, temporarily or permanently.
-    pub(crate) async fn change_rights(
+    pub(crate) async fn set_permissions(
         &self,
         by: &str,
         who: &Who,
@@ -25,16 +25,16 @@ impl Grants {
         request_id: Option<&str>,
     ) -> Result<(), ApiError> {
         let (expiries, own) = (&self.agents.control.expiries, self.context.cluster.node());
-        let _one_at_a_time = expiries.changing.lock().await;
+        let _one_at_a_time = expiries.change_lock.lock().await;
         let is_logged = self.has_logged_expiry()?;
         // A full disk must not prevent a revocation.
         let required =
             |result: Result<(), ApiError>| if terms.rights.is_empty() { Ok(()) } else { result };
-        required(Box::pin(self.settle(is_logged)).await)?;
+        required(Box::pin(self.reconcile(is_logged)).await)?;
         let millis = seconds.map(|seconds| u64::from(seconds) * 1_000);
         let until = millis.map(|millis| self.context.clock.wall_millis() + millis);
         if let Some((millis, deadline)) = millis.zip(until).filter(|_| is_logged) {
-            let terms = to_log(terms);
+            let terms = terms_to_log(terms);
             let grant = AgentCommand::AllowFor {
                 who: who.clone(),
                 terms,
@@ -45,11 +45,13 @@ impl Grants {
             return self.write_grant(by, who, grant, request_id).await;
         }
         let allowed = self.context.cluster.read_local(|view| agents::permits(view, own));
-        let lasting = allowed.map_err(errors::read_failed)?.get(who).map(of_log);
+        let permanent = allowed.map_err(errors::read_failed)?.get(who).map(terms_from_log);
         let earlier = expiries.get(who);
-        let (meanwhile, afterwards) = loans(earlier.as_ref(), lasting, (terms, until), by);
-        required(expiries.set(who, meanwhile))?;
-        let written = self.write_grant(by, who, command(who.clone(), terms), request_id).await;
+        let (during, afterwards) =
+            expiries_for_write(earlier.as_ref(), permanent, (terms, until), by);
+        required(expiries.set(who, during))?;
+        let written =
+            self.write_grant(by, who, grant_command(who.clone(), terms), request_id).await;
         let stored = match &written {
             Ok(()) => expiries.set(who, afterwards),
             Err(error) if error.code == ErrorCode::UnknownOutcome => Ok(()),
@@ -65,18 +67,18 @@ impl Grants {
     }
 
     /// Brings the log in line with the local expiries; a failure is retried by the next call.
-    pub(crate) async fn settle_local_expiries(&self) {
-        let _one_at_a_time = self.agents.control.expiries.changing.lock().await;
-        if let Err(error) = self.settle(self.has_logged_expiry().unwrap_or(false)).await {
+    pub(crate) async fn reconcile_local_expiries(&self) {
+        let _one_at_a_time = self.agents.control.expiries.change_lock.lock().await;
+        if let Err(error) = self.reconcile(self.has_logged_expiry().unwrap_or(false)).await {
             tracing::warn!(%error, "local expiries of grants are not in the log yet");
         }
     }
 
     /// Replaces expired grants, and moves the other expiries into the log if it can hold them.
-    async fn settle(&self, is_logged: bool) -> Result<(), ApiError> {
+    async fn reconcile(&self, is_logged: bool) -> Result<(), ApiError> {
         let (expiries, own) = (&self.agents.control.expiries, self.context.cluster.node());
-        let mut due = expiries.all.read().clone();
-        due.retain(|_, loan| is_logged || loan.until <= self.context.clock.wall_millis());
+        let mut due = expiries.entries.read().clone();
+        due.retain(|_, expiry| is_logged || expiry.until <= self.context.clock.wall_millis());
         let is_lost = expiries.is_lost.load(Ordering::SeqCst);
         if is_lost || !due.is_empty() {
             self.agents.catch_up().await?;
@@ -85,8 +87,11 @@ impl Grants {
             });
             let (permanent, temporary) = read.map_err(errors::read_failed)?;
             for (who, terms) in permanent.into_iter().filter(|it| !temporary.contains_key(&it.0)) {
-                let (by, change) = match due.get(&key(&who)) {
-                    Some(loan) => (loan.by.clone(), self.replacement(&who, &of_log(&terms), loan)),
+                let (by, change) = match due.get(&grantee_key(&who)) {
+                    Some(expiry) => (
+                        expiry.by.clone(),
+                        self.replacement_command(&who, &terms_from_log(&terms), expiry),
+                    ),
                     None if is_lost => (
                         format!("{PERSON}{}", nexus_node_config::person()),
                         AgentCommand::Deny { who: who.clone() },
@@ -95,32 +100,32 @@ impl Grants {
                 };
                 self.write_grant(&by, &who, change, None).await?;
             }
-            expiries.all.try_change(|all| {
+            expiries.entries.try_update(|all| {
                 all.retain(|key, _| !due.contains_key(key));
                 Ok(())
             })?;
-            expiries.lost_marker.remove().map_err(failed)?;
+            expiries.lost_marker.remove().map_err(internal_error)?;
             expiries.is_lost.store(false, Ordering::SeqCst);
         }
         if is_logged {
             // An empty file that stays is harmless.
-            expiries.all.remove_file().ok();
+            expiries.entries.remove_file().ok();
         }
         Ok(())
     }
 
     /// Returns the command that makes a local expiry unnecessary.
-    fn replacement(&self, who: &Who, terms: &Terms, loan: &Expiry) -> AgentCommand {
-        let millis = loan.until.saturating_sub(self.context.clock.wall_millis());
+    fn replacement_command(&self, who: &Who, terms: &Terms, expiry: &Expiry) -> AgentCommand {
+        let millis = expiry.until.saturating_sub(self.context.clock.wall_millis());
         if millis == 0 || terms.rights.is_empty() {
-            return command(who.clone(), &loan.before());
+            return grant_command(who.clone(), &expiry.previous_terms());
         }
         AgentCommand::AllowFor {
             who: who.clone(),
-            terms: to_log(terms),
+            terms: terms_to_log(terms),
             millis: millis.min(limits::TEMPORARY_GRANT_MILLIS_MAX),
-            deadline: loan.until,
-            afterwards: Some(to_log(&loan.before())),
+            deadline: expiry.until,
+            afterwards: Some(terms_to_log(&expiry.previous_terms())),
         }
     }
 }

@@ -9,7 +9,7 @@ use nexus_rt::{CancellationToken, next_beat};
 use tokio::sync::Notify;
 
 use super::Grants;
-use crate::agents::remote_approval::Admission;
+use crate::agents::remote_approval::AccessDecision;
 
 /// The interval of checks without a trigger: a write or a request may have failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
@@ -17,7 +17,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 impl Grants {
     /// Enforces every change of this machine's grants, and writes remote approvals to the log.
     /// Sessions that were taken over are checked at the same time, so an idle machine wakes once.
-    pub async fn keep_rights(self, token: CancellationToken) {
+    pub async fn run_enforcement(self, token: CancellationToken) {
         let (agents, cleanup) = (Arc::clone(&self.agents), Notify::new());
         let enforce = async {
             let mut hints = self.context.cluster.hints();
@@ -41,22 +41,22 @@ impl Grants {
         let clean_up = async {
             loop {
                 cleanup.notified().await;
-                Box::pin(self.settle_local_expiries()).await;
+                Box::pin(self.reconcile_local_expiries()).await;
                 Box::pin(agents.delete_revoked_copies()).await;
             }
         };
-        let all = async { tokio::join!(enforce, clean_up, self.write_admissions()) };
+        let all = async { tokio::join!(enforce, clean_up, self.write_remote_decisions()) };
         Box::pin(token.run_until_cancelled(all)).await;
     }
 
     /// Writes the decisions of remote approvers until the node stops.
-    pub(crate) async fn write_admissions(&self) {
-        let receiver = nexus_rt::lock(&self.agents.admissions.receiver).take();
+    pub(crate) async fn write_remote_decisions(&self) {
+        let receiver = nexus_rt::lock(&self.agents.access_decisions.receiver).take();
         let Some(mut receiver) = receiver else { return };
-        while let Some(Admission { by, request, done }) = receiver.recv().await {
+        while let Some(AccessDecision { by, request, done }) = receiver.recv().await {
             let list = match request {
-                Some(request) => Box::pin(self.grant_here(&by, &request, None)).await,
-                None => self.grants(),
+                Some(request) => Box::pin(self.grant_locally(&by, &request, None)).await,
+                None => self.list(),
             };
             // The approver may have disconnected.
             done.send(list).ok();

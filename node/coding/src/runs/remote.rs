@@ -18,14 +18,14 @@ use tokio::time::timeout;
 
 use crate::access::audit::{self, AuditLog};
 use crate::peers::Peers;
-use crate::protocol::{Asked, Question, read, remember, shortened};
+use crate::protocol::{AgentRequest, RequestEnvelope, decode, push_recent, with_short_output};
 
 /// The timeout for each machine when listing runs.
-const LIST_LIMIT: Duration = Duration::from_secs(3);
+const LIST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The delay before retrying an offline machine.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// The timeout for following a run: the longest duration that the settings allow.
-const FOLLOW_LIMIT: Duration = Duration::from_secs(7 * 86_400);
+const FOLLOW_TIMEOUT: Duration = Duration::from_secs(7 * 86_400);
 
 /// A run that was started from here on another machine.
 #[derive(Debug, Clone)]
@@ -42,7 +42,7 @@ pub struct RemoteRuns {
     context: Context,
     peers: Arc<Peers>,
     audit: Arc<AuditLog>,
-    pub(crate) sent: watch::Sender<VecDeque<RemoteRun>>,
+    pub(crate) records: watch::Sender<VecDeque<RemoteRun>>,
 }
 
 impl RemoteRuns {
@@ -51,85 +51,90 @@ impl RemoteRuns {
             context: context.clone(),
             peers: Arc::clone(peers),
             audit: Arc::clone(audit),
-            sent: watch::Sender::default(),
+            records: watch::Sender::default(),
         })
     }
 
     /// Records and follows a remote run, so that later requests need only its id.
-    pub(crate) fn follow(self: &Arc<Self>, sent: RemoteRun) {
-        let id = sent.run.id.clone();
+    pub(crate) fn follow(self: &Arc<Self>, record: RemoteRun) {
+        let id = record.run.id.clone();
         // A retried request returns the same run.
         if self.machine_of(&id).is_some() {
             return;
         }
-        self.sent.send_modify(|all| remember(all, sent));
+        self.records.send_modify(|all| push_recent(all, record));
         let (this, token) = (Arc::clone(self), self.context.jobs.token());
         self.context.jobs.spawn("coding run elsewhere", async move {
-            token.run_until_cancelled(timeout(FOLLOW_LIMIT, this.follow_to_end(&id))).await;
+            token.run_until_cancelled(timeout(FOLLOW_TIMEOUT, this.follow_to_end(&id))).await;
         });
     }
 
     /// Returns the machine of a run that was started from here.
     pub(crate) fn machine_of(&self, run: &str) -> Option<String> {
-        self.find(run).map(|sent| sent.machine)
+        self.find(run).map(|record| record.machine)
     }
 
     /// Returns a caller's latest remote runs, each with its machine.
     pub async fn started_by(&self, by: &str, limit: usize) -> Vec<Run> {
         let own = || {
-            let all = self.sent.borrow();
-            all.iter().filter(|sent| sent.by == by).take(limit).cloned().collect::<Vec<_>>()
+            let all = self.records.borrow();
+            all.iter().filter(|record| record.by == by).take(limit).cloned().collect::<Vec<_>>()
         };
-        let live = own().into_iter().filter(|sent| sent.run.ended_at.is_none());
-        join_all(live.map(|sent| timeout(LIST_LIMIT, self.refresh(sent, None)))).await;
-        own().into_iter().map(|sent| Run { device: Some(sent.machine), ..sent.run }).collect()
+        let live = own().into_iter().filter(|record| record.run.ended_at.is_none());
+        join_all(live.map(|record| timeout(LIST_TIMEOUT, self.refresh(record, None)))).await;
+        own().into_iter().map(|record| Run { device: Some(record.machine), ..record.run }).collect()
     }
 
     fn find(&self, run: &str) -> Option<RemoteRun> {
-        self.sent.borrow().iter().find(|sent| sent.run.id == run).cloned()
+        self.records.borrow().iter().find(|record| record.run.id == run).cloned()
     }
 
     async fn follow_to_end(&self, id: &str) {
-        while let Some(sent) = self.find(id) {
-            if sent.run.ended_at.is_some() {
-                return self.audit.note(audit::of_end(&sent.run), self.peers.name(), sent.machine);
+        while let Some(record) = self.find(id) {
+            if record.run.ended_at.is_some() {
+                return self.audit.record(
+                    audit::run_end_entry(&record.run),
+                    self.peers.own_name(),
+                    record.machine,
+                );
             }
             // No event follows `u64::MAX`, so the poll returns when the run ends or on a timeout.
-            if !self.refresh(sent, Some(u64::MAX)).await {
+            if !self.refresh(record, Some(u64::MAX)).await {
                 tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }
 
-    /// Updates the record of a run from its machine. Returns false if that is offline.
-    async fn refresh(&self, sent: RemoteRun, after: Option<u64>) -> bool {
-        let RemoteRun { machine, by, run } = sent;
-        let asked = Asked::new(&by, Question::Run { id: run.id.clone(), after }, false);
+    /// Updates the record of a run from its machine. Returns false if the machine is offline.
+    async fn refresh(&self, record: RemoteRun, after: Option<u64>) -> bool {
+        let RemoteRun { machine, by, run } = record;
+        let envelope =
+            RequestEnvelope::new(&by, AgentRequest::Run { id: run.id.clone(), after }, false);
         let answer = async {
-            let member = self.peers.member(Some(&machine))?;
+            let member = self.peers.find_remote(Some(&machine))?;
             let member = member.ok_or_else(|| ApiError::because(Reason::NoDevice, "it is gone"))?;
-            read::<Followed>(self.peers.ask_member(&member, asked).await?)
+            decode::<Followed>(self.peers.send(&member, envelope).await?)
         };
         let answer = answer.await.map(|found| found.run);
-        let is_away = answer.as_ref().is_err_and(|error| error.is(Reason::DeviceOffline));
+        let is_offline = answer.as_ref().is_err_and(|error| error.is(Reason::DeviceOffline));
         let now = Duration::from_millis(self.context.clock.wall_millis()).as_secs_f64();
-        self.sent.send_if_modified(|all| {
-            if let Some(sent) = all.iter_mut().find(|sent| sent.run.id == run.id) {
-                take_in(&mut sent.run, answer, now);
+        self.records.send_if_modified(|all| {
+            if let Some(record) = all.iter_mut().find(|record| record.run.id == run.id) {
+                apply_response(&mut record.run, answer, now);
             }
             // Notify subscribers of new runs only.
             false
         });
-        !is_away
+        !is_offline
     }
 }
 
 /// Applies a response to the local record of a run.
-fn take_in(known: &mut Run, answer: Result<Run, ApiError>, now: f64) {
+fn apply_response(known: &mut Run, answer: Result<Run, ApiError>, now: f64) {
     match answer {
         // Responses may arrive out of order.
         _ if known.ended_at.is_some() => {}
-        Ok(run) => *known = shortened(run),
+        Ok(run) => *known = with_short_output(run),
         Err(error) => {
             known.error = format!("{error} ({})", CodingCode::of(&error));
             // A lost connection does not end the run.

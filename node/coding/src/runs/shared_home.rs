@@ -12,21 +12,21 @@ use nexus_node_core::Context;
 use serde_json::Value;
 
 use crate::peers::Peers;
-use crate::protocol::{Asked, Question, Requester};
+use crate::protocol::{AgentRequest, RequestEnvelope, Requester};
 use crate::sessions::owners::SessionOwners;
 
-/// The timeout for asking other machines about a session. A silent machine does not block the run.
-const ANSWER_LIMIT: Duration = Duration::from_secs(1);
+/// The timeout for asking other machines about a session. The run starts if none answers.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The session in which a run is about to start. One slot suffices: requests are serialized.
 #[derive(Debug, Default)]
-pub(crate) struct Claim(Mutex<Option<(AgentKind, String)>>);
+pub(crate) struct ClaimSlot(Mutex<Option<(AgentKind, String)>>);
 
 /// Keeps a claim until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Claimed<'a>(&'a Claim);
+pub(crate) struct ClaimGuard<'a>(&'a ClaimSlot);
 
-impl Drop for Claimed<'_> {
+impl Drop for ClaimGuard<'_> {
     fn drop(&mut self) {
         *nexus_rt::lock(&self.0.0) = None;
     }
@@ -39,7 +39,7 @@ pub(crate) struct Claims {
     runs: Runs,
     peers: Arc<Peers>,
     owners: Arc<SessionOwners>,
-    claim: Claim,
+    slot: ClaimSlot,
 }
 
 impl Claims {
@@ -54,14 +54,14 @@ impl Claims {
             runs: runs.clone(),
             peers: Arc::clone(peers),
             owners: Arc::clone(owners),
-            claim: Claim::default(),
+            slot: ClaimSlot::default(),
         })
     }
 
     /// Returns whether a local run is active in a session, or about to start.
-    pub(crate) fn is_at_work(&self, agent: AgentKind, id: &str) -> bool {
+    pub(crate) fn has_active_run(&self, agent: AgentKind, id: &str) -> bool {
         // Read the claim first: it is released once the run exists.
-        let is_claimed = *nexus_rt::lock(&self.claim.0) == Some((agent, id.to_owned()));
+        let is_claimed = *nexus_rt::lock(&self.slot.0) == Some((agent, id.to_owned()));
         is_claimed || self.runs.is_live(agent, id)
     }
 
@@ -72,29 +72,32 @@ impl Claims {
         requester: Requester<'_>,
         agent: AgentKind,
         id: &str,
-    ) -> Result<Claimed<'_>, ApiError> {
-        *nexus_rt::lock(&self.claim.0) = Some((agent, id.to_owned()));
-        let claimed = Claimed(&self.claim);
+    ) -> Result<ClaimGuard<'_>, ApiError> {
+        *nexus_rt::lock(&self.slot.0) = Some((agent, id.to_owned()));
+        let guard = ClaimGuard(&self.slot);
         // The log names the owner of a session that has moved.
-        if self.runs.is_live(agent, id) || self.owners.holder(agent, id).is_some() {
-            return Ok(claimed);
+        if self.runs.is_live(agent, id) || self.owners.owner(agent, id).is_some() {
+            return Ok(guard);
         }
         let mut others = self.context.cluster.local_status().members;
         others.retain(|member| member.id != self.context.cluster.node());
         let ask = async |member| {
-            let asked =
-                Asked::new(requester.by, Question::AtWork { agent, id: id.to_owned() }, false);
+            let envelope = RequestEnvelope::new(
+                requester.by,
+                AgentRequest::HasActiveRun { agent, id: id.to_owned() },
+                false,
+            );
             let answer =
-                tokio::time::timeout(ANSWER_LIMIT, self.peers.ask_member(member, asked)).await;
+                tokio::time::timeout(CHECK_TIMEOUT, self.peers.send(member, envelope)).await;
             matches!(answer, Ok(Ok(Value::Bool(true))))
         };
-        let mut asking = Vec::new();
+        let mut requests = Vec::new();
         for member in &others {
-            asking.push(ask(member));
+            requests.push(ask(member));
         }
-        let answers = join_all(asking).await;
-        let Some((other, _)) = others.iter().zip(answers).find(|(_, works)| *works) else {
-            return Ok(claimed);
+        let answers = join_all(requests).await;
+        let Some((other, _)) = others.iter().zip(answers).find(|(_, is_active)| *is_active) else {
+            return Ok(guard);
         };
         let text = format!(
             "{0} has this session too, and works in it now: send your message to {0}, or wait",
@@ -105,7 +108,7 @@ impl Claims {
 }
 
 /// Sets `also_on` in each session to the other machines that list it.
-pub(crate) fn mark(sessions: &mut [Session], here: &str) {
+pub(crate) fn fill_also_on(sessions: &mut [Session], here: &str) {
     let machine = |session: &Session| session.device.as_deref().unwrap_or(here).to_owned();
     let mut places: BTreeMap<_, Vec<String>> = BTreeMap::new();
     for session in sessions.iter().filter(|session| session.moved_to.is_none()) {

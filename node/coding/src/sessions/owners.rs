@@ -12,7 +12,7 @@ use nexus_node_core::Context;
 use nexus_node_core::machines::Machines;
 
 use super::arrivals::Arrivals;
-use super::ids::session;
+use super::ids::parse_session_key;
 use super::store::SessionStore;
 use crate::peers::Peers;
 
@@ -41,31 +41,32 @@ impl SessionOwners {
     }
 
     /// Returns the reason and the fix if a session is closed to writes on this machine.
-    pub(crate) fn closed(&self, agent: AgentKind, session: &str) -> Option<String> {
-        let why = match self.elsewhere(agent, session) {
+    pub(crate) fn closed_reason(&self, agent: AgentKind, session: &str) -> Option<String> {
+        let why = match self.remote_owner_name(agent, session) {
             Some(machine) => format!("this session has moved to {machine}; to bring it back"),
             None => {
-                self.holder(agent, session).and_then(|_| self.arrivals.awaited(agent, session))?;
+                self.owner(agent, session)
+                    .and_then(|_| self.arrivals.expected_from(agent, session))?;
                 "this session is on its way to this machine; if it does not come".to_owned()
             }
         };
-        Some(format!("{why}: nexus move {session} --to {}", self.peers.name()))
+        Some(format!("{why}: nexus move {session} --to {}", self.peers.own_name()))
     }
 
     /// Returns the folder of an agent that was moved here; `None` while it is in transit.
-    pub(crate) async fn arrived_in(&self, id: &str) -> Result<Option<PathBuf>, ApiError> {
-        let lost = || ApiError::because(Reason::NoSession, format!("{id} has no folder here"));
-        let (agent, session) = session(id).ok_or_else(lost)?;
-        if self.closed(agent, &session).is_some() {
+    pub(crate) async fn arrival_folder(&self, id: &str) -> Result<Option<PathBuf>, ApiError> {
+        let no_folder = || ApiError::because(Reason::NoSession, format!("{id} has no folder here"));
+        let (agent, session) = parse_session_key(id).ok_or_else(no_folder)?;
+        if self.closed_reason(agent, &session).is_some() {
             return Ok(None);
         }
-        self.store.origin_of(agent, &session).await?.folder.ok_or_else(lost).map(Some)
+        self.store.origin_of(agent, &session).await?.folder.ok_or_else(no_folder).map(Some)
     }
 
     /// Writes or removes a session's closed marker, which hooks read when the node is down.
-    pub(crate) fn mark(&self, agent: AgentKind, session: &str) {
+    pub(crate) fn update_closed_marker(&self, agent: AgentKind, session: &str) {
         let file = closed::file(&self.context.data, session);
-        let Some(why) = self.closed(agent, session) else {
+        let Some(why) = self.closed_reason(agent, session) else {
             // Most sessions have no marker.
             std::fs::remove_file(file).ok();
             return;
@@ -78,14 +79,14 @@ impl SessionOwners {
     }
 
     /// Returns a session's owner in the log. Only sessions that have moved have one.
-    pub(crate) fn holder(&self, agent: AgentKind, session: &str) -> Option<NodeId> {
+    pub(crate) fn owner(&self, agent: AgentKind, session: &str) -> Option<NodeId> {
         let read =
             self.context.cluster.read_local(|view| agents::holder(view, agent.id(), session));
         read.ok().flatten().map(|holder| holder.node)
     }
 
     /// Returns the name of a session's owner, if that is another machine.
-    pub(crate) fn elsewhere(&self, agent: AgentKind, session: &str) -> Option<String> {
+    pub(crate) fn remote_owner_name(&self, agent: AgentKind, session: &str) -> Option<String> {
         let own = self.context.cluster.node();
         let read = self.context.cluster.read_local(|view| {
             let holder = agents::holder(view, agent.id(), session)?;
@@ -97,12 +98,12 @@ impl SessionOwners {
     }
 
     /// Sets `moved_to` in the sessions that have moved away from `machine`.
-    pub(crate) fn note_moves<'a>(
+    pub(crate) fn fill_moved_to<'a>(
         &self,
         machine: NodeId,
         sessions: impl Iterator<Item = &'a mut Session>,
     ) {
-        let noted = self.context.cluster.read_local(|view| {
+        let result = self.context.cluster.read_local(|view| {
             let mut machines = None;
             for session in sessions {
                 let holder = agents::holder(view, session.agent.id(), &session.id)?;
@@ -116,7 +117,7 @@ impl SessionOwners {
             }
             Ok(())
         });
-        if let Err(error) = noted {
+        if let Err(error) = result {
             tracing::warn!(%error, "where sessions go on cannot be read");
         }
     }

@@ -11,7 +11,7 @@ use nexus_contract::ApiError;
 use nexus_contract::agents::AgentKind;
 use nexus_node_core::Context;
 
-use super::ids::{key, no_session, own_part};
+use super::ids::{no_session_error, session_key, without_prefix};
 
 /// Reads this machine's session files off the async threads.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ impl SessionStore {
     }
 
     /// Runs a read of the session files on a blocking thread.
-    pub(crate) async fn look<T: Send + 'static>(
+    pub(crate) async fn read<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Sessions, SystemTime) -> T + Send + 'static,
     ) -> Result<T, ApiError> {
@@ -39,39 +39,40 @@ impl SessionStore {
     /// Returns a session's origin, even if the session is open in a terminal.
     pub(crate) async fn origin_of(&self, agent: AgentKind, id: &str) -> Result<Origin, ApiError> {
         let wanted = id.to_owned();
-        let found = self.look(move |all, _| all.origin(agent, &wanted)).await?;
-        found.ok_or_else(|| no_session(agent, id))
+        let found = self.read(move |all, _| all.origin(agent, &wanted)).await?;
+        found.ok_or_else(|| no_session_error(agent, id))
     }
 
     /// Returns all model responses in a session's files.
-    pub(crate) async fn answers_in(
+    pub(crate) async fn model_responses(
         &self,
         agent: AgentKind,
         id: &str,
     ) -> Result<Vec<Answer>, ApiError> {
         let id = id.to_owned();
-        self.look(move |all, _| all.answers(agent, &id)).await
+        self.read(move |all, _| all.answers(agent, &id)).await
     }
 
     /// Returns the background session that continues this one.
     pub(crate) fn successor(&self, agent: AgentKind, id: &str) -> Option<String> {
-        let speaker = self.context.presence.session_of(&key(agent, id));
-        let next = own_part(Some(&speaker));
+        let current = self.context.presence.session_of(&session_key(agent, id));
+        let next = without_prefix(Some(&current));
         (next != id && self.sessions.in_background().contains_key(next)).then(|| next.to_owned())
     }
 
     /// Returns the id of the successor if that has a file, and otherwise `id`.
-    pub(crate) fn latest(&self, agent: AgentKind, id: String) -> String {
-        self.successor(agent, &id).filter(|next| self.is_written(next)).unwrap_or(id)
+    pub(crate) fn latest_id(&self, agent: AgentKind, id: String) -> String {
+        self.successor(agent, &id).filter(|next| self.has_file(next)).unwrap_or(id)
     }
 
     /// Resolves an agent id to the session that stores its history. Other ids are returned as is.
-    pub(crate) fn written_as(&self, id: String) -> String {
-        let speaker = self.context.presence.session_of(&id);
-        if speaker != id && self.is_written(own_part(Some(&speaker))) { speaker } else { id }
+    pub(crate) fn resolve_agent_id(&self, id: String) -> String {
+        let current = self.context.presence.session_of(&id);
+        if current != id && self.has_file(without_prefix(Some(&current))) { current } else { id }
     }
 
-    pub(crate) fn is_written(&self, id: &str) -> bool {
+    /// Returns whether a session has a file, among the agents that have background sessions.
+    pub(crate) fn has_file(&self, id: &str) -> bool {
         let mut vendors = nexus_vendors::all().filter(|it| it.driver().background().is_some());
         vendors.any(|vendor| self.sessions.changed(vendor.kind(), id).is_some())
     }

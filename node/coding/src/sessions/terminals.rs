@@ -18,14 +18,14 @@ use nexus_node_core::Context;
 use nexus_node_core::hook::{Kind, ParsedHook};
 use tokio::time::Instant;
 
-use super::ids::key;
+use super::ids::session_key;
 use super::owners::SessionOwners;
 use super::store::SessionStore;
 
 /// The time for which an interrupt stays in force: longer than most model responses take.
-const HALT: Duration = Duration::from_secs(600);
+const INTERRUPT_TTL: Duration = Duration::from_secs(600);
 /// The timeout for an agent's process to exit.
-const CLOSE_LIMIT: Duration = Duration::from_secs(10);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval for checking whether it has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of tracked sessions. Further ones count as closed.
@@ -35,26 +35,26 @@ const TRACKED_MAX: usize = 1_000;
 #[derive(Debug, Default)]
 pub(crate) struct TerminalState {
     /// The interrupted turns.
-    halts: Mutex<BTreeMap<String, Halt>>,
+    interrupts: Mutex<BTreeMap<String, Interrupt>>,
     /// The open sessions of agents whose hooks are the only source of their process.
     tracked: Mutex<BTreeMap<String, (AgentKind, Process)>>,
 }
 
 #[derive(Debug)]
-struct Halt {
+struct Interrupt {
     by: String,
     until: Instant,
 }
 
 impl TerminalState {
     /// Clears a finished turn's interrupt, and tracks the session's process, from a hook event.
-    pub(crate) fn hear(&self, event: &ParsedHook) {
+    pub(crate) fn on_hook(&self, event: &ParsedHook) {
         let session = event.session();
         match event.kind() {
             Kind::BeforeTool | Kind::AfterTool | Kind::AfterTools | Kind::Other => return,
             Kind::Start | Kind::Prompt | Kind::Stop | Kind::Interrupted | Kind::End => {}
         }
-        nexus_rt::lock(&self.halts).remove(session);
+        nexus_rt::lock(&self.interrupts).remove(session);
         if !event.hooks().tracks_processes {
             return;
         }
@@ -77,16 +77,18 @@ impl TerminalState {
         all
     }
 
-    pub(crate) fn halt(&self, session: &str, by: &str) {
-        let until = Instant::now() + HALT;
-        nexus_rt::lock(&self.halts).insert(session.to_owned(), Halt { by: by.to_owned(), until });
+    /// Makes the session's next hooks end its turn.
+    pub(crate) fn record_interrupt(&self, session: &str, by: &str) {
+        let until = Instant::now() + INTERRUPT_TTL;
+        nexus_rt::lock(&self.interrupts)
+            .insert(session.to_owned(), Interrupt { by: by.to_owned(), until });
     }
 
     /// Returns a message naming the caller that interrupted a session's turn, if any.
-    fn halted(&self, session: &str) -> Option<String> {
-        let mut halts = nexus_rt::lock(&self.halts);
-        halts.retain(|_, halt| halt.until > Instant::now());
-        let by = &halts.get(session)?.by;
+    fn interrupt_message(&self, session: &str) -> Option<String> {
+        let mut interrupts = nexus_rt::lock(&self.interrupts);
+        interrupts.retain(|_, interrupt| interrupt.until > Instant::now());
+        let by = &interrupts.get(session)?.by;
         let name = by.split_once(':').map_or(by.as_str(), |(_, name)| name);
         Some(format!("{name} has stopped this turn"))
     }
@@ -123,9 +125,9 @@ impl Terminals {
 
     /// Returns a response that overrides a hook's normal one if its session has moved or its turn
     /// was interrupted.
-    pub fn gate(&self, event: &ParsedHook) -> Option<HookAnswer> {
+    pub fn override_hook(&self, event: &ParsedHook) -> Option<HookAnswer> {
         let (agent, session) = (event.agent(), event.session());
-        let why = self.held_back(agent, session)?;
+        let why = self.block_reason(agent, session)?;
         let output = match event.kind() {
             Kind::Prompt => Some(client::hold(&why)),
             Kind::BeforeTool => Some(client::deny_tool(&why)),
@@ -139,14 +141,14 @@ impl Terminals {
     }
 
     /// Returns the reason why a session's turn must not continue, if any.
-    pub(crate) fn held_back(&self, agent: AgentKind, session: &str) -> Option<String> {
-        self.owners.closed(agent, session).or_else(|| self.state.halted(session))
+    pub(crate) fn block_reason(&self, agent: AgentKind, session: &str) -> Option<String> {
+        self.owners.closed_reason(agent, session).or_else(|| self.state.interrupt_message(session))
     }
 
     /// Returns the sessions that are open in a terminal and accept no prompts from outside.
-    pub(crate) async fn in_terminals(&self) -> Result<BTreeSet<String>, ApiError> {
+    pub(crate) async fn open_sessions(&self) -> Result<BTreeSet<String>, ApiError> {
         let (mut open, shared) =
-            self.store.look(|all, _| (all.open(), all.in_background())).await?;
+            self.store.read(|all, _| (all.open(), all.in_background())).await?;
         open.retain(|session| !shared.contains_key(session));
         let mut by_agent = BTreeMap::<_, BTreeSet<_>>::new();
         for (session, (agent, _)) in self.state.tracked() {
@@ -159,7 +161,11 @@ impl Terminals {
     }
 
     /// Returns whether a session has a turn in progress.
-    pub(crate) async fn is_working(&self, agent: AgentKind, id: &str) -> Result<bool, ApiError> {
+    pub(crate) async fn has_active_turn(
+        &self,
+        agent: AgentKind,
+        id: &str,
+    ) -> Result<bool, ApiError> {
         if self.runs.is_live(agent, id) || self.sessions.is_busy(agent, id) == Some(true) {
             return Ok(true);
         }
@@ -177,7 +183,7 @@ impl Terminals {
         let published = self.sessions.processes(id).into_keys();
         let published = published.filter_map(|process| process::find(process.try_into().ok()?));
         let programs: Vec<_> = published.chain(tracked.clone()).collect();
-        let is_asked = match tracked {
+        let is_closing = match tracked {
             Some(process) => terminals::close_process(&self.sessions, agent, process.id).await,
             None => {
                 self.runs.close_background(agent, id).await
@@ -189,21 +195,25 @@ impl Terminals {
             self.sessions.open().contains(id)
                 || programs.iter().any(|program| process::is_running(program) == Some(true))
         };
-        let until = Instant::now() + CLOSE_LIMIT;
-        while is_asked && is_open() && Instant::now() < until {
+        let until = Instant::now() + CLOSE_TIMEOUT;
+        while is_closing && is_open() && Instant::now() < until {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        is_asked
+        is_closing
     }
 
-    /// Before a move, takes the agent id back from an unused background successor, and closes that.
-    pub(crate) async fn recall(&self, agent: AgentKind, id: &str) -> Result<(), ApiError> {
+    /// Before a move, closes an unused background successor and takes the agent id back from it.
+    pub(crate) async fn reclaim_from_successor(
+        &self,
+        agent: AgentKind,
+        id: &str,
+    ) -> Result<(), ApiError> {
         let Some(next) = self.store.successor(agent, id) else { return Ok(()) };
-        if self.store.is_written(&next) {
+        if self.store.has_file(&next) {
             let text = format!("this conversation goes on in the background as {next}: move that");
             return Err(ApiError::invalid(text));
         }
-        self.context.presence.assign(&key(agent, id), &key(agent, id));
+        self.context.presence.assign(&session_key(agent, id), &session_key(agent, id));
         self.close(agent, &next).await;
         Ok(())
     }

@@ -17,30 +17,30 @@ use nexus_raft::ProposeError;
 use tokio::time::{Instant, sleep};
 
 use super::assignments::{Assignment, POLL_INTERVAL, Worker};
-use crate::protocol::Question;
+use crate::protocol::AgentRequest;
 
 /// The delay before a retry when there is no quorum, or no capacity for a run.
-pub(crate) const PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The addition to the prompt for an agent that has worked on the task before.
-const AGAIN: &str = "\n\nIf your last turn was cut off, that was for a restart or a move to \
-                     another machine: go on where you were, and do nothing twice.";
+const RESUME_PROMPT: &str = "\n\nIf your last turn was cut off, that was for a restart or a move \
+                             to another machine: go on where you were, and do nothing twice.";
 
 impl Worker {
     /// Runs an agent on an assignment, and writes the outcome to the log.
-    pub(crate) async fn run_agent(&self, of: &Assignment, started: &Started, trees: &Path) {
+    pub(crate) async fn run_agent(&self, assignment: &Assignment, started: &Started, root: &Path) {
         // After sleeping, this node may not know yet that the task was reassigned.
-        let fresh = self.context.read(|view| of.stands(view)).await;
+        let fresh = self.context.read(|view| assignment.is_current(view)).await;
         if !fresh.is_ok_and(|fresh| fresh.value && fresh.stale.is_none()) {
-            return sleep(PAUSE).await;
+            return sleep(RETRY_DELAY).await;
         }
-        let (mut end, tokens) = match self.attempt(of, started, trees).await {
+        let (mut end, tokens) = match self.attempt(assignment, started, root).await {
             Ok(Some(ended)) => ended,
             Ok(None) => return,
             Err(why) => (Sighting::Failed { why, was_stopped: false }, None),
         };
-        self.count_day().await;
-        while self.stands(of) {
-            match self.tell(of, tokens, end.clone()).await {
+        self.check_daily_limit().await;
+        while self.is_current(assignment) {
+            match self.report(assignment, tokens, end.clone()).await {
                 Ok(()) | Err(ProposeError::Rejected(nexus_domain::Rejection::Conflict { .. })) => {}
                 Err(error @ (ProposeError::Rejected(_) | ProposeError::TooLarge { .. })) => {
                     let why = format!("its result cannot be handed in: {error}");
@@ -48,7 +48,7 @@ impl Worker {
                 }
                 Err(error) => tracing::debug!(%error, "the end of a task waits"),
             }
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
@@ -56,32 +56,33 @@ impl Worker {
     /// has not arrived yet.
     async fn attempt(
         &self,
-        of: &Assignment,
+        assignment: &Assignment,
         started: &Started,
-        trees: &Path,
+        root: &Path,
     ) -> Result<Option<(Sighting, Option<u64>)>, String> {
-        let workshop = self.workshop();
+        let settings = self.own_settings();
         let offer =
-            workshop.offer_for(&started.project).ok_or("its machine starts agents no more")?;
-        let Some((tree, missing)) = self.workplace(of, offer, trees).await? else {
+            settings.offer_for(&started.project).ok_or("its machine starts agents no more")?;
+        let Some((tree, missing)) = self.prepare_worktree(assignment, offer, root).await? else {
             return Ok(None);
         };
         let own = tree.clone();
-        let gaps = self.with_git(move || own.gaps()).await?;
-        let mut order = self.order(of, offer, &tree, &missing)?;
-        gaps.iter().for_each(|gap| order.text.push_str(&format!("\n\n{gap:.1000}")));
+        let gaps = self.run_git(move || own.gaps()).await?;
+        let mut prompt = self.build_prompt(assignment, offer, &tree, &missing)?;
+        gaps.iter().for_each(|gap| prompt.text.push_str(&format!("\n\n{gap:.1000}")));
         let Some(run) = self
-            .work(of, (&workshop.by, &offer.agent), order)
+            .run_to_end(assignment, (&settings.by, &offer.agent), prompt)
             .await
             .map_err(|error| error.to_string())?
         else {
             return Ok(None);
         };
         let end = if run.status == RunStatus::Done {
-            let (tree, message) = (self.dated(tree), of.task.title.clone().unwrap_or_default());
+            let (tree, message) =
+                (self.with_current_time(tree), assignment.task.title.clone().unwrap_or_default());
             let own = tree.clone();
-            let left = self.with_git(move || own.collect(&message, team::DIFF_BYTES_MAX)).await?;
-            ended(&run, left, &tree, self.has_moved(of))
+            let left = self.run_git(move || own.collect(&message, team::DIFF_BYTES_MAX)).await?;
+            submission(&run, left, &tree, self.has_moved(assignment))
         } else if run.status == RunStatus::Stopped {
             Sighting::Failed { why: "its agent was stopped".into(), was_stopped: true }
         } else {
@@ -90,24 +91,27 @@ impl Worker {
                 was_stopped: false,
             }
         };
-        Ok(Some((end, self.cost(of, &conversation(&run)).await)))
+        Ok(Some((end, self.tokens_used(assignment, &agent_id(&run)).await)))
     }
 
     /// Builds the agent's prompt. `missing` names the earlier results that its folder lacks.
-    fn order(
+    fn build_prompt(
         &self,
-        of: &Assignment,
+        assignment: &Assignment,
         offer: &Offer,
         tree: &Worktree,
         missing: &[String],
     ) -> Result<SendRequest, String> {
-        let brief = self.context.cluster.read_local(|view| tasks::brief(view, &of.task, &of.work));
+        let brief = self
+            .context
+            .cluster
+            .read_local(|view| tasks::brief(view, &assignment.task, &assignment.work));
         let brief = brief.map_err(|error| error.to_string())?;
         let mut text = format!(
             "{}\n\n{brief}\n\nThis folder is a git worktree for this task alone; look at what is \
              done there already. When you end your turn, your changes are committed and handed in \
              with your last answer: say there what you did and what the tests print.",
-            heading(of),
+            prompt_heading(assignment),
         );
         if !missing.is_empty() {
             let missing = missing.join(", ");
@@ -115,9 +119,9 @@ impl Worker {
                 "\n\nIt builds on {missing:.500}, whose changes may be missing here."
             ));
         }
-        let owner = of.work.owner.as_ref().and_then(|owner| owner.split_once(':'));
+        let owner = assignment.work.owner.as_ref().and_then(|owner| owner.split_once(':'));
         if owner.is_some() {
-            text.push_str(AGAIN);
+            text.push_str(RESUME_PROMPT);
         }
         Ok(SendRequest {
             agent: owner.map_or(offer.agent.as_str(), |(agent, _)| agent).to_owned(),
@@ -130,57 +134,65 @@ impl Worker {
     }
 
     /// Returns the run of an assignment when it has ended, and renews the lease until then.
-    async fn work(
+    async fn run_to_end(
         &self,
-        of: &Assignment,
+        assignment: &Assignment,
         (by, agent): (&str, &str),
-        order: SendRequest,
+        prompt: SendRequest,
     ) -> Result<Option<Run>, ApiError> {
-        let Some(mut run) = self.begin(of, (by, agent), order).await? else { return Ok(None) };
-        let (mut owner, mut told) = (of.work.owner.clone(), (0, Instant::now()));
-        while self.stands(of) {
-            let id = conversation(&run);
+        let Some(mut run) = self.start_run(assignment, (by, agent), prompt).await? else {
+            return Ok(None);
+        };
+        let (mut owner, mut reported) = (assignment.work.owner.clone(), (0, Instant::now()));
+        while self.is_current(assignment) {
+            let id = agent_id(&run);
             let is_new = !run.session_id.is_empty() && owner.as_ref() != Some(&id);
             if is_new {
-                owner = self.tell(of, None, Sighting::Began(id.clone())).await.ok().map(|()| id);
+                owner = self
+                    .report(assignment, None, Sighting::Began(id.clone()))
+                    .await
+                    .ok()
+                    .map(|()| id);
             } else if run.ended_at.is_some() {
                 return Ok(Some(run));
-            } else if run.seq != told.0 && told.1.elapsed() >= of.pace() {
-                let written = self.tell(of, self.cost(of, &id).await, Sighting::Progress).await;
-                told = (written.map_or(told.0, |()| run.seq), Instant::now());
+            } else if run.seq != reported.0 && reported.1.elapsed() >= assignment.report_interval()
+            {
+                let tokens = self.tokens_used(assignment, &id).await;
+                let written = self.report(assignment, tokens, Sighting::Progress).await;
+                reported = (written.map_or(reported.0, |()| run.seq), Instant::now());
             }
             sleep(POLL_INTERVAL).await;
-            let question = Question::Run { id: run.id, after: None };
-            run = self.agents.ask::<Followed>(by, None, question).await?.run;
+            let request = AgentRequest::Run { id: run.id, after: None };
+            run = self.agents.ask::<Followed>(by, None, request).await?.run;
         }
-        self.agents.ask::<Stopped>(by, None, Question::Stop { run: run.id }).await.map(|_| None)
+        self.agents.ask::<Stopped>(by, None, AgentRequest::Stop { run: run.id }).await.map(|_| None)
     }
 
     /// Starts an assignment's run, or returns one that finished before the node restarted.
-    async fn begin(
+    async fn start_run(
         &self,
-        of: &Assignment,
+        assignment: &Assignment,
         (by, agent): (&str, &str),
-        mut order: SendRequest,
+        mut prompt: SendRequest,
     ) -> Result<Option<Run>, ApiError> {
         let known: AgentsView =
-            self.agents.ask(by, None, Question::Overview { fresh: false }).await?;
-        let is_it = |run: &Run| {
+            self.agents.ask(by, None, AgentRequest::Overview { fresh: false }).await?;
+        let is_finished_run = |run: &Run| {
             run.status == RunStatus::Done
-                && run.text.starts_with(&heading(of))
-                && Some(&run.workspace) == order.workspace.as_ref()
+                && run.text.starts_with(&prompt_heading(assignment))
+                && Some(&run.workspace) == prompt.workspace.as_ref()
         };
-        if let Some(run) = known.runs.into_iter().find(is_it) {
+        if let Some(run) = known.runs.into_iter().find(is_finished_run) {
             return Ok(Some(run));
         }
-        self.agents.audit.task_authors.expect(&order.text, &of.task.created_by);
-        while self.stands(of) {
-            match self.agents.ask(by, None, Question::send(None, order.clone())).await {
-                Err(error) if error.code == ErrorCode::Busy => sleep(PAUSE).await,
+        self.agents.audit.task_authors.register(&prompt.text, &assignment.task.created_by);
+        while self.is_current(assignment) {
+            match self.agents.ask(by, None, AgentRequest::send(None, prompt.clone())).await {
+                Err(error) if error.code == ErrorCode::Busy => sleep(RETRY_DELAY).await,
                 // The agent died before it wrote its session file.
-                Err(error) if error.is(Reason::NoSession) && order.session_id.is_some() => {
+                Err(error) if error.is(Reason::NoSession) && prompt.session_id.is_some() => {
                     // Use the offer's agent name, which may be an added model, not its host agent.
-                    (order.session_id, order.agent) = (None, agent.to_owned());
+                    (prompt.session_id, prompt.agent) = (None, agent.to_owned());
                 }
                 result => return result.map(Some),
             }
@@ -190,17 +202,17 @@ impl Worker {
 }
 
 /// Returns the first line of the prompt, which identifies the run after a restart.
-fn heading(of: &Assignment) -> String {
-    let title = of.task.title.as_deref().unwrap_or_default();
-    format!("Task {}, epoch {}: {title}", of.task.id, of.work.epoch)
+fn prompt_heading(assignment: &Assignment) -> String {
+    let title = assignment.task.title.as_deref().unwrap_or_default();
+    format!("Task {}, epoch {}: {title}", assignment.task.id, assignment.work.epoch)
 }
 
-fn conversation(run: &Run) -> String {
+fn agent_id(run: &Run) -> String {
     format!("{}:{}", run.agent.id(), run.session_id)
 }
 
 /// Builds the submission, truncated to fit into a log entry.
-fn ended(run: &Run, left: Left, tree: &Worktree, has_moved: bool) -> Sighting {
+fn submission(run: &Run, left: Left, tree: &Worktree, has_moved: bool) -> Sighting {
     let folder = tree.folder.display();
     let branch =
         if has_moved { format!("{} in {folder}", tree.branch) } else { tree.branch.clone() };

@@ -25,9 +25,9 @@ use crate::agents::Agents;
 /// The interval for polling a run, and the minimum interval between reads of the board.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum interval between progress reports.
-const TELL_MILLIS_MAX: u64 = 60_000;
+const REPORT_MILLIS_MAX: u64 = 60_000;
 /// The shorter maximum for a task with a token limit, which can be overshot between reports.
-const LIMITED_MILLIS_MAX: u64 = 5_000;
+const LIMITED_REPORT_MILLIS_MAX: u64 = 5_000;
 
 /// A snapshot of a task that is assigned to this machine.
 pub(crate) struct Assignment {
@@ -37,14 +37,17 @@ pub(crate) struct Assignment {
 
 impl Assignment {
     /// Returns the interval between progress reports. A lease survives two lost reports.
-    pub(crate) fn pace(&self) -> Duration {
-        let most =
-            if self.work.tokens_max.is_some() { LIMITED_MILLIS_MAX } else { TELL_MILLIS_MAX };
+    pub(crate) fn report_interval(&self) -> Duration {
+        let most = if self.work.tokens_max.is_some() {
+            LIMITED_REPORT_MILLIS_MAX
+        } else {
+            REPORT_MILLIS_MAX
+        };
         Duration::from_millis(most.min(self.work.lease_ticks / 4))
     }
 
     /// Returns whether the task is still in progress under this assignment.
-    pub(crate) fn stands(&self, state: &impl Read) -> Result<bool, Fault> {
+    pub(crate) fn is_current(&self, state: &impl Read) -> Result<bool, Fault> {
         let now = tasks::task(state, self.task.id)?.and_then(|task| task.work);
         Ok(now.is_some_and(|now| (now.stage, now.epoch) == (Stage::InProgress, self.work.epoch)))
     }
@@ -65,34 +68,34 @@ impl Worker {
     }
 
     /// Runs assignments, removes finished worktrees and counts tokens until the node stops.
-    pub async fn follow_board(self, data: PathBuf, stops: CancellationToken) {
-        let trees = data.join(tasks::WORKTREES);
-        let trees = std::path::absolute(&trees).unwrap_or(trees);
+    pub async fn run(self, data: PathBuf, stopping: CancellationToken) {
+        let root = data.join(tasks::WORKTREES);
+        let root = std::path::absolute(&root).unwrap_or(root);
         let all = async {
             tokio::join!(
-                self.follow_assignments(&trees),
-                self.clear_worktrees(&trees),
-                self.follow_day()
+                self.follow_assignments(&root),
+                self.remove_finished_worktrees(&root),
+                self.watch_daily_limit()
             )
         };
-        Box::pin(stops.run_until_cancelled(all)).await;
+        Box::pin(stopping.run_until_cancelled(all)).await;
     }
 
-    async fn follow_assignments(&self, trees: &Path) {
+    async fn follow_assignments(&self, root: &Path) {
         let (mut known, mut followed) = (BTreeSet::new(), FuturesUnordered::new());
         let mut hints = self.context.cluster.hints();
         loop {
             let here = self.context.cluster.read_local(|view| {
                 let all = tasks::in_stage(view, Stage::InProgress).take(limits::team::WALK_MAX);
-                all.map(|task| self.assignment(view, task?)).collect::<Result<Vec<_>, _>>()
+                all.map(|task| self.assignment_of(view, task?)).collect::<Result<Vec<_>, _>>()
             });
             for found in here.unwrap_or_default().into_iter().flatten() {
                 let key = (found.task.id, found.work.epoch);
                 if known.insert(key) {
                     followed.push(async move {
                         match &found.work.started {
-                            Some(started) => Box::pin(self.run_agent(&found, started, trees)).await,
-                            None => self.follow_progress(&found).await,
+                            Some(started) => Box::pin(self.run_agent(&found, started, root)).await,
+                            None => self.renew_lease(&found).await,
                         }
                         tokio::time::sleep(POLL_INTERVAL).await;
                         key
@@ -100,17 +103,17 @@ impl Worker {
                 }
             }
             // A task's owner may have moved to this machine.
-            let matters =
+            let is_relevant =
                 |event: &Event| matches!(event, Event::Task { .. } | Event::Conversation { .. });
             tokio::select! {
                 Some(key) = followed.next() => drop(known.remove(&key)),
-                () = change(&mut hints, matters) => {}
+                () = wait_for_event(&mut hints, is_relevant) => {}
             }
         }
     }
 
     /// Returns a task's assignment, if an agent works on it on this machine.
-    pub(crate) fn assignment(
+    pub(crate) fn assignment_of(
         &self,
         state: &impl Read,
         task: Task,
@@ -129,33 +132,41 @@ impl Worker {
     }
 
     /// Returns whether an assignment is still current in the local state.
-    pub(crate) fn stands(&self, assignment: &Assignment) -> bool {
-        self.context.cluster.read_local(|view| assignment.stands(view)).unwrap_or(false)
+    pub(crate) fn is_current(&self, assignment: &Assignment) -> bool {
+        self.context.cluster.read_local(|view| assignment.is_current(view)).unwrap_or(false)
     }
 
     /// Reports progress or an outcome. A repeated outcome is harmless, because the first one ends
     /// the epoch.
-    pub(crate) async fn tell(
+    pub(crate) async fn report(
         &self,
-        of: &Assignment,
+        assignment: &Assignment,
         tokens: Option<u64>,
         what: Sighting,
     ) -> Result<(), ProposeError> {
-        self.as_node(BoardCommand::Saw { task: of.task.id, epoch: of.work.epoch, tokens, what })
-            .await
+        self.propose(BoardCommand::Saw {
+            task: assignment.task.id,
+            epoch: assignment.work.epoch,
+            tokens,
+            what,
+        })
+        .await
     }
 
-    pub(crate) async fn as_node(&self, command: BoardCommand) -> Result<(), ProposeError> {
+    pub(crate) async fn propose(&self, command: BoardCommand) -> Result<(), ProposeError> {
         let request = Request { actor: Actor::Node, id: None, command: Command::Board(command) };
         self.context.cluster.propose(request).await.map(drop)
     }
 }
 
 /// Waits for a matching event, then briefly longer, so that one read covers a burst of events.
-pub(crate) async fn change(hints: &mut Receiver<Hint>, matters: impl Fn(&Event) -> bool) {
+pub(crate) async fn wait_for_event(
+    hints: &mut Receiver<Hint>,
+    is_relevant: impl Fn(&Event) -> bool,
+) {
     loop {
         match hints.recv().await {
-            Ok(Hint::Applied { events, .. }) if !events.iter().any(&matters) => {}
+            Ok(Hint::Applied { events, .. }) if !events.iter().any(&is_relevant) => {}
             Ok(_) | Err(RecvError::Lagged(_)) => break,
             // The node is stopping, and will cancel this future.
             Err(RecvError::Closed) => std::future::pending().await,

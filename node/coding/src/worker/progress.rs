@@ -15,7 +15,7 @@ pub(crate) struct Progress(Mutex<BTreeMap<(String, u64, u64), bool>>);
 
 impl Worker {
     /// Records an agent's tool use from a hook event.
-    pub fn note_progress(&self, event: &ParsedHook) {
+    pub fn on_hook(&self, event: &ParsedHook) {
         if matches!(event.kind(), Kind::BeforeTool | Kind::AfterTool | Kind::AfterTools) {
             let id = self.context.presence.speaks_for(&event.id);
             let own = (id.clone(), 0, 0)..=(id, u64::MAX, u64::MAX);
@@ -24,43 +24,51 @@ impl Worker {
     }
 
     /// Renews the lease of an assignment while its owner uses tools, until it is over.
-    pub(crate) async fn follow_progress(&self, of: &Assignment) {
-        let owner = of.work.owner.clone().unwrap_or_default();
-        let key = (owner.clone(), of.task.id, of.work.epoch);
-        let mut is_untold = false;
-        while self.stands(of) {
-            is_untold |= nexus_rt::lock(&self.progress.0).insert(key.clone(), false) == Some(true);
-            if is_untold {
-                let told = self.tell(of, self.cost(of, &owner).await, Sighting::Progress).await;
-                is_untold = told
+    pub(crate) async fn renew_lease(&self, assignment: &Assignment) {
+        let owner = assignment.work.owner.clone().unwrap_or_default();
+        let key = (owner.clone(), assignment.task.id, assignment.work.epoch);
+        let mut is_unreported = false;
+        while self.is_current(assignment) {
+            is_unreported |=
+                nexus_rt::lock(&self.progress.0).insert(key.clone(), false) == Some(true);
+            if is_unreported {
+                let tokens = self.tokens_used(assignment, &owner).await;
+                let reported = self.report(assignment, tokens, Sighting::Progress).await;
+                is_unreported = reported
                     .is_err_and(|error| !matches!(error, nexus_raft::ProposeError::Rejected(_)));
             }
-            tokio::time::sleep(of.pace()).await;
+            tokio::time::sleep(assignment.report_interval()).await;
         }
         nexus_rt::lock(&self.progress.0).remove(&key);
     }
 
     /// Writes a task's cost to the log before its owner releases it.
-    pub async fn tell_cost(&self, task: u64) {
+    pub async fn report_cost(&self, task: u64) {
         let found = self.context.cluster.read_local(|view| {
-            tasks::task(view, task)?.map_or(Ok(None), |task| self.assignment(view, task))
+            tasks::task(view, task)?.map_or(Ok(None), |task| self.assignment_of(view, task))
         });
-        let Ok(Some(of)) = found else { return };
-        let tokens = self.cost(&of, of.work.owner.as_deref().unwrap_or_default()).await;
+        let Ok(Some(assignment)) = found else { return };
+        let tokens = self
+            .tokens_used(&assignment, assignment.work.owner.as_deref().unwrap_or_default())
+            .await;
         // If this write fails, the caller's next write fails too and reports the error.
-        if tokens > of.work.latest_tokens {
-            self.tell(&of, tokens, Sighting::Cost).await.ok();
+        if tokens > assignment.work.latest_tokens {
+            self.report(&assignment, tokens, Sighting::Cost).await.ok();
         }
-        self.count_day().await;
+        self.check_daily_limit().await;
     }
 
     /// Returns the tokens that an agent has used since an assignment began.
-    pub(crate) async fn cost(&self, of: &Assignment, conversation: &str) -> Option<u64> {
+    pub(crate) async fn tokens_used(
+        &self,
+        assignment: &Assignment,
+        conversation: &str,
+    ) -> Option<u64> {
         // Use ticks, because the cluster's clock may differ from this machine's.
-        let age = self.context.cluster.tick().saturating_sub(of.work.began_tick);
+        let age = self.context.cluster.tick().saturating_sub(assignment.work.began_tick);
         self.agents
             .usage
-            .spent(conversation, self.context.clock.wall_millis().saturating_sub(age))
+            .tokens_since(conversation, self.context.clock.wall_millis().saturating_sub(age))
             .await
     }
 }

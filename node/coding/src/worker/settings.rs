@@ -12,17 +12,17 @@ use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Call, names};
 
-use super::assignments::{Worker, change};
+use super::assignments::{Worker, wait_for_event};
 
 /// The interval for checking the daily limit. It is also checked whenever a task ends.
-const COUNT: Duration = Duration::from_secs(60);
+const LIMIT_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 impl Worker {
     /// Returns the worker settings of all machines.
     ///
     /// # Errors
     /// If the local state cannot be read.
-    pub async fn workshops(&self) -> Result<WorkshopList, ApiError> {
+    pub async fn list_settings(&self) -> Result<WorkshopList, ApiError> {
         let (all, machines) = self
             .context
             .read(|view| Ok((tasks::workshops(view)?, Machines::load(view)?)))
@@ -47,7 +47,10 @@ impl Worker {
     ///
     /// # Errors
     /// If the settings are invalid, or the log refuses them.
-    pub async fn set_workshop(&self, request: WorkshopRequest) -> Result<WorkshopList, ApiError> {
+    pub async fn update_settings(
+        &self,
+        request: WorkshopRequest,
+    ) -> Result<WorkshopList, ApiError> {
         if !people::is_person(&request.by) {
             return Err(ApiError::of_field(
                 ErrorCode::InvalidArguments,
@@ -57,23 +60,23 @@ impl Worker {
         }
         let call = Call::new("nexus task", CallerState::Known(person_caller(&request.by)));
         if let Some(offer) = request.offer {
-            let offer = self.checked(offer).await?;
+            let offer = self.validate_offer(offer).await?;
             self.context.propose(&call, Command::Board(BoardCommand::Offer(offer))).await?;
         }
         if let Some(tokens) = request.tokens_a_day {
             let limit = BoardCommand::Limit(Some(tokens).filter(|tokens| *tokens > 0));
             self.context.propose(&call, Command::Board(limit)).await?;
-            self.count_day().await;
+            self.check_daily_limit().await;
         }
-        self.workshops().await
+        self.list_settings().await
     }
 
     /// Withdraws the offers of a removed agent, whose tasks would all fail.
     ///
     /// # Errors
     /// If the log refuses the command, or no quorum answers.
-    pub async fn end_offers(&self, agent: &str) -> Result<(), ApiError> {
-        let tasks::Workshop { by, offers, .. } = self.workshop();
+    pub async fn withdraw_offers(&self, agent: &str) -> Result<(), ApiError> {
+        let tasks::Workshop { by, offers, .. } = self.own_settings();
         let call = Call::new("nexus agents", CallerState::Known(person_caller(&by)));
         for offer in offers.into_iter().filter(|offer| offer.agent.eq_ignore_ascii_case(agent)) {
             let end = BoardCommand::Offer(command::Offer { most: 0, ..offer });
@@ -82,11 +85,12 @@ impl Worker {
         Ok(())
     }
 
-    async fn checked(&self, offer: Offer) -> Result<command::Offer, ApiError> {
+    async fn validate_offer(&self, offer: Offer) -> Result<command::Offer, ApiError> {
         let Offer { folder, agent, most, free } = offer;
         let given = PathBuf::from(&folder);
-        let found = self.with_git(move || nexus_agents::worktrees::repository(&given)).await;
-        let root = match found.map_err(wrong)?.filter(|_| Path::new(&folder).is_absolute()) {
+        let found = self.run_git(move || nexus_agents::worktrees::repository(&given)).await;
+        let found = found.map_err(ApiError::invalid)?;
+        let root = match found.filter(|_| Path::new(&folder).is_absolute()) {
             Some(root) => root,
             // An offer can be ended after its folder is gone.
             None if most == 0 => PathBuf::from(folder),
@@ -96,11 +100,11 @@ impl Worker {
             }
         };
         if most > 0 {
-            let (kind, _) = self.agents.models.called(&agent)?;
+            let (kind, _) = self.agents.models.resolve(&agent)?;
             let is_unconfined =
                 nexus_vendors::of(kind).is_some_and(|it| !it.driver().can_confine());
             if is_unconfined && !free {
-                return Err(wrong(format!(
+                return Err(ApiError::invalid(format!(
                     "{kind} cannot be restricted to a task's worktree: choose another agent, or \
                      give it full access (--full)"
                 )));
@@ -118,38 +122,34 @@ impl Worker {
     }
 
     /// Returns this machine's worker settings.
-    pub(crate) fn workshop(&self) -> tasks::Workshop {
+    pub(crate) fn own_settings(&self) -> tasks::Workshop {
         let mut all =
             self.context.cluster.read_local(|view| tasks::workshops(view)).unwrap_or_default();
         all.remove(&self.context.cluster.node()).unwrap_or_default()
     }
 
     /// Checks the daily token limit periodically while one is set.
-    pub(crate) async fn follow_day(&self) {
+    pub(crate) async fn watch_daily_limit(&self) {
         let mut hints = self.context.cluster.hints();
         loop {
-            if self.workshop().tokens_a_day.is_some() {
-                self.count_day().await;
-                tokio::time::sleep(COUNT).await;
+            if self.own_settings().tokens_a_day.is_some() {
+                self.check_daily_limit().await;
+                tokio::time::sleep(LIMIT_CHECK_INTERVAL).await;
             } else {
-                change(&mut hints, |event| *event == Event::Team).await;
+                wait_for_event(&mut hints, |event| *event == Event::Team).await;
             }
         }
     }
 
     /// Records in the log whether the daily limit is reached, if that has changed.
-    pub(crate) async fn count_day(&self) {
-        let tasks::Workshop { tokens_a_day: Some(most), rests, .. } = self.workshop() else {
+    pub(crate) async fn check_daily_limit(&self) {
+        let tasks::Workshop { tokens_a_day: Some(most), rests, .. } = self.own_settings() else {
             return;
         };
-        let is_used_up = self.agents.usage.spent_today().await >= most;
+        let is_used_up = self.agents.usage.tokens_today().await >= most;
         if is_used_up != rests {
             // The next check retries a failed write.
-            self.as_node(BoardCommand::Rest(is_used_up)).await.ok();
+            self.propose(BoardCommand::Rest(is_used_up)).await.ok();
         }
     }
-}
-
-fn wrong(text: String) -> ApiError {
-    ApiError::new(ErrorCode::InvalidArguments, text)
 }

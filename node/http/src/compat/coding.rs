@@ -29,7 +29,7 @@ use nexus_contract::moving::{CopyList, CopyRequest, MoveRequest, Moved, PATH_COP
 use nexus_contract::rights::{GrantList, GrantRequest, PATH_GRANTS, PATH_RIGHTS, RightsRequest};
 use nexus_contract::usage::{DAYS, PATH_SPENT, PATH_USAGE, Per, Spent, UsageReport};
 use nexus_contract::{ApiError, Reason, json};
-use nexus_node_coding::{Question, RUNS, Step, Wanted};
+use nexus_node_coding::{AgentRequest, LISTED_RUNS_MAX, SessionFilter, TransferStep};
 use nexus_node_format::time;
 use serde_json::Value;
 
@@ -197,14 +197,14 @@ async fn overview(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
 ) -> Result<Json<AgentsView>, Refusal> {
-    let question = Question::Overview { fresh: params.fresh };
+    let question = AgentRequest::Overview { fresh: params.fresh };
     let (by, device) = (asker(params.by), params.device);
     let agents = &shared.node.agents;
     let mut view: AgentsView = agents.ask(&by, device.as_deref(), question).await?;
     if params.elsewhere && device.is_none() {
-        view.runs.extend(agents.remote_runs.started_by(&by, RUNS).await);
+        view.runs.extend(agents.remote_runs.started_by(&by, LISTED_RUNS_MAX).await);
         view.runs.sort_by(|one, other| other.started_at.total_cmp(&one.started_at));
-        view.runs.truncate(RUNS);
+        view.runs.truncate(LISTED_RUNS_MAX);
     }
     view.device = device;
     Ok(Json(view))
@@ -216,9 +216,10 @@ async fn sessions(
 ) -> Result<Json<SessionList>, Refusal> {
     let agents = &shared.node.agents;
     let (agent, limit, by) = (params.agent()?, params.limit(), asker(params.by));
-    let wanted = Wanted { agent, workspace: params.workspace, id: params.id, limit, skip: None };
+    let wanted =
+        SessionFilter { agent, workspace: params.workspace, id: params.id, limit, skip: None };
     if params.device.as_deref() == Some(ALL) {
-        return Ok(Json(agents.everywhere(&by, &wanted).await));
+        return Ok(Json(agents.list_all(&by, &wanted).await));
     }
     let device = params.device.as_deref();
     let mut list = agents.sessions_of((&by, device, true), &wanted).await?;
@@ -234,7 +235,7 @@ async fn session(
     Query(params): Query<Params>,
 ) -> Result<Json<Transcript>, Refusal> {
     let (agent, id) = named(path)?;
-    let question = Question::Session {
+    let question = AgentRequest::Session {
         agent,
         id,
         before: params.before,
@@ -281,10 +282,10 @@ async fn usage(
 async fn spent(State(shared): State<Arc<Shared>>, Query(params): Query<Params>) -> Json<Spent> {
     let agents = &shared.node.agents;
     let conversation = match &params.id {
-        Some(id) => agents.usage.spent(id, params.since.map_or(0, time::from_seconds)).await,
+        Some(id) => agents.usage.tokens_since(id, params.since.map_or(0, time::from_seconds)).await,
         None => None,
     };
-    Json(Spent { today: agents.usage.spent_today().await, conversation })
+    Json(Spent { today: agents.usage.tokens_today().await, conversation })
 }
 
 async fn send(
@@ -296,10 +297,10 @@ async fn send(
     let (by, device) = (asker(request.by.take()), request.device.take());
     let agents = &shared.node.agents;
     let waits = std::mem::take(&mut request.wait);
-    let order = Question::send(None, request);
+    let order = AgentRequest::send(None, request);
     let mut run: Run = agents.ask(&by, device.as_deref(), order).await?;
     while waits && run.ended_at.is_none() {
-        let news = Question::Run { id: run.id, after: Some(run.seq) };
+        let news = AgentRequest::Run { id: run.id, after: Some(run.seq) };
         run = agents.ask::<Followed>(&by, device.as_deref(), news).await?.run;
     }
     run.device = device;
@@ -315,7 +316,7 @@ async fn stop(
         return Err(ApiError::invalid("run is empty: give the id of one").into());
     }
     let agents = &shared.node.agents;
-    Ok(Json(agents.ask(&asker(by), device.as_deref(), Question::Stop { run }).await?))
+    Ok(Json(agents.ask(&asker(by), device.as_deref(), AgentRequest::Stop { run }).await?))
 }
 
 async fn interrupt(
@@ -323,7 +324,7 @@ async fn interrupt(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<Stopped>, Refusal> {
     let InterruptRequest { agent, session_id: id, close, device, by } = parse_general(body)?;
-    let question = Question::Interrupt { agent, id, close };
+    let question = AgentRequest::Interrupt { agent, id, close };
     Ok(Json(shared.node.agents.ask(&asker(by), device.as_deref(), question).await?))
 }
 
@@ -334,7 +335,7 @@ async fn changes(
 ) -> Result<Json<Changes>, Refusal> {
     let (agent, id) = named(path)?;
     let (by, device) = (asker(params.by), params.device);
-    let question = Question::Changes { agent, id };
+    let question = AgentRequest::Changes { agent, id };
     Ok(Json(shared.node.agents.ask(&by, device.as_deref(), question).await?))
 }
 
@@ -352,7 +353,7 @@ async fn copies(
     Query(params): Query<Params>,
 ) -> Result<Json<CopyList>, Refusal> {
     let (by, device) = (asker(params.by), params.device);
-    let question = Question::Move(Step::Copies);
+    let question = AgentRequest::Transfer(TransferStep::ListCopies);
     Ok(Json(shared.node.agents.ask(&by, device.as_deref(), question).await?))
 }
 
@@ -362,9 +363,10 @@ async fn copy(
 ) -> Result<Json<CopyList>, Refusal> {
     let CopyRequest { agent, session_id: id, device, on, by } = parse_general(body)?;
     let (by, agents) = (asker(by), &shared.node.agents);
-    let copy = Question::Move(Step::Copy { agent, id, on });
+    let copy = AgentRequest::Transfer(TransferStep::SetCopy { agent, id, keeper: on });
     agents.ask::<Value>(&by, device.as_deref(), copy).await?;
-    Ok(Json(agents.ask(&by, device.as_deref(), Question::Move(Step::Copies)).await?))
+    let list = AgentRequest::Transfer(TransferStep::ListCopies);
+    Ok(Json(agents.ask(&by, device.as_deref(), list).await?))
 }
 
 async fn run(
@@ -373,7 +375,7 @@ async fn run(
     Query(params): Query<Params>,
 ) -> Result<Json<Followed>, Refusal> {
     let id = crate::respond::path_segment(path, "run").map_err(ErrorResponse)?;
-    let question = Question::Run { id, after: params.after };
+    let question = AgentRequest::Run { id, after: params.after };
     let (by, device) = (asker(params.by), params.device);
     let mut found: Followed = shared.node.agents.ask(&by, device.as_deref(), question).await?;
     found.run.device = device;
@@ -389,7 +391,7 @@ async fn audit(
         return Err(ApiError::invalid(text).with_field("device").into());
     }
     let limit = params.limit.unwrap_or(SESSIONS_DEFAULT).min(AUDIT_MAX);
-    Ok(Json(Audit { entries: shared.node.agents.audit.last(limit).await? }))
+    Ok(Json(Audit { entries: shared.node.agents.audit.latest(limit).await? }))
 }
 
 async fn unknown_action() -> Refusal {
@@ -399,7 +401,7 @@ async fn unknown_action() -> Refusal {
 }
 
 async fn grants(State(shared): State<Arc<Shared>>) -> Result<Json<GrantList>, ErrorResponse> {
-    Ok(Json(shared.node.grants.grants()?))
+    Ok(Json(shared.node.grants.list()?))
 }
 
 async fn grant(
@@ -432,8 +434,8 @@ async fn approvals(
     Query(params): Query<Params>,
 ) -> Result<Json<ApprovalList>, ErrorResponse> {
     let (approver, by) = (&shared.node.approver, asker(params.by));
-    let waiting = approver.approvals(&by)?;
-    Ok(Json(ApprovalList { approvals: approver.with_contents(&by, waiting).await }))
+    let waiting = approver.pending_approvals(&by)?;
+    Ok(Json(ApprovalList { approvals: approver.with_details(&by, waiting).await }))
 }
 
 async fn answer(
@@ -472,7 +474,7 @@ async fn remove_endpoint(
 ) -> Result<Json<Done>, Refusal> {
     let name = crate::respond::path_segment(path, "name").map_err(ErrorResponse)?;
     shared.node.agents.models.remove_endpoint(&name)?;
-    shared.node.worker.end_offers(&name).await.map_err(ErrorResponse)?;
+    shared.node.worker.withdraw_offers(&name).await.map_err(ErrorResponse)?;
     Ok(Json(Done::new(format!("{name} is removed; its sessions can still be read"))))
 }
 

@@ -7,7 +7,7 @@ use nexus_contract::mail::{Send, SendInput};
 use nexus_contract::moving::{MoveRequest, Moved};
 use nexus_contract::rights::{Access, GrantQuestion, RightsRequest};
 use nexus_contract::{ApiError, ErrorCode, Reason};
-use nexus_node_coding::{Question, Step};
+use nexus_node_coding::{AgentRequest, TransferStep};
 use serde_json::Value;
 
 use super::place::{Place, What};
@@ -36,7 +36,7 @@ pub(crate) async fn on_list(visit: &Visit<'_>, form: &Form) -> Result<Outcome, A
 /// Sends an access request for another machine's agents.
 async fn ask(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let (agents, machine) = (&visit.node().agents, form.get("machine"));
-    let question = Question::Overview { fresh: false };
+    let question = AgentRequest::Overview { fresh: false };
     match agents.ask::<AgentsView>(visit.person, Some(machine), question).await {
         Ok(_) => Ok(Outcome::Go(visit.address.path())),
         Err(error) if error.is(Reason::NotAllowed) => {
@@ -70,7 +70,7 @@ async fn send(
     request: SendRequest,
 ) -> Result<Run, ApiError> {
     let agents = &visit.node().agents;
-    let order = Question::send(form.request("run"), request);
+    let order = AgentRequest::send(form.request("run"), request);
     agents.ask(visit.person, Some(machine), order).await
 }
 
@@ -84,7 +84,7 @@ pub(crate) async fn on_place(
     let Place { what, machine } = Place::parse(place).ok_or_else(lost)?;
     match (form.get("do"), what) {
         ("stop", _) => {
-            let question = Question::Stop { run: form.get("run").to_owned() };
+            let question = AgentRequest::Stop { run: form.get("run").to_owned() };
             let agents = &visit.node().agents;
             let _had_ended: Stopped = agents.ask(visit.person, Some(&machine), question).await?;
         }
@@ -106,9 +106,9 @@ pub(crate) async fn on_place(
         }
         ("copy", What::Session(agent, id)) => {
             let on = form.get("machine").to_owned();
-            let copy = Step::Copy { agent, id, on: Some(on.clone()) };
+            let copy = TransferStep::SetCopy { agent, id, keeper: Some(on.clone()) };
             let agents = &visit.node().agents;
-            agents.ask::<Value>(visit.person, Some(&machine), Question::Move(copy)).await?;
+            agents.ask::<Value>(visit.person, Some(&machine), AgentRequest::Transfer(copy)).await?;
             let text = format!("{on} has a copy now, and gets a new one after each turn.");
             return Ok(Outcome::Say(html! { p { (text) } }));
         }
@@ -163,7 +163,7 @@ async fn interrupt(
     machine: &str,
     close: bool,
 ) -> Result<(), ApiError> {
-    let question = Question::Interrupt { agent, id, close };
+    let question = AgentRequest::Interrupt { agent, id, close };
     let agents = &visit.node().agents;
     let _had_ended: Stopped = agents.ask(visit.person, Some(machine), question).await?;
     Ok(())
@@ -178,7 +178,7 @@ async fn session_of(
     match what {
         What::Session(agent, id) => Ok((agent, id)),
         What::Run(id) => {
-            let question = Question::Run { id, after: None };
+            let question = AgentRequest::Run { id, after: None };
             let agents = &visit.node().agents;
             let found: nexus_contract::coding::Followed =
                 agents.ask(visit.person, Some(machine), question).await?;
@@ -201,7 +201,7 @@ pub(crate) async fn let_in(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
         "once" => (vec![access], Some(ONCE_SECONDS)),
         "never" if device.is_some() => (Vec::new(), None),
         "never" => {
-            node.agents.control.refuse(&GrantQuestion { machine, by, access });
+            node.agents.control.deny_request(&GrantQuestion { machine, by, access });
             return Ok(());
         }
         what => return Err(unknown(what)),

@@ -56,7 +56,7 @@ pub(crate) fn card(approval: &ApprovalView) -> Markup {
 
 /// Renders the outcomes of recent approvals, so that none disappears silently.
 pub(crate) fn settled(visit: &Visit<'_>) -> Result<Markup, ApiError> {
-    let ends = visit.node().approver.settled_approvals()?;
+    let ends = visit.node().approver.resolved_approvals()?;
     Ok(html! {
         @if !ends.is_empty() {
             section #settled aria-labelledby="asked" {

@@ -7,7 +7,7 @@ use nexus_contract::agents::{
 use nexus_contract::coding::Followed;
 use nexus_contract::moving::CopyView;
 use nexus_contract::{ApiError, ErrorCode};
-use nexus_node_coding::{Follows, Question};
+use nexus_node_coding::{AgentRequest, WatchTarget};
 
 use super::place::{Place, What};
 use crate::address::filtered;
@@ -25,7 +25,7 @@ pub(crate) async fn one(visit: &Visit<'_>, place: &str) -> Result<View, ApiError
         Err(error) if error.code == ErrorCode::Conflict => error,
         found => return found,
     };
-    visit.follow(Follows::Runs);
+    visit.follow(WatchTarget::Runs);
     let body = html! {
         h1 { "Not to be seen now" }
         (crate::error::render(&refused, visit.address))
@@ -59,11 +59,11 @@ async fn found(visit: &Visit<'_>, place: &str) -> Result<View, ApiError> {
     let (agent, id) = match what {
         What::Session(agent, id) => (agent, id),
         What::Run(run) => {
-            let question = Question::Run { id: run.clone(), after: None };
+            let question = AgentRequest::Run { id: run.clone(), after: None };
             let found: Followed = ask(visit, &machine, question).await?;
             if found.run.session_id.is_empty() {
                 let after = found.run.seq;
-                visit.follow(Follows::Run { machine: machine.clone(), run, after });
+                visit.follow(WatchTarget::Run { machine: machine.clone(), run, after });
                 return Ok(alone(&found.run, &machine, place));
             }
             (found.run.agent, found.run.session_id)
@@ -75,7 +75,7 @@ async fn found(visit: &Visit<'_>, place: &str) -> Result<View, ApiError> {
 async fn ask<T: serde::de::DeserializeOwned>(
     visit: &Visit<'_>,
     machine: &str,
-    question: Question,
+    question: AgentRequest,
 ) -> Result<T, ApiError> {
     visit.node().agents.ask(visit.person, Some(machine), question).await
 }
@@ -88,14 +88,14 @@ async fn session(
 ) -> Result<View, ApiError> {
     let before = visit.address.number("before").and_then(|before| before.try_into().ok());
     let limit = Some(MESSAGES);
-    let question = Question::Session { agent, id: id.to_owned(), before, since: None, limit };
+    let question = AgentRequest::Session { agent, id: id.to_owned(), before, since: None, limit };
     let found: Transcript = ask(visit, machine, question).await?;
     let live = found.runs.iter().rfind(|run| run.status == RunStatus::Running);
     visit.follow(match live {
         Some(run) => {
-            Follows::Run { machine: machine.to_owned(), run: run.id.clone(), after: run.seq }
+            WatchTarget::Run { machine: machine.to_owned(), run: run.id.clone(), after: run.seq }
         }
-        None => Follows::Session {
+        None => WatchTarget::Session {
             machine: machine.to_owned(),
             agent,
             id: id.to_owned(),
@@ -107,9 +107,9 @@ async fn session(
     let last_turn = found.last_turn.filter(|_| before.is_none() && live.is_none() && !is_run);
     let title = found.session.title.clone();
     let approver = &visit.node().approver;
-    let mut asked = approver.approvals(visit.person)?;
+    let mut asked = approver.pending_approvals(visit.person)?;
     asked.retain(|approval| approval.session_id == found.session.id && approval.device == machine);
-    let asked = approver.with_contents(visit.person, asked).await;
+    let asked = approver.with_details(visit.person, asked).await;
     let body = html! {
         h1 { bdi { (title) } }
         (super::line(&found.session, machine))
@@ -136,7 +136,7 @@ async fn session(
 fn tools(visit: &Visit<'_>, session: &Session, machine: &str) -> Markup {
     // The page may be that of a run.
     let place = &format!("{}:{}@{machine}", session.agent.id(), session.id);
-    let members = visit.node().agents.peers.members();
+    let members = visit.node().agents.peers.names();
     let others: Vec<_> = members.into_iter().filter(|name| name != machine).collect();
     let here = super::link(&["agents", place]);
     let is_working = session.status == SessionStatus::Running && session.run.is_none();
@@ -192,7 +192,7 @@ pub(crate) async fn changes(visit: &Visit<'_>, place: &str) -> Result<View, ApiE
     let lost = || ApiError::new(ErrorCode::NotFound, "there is no such session");
     let Place { what, machine } = Place::parse(place).ok_or_else(lost)?;
     let What::Session(agent, id) = what else { return Err(lost()) };
-    let found: Changes = ask(visit, &machine, Question::Changes { agent, id }).await?;
+    let found: Changes = ask(visit, &machine, AgentRequest::Changes { agent, id }).await?;
     let body = html! {
         h1 { "Changes" }
         p.quiet {

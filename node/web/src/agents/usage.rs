@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::usage::{Cost, DAYS, Per};
-use nexus_node_coding::Follows;
+use nexus_node_coding::WatchTarget;
 
 use crate::address::{filtered, link};
 use crate::frame::View;
@@ -15,7 +15,7 @@ const SPANS: [(&str, &str); 3] = [("1", "Today"), ("7", "7 days"), ("30", "30 da
 
 /// `/agents/usage`
 pub(crate) async fn usage(visit: &Visit<'_>) -> Result<View, ApiError> {
-    visit.follow(Follows::Runs);
+    visit.follow(WatchTarget::Runs);
     let per: Per = visit.address.get("per").and_then(|per| per.parse().ok()).unwrap_or_default();
     let days = visit.address.get("days").and_then(|days| days.parse().ok()).unwrap_or(DAYS);
     let report = visit.node().agents.usage(visit.person, None, per, days).await?;

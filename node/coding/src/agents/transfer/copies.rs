@@ -21,45 +21,50 @@ use serde_json::Value;
 
 use super::archives::fetch;
 use crate::agents::Agents;
-use crate::json_file::Persisted;
-use crate::protocol::{Packed, Question, Requester, Sender, Step};
-use crate::sessions::ids::{key, no_session, own_part};
+use crate::persisted::Persisted;
+use crate::protocol::{AgentRequest, Requester, Sender, SessionArchive, TransferStep};
+use crate::sessions::ids::{no_session_error, session_key, without_prefix};
 
 /// The time for which an agent may still write to its session after a turn.
-const SETTLE: Duration = Duration::from_secs(1);
+const TRAILING_WRITE_DELAY: Duration = Duration::from_secs(1);
 /// Maximum number of copies that a machine sends, and that it keeps. Each holds a whole folder.
 /// Further ones are refused.
 const COPIES_MAX: usize = 200;
 /// The name of the index file.
-const FILE: &str = "copies.json";
+const INDEX_FILE: &str = "copies.json";
 
 /// The stored copies and their index.
 #[derive(Debug)]
 pub(crate) struct Copies {
     folder: PathBuf,
-    noted: Persisted<Noted>,
+    index: Persisted<CopyIndex>,
 }
 
 /// The index, keyed by session as `claude:ID`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-struct Noted {
+struct CopyIndex {
     /// Local sessions that are copied to other machines.
     sent: BTreeMap<String, SentCopy>,
     /// Other machines' sessions that are copied here.
-    kept: BTreeMap<String, Kept>,
+    #[serde(rename = "kept")]
+    stored: BTreeMap<String, StoredCopy>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct SentCopy {
     title: String,
-    /// The machine that keeps it.
-    on: String,
+    /// The machine that keeps the copy.
+    #[serde(rename = "on")]
+    keeper: String,
     /// The caller that requested the copy.
     by: String,
     /// The time of the last copy, in milliseconds since 1970.
-    at: Option<u64>,
-    trouble: Option<String>,
+    #[serde(rename = "at")]
+    copied_at: Option<u64>,
+    /// The reason why the last refresh failed, or why copying has ended.
+    #[serde(rename = "trouble")]
+    error: Option<String>,
     /// The machine of the requester; missing in files from before nexus 0.6.
     #[serde(default)]
     from_node: Option<NodeId>,
@@ -79,18 +84,19 @@ enum CopyState {
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-struct Kept {
+struct StoredCopy {
     session: Session,
     conversation: String,
     /// The machine that has the session.
     from: String,
-    at: u64,
+    #[serde(rename = "at")]
+    copied_at: u64,
 }
 
 impl Copies {
     /// Loads the index from a folder.
     pub(crate) fn open(folder: PathBuf) -> Self {
-        Self { noted: Persisted::open(folder.join(FILE)), folder }
+        Self { index: Persisted::open(folder.join(INDEX_FILE)), folder }
     }
 
     fn file(&self, key: &str) -> PathBuf {
@@ -98,42 +104,46 @@ impl Copies {
     }
 
     /// Returns the copied sessions of a machine, optionally filtered by id.
-    pub(crate) fn kept_for(&self, machine: &str, id: Option<&str>) -> Vec<Session> {
-        let noted = self.noted.read();
-        let kept = noted.kept.values().filter(|kept| kept.from == machine).filter(|kept| {
-            id == Some(&kept.conversation) || kept.session.id.starts_with(own_part(id))
-        });
-        kept.map(|kept| Session { status: SessionStatus::Idle, ..kept.session.clone() }).collect()
+    pub(crate) fn sessions_from(&self, machine: &str, id: Option<&str>) -> Vec<Session> {
+        let index = self.index.read();
+        let stored =
+            index.stored.values().filter(|stored| stored.from == machine).filter(|stored| {
+                id == Some(&stored.conversation)
+                    || stored.session.id.starts_with(without_prefix(id))
+            });
+        stored
+            .map(|stored| Session { status: SessionStatus::Idle, ..stored.session.clone() })
+            .collect()
     }
 
     fn sent(&self, agent: AgentKind, id: &str) -> Option<SentCopy> {
-        self.noted.read().sent.get(&key(agent, id)).cloned()
+        self.index.read().sent.get(&session_key(agent, id)).cloned()
     }
 }
 
 impl Agents {
     /// Returns the copies that others keep for this machine, and those that it keeps.
     pub fn copies(&self) -> CopyList {
-        let (here, noted) = (self.peers.name(), self.copies.noted.read().clone());
+        let (here, index) = (self.peers.own_name(), self.copies.index.read().clone());
         let view = |key: &str, title: String, from: String, on: String, at: Option<u64>| {
             let (agent, id) = key.split_once(':')?;
             let (session_id, as_of) = (id.to_owned(), at.map(time::text));
             let agent = agent.parse().ok()?;
             Some(CopyView { agent, session_id, title, from, on, as_of, trouble: None })
         };
-        let sent = noted.sent.into_iter().filter_map(|(key, sent)| {
-            let view = view(&key, sent.title, here.clone(), sent.on, sent.at)?;
-            let is_here = self.owners.elsewhere(view.agent, &view.session_id).is_none();
-            is_here.then_some(CopyView { trouble: sent.trouble, ..view })
+        let sent = index.sent.into_iter().filter_map(|(key, sent)| {
+            let view = view(&key, sent.title, here.clone(), sent.keeper, sent.copied_at)?;
+            let is_here = self.owners.remote_owner_name(view.agent, &view.session_id).is_none();
+            is_here.then_some(CopyView { trouble: sent.error, ..view })
         });
-        let kept = noted.kept.into_iter().filter_map(|(key, kept)| {
-            view(&key, kept.session.title, kept.from, here.clone(), Some(kept.at))
+        let stored = index.stored.into_iter().filter_map(|(key, stored)| {
+            view(&key, stored.session.title, stored.from, here.clone(), Some(stored.copied_at))
         });
-        CopyList { copies: sent.chain(kept).collect() }
+        CopyList { copies: sent.chain(stored).collect() }
     }
 
     /// Starts copying a session to the machine `on`, or stops if that is `None`.
-    pub(crate) async fn copy_to(
+    pub(crate) async fn set_copy(
         self: &Arc<Self>,
         requester: Requester<'_>,
         (agent, id): (AgentKind, &str),
@@ -142,31 +152,33 @@ impl Agents {
         let by = requester.by;
         let before = self.copies.sent(agent, id);
         let Some(on) = on.filter(|on| !on.is_empty()) else {
-            self.copies.noted.try_change(|noted| {
-                noted.sent.remove(&key(agent, id));
+            self.copies.index.try_update(|index| {
+                index.sent.remove(&session_key(agent, id));
                 Ok(())
             })?;
             if let Some(before) = before {
-                let drop = Step::Drop { agent, id: id.to_owned() };
+                let drop = TransferStep::DeleteCopy { agent, id: id.to_owned() };
                 // An offline machine keeps its copy; the source is queried before a copy is used.
-                self.ask::<Value>(by, Some(&before.on), Question::Move(drop)).await.ok();
+                self.ask::<Value>(by, Some(&before.keeper), AgentRequest::Transfer(drop))
+                    .await
+                    .ok();
             }
             return Ok(());
         };
-        let Some(member) = self.peers.member(Some(&on))? else {
+        let Some(member) = self.peers.find_remote(Some(&on))? else {
             let text = "the session is on that machine: name another one for the copy";
             return Err(ApiError::invalid(text));
         };
-        if let Some(why) = self.owners.closed(agent, id) {
+        if let Some(why) = self.owners.closed_reason(agent, id) {
             return Err(ApiError::busy(why));
         }
         // Check now: the permission cannot be granted once this machine is offline.
         if self
             .control
-            .check(Requester { node: member.id, by, insists: false }, &[Access::Steer])
+            .check(Requester { node: member.id, by, requests_access: false }, &[Access::Steer])
             .is_err()
         {
-            let (here, there) = (self.peers.name(), &member.name);
+            let (here, there) = (self.peers.own_name(), &member.name);
             let text = format!(
                 "{there} could not take the session over while {here} is away. Type on {here} \
                  first: nexus agents allow {there} steer"
@@ -176,83 +188,94 @@ impl Agents {
         let title = self.store.origin_of(agent, id).await?.session.title;
         let sent = SentCopy {
             title,
-            on: member.name,
+            keeper: member.name,
             by: by.to_owned(),
-            at: None,
-            trouble: None,
+            copied_at: None,
+            error: None,
             from_node: Some(requester.node),
             state: CopyState::Active,
         };
-        self.copies.noted.try_change(|noted| {
-            if noted.sent.len() >= COPIES_MAX {
+        self.copies.index.try_update(|index| {
+            if index.sent.len() >= COPIES_MAX {
                 // Drop sessions that have moved away: they are not listed, so users cannot end
                 // them.
-                noted.sent.retain(|key, _| !closed::file(&self.data, own_part(Some(key))).exists());
+                index
+                    .sent
+                    .retain(|key, _| !closed::file(&self.data, without_prefix(Some(key))).exists());
             }
-            check_room(&noted.sent, &key(agent, id))?;
-            noted.sent.insert(key(agent, id), sent);
+            check_capacity(&index.sent, &session_key(agent, id))?;
+            index.sent.insert(session_key(agent, id), sent);
             Ok(())
         })?;
-        self.renew(agent, id).await.inspect_err(|_| {
-            self.copies.noted.change(|noted| match before {
-                Some(before) => noted.sent.insert(key(agent, id), before),
-                None => noted.sent.remove(&key(agent, id)),
+        self.refresh(agent, id).await.inspect_err(|_| {
+            self.copies.index.update(|index| match before {
+                Some(before) => index.sent.insert(session_key(agent, id), before),
+                None => index.sent.remove(&session_key(agent, id)),
             });
         })
     }
 
     /// Sends a new copy of a session, if copying is enabled for it.
-    pub(crate) async fn renew(
+    pub(crate) async fn refresh(
         self: &Arc<Self>,
         agent: AgentKind,
         id: &str,
     ) -> Result<(), ApiError> {
         let _one_at_a_time = self.copying.lock().await;
-        self.end_forbidden_copies();
-        let Some(SentCopy { on, by, state: CopyState::Active, .. }) = self.copies.sent(agent, id)
+        self.revoke_unauthorized_copies();
+        let Some(SentCopy { keeper: on, by, state: CopyState::Active, .. }) =
+            self.copies.sent(agent, id)
         else {
             return Ok(());
         };
-        if self.owners.elsewhere(agent, id).is_some() {
+        if self.owners.remote_owner_name(agent, id).is_some() {
             return Ok(());
         }
         let now = self.clock.wall_millis();
         let sent = async {
-            let known = self.known_there(&by, &on, agent, id).await?;
+            let known_commits = self.remote_known_commits(&by, &on, agent, id).await?;
             let session = Box::new(self.store.origin_of(agent, id).await?.session);
-            let node = self.peers.member(Some(&on))?.ok_or_else(own_parcel)?.id;
+            let node = self.peers.find_remote(Some(&on))?.ok_or_else(same_machine_error)?.id;
             let keeper = Sender { node, by: by.clone() };
-            let packed =
-                Box::new(self.pack(keeper.requester(), agent, id.to_owned(), known).await?);
+            let archive =
+                Box::new(self.pack(keeper.requester(), agent, id.to_owned(), known_commits).await?);
             // An older node would keep a copy that it cannot open when it is needed.
-            if let Some(format) = packed.manifest.newer_format() {
-                self.ask::<Value>(&by, Some(&on), Question::Move(Step::Supports { format }))
-                    .await?;
+            if let Some(format) = archive.manifest.newer_format() {
+                self.ask::<Value>(
+                    &by,
+                    Some(&on),
+                    AgentRequest::Transfer(TransferStep::CheckFormat { format }),
+                )
+                .await?;
             }
-            let keep = Step::Keep { from: self.peers.name(), packed, session };
-            self.ask::<Value>(&by, Some(&on), Question::Move(keep)).await
+            let keep = TransferStep::StoreCopy { from: self.peers.own_name(), archive, session };
+            self.ask::<Value>(&by, Some(&on), AgentRequest::Transfer(keep)).await
         };
         let sent = sent.await;
-        self.copies.noted.change(|noted| {
-            if let Some(copy) = noted.sent.get_mut(&key(agent, id))
+        self.copies.index.update(|index| {
+            if let Some(copy) = index.sent.get_mut(&session_key(agent, id))
                 && copy.state == CopyState::Active
             {
-                copy.trouble = sent.as_ref().err().map(ToString::to_string);
-                copy.at = if sent.is_ok() { Some(now) } else { copy.at };
+                copy.error = sent.as_ref().err().map(ToString::to_string);
+                copy.copied_at = if sent.is_ok() { Some(now) } else { copy.copied_at };
             }
         });
         sent.map(drop)
     }
 
     /// Ends the copies whose keeper or requester may no longer steer this machine.
-    pub(crate) fn end_forbidden_copies(&self) {
-        let sent = self.copies.noted.read().sent.clone();
+    pub(crate) fn revoke_unauthorized_copies(&self) {
+        let sent = self.copies.index.read().sent.clone();
         for (key, copy) in sent.into_iter().filter(|(_, copy)| copy.state == CopyState::Active) {
-            let keeper = self.peers.member(Some(&copy.on)).ok().flatten().map(|member| member.id);
+            let keeper =
+                self.peers.find_remote(Some(&copy.keeper)).ok().flatten().map(|member| member.id);
             let is_revoked = |node: &NodeId| {
-                let rights =
-                    self.control.rights(Requester { node: *node, by: &copy.by, insists: false });
-                rights.is_ok_and(|rights| !rights.has(Access::Steer))
+                let permissions = self.control.permissions(Requester {
+                    node: *node,
+                    by: &copy.by,
+                    requests_access: false,
+                });
+                permissions.is_ok_and(|permissions| !permissions.has(Access::Steer))
             };
             let Some(node) = keeper.into_iter().chain(copy.from_node).find(is_revoked) else {
                 continue;
@@ -260,11 +283,11 @@ impl Agents {
             let why = format!(
                 "ended: {} may no longer steer {}",
                 self.control.name(node),
-                self.peers.name()
+                self.peers.own_name()
             );
-            self.copies.noted.change(|noted| {
-                if let Some(copy) = noted.sent.get_mut(&key) {
-                    (copy.state, copy.trouble) = (CopyState::Revoked, Some(why));
+            self.copies.index.update(|index| {
+                if let Some(copy) = index.sent.get_mut(&key) {
+                    (copy.state, copy.error) = (CopyState::Revoked, Some(why));
                 }
             });
         }
@@ -274,7 +297,7 @@ impl Agents {
     pub(crate) async fn delete_revoked_copies(self: &Arc<Self>) {
         let keys: Vec<_> = self
             .copies
-            .noted
+            .index
             .read()
             .sent
             .iter()
@@ -287,18 +310,19 @@ impl Agents {
             else {
                 continue;
             };
-            let Some(SentCopy { on, by, state: CopyState::Revoked, .. }) =
+            let Some(SentCopy { keeper: on, by, state: CopyState::Revoked, .. }) =
                 self.copies.sent(agent, id)
             else {
                 continue;
             };
             // The copy of a session that has moved away may now come from its new machine.
-            let delete = Question::Move(Step::Drop { agent, id: id.to_owned() });
-            if self.owners.elsewhere(agent, id).is_none()
-                && self.put::<Value>(&by, Some(&on), delete, false).await.is_ok()
+            let delete =
+                AgentRequest::Transfer(TransferStep::DeleteCopy { agent, id: id.to_owned() });
+            if self.owners.remote_owner_name(agent, id).is_none()
+                && self.send_request::<Value>(&by, Some(&on), delete, false).await.is_ok()
             {
-                self.copies.noted.change(|noted| {
-                    let copy = noted.sent.get_mut(&key).filter(|it| it.state == CopyState::Revoked);
+                self.copies.index.update(|index| {
+                    let copy = index.sent.get_mut(&key).filter(|it| it.state == CopyState::Revoked);
                     if let Some(copy) = copy {
                         copy.state = CopyState::Deleted;
                     }
@@ -308,7 +332,7 @@ impl Agents {
     }
 
     /// Refreshes a session's copy in the background after a turn, if copying is enabled.
-    pub(crate) fn renew_soon(self: &Arc<Self>, agent: AgentKind, id: &str) {
+    pub(crate) fn refresh_in_background(self: &Arc<Self>, agent: AgentKind, id: &str) {
         if self.copies.sent(agent, id).is_none() {
             return;
         }
@@ -316,78 +340,78 @@ impl Agents {
         self.jobs.spawn("copy of a session", async move {
             let work = async {
                 let copied = agents.sessions.changed(agent, &id);
-                agents.renew(agent, &id).await?;
-                tokio::time::sleep(SETTLE).await;
-                let is_whole = agents.sessions.changed(agent, &id) == copied;
-                if is_whole { Ok(()) } else { agents.renew(agent, &id).await }
+                agents.refresh(agent, &id).await?;
+                tokio::time::sleep(TRAILING_WRITE_DELAY).await;
+                let is_complete = agents.sessions.changed(agent, &id) == copied;
+                if is_complete { Ok(()) } else { agents.refresh(agent, &id).await }
             };
-            let renewed = token.run_until_cancelled(work).await;
-            if let Some(Err(error)) = renewed {
+            let refreshed = token.run_until_cancelled(work).await;
+            if let Some(Err(error)) = refreshed {
                 tracing::warn!(%error, id, "the copy of a session is old");
             }
         });
     }
 
     /// Fetches a copy from another machine, replacing the previous one.
-    pub(crate) async fn keep(
+    pub(crate) async fn store_copy(
         &self,
         from: &str,
-        packed: &Packed,
+        archive: &SessionArchive,
         session: Session,
     ) -> Result<(), ApiError> {
-        let key = key(session.agent, &session.id);
-        let member = self.peers.member(Some(from))?.ok_or_else(own_parcel)?;
-        check_room(&self.copies.noted.read().kept, &key)?;
-        fetch(&self.cluster, member.id, packed, &self.copies.file(&key)).await?;
-        let (conversation, from, at) =
-            (packed.conversation.clone(), member.name, self.clock.wall_millis());
-        self.copies.noted.try_change(|noted| {
-            noted.kept.insert(key, Kept { session, conversation, from, at });
+        let key = session_key(session.agent, &session.id);
+        let member = self.peers.find_remote(Some(from))?.ok_or_else(same_machine_error)?;
+        check_capacity(&self.copies.index.read().stored, &key)?;
+        fetch(&self.cluster, member.id, archive, &self.copies.file(&key)).await?;
+        let (conversation, from, copied_at) =
+            (archive.conversation.clone(), member.name, self.clock.wall_millis());
+        self.copies.index.try_update(|index| {
+            index.stored.insert(key, StoredCopy { session, conversation, from, copied_at });
             Ok(())
         })
     }
 
     /// Marks sessions as closed if they were taken over while this machine was offline.
     pub(crate) fn mark_taken_over(&self) {
-        let copied: Vec<_> = self.copies.noted.read().sent.keys().cloned().collect();
+        let copied: Vec<_> = self.copies.index.read().sent.keys().cloned().collect();
         for (agent, id) in copied.iter().filter_map(|key| key.split_once(':')) {
             if let Ok(agent) = agent.parse()
                 && !closed::file(&self.data, id).exists()
             {
-                self.owners.mark(agent, id);
+                self.owners.update_closed_marker(agent, id);
             }
         }
     }
 
     /// Deletes a copy that is kept here.
-    pub(crate) fn forget_copy(&self, agent: AgentKind, id: &str) {
-        let key = key(agent, id);
-        if self.copies.noted.change(|noted| noted.kept.remove(&key)).is_some() {
+    pub(crate) fn delete_copy(&self, agent: AgentKind, id: &str) {
+        let key = session_key(agent, id);
+        if self.copies.index.update(|index| index.stored.remove(&key)).is_some() {
             std::fs::remove_file(self.copies.file(&key)).ok();
         }
     }
 
     /// Installs a copy, so that its session can resume here.
-    pub(crate) async fn take_copy(
+    pub(crate) async fn install_copy(
         &self,
         (agent, id): (AgentKind, &str),
         folder: Option<String>,
     ) -> Result<Placed, ApiError> {
-        let file = self.copies.file(&key(agent, id));
-        let kept = self.copies.noted.read().kept.get(&key(agent, id)).cloned();
-        let kept = kept.ok_or_else(|| no_session(agent, id))?;
-        let placed = self.put_in_place((agent, id), file, folder, &kept.conversation).await?;
-        self.forget_copy(agent, id);
+        let file = self.copies.file(&session_key(agent, id));
+        let stored = self.copies.index.read().stored.get(&session_key(agent, id)).cloned();
+        let stored = stored.ok_or_else(|| no_session_error(agent, id))?;
+        let placed = self.install_archive((agent, id), file, folder, &stored.conversation).await?;
+        self.delete_copy(agent, id);
         Ok(placed)
     }
 }
 
 /// Returns the error for a transfer from this machine to itself.
-pub(crate) fn own_parcel() -> ApiError {
+pub(crate) fn same_machine_error() -> ApiError {
     ApiError::invalid("the session is on this machine already")
 }
 
-fn check_room<T>(copies: &BTreeMap<String, T>, key: &str) -> Result<(), ApiError> {
+fn check_capacity<T>(copies: &BTreeMap<String, T>, key: &str) -> Result<(), ApiError> {
     if copies.len() < COPIES_MAX || copies.contains_key(key) {
         return Ok(());
     }
@@ -403,7 +427,10 @@ mod tests {
     #[test]
     fn copy_limit_allows_refreshes_but_no_new_copies() {
         let copies = (0..COPIES_MAX).map(|number| (number.to_string(), ())).collect();
-        assert_eq!(check_room(&copies, "7"), Ok(()));
-        assert_eq!(check_room(&copies, "new").unwrap_err().code, nexus_contract::ErrorCode::Busy);
+        assert_eq!(check_capacity(&copies, "7"), Ok(()));
+        assert_eq!(
+            check_capacity(&copies, "new").unwrap_err().code,
+            nexus_contract::ErrorCode::Busy
+        );
     }
 }

@@ -13,13 +13,13 @@ use nexus_node_core::presence::{Activity, HookEvent};
 use nexus_node_core::{caller, clients};
 
 use crate::agents::Agents;
-use crate::protocol::failed;
-use crate::sessions::arrivals::STAYS_MAX;
-use crate::sessions::ids::key;
+use crate::protocol::internal_error;
+use crate::sessions::arrivals::REMOTE_PERIODS_MAX;
+use crate::sessions::ids::session_key;
 
 impl Agents {
     /// Installs an archive where its agent finds the session, and registers the agent here.
-    pub(crate) async fn put_in_place(
+    pub(crate) async fn install_archive(
         &self,
         (agent, id): (AgentKind, &str),
         archive: PathBuf,
@@ -27,10 +27,10 @@ impl Agents {
         conversation: &str,
     ) -> Result<Placed, ApiError> {
         self.catch_up().await?;
-        let before = self.store.answers_in(agent, id).await?;
+        let before = self.store.model_responses(agent, id).await?;
         let mut parents = Vec::new();
-        for parent in handover::Manifest::read(&archive).map_err(failed)?.parents() {
-            parents.push((self.store.answers_in(agent, &parent).await?, parent));
+        for parent in handover::Manifest::read(&archive).map_err(internal_error)?.parents() {
+            parents.push((self.store.model_responses(agent, &parent).await?, parent));
         }
         let aside = self.data.join("coding/set-aside");
         let aside = aside.join(self.clock.wall_millis().to_string());
@@ -39,16 +39,17 @@ impl Agents {
         let in_home = |folder: String| sessions.homes().user.join(folder.trim_start_matches("~/"));
         let folder = folder.filter(|folder| !folder.is_empty()).map(in_home);
         let target = handover::target_folder(&archive, sessions.homes(), folder.as_deref());
-        if let Some(target) = target.map_err(failed)? {
-            Box::pin(self.check_no_agent_works_in(&target, id)).await?;
+        if let Some(target) = target.map_err(internal_error)? {
+            Box::pin(self.check_work_tree_is_idle(&target, id)).await?;
         }
         let place = move || {
-            handover::place(&archive, sessions.homes(), folder.as_deref(), &aside).map_err(failed)
+            handover::place(&archive, sessions.homes(), folder.as_deref(), &aside)
+                .map_err(internal_error)
         };
-        let place = async { self.jobs.blocking("put session in place", place).await };
+        let place = async { self.jobs.blocking("install session", place).await };
         let placed = Box::pin(self.runs.while_let_go(agent, id, place)).await;
-        let placed = placed.map_err(failed).flatten()?;
-        let (key, folder) = (key(placed.agent, &placed.session), placed.folder.clone());
+        let placed = placed.map_err(internal_error).flatten()?;
+        let (key, folder) = (session_key(placed.agent, &placed.session), placed.folder.clone());
         self.presence.assign(&key, conversation);
         self.presence.record_event(HookEvent {
             id: conversation.to_owned(),
@@ -58,36 +59,36 @@ impl Agents {
             activity: Activity::Status(Status::Idle),
             starts_run: true,
         });
-        // The answers in the files of a fork's parents were given on another machine, too.
+        // The responses in the files of a fork's parents were generated on another machine, too.
         for (before, parent) in parents {
-            let stay = stay(&before, &self.store.answers_in(agent, &parent).await?);
-            self.arrivals.0.change(|noted| {
-                noted.touch(&crate::sessions::ids::key(agent, &parent));
-                noted.abroad.entry(parent).or_default().extend(stay);
+            let period = remote_period(&before, &self.store.model_responses(agent, &parent).await?);
+            self.arrivals.0.update(|records| {
+                records.touch(&session_key(agent, &parent));
+                records.remote_periods.entry(parent).or_default().extend(period);
             });
         }
-        let stay = stay(&before, &self.store.answers_in(agent, id).await?);
+        let period = remote_period(&before, &self.store.model_responses(agent, id).await?);
         let id = id.to_owned();
-        let folder = self.store.look(move |all, _| all.set_folder(agent, &id, &folder)).await?;
-        self.arrivals.0.change(|noted| {
-            noted.touch(&key);
-            noted.awaited.remove(&key);
-            let stays = noted.abroad.entry(placed.session.clone()).or_default();
-            stays.extend(stay);
-            stays.drain(..stays.len().saturating_sub(STAYS_MAX));
-            noted.placed.extend(folder.map(|folder| (placed.session.clone(), folder)));
+        let folder = self.store.read(move |all, _| all.set_folder(agent, &id, &folder)).await?;
+        self.arrivals.0.update(|records| {
+            records.touch(&key);
+            records.in_transit.remove(&key);
+            let periods = records.remote_periods.entry(placed.session.clone()).or_default();
+            periods.extend(period);
+            periods.drain(..periods.len().saturating_sub(REMOTE_PERIODS_MAX));
+            records.folders.extend(folder.map(|folder| (placed.session.clone(), folder)));
         });
-        self.sessions.restore_folders(self.arrivals.placed());
-        self.owners.mark(agent, &placed.session);
+        self.sessions.restore_folders(self.arrivals.folders());
+        self.owners.update_closed_marker(agent, &placed.session);
         Ok(placed)
     }
 
     /// Refuses a move into a work tree while a session other than `moving` has a turn there.
-    async fn check_no_agent_works_in(&self, root: &Path, moving: &str) -> Result<(), ApiError> {
+    async fn check_work_tree_is_idle(&self, root: &Path, moving: &str) -> Result<(), ApiError> {
         let runs = self.runs.list(usize::MAX).into_iter().filter(|run| run.ended_at.is_none());
         let mut working: Vec<_> =
             runs.map(|run| (run.agent, run.session_id, run.workspace)).collect();
-        let published = self.store.look(|all, _| all.open_by_agent()).await?.into_iter();
+        let published = self.store.read(|all, _| all.open_by_agent()).await?.into_iter();
         let mut open: BTreeSet<_> = published.map(|(agent, open)| (agent, open.id)).collect();
         open.extend(self.terminals.state.tracked().into_iter().map(|(id, (agent, _))| (agent, id)));
         for agent in AgentKind::ALL {
@@ -95,27 +96,27 @@ impl Agents {
         }
         for (agent, id) in open {
             if let Ok(origin) = self.store.origin_of(agent, &id).await
-                && self.terminals.is_working(agent, &id).await?
+                && self.terminals.has_active_turn(agent, &id).await?
             {
                 working.push((agent, id, origin.session.workspace));
             }
         }
-        let is_in_the_way = |(_, id, folder): &(_, String, String)| {
+        let conflicts = |(_, id, folder): &(_, String, String)| {
             id != moving && handover::is_in_work_tree(Path::new(folder), root)
         };
-        let Some((agent, id, _)) = working.into_iter().find(is_in_the_way) else { return Ok(()) };
+        let Some((agent, id, _)) = working.into_iter().find(conflicts) else { return Ok(()) };
         let text = format!(
             "another agent ({agent} {id:.8}) is working in {} on {}: wait for it, stop it, or name \
              another folder with --folder",
             root.display(),
-            self.peers.name(),
+            self.peers.own_name(),
         );
         Err(ApiError::busy(text))
     }
 }
 
 /// Returns the time range of the model responses that arrived with a session.
-fn stay(before: &[Answer], now: &[Answer]) -> Option<(u64, u64)> {
+fn remote_period(before: &[Answer], now: &[Answer]) -> Option<(u64, u64)> {
     let known: BTreeSet<_> = before.iter().map(|answer| answer.key).collect();
     let times = now.iter().filter(|answer| !known.contains(&answer.key)).map(|answer| answer.at);
     times.clone().min().zip(times.max())

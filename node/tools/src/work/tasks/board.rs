@@ -85,7 +85,7 @@ pub(crate) async fn board(
         return show(context, call, task).await;
     };
     if matches!(what, Move::HandIn(_) | Move::Release) {
-        worker.tell_cost(task).await;
+        worker.report_cost(task).await;
     }
     let request = Request { task, epoch, text, what };
     let Some(command) = actions::command(context, call, &request).await? else {

@@ -34,7 +34,7 @@ impl<T: Clone + Default + Serialize + DeserializeOwned> Persisted<T> {
 
     /// Records something that has already happened. If the write fails, the change is logged, and
     /// lasts until the node stops or a later write succeeds.
-    pub(crate) fn change<R>(&self, change: impl FnOnce(&mut T) -> R) -> R {
+    pub(crate) fn update<R>(&self, change: impl FnOnce(&mut T) -> R) -> R {
         let mut value = self.read();
         let changed = change(&mut value);
         if let Err(error) = self.write(&value) {
@@ -44,7 +44,7 @@ impl<T: Clone + Default + Serialize + DeserializeOwned> Persisted<T> {
     }
 
     /// Changes the value only if `change` and the write both succeed.
-    pub(crate) fn try_change(
+    pub(crate) fn try_update(
         &self,
         change: impl FnOnce(&mut T) -> Result<(), ApiError>,
     ) -> Result<(), ApiError> {
