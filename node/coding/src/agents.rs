@@ -121,12 +121,11 @@ impl Agents {
             Arc::clone(&clock),
             rules.limits(),
         );
-        let control =
-            AccessControl::new(cluster.clone(), Arc::clone(&clock), data, rules.rights.clone());
+        let peers = Peers::new(context);
+        let control = AccessControl::new(context, &peers, rules.rights.clone());
         let archive_store = ArchiveStore::new(data.join("coding/parcels"), jobs.clone());
         let arrivals = Arc::new(Arrivals::open(&data.join("coding")));
         sessions.restore_folders(arrivals.folders());
-        let peers = Peers::new(context);
         let store = SessionStore::new(context, &sessions);
         let owners = SessionOwners::new(context, &arrivals, &peers, &store);
         let terminals = Terminals::new(context, &sessions, &runs, &store, &owners);

@@ -38,14 +38,14 @@ impl Grants {
     /// # Errors
     /// If the local state cannot be read.
     pub fn list(&self) -> Result<GrantList, ApiError> {
-        let control = &self.agents.control;
+        let (control, peers) = (&self.agents.control, &self.agents.peers);
         let named = |(who, (terms, deadline)): (Who, (Terms, Option<u64>))| {
             let (is_unbound, until) = (matches!(who, Who::Person(_)), deadline.map(time::text));
             let who = match who {
                 Who::Everybody => EVERYBODY.to_owned(),
-                Who::Member(node) => control.name(node),
+                Who::Member(node) => peers.name_of(node),
                 Who::Person(person) => person,
-                Who::PersonAt(person, node) => format!("{person}@{}", control.name(node)),
+                Who::PersonAt(person, node) => format!("{person}@{}", peers.name_of(node)),
             };
             Some(Grant { until, any_machine: is_unbound, ..Grant::new(who, terms)? })
         };

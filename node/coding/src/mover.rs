@@ -288,14 +288,15 @@ impl Move<'_> {
             let start: String = text.chars().take(DROPPED_PROMPT_CHARS).collect();
             let (agent, session_id) = (agent.id().to_owned(), Some(id.clone()));
             let prompt = SendRequest { agent, text, session_id, freedom, ..SendRequest::default() };
-            let (name, request) =
-                match sender.filter(|it| it.by != self.by || !trusted.contains(&it.node)) {
-                    Some(sender) => {
-                        let name = format!("{} on {}", sender.by, agents.control.name(sender.node));
-                        (name, AgentRequest::Transfer(TransferStep::Resume { sender, prompt }))
-                    }
-                    None => (self.by.to_owned(), AgentRequest::send(None, prompt)),
-                };
+            let (name, request) = match sender
+                .filter(|it| it.by != self.by || !trusted.contains(&it.node))
+            {
+                Some(sender) => {
+                    let name = format!("{} on {}", sender.by, agents.peers.name_of(sender.node));
+                    (name, AgentRequest::Transfer(TransferStep::Resume { sender, prompt }))
+                }
+                None => (self.by.to_owned(), AgentRequest::send(None, prompt)),
+            };
             match agents.ask::<Run>(self.by, Some(&on.name), request).await {
                 Ok(run) => first = first.or(Some(run)),
                 Err(error) => {

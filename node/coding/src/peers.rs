@@ -6,6 +6,7 @@ use std::time::Duration;
 use nexus_contract::error::coding::PeerError;
 use nexus_contract::moving::MOVE_LIMIT;
 use nexus_contract::{ApiError, Hint, Reason};
+use nexus_domain::NodeId;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Context, peer};
 use nexus_node_format::join_names;
@@ -29,8 +30,12 @@ impl Peers {
     }
 
     /// Returns this machine's name.
-    pub fn own_name(&self) -> String {
-        let node = self.context.cluster.node();
+    pub(crate) fn own_name(&self) -> String {
+        self.name_of(self.context.cluster.node())
+    }
+
+    /// Returns the name of a machine.
+    pub(crate) fn name_of(&self, node: NodeId) -> String {
         let name = self.context.cluster.read_local(|view| Ok(Machines::load(view)?.name(node)));
         name.unwrap_or_else(|_unreadable| format!("node {node}"))
     }

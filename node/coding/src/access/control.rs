@@ -5,21 +5,21 @@
 //! permission raises an access request in the web UI, and stays denied until it is approved.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 
 use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::{Access, GrantQuestion, Terms};
 use nexus_contract::{ApiError, Hint, Reason};
 use nexus_domain::command::agents::Who;
-use nexus_domain::{NodeId, agents, cluster};
-use nexus_node_core::machines::Machines;
+use nexus_domain::{agents, cluster};
+use nexus_node_core::Context;
 use nexus_raft::{Cluster, ReadError};
 use nexus_rt::Clock;
 
 use super::expiries::LocalExpiries;
 use super::permissions::{EVERYBODY, Permissions, terms_from_log};
 use super::requests::{AccessRequest, AccessRequests};
+use crate::peers::Peers;
 use crate::protocol::Requester;
 
 /// Decides which callers may read and steer this machine's agents.
@@ -27,6 +27,7 @@ use crate::protocol::Requester;
 pub struct AccessControl {
     cluster: Cluster,
     clock: Arc<dyn Clock>,
+    peers: Arc<Peers>,
     /// The grants from the settings, each with its grantee.
     pub(crate) configured: Vec<(String, Terms)>,
     /// Expiries that are not in the log.
@@ -37,17 +38,17 @@ pub struct AccessControl {
 
 impl AccessControl {
     /// Loads the local expiries; `configured` holds the grants from the settings.
-    pub fn new(
-        cluster: Cluster,
-        clock: Arc<dyn Clock>,
-        data: &Path,
+    pub(crate) fn new(
+        context: &Context,
+        peers: &Arc<Peers>,
         configured: Vec<(String, Terms)>,
     ) -> Self {
         Self {
-            cluster,
-            clock,
+            cluster: context.cluster.clone(),
+            clock: Arc::clone(&context.clock),
+            peers: Arc::clone(peers),
             configured,
-            expiries: LocalExpiries::open(data),
+            expiries: LocalExpiries::open(&context.data),
             requests: AccessRequests::default(),
         }
     }
@@ -80,7 +81,7 @@ impl AccessControl {
         });
         let mut all: Vec<Terms> = granted.into_values().map(|(terms, _)| terms).collect();
         if !self.configured.is_empty() {
-            let machine = self.name(requester.node).to_lowercase();
+            let machine = self.peers.name_of(requester.node).to_lowercase();
             let is_bound_here = |who: &str| {
                 let id = who.strip_suffix(&machine).and_then(|id| id.strip_suffix('@'));
                 id.is_some_and(|id| {
@@ -147,7 +148,7 @@ impl AccessControl {
         {
             return Err(self.denied_error(requester, &permissions, missing));
         }
-        let (here, there) = (self.name(self.cluster.node()), self.name(requester.node));
+        let (here, there) = (self.peers.own_name(), self.peers.name_of(requester.node));
         let (access, verb) =
             if missing == Access::Read { (missing, "see") } else { (Access::Steer, "steer") };
         let request = AccessRequest { node: requester.node, by: requester.by.to_owned(), access };
@@ -176,7 +177,7 @@ impl AccessControl {
         permissions: &Permissions,
         needed: Access,
     ) -> ApiError {
-        let (here, there) = (self.name(self.cluster.node()), self.name(requester.node));
+        let (here, there) = (self.peers.own_name(), self.peers.name_of(requester.node));
         let has =
             if permissions.0.is_empty() { "none".to_owned() } else { permissions.to_string() };
         let further = if permissions.has(needed) { " for other agents or folders" } else { "" };
@@ -188,16 +189,10 @@ impl AccessControl {
         ApiError::because(Reason::NotAllowed, text).with_hint(Hint::ChangeGrant { to: there })
     }
 
-    /// Returns the name of a machine.
-    pub fn name(&self, node: NodeId) -> String {
-        let name = self.cluster.read_local(|view| Ok(Machines::load(view)?.name(node)));
-        name.unwrap_or_else(|_unreadable| format!("node {node}"))
-    }
-
     /// Returns the pending access requests.
     pub fn pending_requests(&self) -> Vec<GrantQuestion> {
         let named = |AccessRequest { node, by, access }| GrantQuestion {
-            machine: self.name(node),
+            machine: self.peers.name_of(node),
             by,
             access,
         };

@@ -73,7 +73,7 @@ impl Agents {
         let answer = self.answer(Requester { node: from, by: &by, requests_access }, request).await;
         if let Some(entry) = entry {
             let entry = AuditEntry { by, ..audit::with_outcome(entry, &answer) };
-            self.audit.record(entry, self.control.name(from), self.peers.own_name());
+            self.audit.record(entry, self.peers.name_of(from), self.peers.own_name());
         }
         serde_json::to_vec(&answer.map_err(PeerError::from))
             .map(Bytes::from)

@@ -49,7 +49,7 @@ impl Agents {
             return Vec::new();
         }
         // One owner may use the same name everywhere; then the approver's machine must be trusted.
-        let (own, is_trusted) = (self.control.name(requester.node), approves(""));
+        let (own, is_trusted) = (self.peers.name_of(requester.node), approves(""));
         let mut pending = self.control.pending_requests();
         pending.retain(|candidate| {
             candidate.machine != own && (is_trusted || candidate.by != requester.by)

@@ -314,7 +314,7 @@ impl Agents {
                 if let Some(run) = agents.runs.get(&id) {
                     agents.audit.record(
                         audit::run_end_entry(&run),
-                        agents.control.name(from),
+                        agents.peers.name_of(from),
                         agents.peers.own_name(),
                     );
                 }

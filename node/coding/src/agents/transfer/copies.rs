@@ -282,7 +282,7 @@ impl Agents {
             };
             let why = format!(
                 "ended: {} may no longer steer {}",
-                self.control.name(node),
+                self.peers.name_of(node),
                 self.peers.own_name()
             );
             self.copies.index.update(|index| {

@@ -272,7 +272,7 @@ impl Agents {
             entry.by.clone_from(&sender.by);
             self.audit.record(
                 audit::with_outcome(entry, &answer),
-                self.control.name(sender.node),
+                self.peers.name_of(sender.node),
                 self.peers.own_name(),
             );
         }
