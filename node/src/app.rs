@@ -181,10 +181,10 @@ impl App {
         jobs.spawn("presence", Arc::clone(&node.presence).run(jobs.clone(), jobs.token()));
         jobs.spawn("delivery", Arc::clone(&node.delivery).run(jobs.token()));
         jobs.spawn("outbox", posting::send_queued(node.context.clone(), jobs.token()));
-        jobs.spawn("rights", node.grants.clone().run_enforcement(jobs.token()));
+        jobs.spawn("rights", Arc::clone(&node.agents.grant_enforcer).run(jobs.token()));
         // The worker stops before the runs do, so it does not treat them as stopped by a person.
         let data = config.folder.path().to_owned();
-        jobs.spawn("board", node.worker.clone().run(data, node.stopping.clone()));
+        jobs.spawn("board", Arc::clone(&node.agents.worker).run(data, node.stopping.clone()));
         jobs.spawn("seeds", lan::check_seeds(config.seeds.clone(), jobs.token()));
         jobs.spawn("name", Arc::clone(&node).follow_name(jobs.token()));
         jobs.spawn("first read", Arc::clone(&node).first_read(jobs.token()));

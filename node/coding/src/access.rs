@@ -4,5 +4,6 @@ pub(crate) mod audit;
 pub(crate) mod control;
 pub(crate) mod expiries;
 pub(crate) mod permissions;
+pub(crate) mod remote_approval;
 pub(crate) mod requests;
 pub(crate) mod task_authors;

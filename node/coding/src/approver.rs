@@ -19,9 +19,11 @@ use nexus_node_format::time;
 use nexus_raft::MemberState;
 use serde_json::Value;
 
-use crate::agents::Agents;
+use crate::access::control::AccessControl;
 use crate::approvals::pending::verdict;
+use crate::components::Components;
 use crate::protocol::AgentRequest;
+use crate::router::Router;
 
 /// The timeout for fetching an approval's details from its machine.
 const DETAILS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -32,21 +34,30 @@ const RESOLVED_MAX: usize = 5;
 const RESOLVING_EVENTS: [&str; 3] = ["approval.answer", "approval.close", "approval.expire"];
 
 /// Lists and answers the approvals of all machines.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct Approver {
     context: Context,
-    agents: Arc<Agents>,
+    control: Arc<AccessControl>,
+    router: Arc<Router>,
 }
 
 impl Approver {
-    /// Creates the approver for this node.
-    pub fn new(context: Context, agents: Arc<Agents>) -> Self {
-        Self { context, agents }
+    pub(crate) fn new(components: &Components, router: &Arc<Router>) -> Self {
+        Self {
+            context: components.context.clone(),
+            control: Arc::clone(&components.control),
+            router: Arc::clone(router),
+        }
     }
 
     /// Returns the open requests for access to this machine's agents.
     pub fn access_requests(&self) -> Vec<GrantQuestion> {
-        self.agents.control.pending_requests()
+        self.control.pending_requests()
+    }
+
+    /// Denies an access request, and suppresses repeats of it for a limited time.
+    pub fn deny_access_request(&self, request: &GrantQuestion) {
+        self.control.deny_request(request);
     }
 
     /// Returns the recently resolved approvals, newest first.
@@ -101,7 +112,7 @@ impl Approver {
     pub async fn with_details(&self, by: &str, approvals: Vec<ApprovalView>) -> Vec<ApprovalView> {
         let requests = approvals.into_iter().map(|mut approval| async move {
             let request = AgentRequest::Approval { id: approval.id.clone() };
-            let details = self.agents.ask::<(String, Value)>(by, Some(&approval.device), request);
+            let details = self.router.ask::<(String, Value)>(by, Some(&approval.device), request);
             if let Ok(Ok((workspace, input))) = tokio::time::timeout(DETAILS_TIMEOUT, details).await
             {
                 (approval.workspace, approval.input) = (workspace, input);
@@ -149,7 +160,7 @@ impl Approver {
         // Only its machine knows whether the agent still waits.
         let request =
             AgentRequest::StoreAnswers { id: approval.id.clone(), answers: request.answers };
-        self.agents.ask::<Value>(by, Some(&approval.device), request).await?;
+        self.router.ask::<Value>(by, Some(&approval.device), request).await?;
         let members = self.context.cluster.local_status().members;
         let machine = members.iter().find(|member| member.name == approval.device);
         let node = machine.map_or(self.context.cluster.node(), |member| member.id);

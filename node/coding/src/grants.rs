@@ -1,36 +1,58 @@
 //! Grants of access to this machine's coding agents.
 
-mod changes;
-mod enforcement;
+pub(crate) mod enforcement;
+pub(crate) mod writer;
 
 use std::path::Path;
 use std::sync::Arc;
 
 use nexus_contract::browsers::PERSON;
-use nexus_contract::rights::{Access, Grant, GrantList, RightsRequest, Terms};
+use nexus_contract::rights::{Grant, GrantList, RightsRequest, Terms};
 use nexus_contract::{ApiError, ErrorCode};
-use nexus_domain::command::agents as logged;
-use nexus_domain::command::agents::{AgentCommand, Level, Who};
-use nexus_domain::{Command, conversations};
-use nexus_node_core::caller::{CallerState, person_caller};
-use nexus_node_core::{Call, Context, errors};
+use nexus_domain::command::agents::Who;
+use nexus_domain::conversations;
+use nexus_node_core::{Context, errors};
 use nexus_node_format::time;
+use writer::GrantWriter;
 
-use crate::access::permissions::{EVERYBODY, LOG_RIGHTS};
-use crate::agents::Agents;
+use crate::access::control::AccessControl;
+use crate::access::permissions::EVERYBODY;
+use crate::components::Components;
+use crate::copies::sender::CopySender;
+use crate::peers::Peers;
 use crate::protocol::AgentRequest;
+use crate::router::Router;
+use crate::runs::control::RunControl;
 
-/// Grants, revokes and expires permissions for this machine's agents.
-#[derive(Debug, Clone)]
+/// Lists, grants and revokes permissions for this machine's agents.
+#[derive(Debug)]
 pub struct Grants {
-    pub(crate) context: Context,
-    pub(crate) agents: Arc<Agents>,
+    context: Context,
+    peers: Arc<Peers>,
+    control: Arc<AccessControl>,
+    router: Arc<Router>,
+    writer: Arc<GrantWriter>,
+    run_control: Arc<RunControl>,
+    copy_sender: Arc<CopySender>,
 }
 
 impl Grants {
-    /// Creates the grant manager for this node.
-    pub fn new(context: Context, agents: Arc<Agents>) -> Self {
-        Self { context, agents }
+    pub(crate) fn new(
+        components: &Components,
+        router: &Arc<Router>,
+        writer: &Arc<GrantWriter>,
+        run_control: &Arc<RunControl>,
+        copy_sender: &Arc<CopySender>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            context: components.context.clone(),
+            peers: Arc::clone(&components.peers),
+            control: Arc::clone(&components.control),
+            router: Arc::clone(router),
+            writer: Arc::clone(writer),
+            run_control: Arc::clone(run_control),
+            copy_sender: Arc::clone(copy_sender),
+        })
     }
 
     /// Returns this machine's grants and pending access requests.
@@ -38,7 +60,7 @@ impl Grants {
     /// # Errors
     /// If the local state cannot be read.
     pub fn list(&self) -> Result<GrantList, ApiError> {
-        let (control, peers) = (&self.agents.control, &self.agents.peers);
+        let (control, peers) = (&self.control, &self.peers);
         let named = |(who, (terms, deadline)): (Who, (Terms, Option<u64>))| {
             let (is_unbound, until) = (matches!(who, Who::Person(_)), deadline.map(time::text));
             let who = match who {
@@ -72,16 +94,17 @@ impl Grants {
         mut request: RightsRequest,
         request_id: Option<&str>,
     ) -> Result<GrantList, ApiError> {
-        if let Some(member) = self.agents.peers.find_remote(request.device.take().as_deref())? {
+        if let Some(member) = self.peers.find_remote(request.device.take().as_deref())? {
             return self
-                .agents
+                .router
                 .ask(by, Some(&member.name), AgentRequest::DecideAccess(request))
                 .await;
         }
         self.grant_locally(by, &request, request_id).await
     }
 
-    pub(crate) async fn grant_locally(
+    /// Sets a grantee's permissions on this machine, and stops what they do not cover.
+    async fn grant_locally(
         &self,
         by: &str,
         request: &RightsRequest,
@@ -92,7 +115,7 @@ impl Grants {
             let text = "only rights can be given for a while; name some";
             return Err(ApiError::invalid(text).with_field("seconds"));
         }
-        self.set_permissions(by, &who, &terms, request.seconds, request_id).await?;
+        self.writer.set_permissions(by, &who, &terms, request.seconds, request_id).await?;
         // Revoking a person includes their bound grants; binding replaces a grant spelled the same.
         let id = request.who.trim().to_lowercase();
         let is_replaced = |other: &Who| match other {
@@ -100,28 +123,18 @@ impl Grants {
             Who::PersonAt(person, _) => terms.rights.is_empty() && *person == id,
             Who::Everybody | Who::Member(_) => false,
         };
-        let active_grants = self.agents.control.active_grants().map_err(errors::read_failed)?;
+        let active_grants = self.control.active_grants().map_err(errors::read_failed)?;
         for other in active_grants.into_keys().filter(is_replaced) {
-            self.set_permissions(by, &other, &Terms::default(), None, None).await?;
+            self.writer.set_permissions(by, &other, &Terms::default(), None, None).await?;
         }
-        self.agents.enforce_grants().await;
+        self.enforce().await;
         self.list()
     }
 
-    /// Writes a grant to the log, and clears the grantee's access requests.
-    pub(crate) async fn write_grant(
-        &self,
-        by: &str,
-        who: &Who,
-        command: AgentCommand,
-        request_id: Option<&str>,
-    ) -> Result<(), ApiError> {
-        let caller = CallerState::Known(person_caller(by));
-        let call =
-            Call { request_id, id_is_optional: true, ..Call::new("nexus agents allow", caller) };
-        self.context.propose(&call, Command::Agents(command)).await?;
-        self.agents.control.requests.remove_for(who);
-        Ok(())
+    /// Stops the runs and ends the session copies that the current grants do not cover.
+    async fn enforce(&self) {
+        self.copy_sender.revoke_unauthorized();
+        self.run_control.stop_unauthorized().await;
     }
 
     /// Parses a grantee: everybody, a person, or a machine.
@@ -134,11 +147,11 @@ impl Grants {
             // Beside older members, a known person such as `person:root@desk` stays unbound.
             let known =
                 self.context.cluster.read_local(|view| conversations::caller_row(view, &lower));
-            let is_name = !self.has_logged_expiry()? && known.is_ok_and(|row| row.is_some());
-            let bound = self.agents.control.parse_bound_person(&lower).filter(|_| !is_name);
+            let is_name = !self.writer.has_logged_expiry()? && known.is_ok_and(|row| row.is_some());
+            let bound = self.control.parse_bound_person(&lower).filter(|_| !is_name);
             return Ok(bound.unwrap_or(Who::Person(lower)));
         }
-        match self.agents.peers.find_remote(Some(word.trim())) {
+        match self.peers.find_remote(Some(word.trim())) {
             Ok(Some(member)) => Ok(Who::Member(member.id)),
             Ok(None) => {
                 let text = format!("{word} is this machine: its own people may do everything here");
@@ -149,30 +162,6 @@ impl Grants {
                 Err(ApiError::new(ErrorCode::NotFound, text))
             }
         }
-    }
-}
-
-/// Returns the log command for terms, preferring one that older clusters support.
-pub(crate) fn grant_command(who: Who, terms: &Terms) -> AgentCommand {
-    if terms.rights.is_empty() {
-        return AgentCommand::Deny { who };
-    }
-    if *terms == Terms::from(Access::Read) {
-        return AgentCommand::Allow { who, level: Level::Read };
-    }
-    if terms.has(Access::Steer) && !terms.has(Access::Approve) {
-        return AgentCommand::Allow { who, level: Level::Steer };
-    }
-    AgentCommand::Permit { who, terms: terms_to_log(terms) }
-}
-
-/// Converts terms for the log.
-pub(crate) fn terms_to_log(terms: &Terms) -> logged::Terms {
-    let rights = LOG_RIGHTS.into_iter().filter(|(access, _)| terms.rights.contains(access));
-    logged::Terms {
-        rights: rights.map(|(_, right)| right).collect(),
-        agents: terms.agents.iter().map(|agent| agent.id().to_owned()).collect(),
-        folders: terms.folders.clone(),
     }
 }
 

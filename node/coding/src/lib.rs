@@ -1,28 +1,52 @@
 //! Remote control of coding agents: each node serves its own agents and queries the others.
 //!
 //! Prompts and transcripts stay on their machine, unless its owner grants access. The log holds the
-//! grants, and when runs started and ended. Each machine keeps its own audit log. Start with
-//! [`Agents::ask`], which routes a [`AgentRequest`] to its machine.
+//! grants, and when runs started and ended. Each machine keeps its own audit log.
 //!
-//! Layers: approver, grants, mover, worker → agents → approvals, runs → access, models, usage
-//! → sessions → peers → protocol, persisted, `log_entries`.
+//! [`Agents`] only wires the components together. Start with [`Router::ask`], which sends an
+//! [`AgentRequest`] to its machine. There, `router/dispatch.rs` checks the permission, calls the
+//! handler and writes the audit entry. To add a request, add a variant in `protocol.rs`; the
+//! compiler then asks for its permission, its audit entry and its handler.
+//!
+//! Layers: agents → approver, events, grants, hooks, mover, tool, `usage_reports`, watch, worker
+//! → lists → router → overview, queries, transfer → runs → copies → archives → components
+//! → approvals, `remote_agents` → access, models, usage → sessions → peers
+//! → protocol, persisted, `log_entries`.
 
 mod access;
-pub mod agents;
+mod agents;
 mod approvals;
-pub mod approver;
-pub mod grants;
+mod approver;
+mod archives;
+mod components;
+mod copies;
+mod events;
+mod grants;
+mod hooks;
+mod lists;
 mod log_entries;
 mod models;
-pub mod mover;
+mod mover;
+mod overview;
 mod peers;
 mod persisted;
 mod protocol;
+mod queries;
+mod remote_agents;
+mod router;
 mod runs;
 mod sessions;
+mod tool;
+mod transfer;
 mod usage;
-pub mod worker;
+mod usage_reports;
+mod watch;
+mod worker;
 
 pub use agents::Agents;
-pub use agents::watch::WatchTarget;
+pub use approver::Approver;
 pub use protocol::{AgentRequest, LISTED_RUNS_MAX, PeerRequest, SessionFilter, TransferStep};
+pub use router::Router;
+pub use tool::CodingTool;
+pub use watch::WatchTarget;
+pub use worker::assignments::Worker;

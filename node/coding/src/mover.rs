@@ -20,10 +20,14 @@ use nexus_raft::MemberStatus;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
-use crate::agents::Agents;
-use crate::agents::transfer::steps::{InterruptedWork, SuspendedSession};
+use crate::components::Components;
 use crate::models::missing_endpoint_error;
-use crate::protocol::{AgentRequest, Sender, SessionArchive, TransferStep};
+use crate::peers::Peers;
+use crate::protocol::{
+    AgentRequest, InterruptedWork, Sender, SessionArchive, SuspendedSession, TransferStep,
+};
+use crate::router::Router;
+use crate::sessions::owners::SessionOwners;
 
 /// The prompt that resumes an interrupted turn after a move.
 const MOVED_PROMPT: &str = "You were interrupted because this conversation has moved to another \
@@ -50,13 +54,19 @@ struct Move<'a> {
 #[derive(Debug, Clone)]
 pub struct Mover {
     context: Context,
-    agents: Arc<Agents>,
+    peers: Arc<Peers>,
+    owners: Arc<SessionOwners>,
+    router: Arc<Router>,
 }
 
 impl Mover {
-    /// Creates the mover for this node.
-    pub fn new(context: Context, agents: Arc<Agents>) -> Self {
-        Self { context, agents }
+    pub(crate) fn new(components: &Components, router: &Arc<Router>) -> Self {
+        Self {
+            context: components.context.clone(),
+            peers: Arc::clone(&components.peers),
+            owners: Arc::clone(&components.owners),
+            router: Arc::clone(router),
+        }
     }
 
     /// Moves a session to another machine. The move continues if the caller disconnects.
@@ -81,16 +91,16 @@ impl Mover {
         let (agent, id) = (request.agent, request.session_id.as_str());
         let listed = self.machine(request.device.as_deref())?;
         let to = self.machine(Some(&request.to))?;
-        self.agents.catch_up().await?;
+        self.peers.catch_up().await?;
         let members = self.context.cluster.local_status().members;
         let member = |id: Option<NodeId>| members.iter().find(|it| Some(it.id) == id).cloned();
-        let owner = member(self.agents.owners.owner(agent, id));
+        let owner = member(self.owners.owner(agent, id));
         let expected_from = match &owner {
             Some(owner) => {
                 let expected_from =
                     AgentRequest::Transfer(TransferStep::ExpectedFrom { agent, id: id.to_owned() });
                 // Ignore a failure here: the next request reports it.
-                member(self.agents.ask(by, Some(&owner.name), expected_from).await.ok().flatten())
+                member(self.router.ask(by, Some(&owner.name), expected_from).await.ok().flatten())
             }
             None => None,
         };
@@ -100,7 +110,7 @@ impl Mover {
     }
 
     fn machine(&self, name: Option<&str>) -> Result<MemberStatus, ApiError> {
-        if let Some(member) = self.agents.peers.find_remote(name)? {
+        if let Some(member) = self.peers.find_remote(name)? {
             return Ok(member);
         }
         let members = self.context.cluster.local_status().members;
@@ -127,7 +137,7 @@ impl Move<'_> {
             since: None,
         };
         let mut running = None;
-        let copy = match self.mover.agents.ask::<Transcript>(self.by, Some(&from.name), probe).await
+        let copy = match self.mover.router.ask::<Transcript>(self.by, Some(&from.name), probe).await
         {
             Ok(found) if from.id == to.id => {
                 self.return_ownership(owner).await?;
@@ -169,7 +179,7 @@ impl Move<'_> {
     async fn check_endpoint(&self, endpoint: Option<String>) -> Result<(), ApiError> {
         let Some(name) = endpoint else { return Ok(()) };
         let (to, request) = (&self.to.name, AgentRequest::Overview { fresh: false });
-        let view: AgentsView = self.mover.agents.ask(self.by, Some(to), request).await?;
+        let view: AgentsView = self.mover.router.ask(self.by, Some(to), request).await?;
         if view.endpoints.iter().any(|it| it.name == name) {
             Ok(())
         } else {
@@ -275,7 +285,7 @@ impl Move<'_> {
         resume_prompt: &str,
         work: InterruptedWork,
     ) -> (Option<Run>, Option<String>) {
-        let ((agent, id), agents) = (self.session(), &self.mover.agents);
+        let ((agent, id), Mover { peers, router, .. }) = (self.session(), self.mover);
         let sender =
             |run: &Run| Sender { node: run.from_node.unwrap_or(self.from.id), by: run.by.clone() };
         let remote_sender =
@@ -288,16 +298,15 @@ impl Move<'_> {
             let start: String = text.chars().take(DROPPED_PROMPT_CHARS).collect();
             let (agent, session_id) = (agent.id().to_owned(), Some(id.clone()));
             let prompt = SendRequest { agent, text, session_id, freedom, ..SendRequest::default() };
-            let (name, request) = match sender
-                .filter(|it| it.by != self.by || !trusted.contains(&it.node))
-            {
-                Some(sender) => {
-                    let name = format!("{} on {}", sender.by, agents.peers.name_of(sender.node));
-                    (name, AgentRequest::Transfer(TransferStep::Resume { sender, prompt }))
-                }
-                None => (self.by.to_owned(), AgentRequest::send(None, prompt)),
-            };
-            match agents.ask::<Run>(self.by, Some(&on.name), request).await {
+            let (name, request) =
+                match sender.filter(|it| it.by != self.by || !trusted.contains(&it.node)) {
+                    Some(sender) => {
+                        let name = format!("{} on {}", sender.by, peers.name_of(sender.node));
+                        (name, AgentRequest::Transfer(TransferStep::Resume { sender, prompt }))
+                    }
+                    None => (self.by.to_owned(), AgentRequest::send(None, prompt)),
+                };
+            match router.ask::<Run>(self.by, Some(&on.name), request).await {
                 Ok(run) => first = first.or(Some(run)),
                 Err(error) => {
                     dropped.push(format!("the prompt {start:?} of {name} was dropped: {error}"));
@@ -328,8 +337,7 @@ impl Move<'_> {
             // Clients expect `busy` for every failure of this step; the reason distinguishes them.
             let error = failed.error.with_code(ErrorCode::Busy);
             if error.is(Reason::NotAllowed) && error.field() == Some("node") {
-                return error
-                    .with_hint(Hint::GrantSteer { to: self.mover.agents.peers.own_name() });
+                return error.with_hint(Hint::GrantSteer { to: self.mover.peers.own_name() });
             }
             error
         })
@@ -341,7 +349,7 @@ impl Move<'_> {
         step: TransferStep,
     ) -> Result<T, ApiError> {
         let answer =
-            self.mover.agents.ask(self.by, Some(&machine.name), AgentRequest::Transfer(step));
+            self.mover.router.ask(self.by, Some(&machine.name), AgentRequest::Transfer(step));
         answer.await.map_err(|error| match error.code == ErrorCode::Internal {
             true => error.wrap(format!("on {}: {error}", machine.name)),
             false => error,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nexus_contract::error::coding::PeerError;
 use nexus_contract::moving::MOVE_LIMIT;
-use nexus_contract::{ApiError, Hint, Reason};
+use nexus_contract::{ApiError, Hint, Listing, Reason};
 use nexus_domain::NodeId;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Context, peer};
@@ -17,6 +17,8 @@ use crate::protocol::{AgentRequest, PeerRequest, RequestEnvelope};
 
 /// The timeout for a request. It must exceed that of long polls.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(25);
+/// The timeout for catching up with the log.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Finds the cluster's machines, and sends requests to them.
 #[derive(Debug)]
@@ -83,6 +85,15 @@ impl Peers {
                 ApiError::because(Reason::NotSupported, text)
             })?;
         Ok(answer?)
+    }
+
+    /// Waits until this machine has caught up with the log, and so knows each session's owner.
+    pub(crate) async fn catch_up(&self) -> Result<(), ApiError> {
+        if self.context.cluster.ready(CATCH_UP_TIMEOUT).await {
+            return Ok(());
+        }
+        let text = format!("{} reaches no majority", self.own_name());
+        Err(ApiError::busy(text).with_hint(Listing::Machines))
     }
 
     /// Returns the names of all machines, this one first.

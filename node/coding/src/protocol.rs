@@ -1,10 +1,12 @@
 //! Requests about a machine's coding agents, which nodes exchange as JSON.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use data_encoding::HEXLOWER;
 use nexus_agents::handover::{Manifest, Offer};
-use nexus_contract::agents::{AgentKind, Run, Session};
+use nexus_agents::sessions::Listing;
+use nexus_contract::agents::{AgentKind, Freedom, Run, Session};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::SendRequest;
 use nexus_contract::rights::{Access, RightsRequest};
@@ -14,6 +16,11 @@ use nexus_domain::NodeId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+
+/// Maximum number of sessions in one answer.
+pub(crate) const PAGE_MAX: usize = 500;
+/// The timeout of a long poll.
+pub(crate) const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A request about coding agents. Each variant names its response type.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -304,7 +311,7 @@ impl AgentRequest {
 
 /// The origin of a request.
 #[derive(Debug, Clone, Copy)]
-pub struct Requester<'a> {
+pub(crate) struct Requester<'a> {
     /// Raises an access request if permission is missing. False for cluster-wide lists.
     pub(crate) requests_access: bool,
     /// The requesting machine.
@@ -390,6 +397,47 @@ pub struct SessionArchive {
     pub manifest: Manifest,
     /// The session's agent id, whose inbox, meetings and tasks move with it.
     pub conversation: String,
+}
+
+/// A session that was stopped for a move.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct SuspendedSession {
+    pub(crate) work: InterruptedWork,
+    pub(crate) offer: Offer,
+}
+
+/// The work that a move has interrupted.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct InterruptedWork {
+    /// The permission mode of the interrupted turn, if there was one.
+    #[serde(rename = "turn")]
+    pub(crate) turn_mode: Option<Freedom>,
+    /// The run of that turn, if nexus started it.
+    #[serde(default, rename = "turnRun")]
+    pub(crate) interrupted_run: Option<Run>,
+    /// The queued runs, oldest first.
+    #[serde(rename = "waiting")]
+    pub(crate) queued: Vec<Run>,
+}
+
+/// One machine's answer to a list or a search.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(untagged)]
+pub(crate) enum PageResponse<T> {
+    /// The form of versions up to 0.5, and the answer to them.
+    Plain(Vec<T>),
+    Page(Listing<T>),
+}
+
+impl<T> PageResponse<T> {
+    /// Returns the part of a listing that was asked for.
+    pub(crate) fn new(mut listing: Listing<T>, skip: Option<usize>) -> Self {
+        let Some(skip) = skip else { return Self::Plain(listing.found) };
+        listing.found.drain(..skip.min(listing.found.len()));
+        Self::Page(listing)
+    }
 }
 
 /// Serializes the response to a request.

@@ -1,4 +1,8 @@
-//! Runs that involve other machines.
+//! Runs: starting, following and stopping them, here and on other machines.
 
+pub(crate) mod control;
+pub(crate) mod interrupts;
+pub(crate) mod launcher;
+pub(crate) mod recorder;
 pub(crate) mod remote;
 pub(crate) mod shared_home;

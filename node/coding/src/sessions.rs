@@ -3,5 +3,6 @@
 pub(crate) mod arrivals;
 pub(crate) mod ids;
 pub(crate) mod owners;
+pub(crate) mod status;
 pub(crate) mod store;
 pub(crate) mod terminals;

@@ -32,9 +32,9 @@ pub(super) async fn receive(
     // Without the token, a hook must not end an approval or name a process that gets signals.
     let has_token = tokenless::has_token(&headers);
     if has_token {
-        agents.on_hook(&event);
+        agents.hooks.on_hook(&event);
     }
-    shared.node.worker.on_hook(&event);
+    agents.worker.on_hook(&event);
     let remark = has_token.then(|| agents.approvals.dialogs.take_notice(&event)).flatten();
     let mut answer = match agents.terminals.override_hook(&event) {
         Some(answer) => answer,

@@ -36,7 +36,8 @@ pub(super) async fn get(
     Query(InboxQuery { by }): Query<InboxQuery>,
 ) -> Result<Json<Pending>, ErrorResponse> {
     let person = by.ok_or_else(|| bad_query("by is missing: give by=person:NAME"))?;
-    let Node { context, approver, .. } = &*shared.node;
+    let Node { context, agents, .. } = &*shared.node;
+    let approver = &agents.approver;
     let pending = inbox::pending(context, approver, &person).await?;
     let approvals = approver.with_details(&person, pending.approvals).await;
     Ok(Json(Pending { approvals, ..pending }))

@@ -9,10 +9,6 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_admin::lan::{Lan, own_name};
 use nexus_node_coding::Agents;
-use nexus_node_coding::approver::Approver;
-use nexus_node_coding::grants::Grants;
-use nexus_node_coding::mover::Mover;
-use nexus_node_coding::worker::assignments::Worker;
 use nexus_node_config::Config;
 use nexus_node_core::Context;
 use nexus_node_core::presence::Presence;
@@ -44,14 +40,6 @@ pub struct Node {
     pub tools: Tools,
     /// The coding agents.
     pub agents: Arc<Agents>,
-    /// The permissions for coding agents.
-    pub grants: Grants,
-    /// The approvals that agents wait for.
-    pub approver: Approver,
-    /// Moves sessions between machines.
-    pub mover: Mover,
-    /// Starts agents for tasks.
-    pub worker: Worker,
     /// The people who have the web UI open.
     pub visitors: Visitors,
     /// The status of this machine's conversations.
@@ -92,12 +80,8 @@ impl Node {
         stop: CancellationToken,
     ) -> Self {
         let agents = Agents::new(&context, &config.agents);
-        let worker = Worker::new(context.clone(), Arc::clone(&agents));
         Self {
-            tools: Tools::new(context.clone(), Arc::clone(&agents), worker.clone()),
-            grants: Grants::new(context.clone(), Arc::clone(&agents)),
-            approver: Approver::new(context.clone(), Arc::clone(&agents)),
-            mover: Mover::new(context.clone(), Arc::clone(&agents)),
+            tools: Tools::new(context.clone(), &agents),
             visitors: Visitors::new(context.clone()),
             delivery: Arc::new(Delivery::new(
                 context.cluster.clone(),
@@ -110,7 +94,6 @@ impl Node {
             presence: Arc::clone(&context.presence),
             context,
             agents,
-            worker,
             lan,
             metrics,
             name: Mutex::new(name),

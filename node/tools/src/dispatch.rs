@@ -30,8 +30,7 @@ use nexus_contract::tasks::{CancelTask, CreateTask, GetTask, ListTasks, UpdateTa
 use nexus_contract::tool::Tool;
 use nexus_contract::validate::{self, Checked};
 use nexus_contract::{ApiError, catalog, ids};
-use nexus_node_coding::Agents;
-use nexus_node_coding::worker::assignments::Worker;
+use nexus_node_coding::{Agents, CodingTool, Worker};
 use nexus_node_core::caller::{self, CallerState};
 use nexus_node_core::{Call, Context, ToolResult, with_note};
 use serde_json::{Map, Value};
@@ -45,14 +44,14 @@ use crate::{events, pagination};
 #[derive(Debug, Clone)]
 pub struct Tools {
     context: Context,
-    agents: Arc<Agents>,
-    worker: Worker,
+    coding: Arc<CodingTool>,
+    worker: Arc<Worker>,
 }
 
 impl Tools {
     /// Creates the dispatcher.
-    pub fn new(context: Context, agents: Arc<Agents>, worker: Worker) -> Self {
-        Self { context, agents, worker }
+    pub fn new(context: Context, agents: &Agents) -> Self {
+        Self { context, coding: Arc::clone(&agents.tool), worker: Arc::clone(&agents.worker) }
     }
 
     /// Serves one call.
@@ -103,16 +102,27 @@ impl Tools {
     }
 }
 
-/// Generates `run` from a table. A handler takes the context, the field of [`Tools`] that the table
-/// names in brackets (if any), the call, and the validated input.
+/// Calls a handler with the named fields of [`Tools`], or with the context if none is named.
+macro_rules! call_handler {
+    ($handler:path, $tools:ident, [], $call:ident, $input:ident) => {
+        $handler(&$tools.context, $call, $input)
+    };
+    ($handler:path, $tools:ident, [$($field:ident),+], $call:ident, $input:ident) => {
+        $handler($(&$tools.$field,)+ $call, $input)
+    };
+}
+
+/// Generates `run` from a table. A handler takes the fields of [`Tools`] that the table names in
+/// brackets (by default the context), the call, and the validated input.
 macro_rules! dispatch {
-    ($($tool:ty => $handler:path $([$field:ident])?,)*) => {
+    ($($tool:ty => $handler:path $([$($field:ident),+])?,)*) => {
         /// Validates the arguments of a call and serves it.
         async fn run(tools: &Tools, call: &Call<'_>, args: Value) -> ToolResult {
             match call.tool {
                 $(<$tool as Tool>::NAME => {
                     let Checked { input, note } = validate::input::<$tool>(args)?;
-                    let output = $handler(&tools.context, $(&tools.$field,)? call, input).await?;
+                    let output =
+                        call_handler!($handler, tools, [$($($field),+)?], call, input).await?;
                     Ok(with_note(output, note))
                 })*
                 other => Err(ApiError::internal(format!("tool {other} has no handler"))),
@@ -162,8 +172,8 @@ dispatch! {
     ListEvents => events::list_events,
     HostMaintenance => maintenance::host_maintenance,
     Receipts => receipts::receipts,
-    CodingAgents => nexus_node_coding::agents::tool::coding_agents [agents],
-    Board => tasks::board::board [worker],
+    CodingAgents => CodingTool::call [coding],
+    Board => tasks::board::board [context, worker],
     Rooms => rooms::room,
     Decide => decisions::decide,
     Remind => reminders::remind,

@@ -3,7 +3,7 @@
 
 use nexus_contract::ApiError;
 use nexus_contract::inbox::Pending;
-use nexus_node_coding::approver::Approver;
+use nexus_node_coding::Approver;
 use nexus_node_core::Context;
 
 use crate::people;

@@ -49,14 +49,14 @@ pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let limit =
         visit.address.get("limit").and_then(|it| it.parse().ok()).unwrap_or(SESSIONS).max(1);
     let wanted = SessionFilter { agent: chosen, limit, ..SessionFilter::default() };
-    let found = agents.list_all(visit.person, &wanted).await;
+    let found = agents.lists.list_all(visit.person, &wanted).await;
     let hits = match &words {
-        Some(words) => Some(agents.search(visit.person, words, chosen, limit).await),
+        Some(words) => Some(agents.lists.search(visit.person, words, chosen, limit).await),
         None => None,
     };
     let omitted = omitted(visit, limit, &found, hits.as_ref());
     let hits = hits.map(|result| result.hits);
-    let grants = visit.node().grants.list()?;
+    let grants = visit.node().agents.grants.list()?;
     let section = ["agents"];
     let mut choices = vec![("", link(&section), "All")];
     let of = |agent: AgentKind| filtered(&section, &[("agent", agent.id())]);

@@ -4,7 +4,6 @@ use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::conversations::{Profile, Program, Status};
 use nexus_contract::inbox::Pending;
-use nexus_node_http::node::Node;
 use nexus_node_tools::inbox;
 use nexus_node_tools::people::Letter;
 
@@ -29,7 +28,7 @@ pub(crate) struct Needs {
 impl Needs {
     /// Loads the items. Read errors are ignored here, since the page reports them.
     pub(crate) async fn load(visit: &Visit<'_>) -> Self {
-        let Node { context, approver, .. } = visit.node();
+        let (context, approver) = (&visit.node().context, &visit.node().agents.approver);
         let (letters, pending) = tokio::join!(
             conversations::letters(visit),
             inbox::pending(context, approver, visit.person)
@@ -55,7 +54,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     for meeting in &needs.pending.drafts {
         drafts.push(meetings::draft(visit, meeting, true).await?);
     }
-    let approver = &visit.node().approver;
+    let approver = &visit.node().agents.approver;
     let approvals = approver.with_details(visit.person, needs.pending.approvals.clone()).await;
     let settled = agents::settled(visit)?;
     let there = conversations::present(visit, false).await?;

@@ -141,7 +141,7 @@ impl Live {
         let hints = &mut self.hints;
         let news = async {
             match follows {
-                Some(follows) => agents.wait_for_change_of(person, follows).await,
+                Some(follows) => agents.watcher.wait_for_change(person, follows).await,
                 None => std::future::pending().await,
             }
         };
@@ -184,7 +184,7 @@ impl LocalStatus {
             leader: status.leader,
             members: status.members.iter().map(|member| (member.id, member.state)).collect(),
             waiting: posting::waiting(&node.context),
-            asking: node.agents.control.pending_requests().len(),
+            asking: node.agents.approver.access_requests().len(),
         }
     }
 }

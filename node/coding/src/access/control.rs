@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use nexus_contract::agents::{AgentKind, Run};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::{Access, GrantQuestion, Terms};
 use nexus_contract::{ApiError, Hint, Reason};
@@ -21,10 +22,11 @@ use super::permissions::{EVERYBODY, Permissions, terms_from_log};
 use super::requests::{AccessRequest, AccessRequests};
 use crate::peers::Peers;
 use crate::protocol::Requester;
+use crate::sessions::store::SessionStore;
 
 /// Decides which callers may read and steer this machine's agents.
 #[derive(Debug)]
-pub struct AccessControl {
+pub(crate) struct AccessControl {
     cluster: Cluster,
     clock: Arc<dyn Clock>,
     peers: Arc<Peers>,
@@ -54,7 +56,7 @@ impl AccessControl {
     }
 
     /// Returns a requester's current permissions on this machine.
-    pub fn permissions(&self, requester: Requester<'_>) -> Result<Permissions, ApiError> {
+    pub(crate) fn permissions(&self, requester: Requester<'_>) -> Result<Permissions, ApiError> {
         self.collect_permissions(requester, true)
     }
 
@@ -138,7 +140,11 @@ impl AccessControl {
 
     /// Returns the requester's permissions if they include one of `any`, or if `any` is empty.
     /// Otherwise fails, and may raise an access request for the first one.
-    pub fn check(&self, requester: Requester<'_>, any: &[Access]) -> Result<Permissions, ApiError> {
+    pub(crate) fn check(
+        &self,
+        requester: Requester<'_>,
+        any: &[Access],
+    ) -> Result<Permissions, ApiError> {
         let permissions = self.permissions(requester)?;
         let is_missing = |_: &&Access| !any.iter().any(|access| permissions.has(*access));
         let Some(&missing) = any.first().filter(is_missing) else { return Ok(permissions) };
@@ -170,6 +176,41 @@ impl AccessControl {
         Err(ApiError::because(Reason::NotAllowed, text))
     }
 
+    /// Checks that a permission covers a session, and returns the requester's permissions.
+    pub(crate) async fn check_session(
+        &self,
+        store: &SessionStore,
+        requester: Requester<'_>,
+        access: Access,
+        agent: AgentKind,
+        id: &str,
+    ) -> Result<Permissions, ApiError> {
+        let permissions = self.check(requester, &[access])?;
+        let is_covered = permissions.has_unscoped(access)
+            || permissions.covers(
+                access,
+                agent,
+                &store.origin_of(agent, id).await?.session.workspace,
+            );
+        if is_covered {
+            Ok(permissions)
+        } else {
+            Err(self.denied_error(requester, &permissions, access))
+        }
+    }
+
+    /// Checks that the requester currently has a permission for a run.
+    pub(crate) fn check_run(
+        &self,
+        requester: Requester<'_>,
+        access: Access,
+        run: &Run,
+    ) -> Result<(), ApiError> {
+        let permissions = self.check(requester, &[access, Access::Send])?;
+        let is_covered = permissions.covers_run(requester, access, run);
+        if is_covered { Ok(()) } else { Err(self.denied_error(requester, &permissions, access)) }
+    }
+
     /// Returns the error for a requester whose permissions are insufficient.
     pub(crate) fn denied_error(
         &self,
@@ -190,7 +231,7 @@ impl AccessControl {
     }
 
     /// Returns the pending access requests.
-    pub fn pending_requests(&self) -> Vec<GrantQuestion> {
+    pub(crate) fn pending_requests(&self) -> Vec<GrantQuestion> {
         let named = |AccessRequest { node, by, access }| GrantQuestion {
             machine: self.peers.name_of(node),
             by,
@@ -200,7 +241,7 @@ impl AccessControl {
     }
 
     /// Denies an access request, and suppresses repeats of it for a limited time.
-    pub fn deny_request(&self, request: &GrantQuestion) {
+    pub(crate) fn deny_request(&self, request: &GrantQuestion) {
         let members = self.cluster.local_status().members;
         if let Some(member) = members.iter().find(|member| member.name == request.machine) {
             let (node, by, access) = (member.id, request.by.clone(), request.access);

@@ -3,18 +3,20 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use nexus_contract::agents::{AgentKind, Freedom};
+use nexus_contract::agents::{AgentKind, Freedom, Run};
 use nexus_contract::rights::{Access, Terms};
 use nexus_domain::command::agents as logged;
 use nexus_domain::command::agents::Right;
 
+use crate::protocol::Requester;
+
 /// All grants that apply to a caller: to its machine, to the person, and to everybody.
 #[derive(Debug, Clone, Default)]
-pub struct Permissions(pub(crate) Vec<Terms>);
+pub(crate) struct Permissions(pub(crate) Vec<Terms>);
 
 impl Permissions {
     /// Returns the permissions of callers on this machine.
-    pub fn all() -> Self {
+    pub(crate) fn all() -> Self {
         Self(vec![Access::Steer.into()])
     }
 
@@ -29,13 +31,20 @@ impl Permissions {
     }
 
     /// Returns whether a permission covers an agent in a folder, after resolving symlinks.
-    pub fn covers(&self, access: Access, agent: AgentKind, folder: &str) -> bool {
+    pub(crate) fn covers(&self, access: Access, agent: AgentKind, folder: &str) -> bool {
         if self.has_unscoped(access) {
             return true;
         }
         let absolute = Some(Path::new(folder)).filter(|folder| folder.is_absolute());
         let real = absolute.and_then(|folder| folder.canonicalize().ok());
         self.matching(access, agent).any(|terms| terms.is_in(real.as_deref()))
+    }
+
+    /// Returns whether a permission covers a run. `send` covers following and stopping one's own
+    /// runs.
+    pub(crate) fn covers_run(&self, requester: Requester<'_>, access: Access, run: &Run) -> bool {
+        let is_own = run.from_node == Some(requester.node) && run.by == requester.by;
+        (is_own && self.has(Access::Send)) || self.covers(access, run.agent, &run.workspace)
     }
 
     /// Returns the folders to which a permission is limited for an agent; empty if unlimited.

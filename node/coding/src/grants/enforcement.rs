@@ -4,34 +4,68 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_domain::Event;
+use nexus_node_core::Context;
 use nexus_raft::Hint;
 use nexus_rt::{CancellationToken, next_beat};
 use tokio::sync::Notify;
 
 use super::Grants;
-use crate::agents::remote_approval::AccessDecision;
+use super::writer::GrantWriter;
+use crate::access::control::AccessControl;
+use crate::access::remote_approval::{AccessDecision, RemoteApproval};
+use crate::components::Components;
+use crate::copies::sender::CopySender;
 
 /// The interval of checks without a trigger: a write or a request may have failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+/// The interval for reading the clock while a grant is due to expire: timers stop during sleep.
+const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
 
-impl Grants {
+/// Applies revoked, expired and narrowed grants to work that was started earlier.
+#[derive(Debug)]
+pub struct GrantEnforcer {
+    context: Context,
+    control: Arc<AccessControl>,
+    remote_approval: Arc<RemoteApproval>,
+    grants: Arc<Grants>,
+    writer: Arc<GrantWriter>,
+    copy_sender: Arc<CopySender>,
+}
+
+impl GrantEnforcer {
+    pub(crate) fn new(
+        components: &Components,
+        grants: &Arc<Grants>,
+        writer: &Arc<GrantWriter>,
+        copy_sender: &Arc<CopySender>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            context: components.context.clone(),
+            control: Arc::clone(&components.control),
+            remote_approval: Arc::clone(&components.remote_approval),
+            grants: Arc::clone(grants),
+            writer: Arc::clone(writer),
+            copy_sender: Arc::clone(copy_sender),
+        })
+    }
+
     /// Enforces every change of this machine's grants, and writes remote approvals to the log.
     /// Sessions that were taken over are checked at the same time, so an idle machine wakes once.
-    pub async fn run_enforcement(self, token: CancellationToken) {
-        let (agents, cleanup) = (Arc::clone(&self.agents), Notify::new());
+    pub async fn run(self: Arc<Self>, token: CancellationToken) {
+        let cleanup = Notify::new();
         let enforce = async {
             let mut hints = self.context.cluster.hints();
             loop {
-                let deadline = agents.control.next_deadline();
-                agents.enforce_grants().await;
-                agents.mark_taken_over();
+                let deadline = self.control.next_deadline();
+                self.grants.enforce().await;
+                self.copy_sender.mark_taken_over();
                 cleanup.notify_one();
                 let changed =
                     async { while hints.recv().await.is_ok_and(|it| !affects_grants(&it)) {} };
                 tokio::select! {
                     () = changed => {}
-                    () = agents.control.expiries.changed.notified() => {}
-                    () = agents.expiry(deadline) => {}
+                    () = self.control.expiries.changed.notified() => {}
+                    () = self.wait_until(deadline) => {}
                     () = tokio::time::sleep_until(next_beat(RETRY_INTERVAL)) => {}
                 }
                 tokio::task::yield_now().await;
@@ -41,8 +75,8 @@ impl Grants {
         let clean_up = async {
             loop {
                 cleanup.notified().await;
-                Box::pin(self.reconcile_local_expiries()).await;
-                Box::pin(agents.delete_revoked_copies()).await;
+                Box::pin(self.writer.reconcile_local_expiries()).await;
+                Box::pin(self.copy_sender.delete_revoked()).await;
             }
         };
         let all = async { tokio::join!(enforce, clean_up, self.write_remote_decisions()) };
@@ -50,16 +84,23 @@ impl Grants {
     }
 
     /// Writes the decisions of remote approvers until the node stops.
-    pub(crate) async fn write_remote_decisions(&self) {
-        let receiver = nexus_rt::lock(&self.agents.access_decisions.receiver).take();
-        let Some(mut receiver) = receiver else { return };
+    async fn write_remote_decisions(&self) {
+        let Some(mut receiver) = self.remote_approval.take_decisions() else { return };
         while let Some(AccessDecision { by, request, done }) = receiver.recv().await {
             let list = match request {
-                Some(request) => Box::pin(self.grant_locally(&by, &request, None)).await,
-                None => self.list(),
+                Some(request) => Box::pin(self.grants.grant_locally(&by, &request, None)).await,
+                None => self.grants.list(),
             };
             // The approver may have disconnected.
             done.send(list).ok();
+        }
+    }
+
+    /// Waits until a grant's deadline has passed; never returns if there is none.
+    async fn wait_until(&self, deadline: Option<u64>) {
+        let Some(deadline) = deadline else { return std::future::pending().await };
+        while let remaining @ 1.. = deadline.saturating_sub(self.context.clock.wall_millis()) {
+            tokio::time::sleep(Duration::from_millis(remaining).min(CLOCK_INTERVAL)).await;
         }
     }
 }

@@ -163,9 +163,9 @@ impl Worker {
             }
             sleep(POLL_INTERVAL).await;
             let request = AgentRequest::Run { id: run.id, after: None };
-            run = self.agents.ask::<Followed>(by, None, request).await?.run;
+            run = self.router.ask::<Followed>(by, None, request).await?.run;
         }
-        self.agents.ask::<Stopped>(by, None, AgentRequest::Stop { run: run.id }).await.map(|_| None)
+        self.router.ask::<Stopped>(by, None, AgentRequest::Stop { run: run.id }).await.map(|_| None)
     }
 
     /// Starts an assignment's run, or returns one that finished before the node restarted.
@@ -176,7 +176,7 @@ impl Worker {
         mut prompt: SendRequest,
     ) -> Result<Option<Run>, ApiError> {
         let known: AgentsView =
-            self.agents.ask(by, None, AgentRequest::Overview { fresh: false }).await?;
+            self.router.ask(by, None, AgentRequest::Overview { fresh: false }).await?;
         let is_finished_run = |run: &Run| {
             run.status == RunStatus::Done
                 && run.text.starts_with(&prompt_heading(assignment))
@@ -185,9 +185,9 @@ impl Worker {
         if let Some(run) = known.runs.into_iter().find(is_finished_run) {
             return Ok(Some(run));
         }
-        self.agents.audit.task_authors.register(&prompt.text, &assignment.task.created_by);
+        self.audit.task_authors.register(&prompt.text, &assignment.task.created_by);
         while self.is_current(assignment) {
-            match self.agents.ask(by, None, AgentRequest::send(None, prompt.clone())).await {
+            match self.router.ask(by, None, AgentRequest::send(None, prompt.clone())).await {
                 Err(error) if error.code == ErrorCode::Busy => sleep(RETRY_DELAY).await,
                 // The agent died before it wrote its session file.
                 Err(error) if error.is(Reason::NoSession) && prompt.session_id.is_some() => {

@@ -20,7 +20,12 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;
 
 use super::progress::Progress;
-use crate::agents::Agents;
+use crate::access::audit::AuditLog;
+use crate::components::Components;
+use crate::models::Models;
+use crate::router::Router;
+use crate::sessions::owners::SessionOwners;
+use crate::usage::Usage;
 
 /// The interval for polling a run, and the minimum interval between reads of the board.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -54,21 +59,32 @@ impl Assignment {
 }
 
 /// Works on the tasks that are assigned to this machine.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct Worker {
     pub(crate) context: Context,
-    pub(crate) agents: Arc<Agents>,
+    pub(crate) audit: Arc<AuditLog>,
+    pub(crate) owners: Arc<SessionOwners>,
+    pub(crate) models: Arc<Models>,
+    pub(crate) usage: Arc<Usage>,
+    pub(crate) router: Arc<Router>,
     pub(crate) progress: Arc<Progress>,
 }
 
 impl Worker {
-    /// Creates the worker for this node.
-    pub fn new(context: Context, agents: Arc<Agents>) -> Self {
-        Self { context, agents, progress: Arc::default() }
+    pub(crate) fn new(components: &Components, router: &Arc<Router>) -> Arc<Self> {
+        Arc::new(Self {
+            context: components.context.clone(),
+            audit: Arc::clone(&components.audit),
+            owners: Arc::clone(&components.owners),
+            models: Arc::clone(&components.models),
+            usage: Arc::clone(&components.usage),
+            router: Arc::clone(router),
+            progress: Arc::default(),
+        })
     }
 
     /// Runs assignments, removes finished worktrees and counts tokens until the node stops.
-    pub async fn run(self, data: PathBuf, stopping: CancellationToken) {
+    pub async fn run(self: Arc<Self>, data: PathBuf, stopping: CancellationToken) {
         let root = data.join(tasks::WORKTREES);
         let root = std::path::absolute(&root).unwrap_or(root);
         let all = async {

@@ -66,8 +66,7 @@ impl Worker {
     ) -> Option<u64> {
         // Use ticks, because the cluster's clock may differ from this machine's.
         let age = self.context.cluster.tick().saturating_sub(assignment.work.began_tick);
-        self.agents
-            .usage
+        self.usage
             .tokens_since(conversation, self.context.clock.wall_millis().saturating_sub(age))
             .await
     }

@@ -100,7 +100,7 @@ impl Worker {
             }
         };
         if most > 0 {
-            let (kind, _) = self.agents.models.resolve(&agent)?;
+            let (kind, _) = self.models.resolve(&agent)?;
             let is_unconfined =
                 nexus_vendors::of(kind).is_some_and(|it| !it.driver().can_confine());
             if is_unconfined && !free {
@@ -109,7 +109,7 @@ impl Worker {
                      give it full access (--full)"
                 )));
             }
-            self.agents.models.check_installed(&agent)?;
+            self.models.check_installed(&agent)?;
         }
         let project = names::composed(&root.file_name().unwrap_or_default().to_string_lossy());
         Ok(command::Offer {
@@ -146,7 +146,7 @@ impl Worker {
         let tasks::Workshop { tokens_a_day: Some(most), rests, .. } = self.own_settings() else {
             return;
         };
-        let is_used_up = self.agents.usage.tokens_today().await >= most;
+        let is_used_up = self.usage.tokens_today().await >= most;
         if is_used_up != rests {
             // The next check retries a failed write.
             self.propose(BoardCommand::Rest(is_used_up)).await.ok();

@@ -98,8 +98,7 @@ impl Worker {
     ) -> Result<Option<Worktree>, String> {
         let known = assignment.work.owner.as_ref().zip(assignment.work.base.clone());
         let (owner, base) = known.ok_or("where its agent began is not known")?;
-        let folder =
-            self.agents.owners.arrival_folder(owner).await.map_err(|error| error.to_string())?;
+        let folder = self.owners.arrival_folder(owner).await.map_err(|error| error.to_string())?;
         let Some(folder) = folder else { return Ok(None) };
         let tree = Worktree { folder, ..tree };
         self.run_git(move || tree.adopt(&base).map(|()| Some(tree))).await

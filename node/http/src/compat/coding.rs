@@ -200,7 +200,7 @@ async fn overview(
     let question = AgentRequest::Overview { fresh: params.fresh };
     let (by, device) = (asker(params.by), params.device);
     let agents = &shared.node.agents;
-    let mut view: AgentsView = agents.ask(&by, device.as_deref(), question).await?;
+    let mut view: AgentsView = agents.router.ask(&by, device.as_deref(), question).await?;
     if params.elsewhere && device.is_none() {
         view.runs.extend(agents.remote_runs.started_by(&by, LISTED_RUNS_MAX).await);
         view.runs.sort_by(|one, other| other.started_at.total_cmp(&one.started_at));
@@ -219,10 +219,10 @@ async fn sessions(
     let wanted =
         SessionFilter { agent, workspace: params.workspace, id: params.id, limit, skip: None };
     if params.device.as_deref() == Some(ALL) {
-        return Ok(Json(agents.list_all(&by, &wanted).await));
+        return Ok(Json(agents.lists.list_all(&by, &wanted).await));
     }
     let device = params.device.as_deref();
-    let mut list = agents.sessions_of((&by, device, true), &wanted).await?;
+    let mut list = agents.lists.list_machine(&by, device, &wanted).await?;
     for session in &mut list.sessions {
         session.device = params.device.clone();
     }
@@ -243,7 +243,8 @@ async fn session(
         since: params.since,
     };
     let (by, device) = (asker(params.by), params.device);
-    let mut found: Transcript = shared.node.agents.ask(&by, device.as_deref(), question).await?;
+    let mut found: Transcript =
+        shared.node.agents.router.ask(&by, device.as_deref(), question).await?;
     found.session.device = device;
     Ok(Json(found))
 }
@@ -267,7 +268,7 @@ async fn search(
     }
     let (agent, limit, by) = (params.agent()?, params.limit(), asker(params.by));
     let agents = &shared.node.agents;
-    Ok(Json(agents.search(&by, &params.words, agent, limit).await))
+    Ok(Json(agents.lists.search(&by, &params.words, agent, limit).await))
 }
 
 async fn usage(
@@ -276,7 +277,7 @@ async fn usage(
 ) -> Result<Json<UsageReport>, Refusal> {
     let (by, days) = (asker(params.by), params.days.unwrap_or(DAYS));
     let device = params.device.as_deref().filter(|device| *device != ALL);
-    Ok(Json(shared.node.agents.usage(&by, device, params.per, days).await?))
+    Ok(Json(shared.node.agents.usage_reports.collect(&by, device, params.per, days).await?))
 }
 
 async fn spent(State(shared): State<Arc<Shared>>, Query(params): Query<Params>) -> Json<Spent> {
@@ -298,10 +299,10 @@ async fn send(
     let agents = &shared.node.agents;
     let waits = std::mem::take(&mut request.wait);
     let order = AgentRequest::send(None, request);
-    let mut run: Run = agents.ask(&by, device.as_deref(), order).await?;
+    let mut run: Run = agents.router.ask(&by, device.as_deref(), order).await?;
     while waits && run.ended_at.is_none() {
         let news = AgentRequest::Run { id: run.id, after: Some(run.seq) };
-        run = agents.ask::<Followed>(&by, device.as_deref(), news).await?.run;
+        run = agents.router.ask::<Followed>(&by, device.as_deref(), news).await?.run;
     }
     run.device = device;
     Ok(Json(run))
@@ -316,7 +317,7 @@ async fn stop(
         return Err(ApiError::invalid("run is empty: give the id of one").into());
     }
     let agents = &shared.node.agents;
-    Ok(Json(agents.ask(&asker(by), device.as_deref(), AgentRequest::Stop { run }).await?))
+    Ok(Json(agents.router.ask(&asker(by), device.as_deref(), AgentRequest::Stop { run }).await?))
 }
 
 async fn interrupt(
@@ -325,7 +326,7 @@ async fn interrupt(
 ) -> Result<Json<Stopped>, Refusal> {
     let InterruptRequest { agent, session_id: id, close, device, by } = parse_general(body)?;
     let question = AgentRequest::Interrupt { agent, id, close };
-    Ok(Json(shared.node.agents.ask(&asker(by), device.as_deref(), question).await?))
+    Ok(Json(shared.node.agents.router.ask(&asker(by), device.as_deref(), question).await?))
 }
 
 async fn changes(
@@ -336,7 +337,7 @@ async fn changes(
     let (agent, id) = named(path)?;
     let (by, device) = (asker(params.by), params.device);
     let question = AgentRequest::Changes { agent, id };
-    Ok(Json(shared.node.agents.ask(&by, device.as_deref(), question).await?))
+    Ok(Json(shared.node.agents.router.ask(&by, device.as_deref(), question).await?))
 }
 
 async fn move_session(
@@ -345,7 +346,7 @@ async fn move_session(
 ) -> Result<Json<Moved>, Refusal> {
     let mut request: MoveRequest = parse_general(body)?;
     let by = asker(request.by.take());
-    Ok(Json(shared.node.mover.move_session(&by, request).await?))
+    Ok(Json(shared.node.agents.mover.move_session(&by, request).await?))
 }
 
 async fn copies(
@@ -354,7 +355,7 @@ async fn copies(
 ) -> Result<Json<CopyList>, Refusal> {
     let (by, device) = (asker(params.by), params.device);
     let question = AgentRequest::Transfer(TransferStep::ListCopies);
-    Ok(Json(shared.node.agents.ask(&by, device.as_deref(), question).await?))
+    Ok(Json(shared.node.agents.router.ask(&by, device.as_deref(), question).await?))
 }
 
 async fn copy(
@@ -364,9 +365,9 @@ async fn copy(
     let CopyRequest { agent, session_id: id, device, on, by } = parse_general(body)?;
     let (by, agents) = (asker(by), &shared.node.agents);
     let copy = AgentRequest::Transfer(TransferStep::SetCopy { agent, id, keeper: on });
-    agents.ask::<Value>(&by, device.as_deref(), copy).await?;
+    agents.router.ask::<Value>(&by, device.as_deref(), copy).await?;
     let list = AgentRequest::Transfer(TransferStep::ListCopies);
-    Ok(Json(agents.ask(&by, device.as_deref(), list).await?))
+    Ok(Json(agents.router.ask(&by, device.as_deref(), list).await?))
 }
 
 async fn run(
@@ -377,7 +378,8 @@ async fn run(
     let id = crate::respond::path_segment(path, "run").map_err(ErrorResponse)?;
     let question = AgentRequest::Run { id, after: params.after };
     let (by, device) = (asker(params.by), params.device);
-    let mut found: Followed = shared.node.agents.ask(&by, device.as_deref(), question).await?;
+    let mut found: Followed =
+        shared.node.agents.router.ask(&by, device.as_deref(), question).await?;
     found.run.device = device;
     Ok(Json(found))
 }
@@ -401,7 +403,7 @@ async fn unknown_action() -> Refusal {
 }
 
 async fn grants(State(shared): State<Arc<Shared>>) -> Result<Json<GrantList>, ErrorResponse> {
-    Ok(Json(shared.node.grants.list()?))
+    Ok(Json(shared.node.agents.grants.list()?))
 }
 
 async fn grant(
@@ -417,7 +419,7 @@ async fn grant(
     }
     let mut request = RightsRequest::from(parse_general::<GrantRequest>(body)?);
     let by = asker(request.by.take());
-    Ok(Json(shared.node.grants.grant(&by, request, None).await.map_err(ErrorResponse)?))
+    Ok(Json(shared.node.agents.grants.grant(&by, request, None).await.map_err(ErrorResponse)?))
 }
 
 async fn rights(
@@ -426,14 +428,14 @@ async fn rights(
 ) -> Result<Json<GrantList>, ErrorResponse> {
     let mut request: RightsRequest = parse_general(body)?;
     let by = asker(request.by.take());
-    Ok(Json(shared.node.grants.grant(&by, request, None).await?))
+    Ok(Json(shared.node.agents.grants.grant(&by, request, None).await?))
 }
 
 async fn approvals(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
 ) -> Result<Json<ApprovalList>, ErrorResponse> {
-    let (approver, by) = (&shared.node.approver, asker(params.by));
+    let (approver, by) = (&shared.node.agents.approver, asker(params.by));
     let waiting = approver.pending_approvals(&by)?;
     Ok(Json(ApprovalList { approvals: approver.with_details(&by, waiting).await }))
 }
@@ -444,7 +446,7 @@ async fn answer(
 ) -> Result<Json<Done>, ErrorResponse> {
     let mut request: AnswerRequest = parse_general(body)?;
     let by = asker(request.by.take());
-    let answered = shared.node.approver.answer(&by, request, None).await?;
+    let answered = shared.node.agents.approver.answer(&by, request, None).await?;
     let text = format!("{} on {} has your answer", answered.agent, answered.device);
     Ok(Json(Done::new(text)))
 }
@@ -474,7 +476,7 @@ async fn remove_endpoint(
 ) -> Result<Json<Done>, Refusal> {
     let name = crate::respond::path_segment(path, "name").map_err(ErrorResponse)?;
     shared.node.agents.models.remove_endpoint(&name)?;
-    shared.node.worker.withdraw_offers(&name).await.map_err(ErrorResponse)?;
+    shared.node.agents.worker.withdraw_offers(&name).await.map_err(ErrorResponse)?;
     Ok(Json(Done::new(format!("{name} is removed; its sessions can still be read"))))
 }
 

@@ -29,7 +29,8 @@ pub(crate) async fn on_list(visit: &Visit<'_>, form: &Form) -> Result<Outcome, A
     if !request.rights.is_empty() {
         visit.check_may_grant()?;
     }
-    visit.node().grants.grant(visit.person, request, form.request("access").as_deref()).await?;
+    let grants = &visit.node().agents.grants;
+    grants.grant(visit.person, request, form.request("access").as_deref()).await?;
     Ok(Outcome::Go(visit.address.path()))
 }
 
@@ -37,7 +38,7 @@ pub(crate) async fn on_list(visit: &Visit<'_>, form: &Form) -> Result<Outcome, A
 async fn ask(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let (agents, machine) = (&visit.node().agents, form.get("machine"));
     let question = AgentRequest::Overview { fresh: false };
-    match agents.ask::<AgentsView>(visit.person, Some(machine), question).await {
+    match agents.router.ask::<AgentsView>(visit.person, Some(machine), question).await {
         Ok(_) => Ok(Outcome::Go(visit.address.path())),
         Err(error) if error.is(Reason::NotAllowed) => {
             Ok(Outcome::Say(html! { p { (error.to_string()) } }))
@@ -71,7 +72,7 @@ async fn send(
 ) -> Result<Run, ApiError> {
     let agents = &visit.node().agents;
     let order = AgentRequest::send(form.request("run"), request);
-    agents.ask(visit.person, Some(machine), order).await
+    agents.router.ask(visit.person, Some(machine), order).await
 }
 
 /// Sends the next message of a session, or stops a run.
@@ -86,7 +87,8 @@ pub(crate) async fn on_place(
         ("stop", _) => {
             let question = AgentRequest::Stop { run: form.get("run").to_owned() };
             let agents = &visit.node().agents;
-            let _had_ended: Stopped = agents.ask(visit.person, Some(&machine), question).await?;
+            let _had_ended: Stopped =
+                agents.router.ask(visit.person, Some(&machine), question).await?;
         }
         ("interrupt", what) => {
             interrupt(visit, session_of(visit, what, &machine).await?, &machine, false).await?;
@@ -101,14 +103,15 @@ pub(crate) async fn on_place(
                 folder: form.given("folder"),
                 by: None,
             };
-            let moved = visit.node().mover.move_session(visit.person, request).await?;
+            let moved = visit.node().agents.mover.move_session(visit.person, request).await?;
             return Ok(arrived(&moved));
         }
         ("copy", What::Session(agent, id)) => {
             let on = form.get("machine").to_owned();
             let copy = TransferStep::SetCopy { agent, id, keeper: Some(on.clone()) };
             let agents = &visit.node().agents;
-            agents.ask::<Value>(visit.person, Some(&machine), AgentRequest::Transfer(copy)).await?;
+            let copy = AgentRequest::Transfer(copy);
+            agents.router.ask::<Value>(visit.person, Some(&machine), copy).await?;
             let text = format!("{on} has a copy now, and gets a new one after each turn.");
             return Ok(Outcome::Say(html! { p { (text) } }));
         }
@@ -165,7 +168,7 @@ async fn interrupt(
 ) -> Result<(), ApiError> {
     let question = AgentRequest::Interrupt { agent, id, close };
     let agents = &visit.node().agents;
-    let _had_ended: Stopped = agents.ask(visit.person, Some(machine), question).await?;
+    let _had_ended: Stopped = agents.router.ask(visit.person, Some(machine), question).await?;
     Ok(())
 }
 
@@ -181,7 +184,7 @@ async fn session_of(
             let question = AgentRequest::Run { id, after: None };
             let agents = &visit.node().agents;
             let found: nexus_contract::coding::Followed =
-                agents.ask(visit.person, Some(machine), question).await?;
+                agents.router.ask(visit.person, Some(machine), question).await?;
             Ok((found.run.agent, found.run.session_id))
         }
     }
@@ -201,7 +204,7 @@ pub(crate) async fn let_in(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
         "once" => (vec![access], Some(ONCE_SECONDS)),
         "never" if device.is_some() => (Vec::new(), None),
         "never" => {
-            node.agents.control.deny_request(&GrantQuestion { machine, by, access });
+            node.agents.approver.deny_access_request(&GrantQuestion { machine, by, access });
             return Ok(());
         }
         what => return Err(unknown(what)),
@@ -210,5 +213,6 @@ pub(crate) async fn let_in(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
     if !request.rights.is_empty() {
         visit.check_may_grant()?;
     }
-    node.grants.grant(visit.person, request, form.request("access").as_deref()).await.map(drop)
+    let grants = &node.agents.grants;
+    grants.grant(visit.person, request, form.request("access").as_deref()).await.map(drop)
 }

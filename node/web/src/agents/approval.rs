@@ -56,7 +56,7 @@ pub(crate) fn card(approval: &ApprovalView) -> Markup {
 
 /// Renders the outcomes of recent approvals, so that none disappears silently.
 pub(crate) fn settled(visit: &Visit<'_>) -> Result<Markup, ApiError> {
-    let ends = visit.node().approver.resolved_approvals()?;
+    let ends = visit.node().agents.approver.resolved_approvals()?;
     Ok(html! {
         @if !ends.is_empty() {
             section #settled aria-labelledby="asked" {
@@ -143,6 +143,6 @@ pub(super) async fn answer(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
     }
     let id = form.get("approval").to_owned();
     let request = AnswerRequest { id, allow, answers, by: None };
-    let approver = &visit.node().approver;
+    let approver = &visit.node().agents.approver;
     approver.answer(visit.person, request, form.request("answer").as_deref()).await.map(drop)
 }

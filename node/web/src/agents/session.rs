@@ -37,7 +37,7 @@ pub(crate) async fn one(visit: &Visit<'_>, place: &str) -> Result<View, ApiError
 
 /// Offers to resume from this machine's copy of the session, if there is one.
 fn take_over(visit: &Visit<'_>, place: &str) -> Markup {
-    let copies = visit.node().agents.copies().copies;
+    let copies = visit.node().agents.copies.list().copies;
     let mut copies = copies.into_iter();
     let copy =
         copies.find(|it| format!("{}:{}@{}", it.agent.id(), it.session_id, it.from) == place);
@@ -77,7 +77,7 @@ async fn ask<T: serde::de::DeserializeOwned>(
     machine: &str,
     question: AgentRequest,
 ) -> Result<T, ApiError> {
-    visit.node().agents.ask(visit.person, Some(machine), question).await
+    visit.node().agents.router.ask(visit.person, Some(machine), question).await
 }
 
 async fn session(
@@ -106,7 +106,7 @@ async fn session(
     let is_run = found.runs.iter().any(|run| run.usage.is_some() && is_said(run, &found));
     let last_turn = found.last_turn.filter(|_| before.is_none() && live.is_none() && !is_run);
     let title = found.session.title.clone();
-    let approver = &visit.node().approver;
+    let approver = &visit.node().agents.approver;
     let mut asked = approver.pending_approvals(visit.person)?;
     asked.retain(|approval| approval.session_id == found.session.id && approval.device == machine);
     let asked = approver.with_details(visit.person, asked).await;

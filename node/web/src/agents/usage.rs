@@ -18,7 +18,7 @@ pub(crate) async fn usage(visit: &Visit<'_>) -> Result<View, ApiError> {
     visit.follow(WatchTarget::Runs);
     let per: Per = visit.address.get("per").and_then(|per| per.parse().ok()).unwrap_or_default();
     let days = visit.address.get("days").and_then(|days| days.parse().ok()).unwrap_or(DAYS);
-    let report = visit.node().agents.usage(visit.person, None, per, days).await?;
+    let report = visit.node().agents.usage_reports.collect(visit.person, None, per, days).await?;
     let days = days.to_string();
     let to = |per: Per, days: &str| {
         filtered(&["agents", "usage"], &[("per", per.word()), ("days", days)])

@@ -65,7 +65,7 @@ pub(super) async fn socket(
 
 /// Returns the messages from now on, until the node stops.
 fn messages(node: Arc<Node>) -> impl Stream<Item = Value> + Send + 'static {
-    let messages = node.agents.events();
+    let messages = node.agents.events.subscribe();
     stream::unfold((node, messages), |(node, mut messages)| async move {
         let message = tokio::select! {
             message = messages.recv() => message?,

@@ -8,7 +8,7 @@ use nexus_domain::command::board::{Evidence, Move, Plan};
 use nexus_domain::rejection::Thing;
 use nexus_domain::tasks::{self, Stage};
 use nexus_domain::{Command, Fault, Read, Reply};
-use nexus_node_coding::worker::assignments::Worker;
+use nexus_node_coding::Worker;
 use nexus_node_core::{Call, Context, ToolResult, errors, names};
 
 use super::actions::{self, Request};

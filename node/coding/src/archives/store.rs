@@ -1,7 +1,4 @@
-//! Session archives: a session and its folder, packed for another machine to fetch in parts.
-//!
-//! An archive is fetched by its ticket, which only callers with the `steer` permission receive.
-//! `Agents::archive_part` checks that permission again for each part.
+//! The files of session archives: packing, expiry, and transfer in parts.
 
 use std::collections::BTreeMap;
 use std::io::{Read as _, Seek as _, SeekFrom, Write as _};

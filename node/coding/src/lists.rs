@@ -1,40 +1,37 @@
-//! Session lists and searches across machines, and the entry point for requests from peers.
+//! Session lists and searches across machines.
+
+mod paging;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::future::join_all;
 use nexus_contract::agents::{AgentKind, Hit, Session, SessionStatus};
-use nexus_contract::audit::AuditEntry;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::{AgentMachine, AgentsView, SearchResult, SessionList};
-use nexus_contract::error::coding::PeerError;
 use nexus_contract::{ApiError, Reason};
 use nexus_domain::{NodeId, agents};
+use nexus_node_core::Context;
 use nexus_node_format::time;
 use nexus_raft::MemberStatus;
+use paging::Pager;
 
-use super::Agents;
-use crate::access::audit;
-use crate::peers::{REQUEST_TIMEOUT, find_member};
-use crate::protocol::{AgentRequest, RequestEnvelope, Requester, SessionFilter};
+use crate::components::Components;
+use crate::copies::store::CopyStore;
+use crate::peers::{Peers, REQUEST_TIMEOUT, find_member};
+use crate::protocol::{AgentRequest, SessionFilter};
+use crate::router::Router;
 use crate::runs::shared_home;
 use crate::sessions::ids::without_prefix;
+use crate::sessions::owners::SessionOwners;
 
 /// The timeout for each machine in a cluster-wide list.
 const LIST_TIMEOUT: Duration = Duration::from_secs(3);
-
 /// Maximum number of cached sessions per machine.
 const CACHED_SESSIONS_MAX: usize = 200;
-/// Maximum length of a caller id. Valid ids are shorter.
-const CALLER_CHARS_MAX: usize = 200;
 
-/// The last known agents and sessions of each other machine.
-#[derive(Debug, Default)]
-pub(crate) struct ListCache(BTreeMap<NodeId, CachedList>);
-
+/// The last known agents and sessions of another machine.
 #[derive(Debug, Clone, Default)]
 struct CachedList {
     fetched_at: u64,
@@ -56,38 +53,43 @@ impl CachedList {
     }
 }
 
-impl Agents {
-    /// Answers and audits a request from another machine.
-    ///
-    /// # Errors
-    /// If the answer cannot be encoded.
-    pub async fn answer_peer(
-        self: Arc<Self>,
-        from: NodeId,
-        envelope: RequestEnvelope,
-    ) -> Result<Bytes, String> {
-        let RequestEnvelope { by, request, requests_access } = envelope;
-        // Limit the caller id, because it is stored and displayed.
-        let by: String = by.chars().take(CALLER_CHARS_MAX).collect();
-        let entry = audit::request_entry(&request);
-        let answer = self.answer(Requester { node: from, by: &by, requests_access }, request).await;
-        if let Some(entry) = entry {
-            let entry = AuditEntry { by, ..audit::with_outcome(entry, &answer) };
-            self.audit.record(entry, self.peers.name_of(from), self.peers.own_name());
-        }
-        serde_json::to_vec(&answer.map_err(PeerError::from))
-            .map(Bytes::from)
-            .map_err(|error| error.to_string())
+/// Merges the session lists and search results of the cluster's machines.
+#[derive(Debug)]
+pub struct ClusterLists {
+    context: Context,
+    peers: Arc<Peers>,
+    owners: Arc<SessionOwners>,
+    router: Arc<Router>,
+    copies: Arc<CopyStore>,
+    pager: Pager,
+    cache: Mutex<BTreeMap<NodeId, CachedList>>,
+}
+
+impl ClusterLists {
+    pub(crate) fn new(
+        components: &Components,
+        router: &Arc<Router>,
+        copies: &Arc<CopyStore>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            context: components.context.clone(),
+            peers: Arc::clone(&components.peers),
+            owners: Arc::clone(&components.owners),
+            router: Arc::clone(router),
+            copies: Arc::clone(copies),
+            pager: Pager::new(components, router),
+            cache: Mutex::default(),
+        })
     }
 
     /// Lists the sessions and agents of all machines, using cached data for offline ones.
-    pub async fn list_all(self: &Arc<Self>, by: &str, filter: &SessionFilter) -> SessionList {
+    pub async fn list_all(&self, by: &str, filter: &SessionFilter) -> SessionList {
         self.list_sessions(by, filter, None).await
     }
 
     /// Lists like [`Self::list_all`], restricted to one machine if `only` names one.
     pub(crate) async fn list_sessions(
-        self: &Arc<Self>,
+        &self,
         by: &str,
         filter: &SessionFilter,
         only: Option<&str>,
@@ -99,8 +101,8 @@ impl Agents {
         let ask = |member: MemberStatus| async move {
             let name = Some(member.name.as_str());
             let overview = AgentRequest::Overview { fresh: false };
-            let overview = self.send_request::<AgentsView>(by, name, overview, false);
-            let sessions = self.sessions_of((by, name, false), filter);
+            let overview = self.router.send_request::<AgentsView>(by, name, overview, false);
+            let sessions = self.pager.sessions_of((by, name, false), filter);
             let answers = async { tokio::join!(overview, sessions) };
             // A long list is asked for explicitly, and may have to read many files.
             let limit =
@@ -140,6 +142,70 @@ impl Agents {
         list
     }
 
+    /// Lists the sessions of one machine without the cache; `None` is this one.
+    ///
+    /// # Errors
+    /// If the machine refuses, or does not answer.
+    pub async fn list_machine(
+        &self,
+        by: &str,
+        machine: Option<&str>,
+        filter: &SessionFilter,
+    ) -> Result<SessionList, ApiError> {
+        self.pager.sessions_of((by, machine, true), filter).await
+    }
+
+    /// Searches the sessions of all machines.
+    pub async fn search(
+        &self,
+        by: &str,
+        words: &str,
+        agent: Option<AgentKind>,
+        limit: usize,
+    ) -> SearchResult {
+        let page = |skip, limit| AgentRequest::Search {
+            words: words.to_owned(),
+            agent,
+            limit,
+            skip: Some(skip),
+        };
+        let ask = |member: MemberStatus| async move {
+            let found = self.pager.fetch_pages::<Hit>((by, Some(&member.name), false), limit, page);
+            let timed_out = |_elapsed| {
+                let text = format!("{} does not answer in time", member.name);
+                ApiError::because(Reason::DeviceOffline, text)
+            };
+            let found =
+                tokio::time::timeout(REQUEST_TIMEOUT, found).await.map_err(timed_out).flatten();
+            (member, found)
+        };
+        let mut result = SearchResult::default();
+        for (member, found) in join_all(self.peers.machines().into_iter().map(ask)).await {
+            let is_own = member.id == self.context.cluster.node();
+            let trouble = found.as_ref().err().map(ToString::to_string);
+            let (hits, left_out) = found.unwrap_or_default();
+            result.more |= hits.len() > limit;
+            result.left_out.extend(left_out);
+            result.hits.extend(hits.into_iter().map(|mut hit| {
+                hit.session.device = (!is_own).then(|| member.name.clone());
+                hit
+            }));
+            result.machines.push(AgentMachine {
+                name: member.name,
+                is_this: is_own,
+                trouble,
+                ..AgentMachine::default()
+            });
+        }
+        remove_moved(&mut result.hits, |hit| &hit.session);
+        result
+            .hits
+            .sort_by(|one, other| other.session.updated_at.total_cmp(&one.session.updated_at));
+        result.more |= result.hits.len() > limit;
+        result.hits.truncate(limit);
+        result
+    }
+
     /// Adds one machine's response to the list, or its cached data if it is offline.
     fn add_machine(
         &self,
@@ -148,19 +214,20 @@ impl Agents {
         response: Result<(AgentsView, Vec<Session>), ApiError>,
         (by, filter): (&str, &SessionFilter),
     ) {
-        let is_own = member.id == self.cluster.node();
-        let mut cache = nexus_rt::lock(&self.known);
+        let is_own = member.id == self.context.cluster.node();
+        let mut cache = nexus_rt::lock(&self.cache);
         let (response, trouble) = match response {
             Ok((view, sessions)) => {
-                let response = CachedList { fetched_at: self.clock.wall_millis(), view, sessions };
+                let response =
+                    CachedList { fetched_at: self.context.clock.wall_millis(), view, sessions };
                 if !is_own {
-                    cache.0.entry(member.id).or_default().merge(&response);
+                    cache.entry(member.id).or_default().merge(&response);
                 }
                 (response, None)
             }
             // Check the permission: another caller may have filled the cache, or it was revoked.
             Err(error) if error.is(Reason::DeviceOffline) && self.may_read(member.id, by) => {
-                let mut response = cache.0.get(&member.id).cloned().unwrap_or_default();
+                let mut response = cache.get(&member.id).cloned().unwrap_or_default();
                 let (id, copies) = (filter.id.as_deref(), &self.copies);
                 let mut copied = copies.sessions_from(&member.name, id);
                 // An agent's id also matches the earlier session that it has left.
@@ -205,62 +272,14 @@ impl Agents {
 
     /// Returns whether the log permits a caller to read all agents of another machine.
     fn may_read(&self, machine: NodeId, by: &str) -> bool {
-        let (own, person) = (self.cluster.node(), Some(by).filter(|by| by.starts_with(PERSON)));
-        let now = self.clock.wall_millis();
-        let level =
-            self.cluster.read_local(|view| agents::level_at(view, machine, own, person, now));
+        let (own, person) =
+            (self.context.cluster.node(), Some(by).filter(|by| by.starts_with(PERSON)));
+        let now = self.context.clock.wall_millis();
+        let level = self
+            .context
+            .cluster
+            .read_local(|view| agents::level_at(view, machine, own, person, now));
         level.is_ok_and(|level| level.is_some())
-    }
-
-    /// Searches the sessions of all machines.
-    pub async fn search(
-        self: &Arc<Self>,
-        by: &str,
-        words: &str,
-        agent: Option<AgentKind>,
-        limit: usize,
-    ) -> SearchResult {
-        let page = |skip, limit| AgentRequest::Search {
-            words: words.to_owned(),
-            agent,
-            limit,
-            skip: Some(skip),
-        };
-        let ask = |member: MemberStatus| async move {
-            let found = self.fetch_pages::<Hit>((by, Some(&member.name), false), limit, page);
-            let timed_out = |_elapsed| {
-                let text = format!("{} does not answer in time", member.name);
-                ApiError::because(Reason::DeviceOffline, text)
-            };
-            let found =
-                tokio::time::timeout(REQUEST_TIMEOUT, found).await.map_err(timed_out).flatten();
-            (member, found)
-        };
-        let mut result = SearchResult::default();
-        for (member, found) in join_all(self.peers.machines().into_iter().map(ask)).await {
-            let is_own = member.id == self.cluster.node();
-            let trouble = found.as_ref().err().map(ToString::to_string);
-            let (hits, left_out) = found.unwrap_or_default();
-            result.more |= hits.len() > limit;
-            result.left_out.extend(left_out);
-            result.hits.extend(hits.into_iter().map(|mut hit| {
-                hit.session.device = (!is_own).then(|| member.name.clone());
-                hit
-            }));
-            result.machines.push(AgentMachine {
-                name: member.name,
-                is_this: is_own,
-                trouble,
-                ..AgentMachine::default()
-            });
-        }
-        remove_moved(&mut result.hits, |hit| &hit.session);
-        result
-            .hits
-            .sort_by(|one, other| other.session.updated_at.total_cmp(&one.session.updated_at));
-        result.more |= result.hits.len() > limit;
-        result.hits.truncate(limit);
-        result
     }
 }
 

@@ -5,35 +5,66 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use nexus_agents::handover::{self, Placed};
-use nexus_agents::sessions::Answer;
+use nexus_agents::runs::Runs;
+use nexus_agents::sessions::{Answer, Sessions};
 use nexus_contract::ApiError;
 use nexus_contract::agents::AgentKind;
 use nexus_domain::command::Status;
 use nexus_node_core::presence::{Activity, HookEvent};
-use nexus_node_core::{caller, clients};
+use nexus_node_core::{Context, caller, clients};
 
-use crate::agents::Agents;
+use crate::components::Components;
+use crate::peers::Peers;
 use crate::protocol::internal_error;
-use crate::sessions::arrivals::REMOTE_PERIODS_MAX;
+use crate::sessions::arrivals::{Arrivals, REMOTE_PERIODS_MAX};
 use crate::sessions::ids::session_key;
+use crate::sessions::owners::SessionOwners;
+use crate::sessions::store::SessionStore;
+use crate::sessions::terminals::Terminals;
 
-impl Agents {
+/// Puts a session's files and its folder in place.
+#[derive(Debug)]
+pub(crate) struct Installer {
+    context: Context,
+    runs: Runs,
+    sessions: Arc<Sessions>,
+    peers: Arc<Peers>,
+    store: Arc<SessionStore>,
+    arrivals: Arc<Arrivals>,
+    owners: Arc<SessionOwners>,
+    terminals: Arc<Terminals>,
+}
+
+impl Installer {
+    pub(crate) fn new(components: &Components) -> Self {
+        Self {
+            context: components.context.clone(),
+            runs: components.runs.clone(),
+            sessions: Arc::clone(&components.sessions),
+            peers: Arc::clone(&components.peers),
+            store: Arc::clone(&components.store),
+            arrivals: Arc::clone(&components.arrivals),
+            owners: Arc::clone(&components.owners),
+            terminals: Arc::clone(&components.terminals),
+        }
+    }
+
     /// Installs an archive where its agent finds the session, and registers the agent here.
-    pub(crate) async fn install_archive(
+    pub(crate) async fn install(
         &self,
         (agent, id): (AgentKind, &str),
         archive: PathBuf,
         folder: Option<String>,
         conversation: &str,
     ) -> Result<Placed, ApiError> {
-        self.catch_up().await?;
+        self.peers.catch_up().await?;
         let before = self.store.model_responses(agent, id).await?;
         let mut parents = Vec::new();
         for parent in handover::Manifest::read(&archive).map_err(internal_error)?.parents() {
             parents.push((self.store.model_responses(agent, &parent).await?, parent));
         }
-        let aside = self.data.join("coding/set-aside");
-        let aside = aside.join(self.clock.wall_millis().to_string());
+        let aside = self.context.data.join("coding/set-aside");
+        let aside = aside.join(self.context.clock.wall_millis().to_string());
         let sessions = Arc::clone(&self.sessions);
         // Resolve relative paths against the home folder, not the node's working directory.
         let in_home = |folder: String| sessions.homes().user.join(folder.trim_start_matches("~/"));
@@ -46,12 +77,12 @@ impl Agents {
             handover::place(&archive, sessions.homes(), folder.as_deref(), &aside)
                 .map_err(internal_error)
         };
-        let place = async { self.jobs.blocking("install session", place).await };
+        let place = async { self.context.jobs.blocking("install session", place).await };
         let placed = Box::pin(self.runs.while_let_go(agent, id, place)).await;
         let placed = placed.map_err(internal_error).flatten()?;
         let (key, folder) = (session_key(placed.agent, &placed.session), placed.folder.clone());
-        self.presence.assign(&key, conversation);
-        self.presence.record_event(HookEvent {
+        self.context.presence.assign(&key, conversation);
+        self.context.presence.record_event(HookEvent {
             id: conversation.to_owned(),
             client: clients::log_client(placed.agent),
             cwd: caller::displayable_cwd(Some(folder.display().to_string())),

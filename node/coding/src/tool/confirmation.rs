@@ -13,12 +13,16 @@ use nexus_agents::runs::{Answers as _, Asked, Decision};
 use nexus_contract::steering::{Action, CodingAgents, CodingAgentsInput, CodingAgentsOutput};
 use nexus_contract::tool::Tool as _;
 use nexus_contract::{ApiError, Reason};
+use nexus_rt::Jobs;
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::Agents;
+use super::actions::Actions;
+use crate::approvals::pending::Approvals;
 use crate::approvals::prompts::PromptForwarder;
+use crate::components::Components;
+use crate::peers::Peers;
 use crate::sessions::ids::parse_session_key;
 
 /// The timeout for a person's answer.
@@ -36,10 +40,7 @@ const PENDING_NOTE: &str = "Not done yet: a person is asked under \"Needs you\" 
 
 type Outcome = Result<CodingAgentsOutput, ApiError>;
 
-/// Confirmations, keyed by the text shown to the person.
-#[derive(Debug, Default)]
-pub(crate) struct Confirmations(Mutex<BTreeMap<String, Confirmation>>);
-
+/// A call that waits for a person, or whose outcome is kept for a repeat of the call.
 #[derive(Debug)]
 struct Confirmation {
     requested_at: Instant,
@@ -48,18 +49,37 @@ struct Confirmation {
     delivered_to: Option<Option<String>>,
 }
 
-impl Agents {
-    /// Executes a tool call, after a person's confirmation if the settings require one.
-    pub(crate) async fn execute_confirmed(
-        self: &Arc<Self>,
+/// Asks people to confirm tool calls, and keeps the outcomes.
+#[derive(Debug)]
+pub(crate) struct Confirmations {
+    jobs: Jobs,
+    peers: Arc<Peers>,
+    approvals: Arc<Approvals>,
+    actions: Arc<Actions>,
+    /// The confirmations, keyed by the text shown to the person.
+    by_description: Mutex<BTreeMap<String, Confirmation>>,
+}
+
+impl Confirmations {
+    pub(crate) fn new(components: &Components, actions: &Arc<Actions>) -> Self {
+        Self {
+            jobs: components.context.jobs.clone(),
+            peers: Arc::clone(&components.peers),
+            approvals: Arc::clone(&components.approvals),
+            actions: Arc::clone(actions),
+            by_description: Mutex::default(),
+        }
+    }
+
+    /// Executes a tool call, after a person's confirmation unless it only reads.
+    pub(crate) async fn execute(
+        &self,
         by: &str,
         request_id: Option<&str>,
         input: CodingAgentsInput,
     ) -> Outcome {
-        let description = describe_call(by, &input, &self.peers.own_name());
-        let Some((confirmations, description)) = self.confirmations.as_ref().zip(description)
-        else {
-            return super::tool::execute_action(self, by, request_id, input).await;
+        let Some(description) = describe_call(by, &input, &self.peers.own_name()) else {
+            return self.actions.execute(by, request_id, input).await;
         };
         let action = input.action;
         let is_same = |confirmation: &Confirmation| {
@@ -68,7 +88,7 @@ impl Agents {
             })
         };
         let mut outcome = {
-            let mut all = nexus_rt::lock(&confirmations.0);
+            let mut all = nexus_rt::lock(&self.by_description);
             all.retain(|known, it| {
                 it.requested_at.elapsed() < OUTCOME_TTL && (*known != description || is_same(it))
             });
@@ -87,14 +107,14 @@ impl Agents {
                 ..Default::default()
             });
         };
-        if let Some(confirmation) = nexus_rt::lock(&confirmations.0).get_mut(&description) {
+        if let Some(confirmation) = nexus_rt::lock(&self.by_description).get_mut(&description) {
             confirmation.delivered_to = Some(request_id.map(str::to_owned));
         }
         outcome
     }
 
     fn request_confirmation(
-        self: &Arc<Self>,
+        &self,
         by: &str,
         request_id: Option<&str>,
         input: CodingAgentsInput,
@@ -107,13 +127,12 @@ impl Agents {
         let (tool, shown_input) = (CodingAgents::NAME.to_owned(), json!({"command": description}));
         let asked = Asked { agent, session_id, folder: PathBuf::new(), tool, input: shown_input };
         let answer = PromptForwarder(Arc::downgrade(&self.approvals)).answer(asked);
-        let (agents, by, request_id) =
-            (Arc::clone(self), by.to_owned(), request_id.map(str::to_owned));
+        let (actions, by, request_id) =
+            (Arc::clone(&self.actions), by.to_owned(), request_id.map(str::to_owned));
         let work = async move {
             let why = match timeout(ANSWER_TIMEOUT, answer).await {
                 Ok(Decision::Allow(_)) => {
-                    return super::tool::execute_action(&agents, &by, request_id.as_deref(), input)
-                        .await;
+                    return actions.execute(&by, request_id.as_deref(), input).await;
                 }
                 Ok(Decision::Deny(why)) => why,
                 Err(_elapsed) => "nobody has allowed this in time, and nothing was done".to_owned(),

@@ -3,15 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use nexus_agents::runs::Runs;
 use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, Transcript};
 use nexus_contract::coding::Followed;
 
-use super::Agents;
+use crate::components::Components;
 use crate::protocol::AgentRequest;
+use crate::router::Router;
 
 /// The refresh interval of an open session list.
 const LIST_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
+
 /// The delay after a failed request.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
@@ -42,9 +45,20 @@ pub enum WatchTarget {
     },
 }
 
-impl Agents {
+/// Waits for changes that a page of the web UI must show.
+#[derive(Debug)]
+pub struct Watcher {
+    runs: Runs,
+    router: Arc<Router>,
+}
+
+impl Watcher {
+    pub(crate) fn new(components: &Components, router: &Arc<Router>) -> Self {
+        Self { runs: components.runs.clone(), router: Arc::clone(router) }
+    }
+
     /// Waits until the watched subject may have changed.
-    pub async fn wait_for_change_of(self: &Arc<Self>, by: &str, target: &WatchTarget) {
+    pub async fn wait_for_change(&self, by: &str, target: &WatchTarget) {
         let result: Result<(), ApiError> = match target {
             WatchTarget::Runs => {
                 let mut runs = self.runs.changes();
@@ -54,13 +68,13 @@ impl Agents {
             }
             WatchTarget::Run { machine, run, after } => {
                 let request = AgentRequest::Run { id: run.clone(), after: Some(*after) };
-                self.ask::<Followed>(by, Some(machine), request).await.map(drop)
+                self.router.ask::<Followed>(by, Some(machine), request).await.map(drop)
             }
             WatchTarget::Session { machine, agent, id, since } => {
                 let (agent, id, since) = (*agent, id.clone(), Some(*since));
                 let request =
                     AgentRequest::Session { agent, id, before: None, since, limit: Some(0) };
-                self.ask::<Transcript>(by, Some(machine), request).await.map(drop)
+                self.router.ask::<Transcript>(by, Some(machine), request).await.map(drop)
             }
         };
         if result.is_err() {

@@ -7,17 +7,35 @@ use nexus_contract::coding::AgentMachine;
 use nexus_contract::usage::{DAYS_MAX, Per, UsageReport, UsageRow};
 use nexus_contract::{ApiError, Reason};
 
-use super::Agents;
+use crate::components::Components;
+use crate::peers::Peers;
 use crate::protocol::AgentRequest;
-use crate::usage::{merge_rows, total_cost};
+use crate::router::Router;
+use crate::usage::{Usage, merge_rows, total_cost};
 
-impl Agents {
+/// Merges the usage of the cluster's machines.
+#[derive(Debug)]
+pub struct UsageReports {
+    peers: Arc<Peers>,
+    usage: Arc<Usage>,
+    router: Arc<Router>,
+}
+
+impl UsageReports {
+    pub(crate) fn new(components: &Components, router: &Arc<Router>) -> Self {
+        Self {
+            peers: Arc::clone(&components.peers),
+            usage: Arc::clone(&components.usage),
+            router: Arc::clone(router),
+        }
+    }
+
     /// Collects the usage of one machine or all for the last `days` days, including today.
     ///
     /// # Errors
     /// If `days` is out of range, or the named machine refuses or does not answer.
-    pub async fn usage(
-        self: &Arc<Self>,
+    pub async fn collect(
+        &self,
         by: &str,
         machine: Option<&str>,
         per: Per,
@@ -32,7 +50,7 @@ impl Agents {
         }
         let names = machine.map_or_else(|| self.peers.names(), |name| vec![name.to_owned()]);
         let requests = names.iter().map(|name| {
-            self.send_request::<Vec<UsageRow>>(
+            self.router.send_request::<Vec<UsageRow>>(
                 by,
                 Some(name),
                 AgentRequest::Usage { per, days },

@@ -3,25 +3,20 @@
 //! A person with the `approve` permission may grant at most the requested access, and never to
 //! themselves. This machine checks both rules, and writes the grant to the log itself.
 
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use nexus_contract::rights::{Access, GrantList, GrantQuestion, RightsRequest};
 use nexus_contract::{ApiError, ErrorCode, Reason};
 use tokio::sync::{mpsc, oneshot};
 
-use super::Agents;
+use super::control::AccessControl;
+use crate::peers::Peers;
 use crate::protocol::Requester;
 
 /// The capacity of the queue of decisions. Further senders wait.
 const QUEUED_MAX: usize = 8;
 
-/// The queue of decisions that `Grants` writes to the log on behalf of the approver.
-#[derive(Debug)]
-pub(crate) struct AccessDecisions {
-    pub(crate) sender: mpsc::Sender<AccessDecision>,
-    pub(crate) receiver: Mutex<Option<mpsc::Receiver<AccessDecision>>>,
-}
-
+/// A decision that `GrantEnforcer` writes to the log on behalf of the approver.
 #[derive(Debug)]
 pub(crate) struct AccessDecision {
     pub(crate) by: String,
@@ -30,14 +25,31 @@ pub(crate) struct AccessDecision {
     pub(crate) done: oneshot::Sender<Result<GrantList, ApiError>>,
 }
 
-impl Default for AccessDecisions {
-    fn default() -> Self {
-        let (sender, receiver) = mpsc::channel(QUEUED_MAX);
-        Self { sender, receiver: Mutex::new(Some(receiver)) }
-    }
+/// Checks the decisions of approvers on other machines, and queues them for the log.
+#[derive(Debug)]
+pub(crate) struct RemoteApproval {
+    peers: Arc<Peers>,
+    control: Arc<AccessControl>,
+    sender: mpsc::Sender<AccessDecision>,
+    receiver: Mutex<Option<mpsc::Receiver<AccessDecision>>>,
 }
 
-impl Agents {
+impl RemoteApproval {
+    pub(crate) fn new(peers: &Arc<Peers>, control: &Arc<AccessControl>) -> Arc<Self> {
+        let (sender, receiver) = mpsc::channel(QUEUED_MAX);
+        Arc::new(Self {
+            peers: Arc::clone(peers),
+            control: Arc::clone(control),
+            sender,
+            receiver: Mutex::new(Some(receiver)),
+        })
+    }
+
+    /// Returns the queue of checked decisions to the first caller, and `None` afterwards.
+    pub(crate) fn take_decisions(&self) -> Option<mpsc::Receiver<AccessDecision>> {
+        nexus_rt::lock(&self.receiver).take()
+    }
+
     /// Returns the access requests that a remote requester may decide.
     pub(crate) fn decidable_requests(&self, requester: Requester<'_>) -> Vec<GrantQuestion> {
         let approves = |by| {
@@ -58,7 +70,7 @@ impl Agents {
     }
 
     /// Approves or denies another machine's access request.
-    pub(crate) async fn decide_access(
+    pub(crate) async fn decide(
         &self,
         requester: Requester<'_>,
         request: RightsRequest,
@@ -84,7 +96,7 @@ impl Agents {
         let stopping_error = || ApiError::busy(format!("{here} stops: try again"));
         let (done, is_done) = oneshot::channel();
         let decision = AccessDecision { by: requester.by.to_owned(), request, done };
-        self.access_decisions.sender.send(decision).await.map_err(|_closed| stopping_error())?;
+        self.sender.send(decision).await.map_err(|_closed| stopping_error())?;
         is_done.await.map_err(|_closed| stopping_error())?.map_err(|error| {
             let is_invalid = error.code == ErrorCode::InvalidArguments;
             if is_invalid { error } else { error.with_code(ErrorCode::Busy) }

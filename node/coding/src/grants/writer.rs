@@ -1,20 +1,41 @@
 //! Writes changes of grants to the log, with their expiry.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use nexus_contract::browsers::PERSON;
-use nexus_contract::rights::Terms;
+use nexus_contract::rights::{Access, Terms};
 use nexus_contract::{ApiError, ErrorCode};
-use nexus_domain::command::agents::{AgentCommand, Who};
-use nexus_domain::{VERSION_TEMPORARY_GRANTS, agents, limits, system};
-use nexus_node_core::errors;
+use nexus_domain::command::agents as logged;
+use nexus_domain::command::agents::{AgentCommand, Level, Who};
+use nexus_domain::{Command, VERSION_TEMPORARY_GRANTS, agents, limits, system};
+use nexus_node_core::caller::{CallerState, person_caller};
+use nexus_node_core::{Call, Context, errors};
 
-use super::{Grants, grant_command, terms_to_log};
+use crate::access::control::AccessControl;
 use crate::access::expiries::{Expiry, expiries_for_write, grantee_key};
-use crate::access::permissions::terms_from_log;
+use crate::access::permissions::{LOG_RIGHTS, terms_from_log};
+use crate::components::Components;
+use crate::peers::Peers;
 use crate::protocol::internal_error;
 
-impl Grants {
+/// Writes grants to the log, and keeps the local expiries consistent with it.
+#[derive(Debug)]
+pub(crate) struct GrantWriter {
+    context: Context,
+    peers: Arc<Peers>,
+    control: Arc<AccessControl>,
+}
+
+impl GrantWriter {
+    pub(crate) fn new(components: &Components) -> Arc<Self> {
+        Arc::new(Self {
+            context: components.context.clone(),
+            peers: Arc::clone(&components.peers),
+            control: Arc::clone(&components.control),
+        })
+    }
+
     /// Replaces a grantee's permissions, temporarily or permanently.
     pub(crate) async fn set_permissions(
         &self,
@@ -24,7 +45,7 @@ impl Grants {
         seconds: Option<u32>,
         request_id: Option<&str>,
     ) -> Result<(), ApiError> {
-        let (expiries, own) = (&self.agents.control.expiries, self.context.cluster.node());
+        let (expiries, own) = (&self.control.expiries, self.context.cluster.node());
         let _one_at_a_time = expiries.change_lock.lock().await;
         let is_logged = self.has_logged_expiry()?;
         // A full disk must not prevent a revocation.
@@ -68,7 +89,7 @@ impl Grants {
 
     /// Brings the log in line with the local expiries; a failure is retried by the next call.
     pub(crate) async fn reconcile_local_expiries(&self) {
-        let _one_at_a_time = self.agents.control.expiries.change_lock.lock().await;
+        let _one_at_a_time = self.control.expiries.change_lock.lock().await;
         if let Err(error) = self.reconcile(self.has_logged_expiry().unwrap_or(false)).await {
             tracing::warn!(%error, "local expiries of grants are not in the log yet");
         }
@@ -76,12 +97,12 @@ impl Grants {
 
     /// Replaces expired grants, and moves the other expiries into the log if it can hold them.
     async fn reconcile(&self, is_logged: bool) -> Result<(), ApiError> {
-        let (expiries, own) = (&self.agents.control.expiries, self.context.cluster.node());
+        let (expiries, own) = (&self.control.expiries, self.context.cluster.node());
         let mut due = expiries.entries.read().clone();
         due.retain(|_, expiry| is_logged || expiry.until <= self.context.clock.wall_millis());
         let is_lost = expiries.is_lost.load(Ordering::SeqCst);
         if is_lost || !due.is_empty() {
-            self.agents.catch_up().await?;
+            self.peers.catch_up().await?;
             let read = self.context.cluster.read_local(|view| {
                 Ok((agents::permits(view, own)?, agents::temporary_grants(view, own)?))
             });
@@ -127,5 +148,45 @@ impl Grants {
             deadline: expiry.until,
             afterwards: Some(terms_to_log(&expiry.previous_terms())),
         }
+    }
+
+    /// Writes a grant to the log, and clears the grantee's access requests.
+    async fn write_grant(
+        &self,
+        by: &str,
+        who: &Who,
+        command: AgentCommand,
+        request_id: Option<&str>,
+    ) -> Result<(), ApiError> {
+        let caller = CallerState::Known(person_caller(by));
+        let call =
+            Call { request_id, id_is_optional: true, ..Call::new("nexus agents allow", caller) };
+        self.context.propose(&call, Command::Agents(command)).await?;
+        self.control.requests.remove_for(who);
+        Ok(())
+    }
+}
+
+/// Returns the log command for terms, preferring one that older clusters support.
+fn grant_command(who: Who, terms: &Terms) -> AgentCommand {
+    if terms.rights.is_empty() {
+        return AgentCommand::Deny { who };
+    }
+    if *terms == Terms::from(Access::Read) {
+        return AgentCommand::Allow { who, level: Level::Read };
+    }
+    if terms.has(Access::Steer) && !terms.has(Access::Approve) {
+        return AgentCommand::Allow { who, level: Level::Steer };
+    }
+    AgentCommand::Permit { who, terms: terms_to_log(terms) }
+}
+
+/// Converts terms for the log.
+fn terms_to_log(terms: &Terms) -> logged::Terms {
+    let rights = LOG_RIGHTS.into_iter().filter(|(access, _)| terms.rights.contains(access));
+    logged::Terms {
+        rights: rights.map(|(_, right)| right).collect(),
+        agents: terms.agents.iter().map(|agent| agent.id().to_owned()).collect(),
+        folders: terms.folders.clone(),
     }
 }

@@ -2,48 +2,39 @@
 
 use std::sync::Arc;
 
-use nexus_agents::sessions::Listing;
 use nexus_contract::ApiError;
 use nexus_contract::agents::Session;
 use nexus_contract::coding::SessionList;
 use nexus_contract::newer_agents::has_unknown_agent;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::Agents;
-use crate::protocol::{AgentRequest, SessionFilter, decode};
+use crate::components::Components;
+use crate::peers::Peers;
+use crate::protocol::{AgentRequest, PAGE_MAX, PageResponse, SessionFilter, decode};
+use crate::router::Router;
 
-/// Maximum number of sessions in one answer.
-pub(crate) const PAGE_MAX: usize = 500;
 /// Maximum number of unreadable sessions that a note names.
 const UNREADABLE_NAMED_MAX: usize = 10;
 /// Maximum number of entries of unknown agents that a list skips before it ends.
 const SKIPPED_MAX: usize = 20 * PAGE_MAX;
 
-/// One machine's answer to a list or a search.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(untagged)]
-pub(crate) enum PageResponse<T> {
-    /// The form of versions up to 0.5, and the answer to them.
-    Plain(Vec<T>),
-    Page(Listing<T>),
+/// Fetches one machine's lists and searches page by page.
+#[derive(Debug)]
+pub(crate) struct Pager {
+    peers: Arc<Peers>,
+    router: Arc<Router>,
 }
 
-impl<T> PageResponse<T> {
-    /// Returns the part of a listing that was asked for.
-    pub(crate) fn new(mut listing: Listing<T>, skip: Option<usize>) -> Self {
-        let Some(skip) = skip else { return Self::Plain(listing.found) };
-        listing.found.drain(..skip.min(listing.found.len()));
-        Self::Page(listing)
+impl Pager {
+    pub(crate) fn new(components: &Components, router: &Arc<Router>) -> Self {
+        Self { peers: Arc::clone(&components.peers), router: Arc::clone(router) }
     }
-}
 
-impl Agents {
     /// Fetches one more entry than `limit`, if there is one, with notes about what may be missing.
     /// `request` builds the request from the number of entries to skip and to return.
     pub(crate) async fn fetch_pages<T: DeserializeOwned>(
-        self: &Arc<Self>,
+        &self,
         (by, machine, requests_access): (&str, Option<&str>, bool),
         limit: usize,
         request: impl Fn(usize, usize) -> AgentRequest,
@@ -57,6 +48,7 @@ impl Agents {
             let request = request(found.len() + skipped, count);
             let is_search = matches!(request, AgentRequest::Search { .. });
             let page = match self
+                .router
                 .send_request::<PageResponse<Value>>(by, machine, request, requests_access)
                 .await?
             {
@@ -83,11 +75,8 @@ impl Agents {
     }
 
     /// Lists the sessions of one machine; `None` is this one.
-    ///
-    /// # Errors
-    /// If the machine refuses, or does not answer.
-    pub async fn sessions_of(
-        self: &Arc<Self>,
+    pub(crate) async fn sessions_of(
+        &self,
         requester: (&str, Option<&str>, bool),
         filter: &SessionFilter,
     ) -> Result<SessionList, ApiError> {

@@ -4,15 +4,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use nexus_agents::runs::Runs;
 use nexus_contract::Reason;
 use nexus_contract::agents::{Run, RunEventKind};
 use nexus_contract::coding::Followed;
+use nexus_rt::Jobs;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
-use super::Agents;
+use crate::components::Components;
 use crate::protocol::AgentRequest;
-use crate::runs::remote::RemoteRun;
+use crate::router::Router;
+use crate::runs::remote::{RemoteRun, RemoteRuns};
 
 /// The number of messages buffered for a slow reader before backpressure applies.
 const BUFFERED_MAX: usize = 64;
@@ -21,13 +24,35 @@ const FOLLOWED_RUNS_MAX: usize = 50;
 /// The delay before retrying an offline machine.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-impl Agents {
+/// Streams the events of runs to subscribers.
+#[derive(Debug)]
+pub struct RunEvents {
+    jobs: Jobs,
+    runs: Runs,
+    router: Arc<Router>,
+    remote_runs: Arc<RemoteRuns>,
+}
+
+impl RunEvents {
+    pub(crate) fn new(
+        components: &Components,
+        router: &Arc<Router>,
+        remote_runs: &Arc<RemoteRuns>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            jobs: components.context.jobs.clone(),
+            runs: components.runs.clone(),
+            router: Arc::clone(router),
+            remote_runs: Arc::clone(remote_runs),
+        })
+    }
+
     /// Streams run events until the receiver is dropped.
-    pub fn events(self: &Arc<Self>) -> mpsc::Receiver<Value> {
+    pub fn subscribe(self: &Arc<Self>) -> mpsc::Receiver<Value> {
         let (sender, receiver) = mpsc::channel(BUFFERED_MAX);
-        let (agents, token) = (Arc::clone(self), self.jobs.token());
+        let (this, token) = (Arc::clone(self), self.jobs.token());
         self.jobs.spawn("coding events", async move {
-            token.run_until_cancelled(agents.stream_all(sender)).await;
+            token.run_until_cancelled(this.stream_all(sender)).await;
         });
         receiver
     }
@@ -43,10 +68,9 @@ impl Agents {
             runs.extend(remote.borrow_and_update().iter().take(FOLLOWED_RUNS_MAX).cloned());
             known.retain(|known| runs.iter().any(|run| run.run.id == *known));
             for run in runs.into_iter().filter(|run| known.insert(run.run.id.clone())) {
-                let (agents, sender, token) =
-                    (Arc::clone(&self), sender.clone(), self.jobs.token());
+                let (this, sender, token) = (Arc::clone(&self), sender.clone(), self.jobs.token());
                 self.jobs.spawn("coding run", async move {
-                    token.run_until_cancelled(agents.stream_run(run, is_new, sender)).await;
+                    token.run_until_cancelled(this.stream_run(run, is_new, sender)).await;
                 });
             }
             is_new = true;
@@ -87,7 +111,7 @@ impl Agents {
 
     /// Polls a run, retrying while its machine is offline; `None` if refused or the reader is gone.
     async fn poll_run(
-        self: &Arc<Self>,
+        &self,
         record: &RemoteRun,
         after: Option<u64>,
         sender: &mpsc::Sender<Value>,
@@ -95,6 +119,7 @@ impl Agents {
         while !sender.is_closed() {
             let request = AgentRequest::Run { id: record.run.id.clone(), after };
             match self
+                .router
                 .send_request::<Followed>(&record.by, Some(&record.machine), request, false)
                 .await
             {

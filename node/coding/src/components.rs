@@ -1,0 +1,100 @@
+//! The lower layers of this crate, assembled for the constructors of the upper ones.
+
+use std::sync::Arc;
+
+use nexus_agents::programs::Programs;
+use nexus_agents::runs::Runs;
+use nexus_agents::sessions::Sessions;
+use nexus_node_config::AgentRules;
+use nexus_node_core::Context;
+
+use crate::access::audit::AuditLog;
+use crate::access::control::AccessControl;
+use crate::access::remote_approval::RemoteApproval;
+use crate::approvals::pending::Approvals;
+use crate::approvals::prompts::PromptForwarder;
+use crate::models::Models;
+use crate::peers::Peers;
+use crate::remote_agents::RemoteAgents;
+use crate::sessions::arrivals::Arrivals;
+use crate::sessions::owners::SessionOwners;
+use crate::sessions::status::LiveStatus;
+use crate::sessions::store::SessionStore;
+use crate::sessions::terminals::Terminals;
+use crate::usage::Usage;
+
+/// The components that request handlers are built from. A handler clones the ones that it needs,
+/// and does not keep this struct.
+#[derive(Debug)]
+pub(crate) struct Components {
+    pub(crate) context: Context,
+    pub(crate) runs: Runs,
+    pub(crate) programs: Arc<Programs>,
+    pub(crate) sessions: Arc<Sessions>,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) control: Arc<AccessControl>,
+    pub(crate) audit: Arc<AuditLog>,
+    pub(crate) remote: Arc<RemoteAgents>,
+    pub(crate) remote_approval: Arc<RemoteApproval>,
+    pub(crate) store: Arc<SessionStore>,
+    pub(crate) arrivals: Arc<Arrivals>,
+    pub(crate) owners: Arc<SessionOwners>,
+    pub(crate) terminals: Arc<Terminals>,
+    pub(crate) status: Arc<LiveStatus>,
+    pub(crate) approvals: Arc<Approvals>,
+    pub(crate) models: Arc<Models>,
+    pub(crate) usage: Arc<Usage>,
+}
+
+impl Components {
+    /// Loads this machine's stored state. Agents' files are not read until a request needs them.
+    pub(crate) fn new(context: &Context, rules: &AgentRules) -> Self {
+        let folder = context.data.join("coding");
+        let (homes, home) =
+            (nexus_node_config::agent_homes(), nexus_node_config::home().unwrap_or_default());
+        let sessions = Arc::new(Sessions::new(homes.clone()));
+        let programs =
+            Arc::new(Programs::new(homes, Some(nexus_node_config::search_path()), &home));
+        let runs = Runs::with_limits(
+            folder.clone(),
+            Arc::clone(&programs),
+            context.jobs.clone(),
+            Arc::clone(&context.clock),
+            rules.limits(),
+        );
+        let peers = Peers::new(context);
+        let control = Arc::new(AccessControl::new(context, &peers, rules.rights.clone()));
+        let audit = AuditLog::new(context);
+        let remote = RemoteAgents::new(&peers, &audit);
+        let remote_approval = RemoteApproval::new(&peers, &control);
+        let arrivals = Arc::new(Arrivals::open(&folder));
+        sessions.restore_folders(arrivals.folders());
+        let store = SessionStore::new(context, &sessions);
+        let owners = SessionOwners::new(context, &arrivals, &peers, &store);
+        let terminals = Terminals::new(context, &sessions, &runs, &store, &owners);
+        let status = LiveStatus::new(context, &runs, &store, &owners, &terminals);
+        let approvals = Approvals::new(context, &sessions, &runs, &terminals);
+        let models = Models::new(context, &runs, &programs, &peers);
+        let usage = Usage::new(context, &arrivals, &peers, &store);
+        runs.answer_with(Arc::new(PromptForwarder(Arc::downgrade(&approvals))));
+        Self {
+            context: context.clone(),
+            runs,
+            programs,
+            sessions,
+            peers,
+            control,
+            audit,
+            remote,
+            remote_approval,
+            store,
+            arrivals,
+            owners,
+            terminals,
+            status,
+            approvals,
+            models,
+            usage,
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! Queries about this machine's sessions: lists, searches, transcripts and uncommitted changes.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use nexus_agents::GitError;
+use nexus_agents::changes::{ChangesError, changes_within};
+use nexus_agents::runs::Runs;
+use nexus_agents::sessions::{self, Page, Sessions, Visible};
+use nexus_contract::ApiError;
+use nexus_contract::agents::{AgentKind, Changes, Hit, Run, Session, Transcript};
+use nexus_contract::rights::Access;
+use nexus_rt::Jobs;
+use tokio::time::{Instant, timeout};
+
+use crate::access::control::AccessControl;
+use crate::access::permissions::Permissions;
+use crate::components::Components;
+use crate::protocol::{
+    LISTED_RUNS_MAX, LONG_POLL_TIMEOUT, PAGE_MAX, PageResponse, Requester, SessionFilter,
+    internal_error, with_short_output,
+};
+use crate::sessions::ids::{no_session_error, without_prefix};
+use crate::sessions::status::{LiveStatus, belongs_to};
+use crate::sessions::store::SessionStore;
+
+/// Maximum number of session messages in one response.
+const MESSAGES_MAX: usize = 400;
+/// The interval for checking a session file during a long poll.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Reads local sessions within the scope of a requester's permissions.
+#[derive(Debug)]
+pub(crate) struct SessionQueries {
+    jobs: Jobs,
+    runs: Runs,
+    sessions: Arc<Sessions>,
+    control: Arc<AccessControl>,
+    store: Arc<SessionStore>,
+    status: Arc<LiveStatus>,
+}
+
+impl SessionQueries {
+    pub(crate) fn new(components: &Components) -> Self {
+        Self {
+            jobs: components.context.jobs.clone(),
+            runs: components.runs.clone(),
+            sessions: Arc::clone(&components.sessions),
+            control: Arc::clone(&components.control),
+            store: Arc::clone(&components.store),
+            status: Arc::clone(&components.status),
+        }
+    }
+
+    /// Lists the sessions that the permissions cover.
+    pub(crate) async fn list(
+        &self,
+        permissions: Permissions,
+        filter: SessionFilter,
+    ) -> Result<PageResponse<Session>, ApiError> {
+        let (id, skip) = (filter.id.map(|id| self.store.resolve_agent_id(id)), filter.skip);
+        let wanted = sessions::Wanted {
+            agent: filter.agent,
+            workspace: filter.workspace.map(PathBuf::from),
+            limit: filter.limit.min(PAGE_MAX).saturating_add(skip.unwrap_or(0)),
+        };
+        let list = move |all: &Sessions, now| {
+            let visible: Visible<'_> =
+                &|agent, folder| permissions.covers(Access::Read, agent, folder);
+            let visible = Some(visible).filter(|_| !permissions.has_unscoped(Access::Read));
+            all.list_named(without_prefix(id.as_deref()), &wanted, visible, now)
+        };
+        let mut found = self.store.read(list).await?;
+        self.status.apply_to(found.found.iter_mut().collect()).await?;
+        Ok(PageResponse::new(found, skip))
+    }
+
+    /// Searches the sessions that the permissions cover.
+    pub(crate) async fn search(
+        &self,
+        permissions: Permissions,
+        words: String,
+        agent: Option<AgentKind>,
+        (skip, limit): (Option<usize>, usize),
+    ) -> Result<PageResponse<Hit>, ApiError> {
+        let limit = limit.min(PAGE_MAX).saturating_add(skip.unwrap_or(0));
+        let search = move |all: &Sessions, now| {
+            let visible: Visible<'_> =
+                &|agent, folder| permissions.covers(Access::Read, agent, folder);
+            all.search_visible(&words, agent, limit, visible, now)
+        };
+        let mut hits = self.store.read(search).await?;
+        self.status.apply_to(hits.found.iter_mut().map(|hit| &mut hit.session).collect()).await?;
+        Ok(PageResponse::new(hits, skip))
+    }
+
+    /// Returns a page of a session's messages. With `since`, first waits until the session's
+    /// modification time differs from it.
+    pub(crate) async fn read(
+        &self,
+        requester: Requester<'_>,
+        (agent, id): (AgentKind, String),
+        (before, limit): (Option<u32>, Option<usize>),
+        since: Option<f64>,
+    ) -> Result<Transcript, ApiError> {
+        let page = Page { before, limit: limit.unwrap_or(MESSAGES_MAX).min(MESSAGES_MAX) };
+        if let Some(since) = since {
+            let id = self.store.latest_id(agent, id.clone());
+            self.check_read(requester, agent, &id).await?;
+            self.wait_for_change(agent, &id, since).await;
+        }
+        // Check again: the permission may have been revoked during the wait.
+        let id = self.store.latest_id(agent, id);
+        let permissions = self.check_read(requester, agent, &id).await?;
+        let mut found = self.transcript(agent, id, page).await?;
+        found.runs.retain(|run| permissions.covers(Access::Read, run.agent, &run.workspace));
+        Ok(found)
+    }
+
+    /// Returns the uncommitted changes in a session's folder.
+    pub(crate) async fn changes(
+        &self,
+        requester: Requester<'_>,
+        agent: AgentKind,
+        id: &str,
+    ) -> Result<Changes, ApiError> {
+        let permissions = self.check_read(requester, agent, id).await?;
+        let denied = self.control.denied_error(requester, &permissions, Access::Read);
+        let folder = self.store.origin_of(agent, id).await?.folder;
+        let read = move || {
+            let text = "nobody knows the folder of this session";
+            let folder = folder.ok_or_else(|| ApiError::internal(text))?;
+            let is_allowed =
+                |folder: &Path| permissions.covers(Access::Read, agent, &folder.to_string_lossy());
+            match changes_within(&folder, is_allowed) {
+                Err(ChangesError::NotAllowed) => Err(denied),
+                // git quotes files that it cannot parse, and those can be links to any file.
+                Err(ChangesError::Git(GitError::Failed { .. } | GitError::File { .. }))
+                    if !permissions.has(Access::Steer) =>
+                {
+                    let text = "git cannot read the repository: run `git status` there to see why";
+                    Err(ApiError::internal(text))
+                }
+                changes => changes.map_err(internal_error),
+            }
+        };
+        self.jobs.blocking("read changes", read).await.map_err(internal_error).flatten()
+    }
+
+    async fn check_read(
+        &self,
+        requester: Requester<'_>,
+        agent: AgentKind,
+        id: &str,
+    ) -> Result<Permissions, ApiError> {
+        self.control.check_session(&self.store, requester, Access::Read, agent, id).await
+    }
+
+    async fn transcript(
+        &self,
+        agent: AgentKind,
+        id: String,
+        page: Page,
+    ) -> Result<Transcript, ApiError> {
+        let wanted = id.clone();
+        let found = self.store.read(move |all, now| all.read(agent, &wanted, page, now)).await?;
+        let mut found = found.ok_or_else(|| no_session_error(agent, &id))?;
+        self.status.apply_to(vec![&mut found.session]).await?;
+        let of_session = |run: &Run| run.agent == agent && belongs_to(run, &id);
+        let runs =
+            self.runs.list(LISTED_RUNS_MAX).into_iter().filter(of_session).map(with_short_output);
+        found.runs = runs.collect();
+        found.runs.reverse();
+        Ok(found)
+    }
+
+    /// Waits until a session's file changes, or a turn starts or ends.
+    async fn wait_for_change(&self, agent: AgentKind, id: &str, since: f64) {
+        let mut runs = self.runs.changes();
+        let until = Instant::now() + LONG_POLL_TIMEOUT;
+        let was_busy = self.sessions.is_busy(agent, id);
+        while Instant::now() < until && self.sessions.is_busy(agent, id) == was_busy {
+            let id = id.to_owned();
+            let written =
+                self.store.read(move |all, _| all.changed(agent, &id)).await.ok().flatten();
+            let is_new = |at: SystemTime| {
+                let at = at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+                (at.as_secs_f64() - since).abs() > 0.000_5
+            };
+            if written.is_none_or(|(_, at)| is_new(at)) {
+                return;
+            }
+            if timeout(POLL_INTERVAL, runs.changed()).await.is_ok() {
+                return;
+            }
+        }
+    }
+}

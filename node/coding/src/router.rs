@@ -1,0 +1,105 @@
+//! Routes each request about coding agents to the machine that answers it.
+
+pub(crate) mod dispatch;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use dispatch::{Audited, Dispatcher};
+use nexus_contract::ApiError;
+use nexus_contract::error::coding::PeerError;
+use nexus_domain::NodeId;
+use nexus_raft::Cluster;
+use serde::de::DeserializeOwned;
+
+use crate::components::Components;
+use crate::peers::Peers;
+use crate::protocol::{AgentRequest, RequestEnvelope, Requester, decode};
+use crate::remote_agents::RemoteAgents;
+use crate::runs::remote::{RemoteRun, RemoteRuns};
+
+/// Maximum length of a caller id. Valid ids are shorter.
+const CALLER_CHARS_MAX: usize = 200;
+
+/// The entry point for requests from local callers and from other machines.
+#[derive(Debug)]
+pub struct Router {
+    cluster: Cluster,
+    peers: Arc<Peers>,
+    remote: Arc<RemoteAgents>,
+    remote_runs: Arc<RemoteRuns>,
+    dispatcher: Dispatcher,
+}
+
+impl Router {
+    pub(crate) fn new(
+        components: &Components,
+        remote_runs: &Arc<RemoteRuns>,
+        dispatcher: Dispatcher,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            cluster: components.context.cluster.clone(),
+            peers: Arc::clone(&components.peers),
+            remote: Arc::clone(&components.remote),
+            remote_runs: Arc::clone(remote_runs),
+            dispatcher,
+        })
+    }
+
+    /// Sends a request to the named machine, or to this one if none is named.
+    ///
+    /// # Errors
+    /// If the machine refuses, or does not answer.
+    pub async fn ask<T: DeserializeOwned>(
+        &self,
+        by: &str,
+        machine: Option<&str>,
+        request: AgentRequest,
+    ) -> Result<T, ApiError> {
+        self.send_request(by, machine, request, true).await
+    }
+
+    /// Sends a request like [`Self::ask`]. If permission is missing, the machine raises an access
+    /// request only if `requests_access` is set.
+    pub(crate) async fn send_request<T: DeserializeOwned>(
+        &self,
+        by: &str,
+        machine: Option<&str>,
+        request: AgentRequest,
+        requests_access: bool,
+    ) -> Result<T, ApiError> {
+        let machine_of = request.run_id().and_then(|run| self.remote_runs.machine_of(run));
+        let machine = machine.filter(|name| !name.is_empty()).or(machine_of.as_deref());
+        let Some(member) = self.peers.find_remote(machine)? else {
+            let requester = Requester { node: self.cluster.node(), by, requests_access };
+            return decode(self.dispatcher.answer(requester, request, Audited::Commands).await?);
+        };
+        let is_send = matches!(request, AgentRequest::Send { .. });
+        let envelope = RequestEnvelope::new(by, request, requests_access);
+        let answer = self.remote.send(&member, envelope).await?;
+        if is_send {
+            let run = decode(answer.clone())?;
+            self.remote_runs.follow(RemoteRun { machine: member.name, by: by.to_owned(), run });
+        }
+        decode(answer)
+    }
+
+    /// Answers and audits a request from another machine.
+    ///
+    /// # Errors
+    /// If the answer cannot be encoded.
+    pub async fn answer_peer(
+        &self,
+        from: NodeId,
+        envelope: RequestEnvelope,
+    ) -> Result<Bytes, String> {
+        let RequestEnvelope { by, request, requests_access } = envelope;
+        // Limit the caller id, because it is stored and displayed.
+        let by: String = by.chars().take(CALLER_CHARS_MAX).collect();
+        let requester = Requester { node: from, by: &by, requests_access };
+        let answer = self.dispatcher.answer(requester, request, Audited::All).await;
+        serde_json::to_vec(&answer.map_err(PeerError::from))
+            .map(Bytes::from)
+            .map_err(|error| error.to_string())
+    }
+}

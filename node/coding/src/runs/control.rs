@@ -1,0 +1,197 @@
+//! Accepts, follows and stops this machine's runs: permission checks, limits and deduplication.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_agents::runs::Runs;
+use nexus_contract::agents::Run;
+use nexus_contract::coding::{Followed, SendRequest, Stopped};
+use nexus_contract::rights::Access;
+use nexus_contract::{ApiError, Reason};
+use nexus_node_core::Context;
+use tokio::sync::Mutex;
+
+use super::launcher::{RunLauncher, age};
+use crate::access::control::AccessControl;
+use crate::access::permissions::{Permissions, required_for};
+use crate::components::Components;
+use crate::protocol::{LONG_POLL_TIMEOUT, Requester, push_recent};
+use crate::sessions::ids::session_key;
+
+/// Maximum number of unfinished runs per restricted caller, to leave room for people who may steer.
+const RESTRICTED_RUNS_MAX: usize = 2;
+/// Maximum runs per minute from a machine without `steer`. Must be below the number of runs kept.
+const RUNS_PER_WINDOW_MAX: usize = 20;
+const RATE_WINDOW: Duration = Duration::from_secs(60);
+
+/// An accepted request, kept to deduplicate retries.
+#[derive(Debug)]
+struct Submission {
+    request_id: String,
+    run: String,
+    by: String,
+}
+
+/// Decides which runs start and stop on this machine.
+#[derive(Debug)]
+pub(crate) struct RunControl {
+    context: Context,
+    runs: Runs,
+    control: Arc<AccessControl>,
+    launcher: RunLauncher,
+    /// The latest requests for runs, each with its run. Locked while a run is started.
+    submissions: Mutex<VecDeque<Submission>>,
+}
+
+impl RunControl {
+    pub(crate) fn new(components: &Components, launcher: RunLauncher) -> Arc<Self> {
+        Arc::new(Self {
+            context: components.context.clone(),
+            runs: components.runs.clone(),
+            control: Arc::clone(&components.control),
+            launcher,
+            submissions: Mutex::default(),
+        })
+    }
+
+    /// Starts a run, or returns the existing one if the request is a retry.
+    pub(crate) async fn start(
+        &self,
+        requester: Requester<'_>,
+        id: String,
+        prompt: SendRequest,
+    ) -> Result<Run, ApiError> {
+        // Serialize requests, so that a retry finds the run of the first attempt.
+        let mut submissions = self.submissions.lock().await;
+        let permissions = self.control.check(requester, &[Access::Send])?;
+        let known =
+            submissions.iter().find(|known| known.request_id == id && known.by == requester.by);
+        if let Some(run) = known.and_then(|known| self.runs.get(&known.run)) {
+            return Ok(run);
+        }
+        self.check_limits(requester, &permissions)?;
+        let run = self.launcher.launch(requester, &permissions, prompt).await?;
+        submissions.retain(|known| self.runs.get(&known.run).is_some());
+        push_recent(
+            &mut submissions,
+            Submission { request_id: id, run: run.id.clone(), by: requester.by.to_owned() },
+        );
+        Ok(run)
+    }
+
+    /// Returns a run. With `after`, first waits for the events that follow that sequence number.
+    pub(crate) async fn follow(
+        &self,
+        requester: Requester<'_>,
+        id: &str,
+        after: Option<u64>,
+    ) -> Result<Followed, ApiError> {
+        let events = match after {
+            Some(after) => self.runs.follow(id, after, LONG_POLL_TIMEOUT).await.unwrap_or_default(),
+            None => Vec::new(),
+        };
+        let run = self.runs.get(id).ok_or_else(|| no_run_error(id))?;
+        self.control.check_run(requester, Access::Read, &run)?;
+        Ok(Followed { run, events })
+    }
+
+    /// Stops a run. An agent may stop only its own runs.
+    pub(crate) fn stop(&self, requester: Requester<'_>, id: &str) -> Result<Stopped, ApiError> {
+        let Some(run) = self.runs.get(id) else { return Ok(Stopped { stopped: false }) };
+        self.control.check_run(requester, Access::Stop, &run)?;
+        if run.by != requester.by && !requester.is_person() {
+            let text = "somebody else has begun this run: only people may stop it";
+            return Err(ApiError::because(Reason::NotAllowed, text));
+        }
+        Ok(Stopped { stopped: self.runs.stop(id) })
+    }
+
+    /// Stops the runs whose senders no longer have permission to start them.
+    pub(crate) async fn stop_unauthorized(&self) {
+        // Wait for any request that has passed its check to create its run.
+        let _no_submission = self.submissions.lock().await;
+        for (run, permissions) in self.live_runs_of_others() {
+            if !permissions.covers(required_for(run.freedom), run.agent, &run.workspace) {
+                self.runs.stop(&run.id);
+            }
+        }
+    }
+
+    /// Returns all runs, once any request that has passed its check has created its run.
+    pub(crate) async fn list_after_submissions(&self) -> Vec<Run> {
+        let _no_submission = self.submissions.lock().await;
+        self.runs.list(usize::MAX)
+    }
+
+    /// Refuses a local agent that may be working for a machine without `steer`, which would
+    /// otherwise gain this machine's permissions through the agent.
+    pub(crate) fn check_not_delegated(&self, caller: &str) -> Result<(), ApiError> {
+        let session = self.context.presence.session_of(caller);
+        let names_session = |agent| {
+            nexus_vendors::hooks_of(agent).is_some_and(|hooks| hooks.info().names_session_in_calls)
+        };
+        let is_unknown = caller.starts_with("mcp-");
+        let may_be_caller = |run: &Run| {
+            session_key(run.agent, &run.session_id) == session
+                || (is_unknown && !names_session(run.agent))
+        };
+        if self
+            .live_runs_of_others()
+            .any(|(run, permissions)| may_be_caller(&run) && !permissions.has(Access::Steer))
+        {
+            let text = "this call may come from an agent that works for a machine with single \
+                        rights here, and such an agent uses no others: go on without them";
+            return Err(ApiError::because(Reason::NotAllowed, text));
+        }
+        Ok(())
+    }
+
+    /// Returns the unfinished runs from other machines, with their senders' current permissions.
+    fn live_runs_of_others(&self) -> impl Iterator<Item = (Run, Permissions)> {
+        let live = self.runs.list(usize::MAX).into_iter().filter(|run| run.ended_at.is_none());
+        live.filter_map(|run| {
+            let requester = Requester { node: run.from_node?, by: &run.by, requests_access: false };
+            let permissions = self.control.permissions(requester).unwrap_or_default();
+            Some((run, permissions))
+        })
+    }
+
+    /// Checks the limits for restricted callers: agents, and machines without `steer`. Such a
+    /// machine counts as one caller, regardless of the caller names that it sends.
+    fn check_limits(
+        &self,
+        requester: Requester<'_>,
+        permissions: &Permissions,
+    ) -> Result<(), ApiError> {
+        let steers = permissions.has(Access::Steer);
+        if steers && requester.is_person() {
+            return Ok(());
+        }
+        let mut own = self.runs.list(usize::MAX);
+        own.retain(|run| {
+            if steers { run.by == requester.by } else { run.from_node == Some(requester.node) }
+        });
+        let now = self.context.clock.wall_millis();
+        let recent = own.iter().filter(|run| age(now, run.started_at) < RATE_WINDOW);
+        let unfinished = own.iter().filter(|run| run.ended_at.is_none());
+        let text = if unfinished.count() >= RESTRICTED_RUNS_MAX {
+            format!("you have {RESTRICTED_RUNS_MAX} runs there: wait for one, or stop it")
+        } else if !steers && recent.count() >= RUNS_PER_WINDOW_MAX {
+            format!(
+                "you have begun {RUNS_PER_WINDOW_MAX} runs there within a minute: wait a little"
+            )
+        } else {
+            return Ok(());
+        };
+        Err(ApiError::busy(text))
+    }
+}
+
+fn no_run_error(id: &str) -> ApiError {
+    let id: String = id.chars().take(64).collect();
+    ApiError::because(
+        Reason::NoRun,
+        format!("this machine knows no run {id:?}: the last 50 are kept"),
+    )
+}

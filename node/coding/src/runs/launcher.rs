@@ -1,0 +1,256 @@
+//! Turns a prompt into a run: checks its folders and its session, and chooses the sandbox.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_agents::confinement::Protected;
+use nexus_agents::programs::Programs;
+use nexus_agents::runs::{Order, Prior, RunError, Runs};
+use nexus_agents::sessions::{FRESH, Origin};
+use nexus_contract::agents::{AgentKind, Freedom, Run, Session, SessionStatus};
+use nexus_contract::coding::SendRequest;
+use nexus_contract::rights::Access;
+use nexus_contract::{ApiError, ErrorCode, Reason};
+use nexus_node_core::Context;
+use nexus_node_format::time;
+
+use super::recorder::RunRecorder;
+use super::shared_home::Claims;
+use crate::access::audit::AuditLog;
+use crate::access::control::AccessControl;
+use crate::access::permissions::{Permissions, required_for};
+use crate::components::Components;
+use crate::models::Models;
+use crate::protocol::Requester;
+use crate::sessions::owners::SessionOwners;
+use crate::sessions::status::LiveStatus;
+use crate::sessions::store::SessionStore;
+
+/// Explains why a run that asked to edit files is read-only.
+const NO_FOLDER_GRANTED: &str = "read-only, because the permission names no folder: to allow \
+                                 edits, grant `send` with --folder";
+
+/// Starts the runs that `RunControl` has accepted. Its caller must serialize the requests.
+#[derive(Debug)]
+pub(crate) struct RunLauncher {
+    context: Context,
+    runs: Runs,
+    programs: Arc<Programs>,
+    control: Arc<AccessControl>,
+    audit: Arc<AuditLog>,
+    store: Arc<SessionStore>,
+    owners: Arc<SessionOwners>,
+    status: Arc<LiveStatus>,
+    models: Arc<Models>,
+    claims: Arc<Claims>,
+    recorder: Arc<RunRecorder>,
+}
+
+impl RunLauncher {
+    pub(crate) fn new(
+        components: &Components,
+        claims: &Arc<Claims>,
+        recorder: &Arc<RunRecorder>,
+    ) -> Self {
+        Self {
+            context: components.context.clone(),
+            runs: components.runs.clone(),
+            programs: Arc::clone(&components.programs),
+            control: Arc::clone(&components.control),
+            audit: Arc::clone(&components.audit),
+            store: Arc::clone(&components.store),
+            owners: Arc::clone(&components.owners),
+            status: Arc::clone(&components.status),
+            models: Arc::clone(&components.models),
+            claims: Arc::clone(claims),
+            recorder: Arc::clone(recorder),
+        }
+    }
+
+    /// Sends a prompt to an agent.
+    pub(super) async fn launch(
+        &self,
+        requester: Requester<'_>,
+        permissions: &Permissions,
+        request: SendRequest,
+    ) -> Result<Run, ApiError> {
+        let (agent, endpoint) = self.models.resolve(&request.agent)?;
+        let session_id = request.session_id.filter(|id| !id.is_empty());
+        // A read-only agent must not gain write access through another agent.
+        let freedom = if requester.is_person() { request.freedom } else { Freedom::ReadOnly };
+        // Joining a turn inherits its permission mode, so it requires `steer`.
+        let may_join = request.now && requester.is_person() && permissions.has(Access::Steer);
+        if let Some(session) = session_id.as_ref().filter(|_| may_join)
+            && let Some(run) = self.runs.add(agent, session, &request.text).await
+        {
+            return Ok(run);
+        }
+        let mut workspace = request.workspace.filter(|folder| !folder.is_empty());
+        let within = permissions.allowed_folders(required_for(freedom), agent);
+        if session_id.is_none() && workspace.is_none() {
+            workspace = within.first().map(|root| root.display().to_string());
+        }
+        let target = (agent, session_id.as_deref(), workspace.as_deref());
+        let stays_held = self.check_folders(requester, permissions, freedom, target).await?;
+        let (_claim, prior) = match &session_id {
+            Some(id) => (
+                Some(self.claims.claim(requester, agent, id).await?),
+                Some(self.resumable_origin(agent, id).await?),
+            ),
+            None => (None, None),
+        };
+        let lacks_folder = freedom == Freedom::Edit && stays_held && within.is_empty();
+        let freedom = if lacks_folder { Freedom::ReadOnly } else { freedom };
+        let order = Order {
+            protected: self.protected_data(
+                requester,
+                permissions,
+                freedom,
+                workspace.as_deref(),
+                &request.text,
+            ),
+            remark: lacks_folder.then_some(NO_FOLDER_GRANTED),
+            agent,
+            endpoint: self
+                .models
+                .endpoint_for(endpoint, prior.as_ref().map(|prior| &prior.session))?,
+            text: request.text,
+            session_id: session_id.map(|id| self.store.successor(agent, &id).unwrap_or(id)),
+            workspace: workspace.map(PathBuf::from),
+            within,
+            freedom,
+            stays_held,
+            by: requester.by.to_owned(),
+            from_node: Some(requester.node).filter(|node| *node != self.context.cluster.node()),
+            prior: prior.map(|origin| Prior {
+                is_in_turn: self.is_in_turn(&origin.session),
+                folder: origin.folder,
+                title: origin.session.title,
+                resumable: origin.session.resumable,
+                last: origin.last,
+            }),
+        };
+        // Identify the binary first: an unrelated program may have the same name.
+        self.programs.find(agent).await;
+        let run = self.runs.start(order).map_err(api_error)?;
+        self.recorder.record_in_background(run.clone(), requester.node);
+        Ok(run)
+    }
+
+    /// Checks that the permissions cover every folder of a run. Returns whether the run must stay
+    /// confined, because they do not give it full access there.
+    async fn check_folders(
+        &self,
+        requester: Requester<'_>,
+        permissions: &Permissions,
+        freedom: Freedom,
+        (agent, session, workspace): (AgentKind, Option<&str>, Option<&str>),
+    ) -> Result<bool, ApiError> {
+        if permissions.has(Access::Steer) {
+            return Ok(false);
+        }
+        let folders = self.affected_folders(agent, session, workspace).await?;
+        let covers =
+            |access| folders.iter().all(|folder| permissions.covers(access, agent, folder));
+        if !covers(required_for(freedom)) {
+            return Err(self.control.denied_error(requester, permissions, required_for(freedom)));
+        }
+        Ok(!covers(Access::Full))
+    }
+
+    /// Returns the data to hide from a run for another machine, an agent or a task. A person who
+    /// may steer and asks for full access is treated like the owner.
+    fn protected_data(
+        &self,
+        requester: Requester<'_>,
+        permissions: &Permissions,
+        freedom: Freedom,
+        workspace: Option<&str>,
+        prompt: &str,
+    ) -> Option<Protected> {
+        let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+        let data = real(&self.context.data);
+        let worktrees = real(&data.join(nexus_domain::tasks::WORKTREES));
+        // A task that has moved here works in a folder outside the worktrees.
+        let is_task = self.audit.task_authors.is_pending(prompt)
+            || workspace.is_some_and(|it| real(Path::new(it)).starts_with(&worktrees));
+        let is_sender_trusted = !is_task && requester.is_person() && permissions.has(Access::Steer);
+        let is_owner = is_sender_trusted
+            && (requester.node == self.context.cluster.node() || freedom == Freedom::Full);
+        (!is_owner).then_some(Protected { data, worktrees, is_sender_trusted })
+    }
+
+    /// Returns the folders that a request needs permission for, at least one: the named folder, and
+    /// the session's own, because resuming a session anywhere exposes its history.
+    async fn affected_folders(
+        &self,
+        agent: AgentKind,
+        session: Option<&str>,
+        workspace: Option<&str>,
+    ) -> Result<Vec<String>, ApiError> {
+        let mut folders = Vec::new();
+        if let Some(named) = workspace.map(Path::new) {
+            // For a missing folder, check its nearest ancestor. It is reported as missing later.
+            let existing = named.ancestors().find(|part| part.is_absolute() && part.exists());
+            let existing =
+                existing.ok_or_else(|| api_error(RunError::NoFolder(named.to_owned())))?;
+            folders.push(existing.display().to_string());
+        }
+        match session {
+            Some(id) => folders.push(self.store.origin_of(agent, id).await?.session.workspace),
+            None if folders.is_empty() => folders.push(String::new()),
+            None => {}
+        }
+        Ok(folders)
+    }
+
+    /// Returns a session's origin, or an error if it cannot be resumed here.
+    async fn resumable_origin(&self, agent: AgentKind, id: &str) -> Result<Origin, ApiError> {
+        if let Some(why) =
+            self.owners.closed_reason(agent, &self.store.latest_id(agent, id.to_owned()))
+        {
+            return Err(ApiError::busy(why));
+        }
+        let mut origin = self.store.origin_of(agent, id).await?;
+        self.status.apply_to(vec![&mut origin.session]).await?;
+        if origin.session.open {
+            let text = format!(
+                "this session is open in a terminal, and would have two ends: write to the \
+                 conversation {}:{id}, which gets your message there, or close it first",
+                agent.id()
+            );
+            return Err(ApiError::busy(text));
+        }
+        Ok(origin)
+    }
+
+    /// Returns whether a turn appears to be running, with the session file as the only evidence.
+    fn is_in_turn(&self, session: &Session) -> bool {
+        session.status == SessionStatus::Running
+            && age(self.context.clock.wall_millis(), session.updated_at) < FRESH
+            && !self.runs.is_live(session.agent, &session.id)
+            // A session that has moved here was stopped mid-turn.
+            && self.owners.owner(session.agent, &session.id).is_none()
+    }
+}
+
+/// Returns the distance of a timestamp from now, in either direction: the clock can be reset.
+pub(super) fn age(now_millis: u64, seconds: f64) -> Duration {
+    Duration::from_millis(now_millis.abs_diff(time::from_seconds(seconds)))
+}
+
+fn api_error(error: RunError) -> ApiError {
+    match error {
+        RunError::NoProgram(_) => ApiError::because(Reason::NotInstalled, error),
+        RunError::TooLong(_) => ApiError::new(ErrorCode::TooLarge, error),
+        RunError::NoSession(_) => ApiError::because(Reason::NoSession, error),
+        RunError::Outside(_) => ApiError::because(Reason::NotAllowed, error),
+        RunError::TooManyLive | RunError::TooManyWaiting | RunError::Stopping => {
+            ApiError::busy(error)
+        }
+        RunError::NoText(_) | RunError::NoFolder(_) | RunError::OtherUser(_) => {
+            ApiError::invalid(error)
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Records the start and the end of this machine's runs.
+
+use std::sync::Arc;
+
+use nexus_agents::runs::Runs;
+use nexus_contract::agents::Run;
+use nexus_domain::NodeId;
+use nexus_node_core::Context;
+
+use crate::access::audit::{self, AuditLog};
+use crate::components::Components;
+use crate::copies::sender::CopySender;
+use crate::log_entries;
+use crate::peers::Peers;
+
+/// Follows each local run to its end.
+#[derive(Debug)]
+pub(crate) struct RunRecorder {
+    context: Context,
+    runs: Runs,
+    peers: Arc<Peers>,
+    audit: Arc<AuditLog>,
+    copy_sender: Arc<CopySender>,
+}
+
+impl RunRecorder {
+    pub(crate) fn new(components: &Components, copy_sender: &Arc<CopySender>) -> Arc<Self> {
+        Arc::new(Self {
+            context: components.context.clone(),
+            runs: components.runs.clone(),
+            peers: Arc::clone(&components.peers),
+            audit: Arc::clone(&components.audit),
+            copy_sender: Arc::clone(copy_sender),
+        })
+    }
+
+    /// Records a run in the log and the audit, and refreshes its session's copy when it ends.
+    pub(super) fn record_in_background(self: &Arc<Self>, run: Run, from: NodeId) {
+        let this = Arc::clone(self);
+        self.context.jobs.spawn("log run", async move {
+            let (token, id) = (this.context.jobs.token(), run.id.clone());
+            let log = log_entries::record_run(this.context.cluster.clone(), this.runs.clone(), run);
+            let audit = async {
+                let mut changes = this.runs.changes();
+                let is_live = || this.runs.get(&id).is_some_and(|run| run.ended_at.is_none());
+                while is_live() && changes.changed().await.is_ok() {}
+                if let Some(run) = this.runs.get(&id) {
+                    this.audit.record(
+                        audit::run_end_entry(&run),
+                        this.peers.name_of(from),
+                        this.peers.own_name(),
+                    );
+                }
+            };
+            Box::pin(token.run_until_cancelled(async { tokio::join!(log, audit) })).await;
+            if let Some(run) = this.runs.get(&id) {
+                this.copy_sender.refresh_in_background(run.agent, &run.session_id);
+            }
+        });
+    }
+}
