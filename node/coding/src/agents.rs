@@ -34,7 +34,7 @@ use crate::tool::CodingTool;
 use crate::usage::Usage;
 use crate::usage_reports::UsageReports;
 use crate::watch::Watcher;
-use crate::worker::assignments::Worker;
+use crate::worker::Worker;
 
 /// The components for coding agents that other crates call. No component holds this struct.
 #[derive(Debug)]

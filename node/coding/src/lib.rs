@@ -49,4 +49,4 @@ pub use protocol::{AgentRequest, LISTED_RUNS_MAX, PeerRequest, SessionFilter, Tr
 pub use router::Router;
 pub use tool::CodingTool;
 pub use watch::WatchTarget;
-pub use worker::assignments::Worker;
+pub use worker::Worker;

@@ -34,7 +34,7 @@ pub(super) async fn receive(
     if has_token {
         agents.hooks.on_hook(&event);
     }
-    agents.worker.on_hook(&event);
+    agents.worker.progress.on_hook(&event);
     let remark = has_token.then(|| agents.approvals.dialogs.take_notice(&event)).flatten();
     let mut answer = match agents.terminals.override_hook(&event) {
         Some(answer) => answer,

@@ -15,7 +15,7 @@ use crate::respond::{ErrorResponse, parse_body};
 pub(super) async fn list(
     State(shared): State<Arc<Shared>>,
 ) -> Result<Json<WorkshopList>, ErrorResponse> {
-    Ok(Json(shared.node.agents.worker.list_settings().await?))
+    Ok(Json(shared.node.agents.worker.settings.list().await?))
 }
 
 /// `POST /api/workshops`.
@@ -23,5 +23,5 @@ pub(super) async fn set(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<WorkshopList>, ErrorResponse> {
-    Ok(Json(shared.node.agents.worker.update_settings(parse_body(body)?).await?))
+    Ok(Json(shared.node.agents.worker.settings.update(parse_body(body)?).await?))
 }

@@ -75,7 +75,7 @@ pub(crate) async fn focus(visit: &Visit<'_>) -> Result<Markup, ApiError> {
 async fn board(visit: &Visit<'_>) -> Result<Markup, ApiError> {
     let input = BoardInput::default();
     let (mut found, workshops) =
-        tokio::try_join!(visit.ask::<Board>(&input), visit.node().agents.worker.list_settings())?;
+        tokio::try_join!(visit.ask::<Board>(&input), visit.node().agents.worker.settings.list())?;
     Ok(html! {
         div.board {
             @for (name, title, filter) in COLUMNS {

@@ -4,7 +4,7 @@
 //! agent needs no nexus tools.
 
 use std::path::Path;
-use std::time::Duration;
+use std::sync::Arc;
 
 use nexus_agents::worktrees::{Left, Worktree};
 use nexus_contract::agents::{Freedom, Run, RunStatus};
@@ -13,19 +13,51 @@ use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_domain::command::board::{Evidence, Offer, Sighting};
 use nexus_domain::limits::team;
 use nexus_domain::tasks::{self, Started};
+use nexus_node_core::Context;
 use nexus_raft::ProposeError;
 use tokio::time::{Instant, sleep};
 
-use super::assignments::{Assignment, POLL_INTERVAL, Worker};
+use super::assignments::{Assignment, Assignments, POLL_INTERVAL, RETRY_DELAY};
+use super::settings::WorkerSettings;
+use super::worktrees::{Worktrees, run_git};
+use crate::access::audit::AuditLog;
+use crate::components::Components;
 use crate::protocol::AgentRequest;
+use crate::router::Router;
 
-/// The delay before a retry when there is no quorum, or no capacity for a run.
-pub(crate) const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The addition to the prompt for an agent that has worked on the task before.
 const RESUME_PROMPT: &str = "\n\nIf your last turn was cut off, that was for a restart or a move \
                              to another machine: go on where you were, and do nothing twice.";
 
-impl Worker {
+/// Runs the agent of an assignment, and submits its result.
+#[derive(Debug)]
+pub(crate) struct TaskRunner {
+    context: Context,
+    audit: Arc<AuditLog>,
+    router: Arc<Router>,
+    assignments: Arc<Assignments>,
+    settings: Arc<WorkerSettings>,
+    worktrees: Arc<Worktrees>,
+}
+
+impl TaskRunner {
+    pub(crate) fn new(
+        components: &Components,
+        router: &Arc<Router>,
+        assignments: &Arc<Assignments>,
+        settings: &Arc<WorkerSettings>,
+        worktrees: &Arc<Worktrees>,
+    ) -> Self {
+        Self {
+            context: components.context.clone(),
+            audit: Arc::clone(&components.audit),
+            router: Arc::clone(router),
+            assignments: Arc::clone(assignments),
+            settings: Arc::clone(settings),
+            worktrees: Arc::clone(worktrees),
+        }
+    }
+
     /// Runs an agent on an assignment, and writes the outcome to the log.
     pub(crate) async fn run_agent(&self, assignment: &Assignment, started: &Started, root: &Path) {
         // After sleeping, this node may not know yet that the task was reassigned.
@@ -38,9 +70,9 @@ impl Worker {
             Ok(None) => return,
             Err(why) => (Sighting::Failed { why, was_stopped: false }, None),
         };
-        self.check_daily_limit().await;
-        while self.is_current(assignment) {
-            match self.report(assignment, tokens, end.clone()).await {
+        self.settings.check_daily_limit().await;
+        while self.assignments.is_current(assignment) {
+            match self.assignments.report(assignment, tokens, end.clone()).await {
                 Ok(()) | Err(ProposeError::Rejected(nexus_domain::Rejection::Conflict { .. })) => {}
                 Err(error @ (ProposeError::Rejected(_) | ProposeError::TooLarge { .. })) => {
                     let why = format!("its result cannot be handed in: {error}");
@@ -60,14 +92,14 @@ impl Worker {
         started: &Started,
         root: &Path,
     ) -> Result<Option<(Sighting, Option<u64>)>, String> {
-        let settings = self.own_settings();
+        let settings = self.settings.own();
         let offer =
             settings.offer_for(&started.project).ok_or("its machine starts agents no more")?;
-        let Some((tree, missing)) = self.prepare_worktree(assignment, offer, root).await? else {
+        let Some((tree, missing)) = self.worktrees.prepare(assignment, offer, root).await? else {
             return Ok(None);
         };
         let own = tree.clone();
-        let gaps = self.run_git(move || own.gaps()).await?;
+        let gaps = run_git(&self.context.jobs, move || own.gaps()).await?;
         let mut prompt = self.build_prompt(assignment, offer, &tree, &missing)?;
         gaps.iter().for_each(|gap| prompt.text.push_str(&format!("\n\n{gap:.1000}")));
         let Some(run) = self
@@ -78,11 +110,15 @@ impl Worker {
             return Ok(None);
         };
         let end = if run.status == RunStatus::Done {
-            let (tree, message) =
-                (self.with_current_time(tree), assignment.task.title.clone().unwrap_or_default());
+            let (tree, message) = (
+                self.worktrees.with_current_time(tree),
+                assignment.task.title.clone().unwrap_or_default(),
+            );
             let own = tree.clone();
-            let left = self.run_git(move || own.collect(&message, team::DIFF_BYTES_MAX)).await?;
-            submission(&run, left, &tree, self.has_moved(assignment))
+            let left =
+                run_git(&self.context.jobs, move || own.collect(&message, team::DIFF_BYTES_MAX))
+                    .await?;
+            submission(&run, left, &tree, self.assignments.has_moved(assignment))
         } else if run.status == RunStatus::Stopped {
             Sighting::Failed { why: "its agent was stopped".into(), was_stopped: true }
         } else {
@@ -91,7 +127,7 @@ impl Worker {
                 was_stopped: false,
             }
         };
-        Ok(Some((end, self.tokens_used(assignment, &agent_id(&run)).await)))
+        Ok(Some((end, self.assignments.tokens_used(assignment, &agent_id(&run)).await)))
     }
 
     /// Builds the agent's prompt. `missing` names the earlier results that its folder lacks.
@@ -144,11 +180,12 @@ impl Worker {
             return Ok(None);
         };
         let (mut owner, mut reported) = (assignment.work.owner.clone(), (0, Instant::now()));
-        while self.is_current(assignment) {
+        while self.assignments.is_current(assignment) {
             let id = agent_id(&run);
             let is_new = !run.session_id.is_empty() && owner.as_ref() != Some(&id);
             if is_new {
                 owner = self
+                    .assignments
                     .report(assignment, None, Sighting::Began(id.clone()))
                     .await
                     .ok()
@@ -157,8 +194,8 @@ impl Worker {
                 return Ok(Some(run));
             } else if run.seq != reported.0 && reported.1.elapsed() >= assignment.report_interval()
             {
-                let tokens = self.tokens_used(assignment, &id).await;
-                let written = self.report(assignment, tokens, Sighting::Progress).await;
+                let tokens = self.assignments.tokens_used(assignment, &id).await;
+                let written = self.assignments.report(assignment, tokens, Sighting::Progress).await;
                 reported = (written.map_or(reported.0, |()| run.seq), Instant::now());
             }
             sleep(POLL_INTERVAL).await;
@@ -186,7 +223,7 @@ impl Worker {
             return Ok(Some(run));
         }
         self.audit.task_authors.register(&prompt.text, &assignment.task.created_by);
-        while self.is_current(assignment) {
+        while self.assignments.is_current(assignment) {
             match self.router.ask(by, None, AgentRequest::send(None, prompt.clone())).await {
                 Err(error) if error.code == ErrorCode::Busy => sleep(RETRY_DELAY).await,
                 // The agent died before it wrote its session file.

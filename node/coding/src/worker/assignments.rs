@@ -1,34 +1,26 @@
-//! Follows the tasks assigned to this machine. Assignments are stored only in the log, so a
-//! restarted node resumes them.
+//! The tasks assigned to this machine. Assignments are stored only in the log, so a restarted node
+//! resumes them.
 
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt as _;
-use futures::stream::FuturesUnordered;
 use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::Sighting;
 use nexus_domain::conversations::caller_row;
 use nexus_domain::tasks::{self, Stage, Task, Work};
-use nexus_domain::{Actor, Command, Event, Fault, Read, limits, people};
+use nexus_domain::{Actor, Command, Event, Fault, Read, people};
 use nexus_node_core::Context;
-use nexus_raft::{Hint, ProposeError, Request};
+use nexus_raft::{Cluster, Hint, ProposeError, Request};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
-use tokio_util::sync::CancellationToken;
 
-use super::progress::Progress;
-use crate::access::audit::AuditLog;
 use crate::components::Components;
-use crate::models::Models;
-use crate::router::Router;
-use crate::sessions::owners::SessionOwners;
 use crate::usage::Usage;
 
 /// The interval for polling a run, and the minimum interval between reads of the board.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The delay before a retry when there is no quorum, or no capacity for a run.
+pub(crate) const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Maximum interval between progress reports.
 const REPORT_MILLIS_MAX: u64 = 60_000;
 /// The shorter maximum for a task with a token limit, which can be overshot between reports.
@@ -58,74 +50,16 @@ impl Assignment {
     }
 }
 
-/// Works on the tasks that are assigned to this machine.
+/// Reads this machine's assignments from the log, and reports on them.
 #[derive(Debug)]
-pub struct Worker {
-    pub(crate) context: Context,
-    pub(crate) audit: Arc<AuditLog>,
-    pub(crate) owners: Arc<SessionOwners>,
-    pub(crate) models: Arc<Models>,
-    pub(crate) usage: Arc<Usage>,
-    pub(crate) router: Arc<Router>,
-    pub(crate) progress: Arc<Progress>,
+pub(crate) struct Assignments {
+    context: Context,
+    usage: Arc<Usage>,
 }
 
-impl Worker {
-    pub(crate) fn new(components: &Components, router: &Arc<Router>) -> Arc<Self> {
-        Arc::new(Self {
-            context: components.context.clone(),
-            audit: Arc::clone(&components.audit),
-            owners: Arc::clone(&components.owners),
-            models: Arc::clone(&components.models),
-            usage: Arc::clone(&components.usage),
-            router: Arc::clone(router),
-            progress: Arc::default(),
-        })
-    }
-
-    /// Runs assignments, removes finished worktrees and counts tokens until the node stops.
-    pub async fn run(self: Arc<Self>, data: PathBuf, stopping: CancellationToken) {
-        let root = data.join(tasks::WORKTREES);
-        let root = std::path::absolute(&root).unwrap_or(root);
-        let all = async {
-            tokio::join!(
-                self.follow_assignments(&root),
-                self.remove_finished_worktrees(&root),
-                self.watch_daily_limit()
-            )
-        };
-        Box::pin(stopping.run_until_cancelled(all)).await;
-    }
-
-    async fn follow_assignments(&self, root: &Path) {
-        let (mut known, mut followed) = (BTreeSet::new(), FuturesUnordered::new());
-        let mut hints = self.context.cluster.hints();
-        loop {
-            let here = self.context.cluster.read_local(|view| {
-                let all = tasks::in_stage(view, Stage::InProgress).take(limits::team::WALK_MAX);
-                all.map(|task| self.assignment_of(view, task?)).collect::<Result<Vec<_>, _>>()
-            });
-            for found in here.unwrap_or_default().into_iter().flatten() {
-                let key = (found.task.id, found.work.epoch);
-                if known.insert(key) {
-                    followed.push(async move {
-                        match &found.work.started {
-                            Some(started) => Box::pin(self.run_agent(&found, started, root)).await,
-                            None => self.renew_lease(&found).await,
-                        }
-                        tokio::time::sleep(POLL_INTERVAL).await;
-                        key
-                    });
-                }
-            }
-            // A task's owner may have moved to this machine.
-            let is_relevant =
-                |event: &Event| matches!(event, Event::Task { .. } | Event::Conversation { .. });
-            tokio::select! {
-                Some(key) = followed.next() => drop(known.remove(&key)),
-                () = wait_for_event(&mut hints, is_relevant) => {}
-            }
-        }
+impl Assignments {
+    pub(crate) fn new(components: &Components) -> Arc<Self> {
+        Arc::new(Self { context: components.context.clone(), usage: Arc::clone(&components.usage) })
     }
 
     /// Returns a task's assignment, if an agent works on it on this machine.
@@ -152,6 +86,14 @@ impl Worker {
         self.context.cluster.read_local(|view| assignment.is_current(view)).unwrap_or(false)
     }
 
+    /// Returns whether an assignment's agent has come from another machine.
+    pub(crate) fn has_moved(&self, assignment: &Assignment) -> bool {
+        matches!(
+            self.context.cluster.read_local(|view| tasks::moved_to(view, &assignment.work)),
+            Ok(Some(_))
+        )
+    }
+
     /// Reports progress or an outcome. A repeated outcome is harmless, because the first one ends
     /// the epoch.
     pub(crate) async fn report(
@@ -160,19 +102,28 @@ impl Worker {
         tokens: Option<u64>,
         what: Sighting,
     ) -> Result<(), ProposeError> {
-        self.propose(BoardCommand::Saw {
-            task: assignment.task.id,
-            epoch: assignment.work.epoch,
-            tokens,
-            what,
-        })
-        .await
+        let (task, epoch) = (assignment.task.id, assignment.work.epoch);
+        propose(&self.context.cluster, BoardCommand::Saw { task, epoch, tokens, what }).await
     }
 
-    pub(crate) async fn propose(&self, command: BoardCommand) -> Result<(), ProposeError> {
-        let request = Request { actor: Actor::Node, id: None, command: Command::Board(command) };
-        self.context.cluster.propose(request).await.map(drop)
+    /// Returns the tokens that an agent has used since an assignment began.
+    pub(crate) async fn tokens_used(
+        &self,
+        assignment: &Assignment,
+        conversation: &str,
+    ) -> Option<u64> {
+        // Use ticks, because the cluster's clock may differ from this machine's.
+        let age = self.context.cluster.tick().saturating_sub(assignment.work.began_tick);
+        self.usage
+            .tokens_since(conversation, self.context.clock.wall_millis().saturating_sub(age))
+            .await
     }
+}
+
+/// Proposes a task command as this node.
+pub(crate) async fn propose(cluster: &Cluster, command: BoardCommand) -> Result<(), ProposeError> {
+    let request = Request { actor: Actor::Node, id: None, command: Command::Board(command) };
+    cluster.propose(request).await.map(drop)
 }
 
 /// Waits for a matching event, then briefly longer, so that one read covers a burst of events.

@@ -2,6 +2,7 @@
 //! limit.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_contract::workshops::{Offer, Workshop, WorkshopList, WorkshopRequest};
@@ -10,19 +11,39 @@ use nexus_domain::command::{BoardCommand, board as command};
 use nexus_domain::{Command, Event, people, tasks};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::machines::Machines;
-use nexus_node_core::{Call, names};
+use nexus_node_core::{Call, Context, names};
 
-use super::assignments::{Worker, wait_for_event};
+use super::assignments::{propose, wait_for_event};
+use super::worktrees::run_git;
+use crate::components::Components;
+use crate::models::Models;
+use crate::usage::Usage;
 
 /// The interval for checking the daily limit. It is also checked whenever a task ends.
 const LIMIT_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
-impl Worker {
+/// Reads and changes this machine's worker settings, and applies its daily limit.
+#[derive(Debug)]
+pub struct WorkerSettings {
+    context: Context,
+    models: Arc<Models>,
+    usage: Arc<Usage>,
+}
+
+impl WorkerSettings {
+    pub(crate) fn new(components: &Components) -> Arc<Self> {
+        Arc::new(Self {
+            context: components.context.clone(),
+            models: Arc::clone(&components.models),
+            usage: Arc::clone(&components.usage),
+        })
+    }
+
     /// Returns the worker settings of all machines.
     ///
     /// # Errors
     /// If the local state cannot be read.
-    pub async fn list_settings(&self) -> Result<WorkshopList, ApiError> {
+    pub async fn list(&self) -> Result<WorkshopList, ApiError> {
         let (all, machines) = self
             .context
             .read(|view| Ok((tasks::workshops(view)?, Machines::load(view)?)))
@@ -47,10 +68,7 @@ impl Worker {
     ///
     /// # Errors
     /// If the settings are invalid, or the log refuses them.
-    pub async fn update_settings(
-        &self,
-        request: WorkshopRequest,
-    ) -> Result<WorkshopList, ApiError> {
+    pub async fn update(&self, request: WorkshopRequest) -> Result<WorkshopList, ApiError> {
         if !people::is_person(&request.by) {
             return Err(ApiError::of_field(
                 ErrorCode::InvalidArguments,
@@ -68,7 +86,7 @@ impl Worker {
             self.context.propose(&call, Command::Board(limit)).await?;
             self.check_daily_limit().await;
         }
-        self.list_settings().await
+        self.list().await
     }
 
     /// Withdraws the offers of a removed agent, whose tasks would all fail.
@@ -76,7 +94,7 @@ impl Worker {
     /// # Errors
     /// If the log refuses the command, or no quorum answers.
     pub async fn withdraw_offers(&self, agent: &str) -> Result<(), ApiError> {
-        let tasks::Workshop { by, offers, .. } = self.own_settings();
+        let tasks::Workshop { by, offers, .. } = self.own();
         let call = Call::new("nexus agents", CallerState::Known(person_caller(&by)));
         for offer in offers.into_iter().filter(|offer| offer.agent.eq_ignore_ascii_case(agent)) {
             let end = BoardCommand::Offer(command::Offer { most: 0, ..offer });
@@ -85,10 +103,43 @@ impl Worker {
         Ok(())
     }
 
+    /// Returns this machine's worker settings.
+    pub(crate) fn own(&self) -> tasks::Workshop {
+        let mut all =
+            self.context.cluster.read_local(|view| tasks::workshops(view)).unwrap_or_default();
+        all.remove(&self.context.cluster.node()).unwrap_or_default()
+    }
+
+    /// Checks the daily token limit periodically while one is set.
+    pub(crate) async fn watch_daily_limit(&self) {
+        let mut hints = self.context.cluster.hints();
+        loop {
+            if self.own().tokens_a_day.is_some() {
+                self.check_daily_limit().await;
+                tokio::time::sleep(LIMIT_CHECK_INTERVAL).await;
+            } else {
+                wait_for_event(&mut hints, |event| *event == Event::Team).await;
+            }
+        }
+    }
+
+    /// Records in the log whether the daily limit is reached, if that has changed.
+    pub(crate) async fn check_daily_limit(&self) {
+        let tasks::Workshop { tokens_a_day: Some(most), rests, .. } = self.own() else {
+            return;
+        };
+        let is_used_up = self.usage.tokens_today().await >= most;
+        if is_used_up != rests {
+            // The next check retries a failed write.
+            propose(&self.context.cluster, BoardCommand::Rest(is_used_up)).await.ok();
+        }
+    }
+
     async fn validate_offer(&self, offer: Offer) -> Result<command::Offer, ApiError> {
         let Offer { folder, agent, most, free } = offer;
         let given = PathBuf::from(&folder);
-        let found = self.run_git(move || nexus_agents::worktrees::repository(&given)).await;
+        let found =
+            run_git(&self.context.jobs, move || nexus_agents::worktrees::repository(&given)).await;
         let found = found.map_err(ApiError::invalid)?;
         let root = match found.filter(|_| Path::new(&folder).is_absolute()) {
             Some(root) => root,
@@ -119,37 +170,5 @@ impl Worker {
             most,
             is_free: free,
         })
-    }
-
-    /// Returns this machine's worker settings.
-    pub(crate) fn own_settings(&self) -> tasks::Workshop {
-        let mut all =
-            self.context.cluster.read_local(|view| tasks::workshops(view)).unwrap_or_default();
-        all.remove(&self.context.cluster.node()).unwrap_or_default()
-    }
-
-    /// Checks the daily token limit periodically while one is set.
-    pub(crate) async fn watch_daily_limit(&self) {
-        let mut hints = self.context.cluster.hints();
-        loop {
-            if self.own_settings().tokens_a_day.is_some() {
-                self.check_daily_limit().await;
-                tokio::time::sleep(LIMIT_CHECK_INTERVAL).await;
-            } else {
-                wait_for_event(&mut hints, |event| *event == Event::Team).await;
-            }
-        }
-    }
-
-    /// Records in the log whether the daily limit is reached, if that has changed.
-    pub(crate) async fn check_daily_limit(&self) {
-        let tasks::Workshop { tokens_a_day: Some(most), rests, .. } = self.own_settings() else {
-            return;
-        };
-        let is_used_up = self.usage.tokens_today().await >= most;
-        if is_used_up != rests {
-            // The next check retries a failed write.
-            self.propose(BoardCommand::Rest(is_used_up)).await.ok();
-        }
     }
 }

@@ -2,18 +2,139 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 
 use nexus_agents::GitError;
 use nexus_agents::worktrees::{Groundwork, Worktree};
 use nexus_domain::command::board::{Offer, Sighting};
 use nexus_domain::tasks::{self, Task, Work};
 use nexus_domain::{Event, Fault, NodeId, Read};
+use nexus_node_core::Context;
+use nexus_rt::Jobs;
 
-use super::agent_runs::RETRY_DELAY;
-use super::assignments::{Assignment, Worker, wait_for_event};
+use super::assignments::{Assignment, Assignments, RETRY_DELAY, wait_for_event};
+use crate::components::Components;
+use crate::sessions::owners::SessionOwners;
 
 /// Maximum number of earlier tasks that a worktree builds on. Older ones are assumed merged.
 const DEPENDENCIES_MAX: usize = 64;
+
+/// Manages the worktrees of this machine's tasks.
+#[derive(Debug)]
+pub(crate) struct Worktrees {
+    context: Context,
+    owners: Arc<SessionOwners>,
+    assignments: Arc<Assignments>,
+}
+
+impl Worktrees {
+    pub(crate) fn new(components: &Components, assignments: &Arc<Assignments>) -> Arc<Self> {
+        Arc::new(Self {
+            context: components.context.clone(),
+            owners: Arc::clone(&components.owners),
+            assignments: Arc::clone(assignments),
+        })
+    }
+
+    /// Prepares an assignment's worktree, and returns it with the names of earlier results that it
+    /// lacks. `None` means that the caller must retry.
+    pub(crate) async fn prepare(
+        &self,
+        assignment: &Assignment,
+        offer: &Offer,
+        root: &Path,
+    ) -> Result<Option<(Worktree, Vec<String>)>, String> {
+        let tree = self.with_current_time(worktree(root, &assignment.task, &offer.project));
+        if self.assignments.has_moved(assignment) {
+            return Ok(self.adopt(assignment, tree).await?.map(|tree| (tree, Vec::new())));
+        }
+        let node = self.context.cluster.node();
+        let earlier = self
+            .context
+            .cluster
+            .read_local(|view| dependency_results(view, &assignment.work, node));
+        let earlier = earlier.map_err(|error| error.to_string())?;
+        let (made, repository) = (tree.clone(), offer.folder.clone());
+        let make = move || Ok((made.prepare(Path::new(&repository), &earlier)?, made.beginning()?));
+        let (missing, base) = run_git(&self.context.jobs, make).await?;
+        if let Some(base) = base.filter(|base| assignment.work.base.as_ref() != Some(base)) {
+            let report =
+                || self.assignments.report(assignment, None, Sighting::Prepared(base.clone()));
+            while report().await.is_err() && self.assignments.is_current(assignment) {
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+        }
+        Ok(Some((tree, missing)))
+    }
+
+    /// Removes the worktrees of tasks when they are finished; their branches stay.
+    pub(crate) async fn remove_finished(&self, root: &Path) {
+        let (mut hints, mut failed) = (self.context.cluster.hints(), BTreeSet::new());
+        loop {
+            for tree in self.finished(root) {
+                let (folder, tree) = (tree.folder.clone(), self.with_current_time(tree));
+                if failed.contains(&folder) {
+                    continue;
+                }
+                let removed = run_git(&self.context.jobs, move || tree.remove()).await;
+                for note in removed.iter().flatten() {
+                    tracing::info!("{} was removed. {note}", folder.display());
+                }
+                if let Err(why) = removed {
+                    tracing::warn!("{} stays: {why}", folder.display());
+                    failed.insert(folder);
+                } else if let Some(parent) = folder.parent() {
+                    // The parent folder stays if it contains other files.
+                    std::fs::remove_dir(parent).ok();
+                }
+            }
+            wait_for_event(&mut hints, |event| matches!(event, Event::Task { .. })).await;
+        }
+    }
+
+    /// Sets a worktree's commit timestamp to the current time.
+    pub(crate) fn with_current_time(&self, tree: Worktree) -> Worktree {
+        Worktree { now: self.context.clock.wall_millis() / 1_000, ..tree }
+    }
+
+    /// Adopts the folder that arrived with a moved agent; `None` while it is in transit.
+    async fn adopt(
+        &self,
+        assignment: &Assignment,
+        tree: Worktree,
+    ) -> Result<Option<Worktree>, String> {
+        let known = assignment.work.owner.as_ref().zip(assignment.work.base.clone());
+        let (owner, base) = known.ok_or("where its agent began is not known")?;
+        let folder = self.owners.arrival_folder(owner).await.map_err(|error| error.to_string())?;
+        let Some(folder) = folder else { return Ok(None) };
+        let tree = Worktree { folder, ..tree };
+        run_git(&self.context.jobs, move || tree.adopt(&base).map(|()| Some(tree))).await
+    }
+
+    fn finished(&self, root: &Path) -> Vec<Worktree> {
+        let inside = |folder: &Path| {
+            let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+            entries.filter_map(|entry| entry.file_name().into_string().ok()).collect::<Vec<_>>()
+        };
+        let of_folder = |folder: String| {
+            let id = folder.split('-').nth(1)?.parse().ok()?;
+            let task = self.context.cluster.read_local(|view| tasks::task(view, id)).ok()??;
+            let project = inside(&root.join(&folder)).pop()?;
+            (task.status.is_finished() && folder_name(&task) == folder)
+                .then(|| worktree(root, &task, &project))
+        };
+        inside(root).into_iter().filter_map(of_folder).collect()
+    }
+}
+
+/// Runs git on a blocking thread.
+pub(crate) async fn run_git<T: Send + 'static>(
+    jobs: &Jobs,
+    work: impl FnOnce() -> Result<T, GitError> + Send + 'static,
+) -> Result<T, String> {
+    let done = jobs.blocking("worktree", work).await.map_err(|error| error.to_string())?;
+    done.map_err(|error| nexus_rt::error_chain(&error))
+}
 
 /// Returns a task's worktree. The folder has the project's name, because agents are named after it.
 fn worktree(root: &Path, task: &Task, project: &str) -> Worktree {
@@ -49,119 +170,6 @@ fn dependency_results(
     }
     found.sort_by_key(|(finished, _)| *finished);
     Ok(found.into_iter().map(|(_, result)| result).collect())
-}
-
-impl Worker {
-    /// Prepares an assignment's worktree, and returns it with the names of earlier results that it
-    /// lacks. `None` means that the caller must retry.
-    pub(crate) async fn prepare_worktree(
-        &self,
-        assignment: &Assignment,
-        offer: &Offer,
-        root: &Path,
-    ) -> Result<Option<(Worktree, Vec<String>)>, String> {
-        let tree = self.with_current_time(worktree(root, &assignment.task, &offer.project));
-        if self.has_moved(assignment) {
-            return Ok(self.adopt_worktree(assignment, tree).await?.map(|tree| (tree, Vec::new())));
-        }
-        let node = self.context.cluster.node();
-        let earlier = self
-            .context
-            .cluster
-            .read_local(|view| dependency_results(view, &assignment.work, node));
-        let earlier = earlier.map_err(|error| error.to_string())?;
-        let (made, repository) = (tree.clone(), offer.folder.clone());
-        let make = move || Ok((made.prepare(Path::new(&repository), &earlier)?, made.beginning()?));
-        let (missing, base) = self.run_git(make).await?;
-        if let Some(base) = base.filter(|base| assignment.work.base.as_ref() != Some(base)) {
-            let report = || self.report(assignment, None, Sighting::Prepared(base.clone()));
-            while report().await.is_err() && self.is_current(assignment) {
-                tokio::time::sleep(RETRY_DELAY).await;
-            }
-        }
-        Ok(Some((tree, missing)))
-    }
-
-    /// Returns whether an assignment's agent has come from another machine.
-    pub(crate) fn has_moved(&self, assignment: &Assignment) -> bool {
-        matches!(
-            self.context.cluster.read_local(|view| tasks::moved_to(view, &assignment.work)),
-            Ok(Some(_))
-        )
-    }
-
-    /// Adopts the folder that arrived with a moved agent; `None` while it is in transit.
-    async fn adopt_worktree(
-        &self,
-        assignment: &Assignment,
-        tree: Worktree,
-    ) -> Result<Option<Worktree>, String> {
-        let known = assignment.work.owner.as_ref().zip(assignment.work.base.clone());
-        let (owner, base) = known.ok_or("where its agent began is not known")?;
-        let folder = self.owners.arrival_folder(owner).await.map_err(|error| error.to_string())?;
-        let Some(folder) = folder else { return Ok(None) };
-        let tree = Worktree { folder, ..tree };
-        self.run_git(move || tree.adopt(&base).map(|()| Some(tree))).await
-    }
-
-    /// Removes the worktrees of tasks when they are finished; their branches stay.
-    pub(crate) async fn remove_finished_worktrees(&self, root: &Path) {
-        let (mut hints, mut failed) = (self.context.cluster.hints(), BTreeSet::new());
-        loop {
-            for tree in self.finished(root) {
-                let (folder, tree) = (tree.folder.clone(), self.with_current_time(tree));
-                if failed.contains(&folder) {
-                    continue;
-                }
-                let removed = self.run_git(move || tree.remove()).await;
-                for note in removed.iter().flatten() {
-                    tracing::info!("{} was removed. {note}", folder.display());
-                }
-                if let Err(why) = removed {
-                    tracing::warn!("{} stays: {why}", folder.display());
-                    failed.insert(folder);
-                } else if let Some(parent) = folder.parent() {
-                    // The parent folder stays if it contains other files.
-                    std::fs::remove_dir(parent).ok();
-                }
-            }
-            wait_for_event(&mut hints, |event| matches!(event, Event::Task { .. })).await;
-        }
-    }
-
-    fn finished(&self, root: &Path) -> Vec<Worktree> {
-        let inside = |folder: &Path| {
-            let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-            entries.filter_map(|entry| entry.file_name().into_string().ok()).collect::<Vec<_>>()
-        };
-        let of_folder = |folder: String| {
-            let id = folder.split('-').nth(1)?.parse().ok()?;
-            let task = self.context.cluster.read_local(|view| tasks::task(view, id)).ok()??;
-            let project = inside(&root.join(&folder)).pop()?;
-            (task.status.is_finished() && folder_name(&task) == folder)
-                .then(|| worktree(root, &task, &project))
-        };
-        inside(root).into_iter().filter_map(of_folder).collect()
-    }
-
-    /// Sets a worktree's commit timestamp to the current time.
-    pub(crate) fn with_current_time(&self, tree: Worktree) -> Worktree {
-        Worktree { now: self.context.clock.wall_millis() / 1_000, ..tree }
-    }
-
-    /// Runs git on a blocking thread.
-    pub(crate) async fn run_git<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> Result<T, GitError> + Send + 'static,
-    ) -> Result<T, String> {
-        let done = self
-            .context
-            .jobs
-            .blocking("worktree", work)
-            .await
-            .map_err(|error| error.to_string())?;
-        done.map_err(|error| nexus_rt::error_chain(&error))
-    }
 }
 
 /// Returns a task's folder name. The suffix distinguishes equal task ids of different clusters.

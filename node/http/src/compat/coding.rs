@@ -476,7 +476,7 @@ async fn remove_endpoint(
 ) -> Result<Json<Done>, Refusal> {
     let name = crate::respond::path_segment(path, "name").map_err(ErrorResponse)?;
     shared.node.agents.models.remove_endpoint(&name)?;
-    shared.node.agents.worker.withdraw_offers(&name).await.map_err(ErrorResponse)?;
+    shared.node.agents.worker.settings.withdraw_offers(&name).await.map_err(ErrorResponse)?;
     Ok(Json(Done::new(format!("{name} is removed; its sessions can still be read"))))
 }
 
