@@ -474,3 +474,6 @@ pub(crate) const RECENT_MAX: usize = 200;
 pub(crate) fn internal_error(error: impl std::error::Error) -> ApiError {
     ApiError::internal(nexus_rt::error_chain(&error))
 }
+
+#[cfg(test)]
+mod tests;

@@ -205,4 +205,15 @@ mod tests {
             nexus_contract::ErrorCode::Busy
         );
     }
+
+    #[test]
+    fn index_keeps_its_stored_names() {
+        let copy = serde_json::json!({
+            "title": "Shop", "on": "desk", "by": "person:anna", "at": 5, "trouble": "offline",
+            "from_node": 2, "state": "revoked",
+        });
+        let stored = serde_json::json!({"sent": {"codex:a": copy}, "kept": {}});
+        let index: CopyIndex = serde_json::from_value(stored.clone()).unwrap();
+        assert_eq!(serde_json::to_value(index).unwrap(), stored);
+    }
 }
