@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use nexus_agents::runs::Runs;
-use nexus_node_config::AgentRules;
+use nexus_node_config::{AgentPaths, AgentRules};
 use nexus_node_core::Context;
 
 use crate::access::audit::AuditLog;
@@ -86,8 +86,8 @@ pub struct Agents {
 
 impl Agents {
     /// Builds the components. Agents' files are not read until a request needs them.
-    pub fn new(context: &Context, rules: &AgentRules) -> Arc<Self> {
-        let components = Components::new(context, rules);
+    pub fn new(context: &Context, rules: &AgentRules, paths: AgentPaths) -> Arc<Self> {
+        let components = Components::new(context, rules, paths);
         let archives = SessionArchives::new(&components);
         let copies = CopyStore::new(&components);
         let copy_sender = CopySender::new(&components, &archives, &copies);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use nexus_agents::programs::Programs;
 use nexus_agents::runs::Runs;
 use nexus_agents::sessions::Sessions;
-use nexus_node_config::AgentRules;
+use nexus_node_config::{AgentPaths, AgentRules};
 use nexus_node_core::Context;
 
 use crate::access::audit::AuditLog;
@@ -48,13 +48,11 @@ pub(crate) struct Components {
 
 impl Components {
     /// Loads this machine's stored state. Agents' files are not read until a request needs them.
-    pub(crate) fn new(context: &Context, rules: &AgentRules) -> Self {
+    pub(crate) fn new(context: &Context, rules: &AgentRules, paths: AgentPaths) -> Self {
         let folder = context.data.join("coding");
-        let (homes, home) =
-            (nexus_node_config::agent_homes(), nexus_node_config::home().unwrap_or_default());
+        let AgentPaths { homes, home, search_path } = paths;
         let sessions = Arc::new(Sessions::new(homes.clone()));
-        let programs =
-            Arc::new(Programs::new(homes, Some(nexus_node_config::search_path()), &home));
+        let programs = Arc::new(Programs::new(homes, Some(search_path), &home));
         let runs = Runs::with_limits(
             folder.clone(),
             Arc::clone(&programs),

@@ -171,6 +171,26 @@ impl AgentRules {
     }
 }
 
+/// The places where a node looks for coding agents.
+#[derive(Debug, Clone)]
+pub struct AgentPaths {
+    /// The agents' own folders, with their settings and sessions.
+    pub homes: Homes,
+    /// The user's home folder, which has the usual install folders.
+    pub home: PathBuf,
+    /// The search path for the agents' binaries.
+    pub search_path: std::ffi::OsString,
+}
+
+impl AgentPaths {
+    fn from_environment() -> Self {
+        // Without a home folder, the default folders are not found.
+        let home = home().unwrap_or_default();
+        let homes = Homes::find(&home, |name| std::env::var_os(name));
+        Self { homes, home, search_path: search_path() }
+    }
+}
+
 /// The complete configuration of a node.
 #[derive(Debug, Clone)]
 pub struct Config {
@@ -223,6 +243,8 @@ pub struct Config {
     pub bus: Option<Bus>,
     /// The settings for coding agents.
     pub agents: AgentRules,
+    /// The places where coding agents are looked for.
+    pub agent_paths: AgentPaths,
     /// Addresses at which to look for members.
     pub seeds: Vec<GivenSeed>,
     /// The invite code to join with.
@@ -308,6 +330,7 @@ impl Config {
             tools: settings.tools,
             bus: settings.bus,
             agents: settings.agents,
+            agent_paths: AgentPaths::from_environment(),
             seeds,
             join,
             new: flags.new,
@@ -382,12 +405,6 @@ pub fn search_path() -> std::ffi::OsString {
 /// Returns the configuration folder of a client, if its user chose one.
 pub fn client_folder(vendor: VendorRef) -> Option<PathBuf> {
     vendor.info().home_variable.and_then(environment).map(PathBuf::from)
-}
-
-/// Returns the folders of the coding agents.
-pub fn agent_homes() -> Homes {
-    // Without a home folder, the default folders are not found.
-    Homes::find(&home().unwrap_or_default(), |name| std::env::var_os(name))
 }
 
 /// Returns the user's home folder (`HOME`).

@@ -79,7 +79,7 @@ impl Node {
         metrics: PrometheusHandle,
         stop: CancellationToken,
     ) -> Self {
-        let agents = Agents::new(&context, &config.agents);
+        let agents = Agents::new(&context, &config.agents, config.agent_paths.clone());
         Self {
             tools: Tools::new(context.clone(), &agents),
             visitors: Visitors::new(context.clone()),
