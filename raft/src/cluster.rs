@@ -50,7 +50,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Clone, Debug)]
 pub struct Cluster {
     pub(crate) core: Arc<Core>,
-    quic: QuicTransport,
+    /// The UDP socket, which a node on the in-memory network does not have.
+    pub(crate) quic: Option<QuicTransport>,
 }
 
 /// A new invite. Its creator sees it only once.
@@ -122,7 +123,7 @@ impl Cluster {
             identity,
         );
         config.jobs.spawn_core("renew certificate", until_stopped(&core, renewal));
-        Ok(Self { core, quic })
+        Ok(Self { core, quic: Some(quic) })
     }
 
     /// Returns this node's id.
@@ -334,7 +335,9 @@ impl Cluster {
     /// # Errors
     /// When the address cannot be bound; the old one is then kept.
     pub async fn rebind(&self, bind: SocketAddr) -> Result<SocketAddr, OpenError> {
-        self.quic.rebind(bind).await?;
+        if let Some(quic) = &self.quic {
+            quic.rebind(bind).await?;
+        }
         Ok(self.address())
     }
 

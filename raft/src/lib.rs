@@ -10,9 +10,9 @@
 //! state), `calls` (writes and reads), `leader`, `membership`, `jobs` (background work), `server`
 //! (answers members), `start`, `recovery` (backup, restore and recover) and `cluster` (the handle).
 //!
-//! Layers: `cluster_tests`, `store_tests` → cluster → `recovery` → start, server → jobs → leader,
-//! membership → calls → core → machine, network → peers → messages → snapshot → store, progress,
-//! timing → wire → types.
+//! Layers: `cluster_tests`, `store_tests` → testing → cluster → `recovery` → start, server → jobs →
+//! leader, membership → calls → core → machine, network → peers → messages → snapshot → store,
+//! progress, timing → wire → types.
 
 mod calls;
 mod cluster;
@@ -34,6 +34,8 @@ mod start;
 mod store;
 #[cfg(test)]
 mod store_tests;
+#[cfg(any(test, feature = "testing"))]
+mod testing;
 mod timing;
 mod types;
 mod wire;

@@ -7,20 +7,16 @@ use nexus_domain::command::{ConversationCommand, Room};
 use nexus_domain::{Actor, Command, Entry, NodeId, Reply, codec};
 use nexus_rt::{Jobs, SystemClock};
 use openraft::RaftLogReader as _;
-use rustls::pki_types::CertificateDer;
 use tempfile::TempDir;
 
 use super::{config, wait_for};
 use crate::calls::propose::{Committed, ProposeError, Request};
-use crate::cluster::spawn_jobs;
 use crate::core::Core;
 use crate::identity::{Fingerprint, InviteCode, InviteRole, NodeIdentity, NodeKey};
 use crate::messages::status::MemberRole;
-use crate::messages::{JoinAnswer, JoinRequest};
-use crate::server::Server;
-use crate::start::open::{MemberFile, prepare};
-use crate::start::{build_core, build_detours, open_folder, run_raft};
-use crate::transport::Transport as _;
+use crate::messages::JoinRequest;
+use crate::start::open::{MemberFile, prepare, welcomed};
+use crate::testing::start_in_memory;
 use crate::transport::detour::Detours;
 use crate::transport::memory::{MemoryNet, MemoryTransport};
 use crate::types::Payload;
@@ -56,17 +52,9 @@ async fn start(
     member: MemberFile,
     identity: NodeIdentity,
 ) -> Node {
-    let opened = open_folder(&config, &member).await.unwrap();
-    let (peers, jobs) = (opened.peers.clone(), config.jobs.clone());
-    let key = identity.key().public_key();
-    let transport = net.attach_with_key(member.node, peers, jobs.clone(), key);
-    let direct = Arc::new(transport.clone());
-    let detours = build_detours(&config, &identity, &opened, direct).unwrap();
-    let core = build_core(&config, &identity, opened, Arc::new(detours.clone())).await.unwrap();
-    run_raft(&core, &member).await.unwrap();
-    transport.serve(detours.serve(Arc::new(Server { core: core.clone() })));
-    spawn_jobs(&core, &config, &member, transport.local_address());
-    Node { core, detours, transport, jobs, _folder: folder }
+    let (core, detours, transport) =
+        start_in_memory(net, &config, &member, &identity).await.unwrap();
+    Node { core, detours, transport, jobs: config.jobs, _folder: folder }
 }
 
 impl World {
@@ -143,17 +131,7 @@ impl World {
         let key = NodeKey::generate().unwrap();
         let request = self.invited(name, role, &key).await;
         let answer = self.one.core.join_machine(request).await;
-        let JoinAnswer::Welcome { node, name, cluster, certificate, authority, members } = answer
-        else {
-            panic!("the join was answered {answer:?}");
-        };
-        let chain =
-            vec![CertificateDer::from(certificate), CertificateDer::from(authority.clone())];
-        let identity = NodeIdentity::new(key, chain).unwrap();
-        let host = name.clone();
-        let known = members;
-        let founder = false;
-        let member = MemberFile { node, cluster, name, authority, known, founder, host };
+        let (member, identity) = welcomed(answer, key, name).unwrap();
         Admitted { member, identity }
     }
 

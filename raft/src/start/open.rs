@@ -420,6 +420,19 @@ async fn ask_to_join(
     let bytes = answered.map_err(OpenError::Unreachable)?;
     let answer = decode::<JoinAnswer>(&bytes)
         .map_err(|text| OpenError::Later(format!("the answer cannot be read: {text}")))?;
+    let (member, identity) = welcomed(answer, key, &config.host)?;
+    identity.save(&config.data)?;
+    save_member(&config.data, &member)?;
+    std::fs::remove_file(&joining).map_err(StoreError::io(&joining))?;
+    Ok((member, identity))
+}
+
+/// Returns the member file and the identity that the answer to a join gives a machine.
+pub(crate) fn welcomed(
+    answer: JoinAnswer,
+    key: NodeKey,
+    host: &str,
+) -> Result<(MemberFile, NodeIdentity), OpenError> {
     let (node, name, cluster, certificate, authority, known) = match answer {
         JoinAnswer::Welcome { node, name, cluster, certificate, authority, members } => {
             (node, name, cluster, certificate, authority, members)
@@ -429,12 +442,8 @@ async fn ask_to_join(
     };
     let chain = vec![CertificateDer::from(certificate), CertificateDer::from(authority.clone())];
     let identity = NodeIdentity::new(key, chain)?;
-    identity.save(&config.data)?;
-    let host = config.host.clone();
-    let member = MemberFile { node, cluster, name, authority, known, founder: false, host };
-    save_member(&config.data, &member)?;
-    std::fs::remove_file(&joining).map_err(StoreError::io(&joining))?;
-    Ok((member, identity))
+    let host = host.to_owned();
+    Ok((MemberFile { node, cluster, name, authority, known, founder: false, host }, identity))
 }
 
 #[cfg(test)]

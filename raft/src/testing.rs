@@ -1,0 +1,76 @@
+//! Nodes on the in-memory network, for tests (feature `testing`).
+//!
+//! They have real stores and a real Raft, but no UDP socket, and do not renew their certificates.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_domain::command::Role;
+
+use crate::cluster::{Cluster, spawn_jobs};
+use crate::core::Core;
+use crate::identity::{NodeIdentity, NodeKey};
+use crate::messages::JoinRequest;
+use crate::server::Server;
+use crate::start::open::{Config, MemberFile, OpenError, Start, prepare, save_member, welcomed};
+use crate::start::{build_core, build_detours, open_folder, run_raft};
+use crate::transport::Transport as _;
+use crate::transport::detour::Detours;
+use crate::transport::memory::{MemoryNet, MemoryTransport};
+
+/// The lifetime of an invite that is used at once.
+const INVITE_TTL: Duration = Duration::from_secs(600);
+
+impl Cluster {
+    /// Creates a cluster of one on an in-memory network, or resumes if the folder is a member's.
+    ///
+    /// # Errors
+    /// See [`OpenError`].
+    pub async fn open_in_memory(net: &MemoryNet, config: Config) -> Result<Self, OpenError> {
+        let (member, identity) = prepare(&config, Start::Found).await?;
+        let (core, ..) = start_in_memory(net, &config, &member, &identity).await?;
+        Ok(Self { core, quic: None })
+    }
+
+    /// Invites and admits a machine, and makes its folder a member's. The in-memory network carries
+    /// no joins, so this replaces [`Start::Join`].
+    ///
+    /// # Errors
+    /// If the cluster does not admit the machine, or its folder cannot be written.
+    pub async fn admit_in_memory(&self, newcomer: &Config, role: Role) -> Result<(), OpenError> {
+        let invited = self.invite(role, INVITE_TTL).await;
+        let code = invited.map_err(|error| OpenError::Later(error.to_string()))?.code;
+        let key = NodeKey::generate()?;
+        let request = JoinRequest {
+            invite: code.id().to_owned(),
+            secret: code.secret().to_vec(),
+            public_key: key.public_key(),
+            proof: Vec::new(),
+            name: newcomer.name.clone(),
+            host: newcomer.host.clone(),
+            addresses: Vec::new(),
+        };
+        let answer = self.core.join_machine(request).await;
+        let (member, identity) = welcomed(answer, key, &newcomer.host)?;
+        identity.save(&newcomer.data)?;
+        save_member(&newcomer.data, &member)
+    }
+}
+
+/// Starts a member as [`Cluster::open`] does, and returns its parts.
+pub(crate) async fn start_in_memory(
+    net: &MemoryNet,
+    config: &Config,
+    member: &MemberFile,
+    identity: &NodeIdentity,
+) -> Result<(Arc<Core>, Detours, MemoryTransport), OpenError> {
+    let opened = open_folder(config, member).await?;
+    let (peers, key) = (opened.peers.clone(), identity.key().public_key());
+    let transport = net.attach_with_key(member.node, peers, config.jobs.clone(), key);
+    let detours = build_detours(config, identity, &opened, Arc::new(transport.clone()))?;
+    let core = build_core(config, identity, opened, Arc::new(detours.clone())).await?;
+    run_raft(&core, member).await?;
+    transport.serve(detours.serve(Arc::new(Server { core: core.clone() })));
+    spawn_jobs(&core, config, member, transport.local_address());
+    Ok((core, detours, transport))
+}
