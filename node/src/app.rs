@@ -28,7 +28,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use metrics_exporter_prometheus::PrometheusHandle;
 use nexus_contract::http::EndpointFile;
+use nexus_discovery::Discovery;
 use nexus_node_admin::daily_backups::Daily;
 use nexus_node_admin::lan::{self, Lan};
 use nexus_node_admin::peer_requests::Questions;
@@ -49,7 +51,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::{sleep, telemetry};
-use entry::EntryError;
+use entry::{Entered, EntryError};
 use port::PortError;
 pub(crate) use signals::{Signals, at_once};
 
@@ -110,6 +112,60 @@ impl StartError {
     }
 }
 
+/// A node that has its token and its HTTP ports, but no log yet.
+struct Bound {
+    listener: TcpListener,
+    bus: Option<BusPort>,
+    url: String,
+    token: String,
+    config: Config,
+    jobs: Jobs,
+    clock: Arc<dyn Clock>,
+    started_at: u64,
+}
+
+impl Bound {
+    /// Locks the folder and binds the ports. The lock is returned apart, because a join may replace
+    /// it.
+    async fn new(config: Config) -> Result<(Self, Lock), StartError> {
+        #[cfg(not(feature = "conformance"))]
+        let clock: Arc<dyn Clock> = Arc::new(nexus_rt::SystemClock);
+        #[cfg(feature = "conformance")]
+        let clock: Arc<dyn Clock> =
+            Arc::new(shifted_clock::ShiftedClock::new(config.folder.path()));
+        let jobs = Jobs::new();
+        let started_at = clock.wall_millis();
+        config.folder.make()?;
+        let lock = config.folder.lock(started_at)?;
+        let token = config.folder.token()?;
+        let (listener, bus) = (port::bind(config.http).await?, bind_bus(&config).await?);
+        let url = format!("http://{}", port::address(&listener, config.http)?);
+        Ok((Self { listener, bus, url, token, config, jobs, clock, started_at }, lock))
+    }
+
+    /// Builds the handlers on top of the opened log.
+    async fn assemble(
+        self,
+        Entered { cluster, lock }: Entered,
+        discovery: Discovery,
+        metrics: PrometheusHandle,
+        stop: CancellationToken,
+    ) -> Result<App, StartError> {
+        let Self { listener, bus, url, token, config, jobs, clock, started_at } = self;
+        let data = config.folder.path();
+        let name = node::first_name(&cluster, data).await.map_err(StartError::Read)?;
+        let lan = Arc::new(Lan::new(&config, cluster.clone(), discovery));
+        let name = lan.rename(name).await;
+        let context = Context::new(cluster, Arc::clone(&clock), jobs.clone(), &config);
+        let node = Node::new(context, &config, (name, lan), metrics, stop);
+        let questions = Questions::new(Programs::new(jobs.clone()), &node.agents);
+        node.cluster.answer_with(Arc::new(questions));
+        let shared = share(node, &config, (token.clone(), &url), &jobs);
+        let web = WebUi::open(Arc::clone(&shared), &token, config.http.port());
+        Ok(App { listener, bus, url, shared, web, config, lock, jobs, clock, started_at })
+    }
+}
+
 /// A node that is assembled but not serving yet.
 #[derive(Debug)]
 pub(crate) struct App {
@@ -135,39 +191,13 @@ impl App {
         out: &mut Out,
         stop: CancellationToken,
     ) -> Result<Self, StartError> {
-        #[cfg(not(feature = "conformance"))]
-        let clock: Arc<dyn Clock> = Arc::new(nexus_rt::SystemClock);
-        #[cfg(feature = "conformance")]
-        let clock: Arc<dyn Clock> =
-            Arc::new(shifted_clock::ShiftedClock::new(config.folder.path()));
-        let jobs = Jobs::new();
-        let started_at = clock.wall_millis();
-        config.folder.make()?;
-        let lock = config.folder.lock(started_at)?;
-        let token = config.folder.token()?;
-        let (listener, bus) = (port::bind(config.http).await?, bind_bus(&config).await?);
-        let url = format!("http://{}", port::address(&listener, config.http)?);
+        let (bound, lock) = Bound::new(config).await?;
         let metrics = telemetry::start_metrics().map_err(StartError::Metrics)?;
-        let discovery = lan::start_discovery(&config, &clock, &jobs);
-        let parts = entry::Parts {
-            config: &config,
-            discovery: &discovery,
-            clock: &clock,
-            jobs: &jobs,
-            stop: &stop,
-        };
-        let entry::Entered { cluster, lock } = entry::enter(&parts, lock, out).await?;
-        let data = config.folder.path();
-        let name = node::first_name(&cluster, data).await.map_err(StartError::Read)?;
-        let lan = Arc::new(Lan::new(&config, cluster.clone(), discovery));
-        let name = lan.rename(name).await;
-        let context = Context::new(cluster, Arc::clone(&clock), jobs.clone(), &config);
-        let node = Node::new(context, &config, (name, lan), metrics, stop);
-        let questions = Questions::new(Programs::new(jobs.clone()), &node.agents);
-        node.cluster.answer_with(Arc::new(questions));
-        let shared = share(node, &config, (token.clone(), &url), &jobs);
-        let web = WebUi::open(Arc::clone(&shared), &token, config.http.port());
-        Ok(Self { listener, bus, url, shared, web, config, lock, jobs, clock, started_at })
+        let Bound { config, clock, jobs, .. } = &bound;
+        let discovery = lan::start_discovery(config, clock, jobs);
+        let parts = entry::Parts { config, discovery: &discovery, clock, jobs, stop: &stop };
+        let entered = entry::enter(&parts, lock, out).await?;
+        bound.assemble(entered, discovery, metrics, stop).await
     }
 
     /// Starts serving, and writes the address to the data folder.
@@ -195,7 +225,6 @@ impl App {
             data: config.folder.path().to_owned(),
             keep: config.backups,
         };
-        jobs.spawn("sleep", sleep::follow(node.cluster.clone(), jobs.token()));
         jobs.spawn("wakes", follow_wakes(Arc::clone(&node), clock, jobs.token()));
         jobs.spawn("daily backups", daily.run(jobs.token()));
         jobs.spawn("metrics upkeep", upkeep(Arc::clone(&node), jobs.token()));
@@ -297,8 +326,10 @@ impl Running {
         format!("nexus ready http={} node={name} cluster={cluster}", self.url)
     }
 
-    /// Serves until a stop is requested, then stops gracefully.
+    /// Serves until a stop is requested, then stops gracefully. Meanwhile, follows the system's
+    /// signals and sleep notifications.
     pub(crate) async fn wait(self, signals: &mut Signals) -> Ended {
+        self.jobs.spawn("sleep", sleep::follow(self.node.cluster.clone(), self.jobs.token()));
         let mut fatal = self.node.cluster.fatal();
         let ended = tokio::select! {
             () = self.node.stop.cancelled() => {

@@ -298,27 +298,35 @@ pub(super) async fn enter(
     }
 }
 
+/// Returns the configuration of a node's log.
+pub(super) fn raft_config(
+    config: &Config,
+    clock: &Arc<dyn Clock>,
+    jobs: &Jobs,
+) -> nexus_raft::Config {
+    let bind = config.place.bind();
+    nexus_raft::Config {
+        data: config.folder.path().to_owned(),
+        name: config.name.clone(),
+        host: config.host.clone(),
+        bind,
+        // Port 0 cannot be advertised. The port that is picked reaches the log later.
+        advertise: match bind.port() {
+            0 => Vec::new(),
+            _ => advertised(config.place, bind, &config.advertise),
+        },
+        portable: config.portable,
+        keeps_votes: config.keeps_votes,
+        timing: config.timing,
+        software: VERSION.to_owned(),
+        clock: Arc::clone(clock),
+        jobs: jobs.clone(),
+    }
+}
+
 impl Parts<'_> {
     fn raft(&self) -> nexus_raft::Config {
-        let config = self.config;
-        let bind = config.place.bind();
-        nexus_raft::Config {
-            data: config.folder.path().to_owned(),
-            name: config.name.clone(),
-            host: config.host.clone(),
-            bind,
-            // Port 0 cannot be advertised. The port that is picked reaches the log later.
-            advertise: match bind.port() {
-                0 => Vec::new(),
-                _ => advertised(config.place, bind, &config.advertise),
-            },
-            portable: config.portable,
-            keeps_votes: config.keeps_votes,
-            timing: config.timing,
-            software: VERSION.to_owned(),
-            clock: Arc::clone(self.clock),
-            jobs: self.jobs.clone(),
-        }
+        raft_config(self.config, self.clock, self.jobs)
     }
 
     async fn open(&self, start: Start) -> Result<Cluster, EntryError> {
