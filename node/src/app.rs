@@ -19,6 +19,8 @@
 
 mod carried_messages;
 mod entry;
+#[cfg(feature = "testing")]
+pub(crate) mod in_memory;
 mod port;
 #[cfg(feature = "conformance")]
 mod shifted_clock;
@@ -37,7 +39,7 @@ use nexus_node_admin::peer_requests::Questions;
 use nexus_node_admin::upgrade::Programs;
 use nexus_node_cli::out::Out;
 use nexus_node_config::folder::Lock;
-use nexus_node_config::{Config, FolderError, SettingsError};
+use nexus_node_config::{Config, FolderError, SettingsError, VERSION};
 use nexus_node_core::Context;
 use nexus_node_http::compat::bus::BusPort;
 use nexus_node_http::node::{self, Node};
@@ -236,6 +238,28 @@ impl App {
         })?;
         lock.serves_at(&url)?;
         Ok(Running { url, node, config, lock, jobs, served })
+    }
+}
+
+/// Returns the configuration of a node's log.
+fn raft_config(config: &Config, clock: &Arc<dyn Clock>, jobs: &Jobs) -> nexus_raft::Config {
+    let bind = config.place.bind();
+    nexus_raft::Config {
+        data: config.folder.path().to_owned(),
+        name: config.name.clone(),
+        host: config.host.clone(),
+        bind,
+        // Port 0 cannot be advertised. The port that is picked reaches the log later.
+        advertise: match bind.port() {
+            0 => Vec::new(),
+            _ => lan::advertised(config.place, bind, &config.advertise),
+        },
+        portable: config.portable,
+        keeps_votes: config.keeps_votes,
+        timing: config.timing,
+        software: VERSION.to_owned(),
+        clock: Arc::clone(clock),
+        jobs: jobs.clone(),
     }
 }
 

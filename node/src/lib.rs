@@ -11,4 +11,6 @@ mod cli;
 mod sleep;
 mod telemetry;
 
+#[cfg(feature = "testing")]
+pub use app::in_memory::InMemoryNode;
 pub use cli::main;

@@ -12,10 +12,9 @@ use std::time::Duration;
 use nexus_discovery::{Discovery, Hint as Wanted};
 use nexus_domain::command::Room;
 use nexus_domain::{chat, cluster};
-use nexus_node_admin::lan::advertised;
 use nexus_node_cli::out::Out;
 use nexus_node_config::folder::{Lock, REFOUNDING};
-use nexus_node_config::{Config, FolderError, Place, Settings, SettingsError, VERSION};
+use nexus_node_config::{Config, FolderError, Place, Settings, SettingsError};
 use nexus_node_format::time::file_timestamp;
 use nexus_raft::identity::Fingerprint;
 use nexus_raft::transport::quic::{JoinError, StartError};
@@ -26,7 +25,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::carried_messages::take_along;
-use super::port;
+use super::{port, raft_config};
 
 /// The time to search for the inviting node before printing troubleshooting advice.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -295,32 +294,6 @@ pub(super) async fn enter(
         (Plan::Resume | Plan::Join | Plan::ResumeOrJoin, _) => {
             Ok(Entered { cluster: parts.open(Start::Resume).await?, lock })
         }
-    }
-}
-
-/// Returns the configuration of a node's log.
-pub(super) fn raft_config(
-    config: &Config,
-    clock: &Arc<dyn Clock>,
-    jobs: &Jobs,
-) -> nexus_raft::Config {
-    let bind = config.place.bind();
-    nexus_raft::Config {
-        data: config.folder.path().to_owned(),
-        name: config.name.clone(),
-        host: config.host.clone(),
-        bind,
-        // Port 0 cannot be advertised. The port that is picked reaches the log later.
-        advertise: match bind.port() {
-            0 => Vec::new(),
-            _ => advertised(config.place, bind, &config.advertise),
-        },
-        portable: config.portable,
-        keeps_votes: config.keeps_votes,
-        timing: config.timing,
-        software: VERSION.to_owned(),
-        clock: Arc::clone(clock),
-        jobs: jobs.clone(),
     }
 }
 
