@@ -7,6 +7,7 @@
 #![expect(clippy::indexing_slicing, reason = "JSON without the key gives null, and a test fails")]
 
 pub mod agent;
+pub mod api;
 pub mod browser;
 pub mod cables;
 pub mod call;

@@ -3,6 +3,7 @@
 //! A node has a data folder of its own and ports of its own. Whatever runs when its test ends is
 //! killed, by process id; when the test fails, its log is shown and its folder is kept.
 
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -11,6 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use crate::api::{self, Endpoint};
 use crate::call::{Http, Speaker};
 use crate::command::{self, Ended};
 use crate::wait;
@@ -62,7 +64,7 @@ impl Default for Setup {
 /// One node.
 #[derive(Debug)]
 pub struct Node {
-    name: String,
+    endpoint: Endpoint,
     setup: Setup,
     folder: Option<tempfile::TempDir>,
     home: PathBuf,
@@ -74,7 +76,6 @@ pub struct Node {
     cluster: Option<String>,
     /// Where it was before it moved away.
     before: Option<String>,
-    http: Http,
 }
 
 impl Node {
@@ -102,7 +103,7 @@ impl Node {
             std::fs::write(data.join("settings.json"), text).expect("settings can be written");
         }
         Self {
-            name: name.to_owned(),
+            endpoint: Endpoint::new(name, Http::default()),
             cluster: setup.cluster.clone(),
             setup,
             home: folder.path().to_owned(),
@@ -112,7 +113,6 @@ impl Node {
             starts: 0,
             ready_line: String::new(),
             before: None,
-            http: Http::default(),
         }
     }
 
@@ -151,24 +151,14 @@ impl Node {
         self.start(&arguments).await;
     }
 
-    /// Returns the node's name, as it asked for it.
-    pub fn name(&self) -> &str {
-        &self.name
-    }
-
     /// Asks for another name from the next start on.
     pub fn rename(&mut self, name: &str) {
-        name.clone_into(&mut self.name);
+        name.clone_into(&mut self.endpoint.name);
     }
 
     /// Returns the data folder.
     pub fn data(&self) -> &Path {
         &self.data
-    }
-
-    /// Returns how to ask the node by HTTP.
-    pub fn http(&self) -> &Http {
-        &self.http
     }
 
     /// Returns the ready line of the last start.
@@ -248,7 +238,7 @@ impl Node {
                 self.ready_line = line.to_owned();
                 let url = line.split(' ').find_map(|word| word.strip_prefix("http="));
                 let url = url.unwrap_or_else(|| panic!("no address in {line:?}"));
-                self.http = Http::at(url, &self.data, self.setup.namespace.is_none());
+                self.endpoint.http = Http::at(url, &self.data, self.setup.namespace.is_none());
                 return since.elapsed();
             }
             let child = self.child.as_mut().expect("the node was launched");
@@ -455,6 +445,14 @@ impl Node {
     }
 }
 
+impl Deref for Node {
+    type Target = Endpoint;
+
+    fn deref(&self) -> &Endpoint {
+        &self.endpoint
+    }
+}
+
 impl Drop for Node {
     fn drop(&mut self) {
         if let Some(mut child) = self.child.take() {
@@ -493,22 +491,8 @@ pub fn text(value: &Value) -> String {
 /// # Panics
 /// When they do not agree in time, with what each holds.
 pub async fn agree(nodes: &[&Node], limit: Duration) -> String {
-    wait::until("the same digests everywhere", limit, async || {
-        let mut all = Vec::new();
-        for node in nodes {
-            match node.http.get("/api/digest").await {
-                Ok(view) => all.push((node.name(), view["now"].clone())),
-                Err(error) => return Err(format!("{}: {error}", node.name())),
-            }
-        }
-        match all.as_slice() {
-            [(_, first), rest @ ..] if rest.iter().all(|(_, other)| other == first) => {
-                Ok(text(&first["content"]))
-            }
-            _ => Err(format!("{all:#?}")),
-        }
-    })
-    .await
+    let endpoints: Vec<&Endpoint> = nodes.iter().map(|node| &node.endpoint).collect();
+    api::agree(&endpoints, limit).await
 }
 
 /// Starts four nodes, so that every role is there: the first leads, the next two vote and follow,

@@ -4,6 +4,8 @@
 use std::time::Duration;
 
 use nexus_rt::Jobs;
+use nexus_tests::api::documents::{LONGEST, content, document, long_text, writes};
+use nexus_tests::api::{call, instance};
 use nexus_tests::call::{Failed, Speaker};
 use nexus_tests::process::{LIMIT, Node, agree, every_role, text, three_voters};
 use nexus_tests::wait;
@@ -13,48 +15,6 @@ use tokio::time::Instant;
 
 /// Bytes of a text that goes in one entry.
 const CHUNK: usize = 64 * 1024;
-/// Bytes of the longest text.
-const LONGEST: usize = 1024 * 1024;
-
-async fn call(node: &Node, by: &Speaker, tool: &str, args: Value) -> Value {
-    let answer = node.http().call_as(by, tool, args, None).await;
-    answer.unwrap_or_else(|failed| panic!("{tool} on {}: {failed}", node.name()))
-}
-
-fn instance(name: &str) -> Speaker {
-    Speaker::Instance(name.to_owned())
-}
-
-fn document(id: &str, content: &str) -> Value {
-    json!({"docId": id, "title": format!("About {id}"), "content": content})
-}
-
-async fn content(node: &Node, id: &str) -> String {
-    let found = call(node, &Speaker::Nobody, "get_global_doc", json!({"docId": id})).await;
-    text(&found["content"])
-}
-
-/// Makes a text of so many bytes, in which no two chunks are alike and characters of one to four
-/// bytes are cut by the borders of chunks.
-fn long_text(bytes: usize) -> String {
-    let mut made = String::new();
-    let mut number = 0_u32;
-    while made.len() + 32 < bytes {
-        made.push_str(&format!("{number} ü 討 👍\n"));
-        number += 1;
-    }
-    while made.len() < bytes {
-        made.push('x');
-    }
-    assert_eq!(made.len(), bytes);
-    made
-}
-
-async fn writes(node: &Node, action: &str) -> usize {
-    let args = json!({"action": action, "limit": 500});
-    let events = call(node, &Speaker::Nobody, "list_events", args).await;
-    events["events"].as_array().unwrap().len()
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn texts_of_every_length_come_back_as_they_were_from_every_role() {

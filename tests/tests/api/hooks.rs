@@ -1,24 +1,15 @@
 //! What hooks tell: which conversations there are, what they do, and which calls are theirs.
 
+use std::ops::Deref;
 use std::time::Duration;
 
+use nexus_tests::api::Endpoint;
+use nexus_tests::api::hooks::{claude, hook, shown, start, until, using};
 use nexus_tests::call::{Failed, Speaker};
 use nexus_tests::process::{LIMIT, Node, Setup, every_role, text, three_voters};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 use tokio::time::Instant;
-
-/// Tells a node an event of a conversation of Claude Code.
-async fn hook(node: &Node, session: &str, event: &str, more: Value) {
-    let mut input = json!({"hook_event_name": event, "session_id": session, "cwd": "/src/app"});
-    input.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
-    let answer = node.http().hook("claude", &input).await;
-    answer.unwrap_or_else(|failed| panic!("{input} on {}: {failed}", node.name()));
-}
-
-async fn start(node: &Node, session: &str) {
-    hook(node, session, "SessionStart", json!({"source": "startup"})).await;
-}
 
 /// Has a conversation call a tool as Claude Code does: the hook tells first.
 async fn call(node: &Node, session: &str, tool: &str, args: Value) -> Value {
@@ -27,44 +18,10 @@ async fn call(node: &Node, session: &str, tool: &str, args: Value) -> Value {
     answer.unwrap_or_else(|failed| panic!("{tool} {args} of {session}: {failed}"))
 }
 
-/// Binds a new use of a tool to a conversation; all of them have one MCP server's instance id.
-async fn using(node: &Node, session: &str) -> Speaker {
-    static NEXT: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(0);
-    let number = NEXT.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-    let tool_use = format!("toolu_{session}_{number}");
-    let told = json!({"tool_use_id": tool_use, "tool_name": "mcp__n2n-nexus__read"});
-    hook(node, session, "PreToolUse", told).await;
-    claude(&tool_use)
-}
-
-fn claude(tool_use: &str) -> Speaker {
-    Speaker::Claude { tool_use: tool_use.to_owned(), instance: "mcp-app".to_owned() }
-}
-
-/// Returns how people see a conversation on a node; null when it is not listed.
-async fn shown(node: &Node, session: &str) -> Value {
-    let path = "/api/peers?includeOffline=true";
-    let list = node.http().get(path).await.unwrap_or_else(|failed| panic!("peers: {failed}"));
-    let mut peers = list["peers"].as_array().unwrap().iter();
-    let id = format!("claude:{session}");
-    peers.find(|peer| peer["id"] == *id).cloned().unwrap_or(Value::Null)
-}
-
-/// Waits until a conversation is as wanted, on all of these nodes.
-async fn until(nodes: &[&Node], session: &str, field: &str, wanted: &str) {
-    for node in nodes {
-        wait::until(&format!("{session} with {field} {wanted}"), LIMIT, async || {
-            let shown = shown(node, session).await;
-            if shown[field] == wanted { Ok(()) } else { Err(shown) }
-        })
-        .await;
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn events_tell_every_node_what_a_conversation_does() {
     let nodes = every_role(["one", "two", "three", "four"]).await;
-    let all: Vec<&Node> = nodes.iter().collect();
+    let all: Vec<&Endpoint> = nodes.iter().map(Deref::deref).collect();
     for (at, node) in nodes.iter().enumerate() {
         let session = format!("s-{at}");
         start(node, &session).await;
@@ -303,7 +260,7 @@ async fn a_hook_is_answered_at_once_without_a_majority_too() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_conversation_is_at_home_where_its_last_event_came() {
     let nodes = three_voters(["one", "two", "three"]).await;
-    let all: Vec<&Node> = nodes.iter().collect();
+    let all: Vec<&Endpoint> = nodes.iter().map(Deref::deref).collect();
     call(&nodes[0], "a", "set_profile", json!({"name": "roamer"})).await;
     until(&all, "a", "node", "one").await;
     hook(&nodes[1], "a", "SessionStart", json!({"source": "resume"})).await;

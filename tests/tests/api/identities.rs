@@ -1,23 +1,12 @@
 //! Who a conversation is when its client does not say so plainly: it goes on in another session, in
 //! another process, or in a program without hooks.
 
+use nexus_tests::api::hooks::hook;
+use nexus_tests::api::{call, texts, wait_for_status};
 use nexus_tests::call::{As, Speaker};
 use nexus_tests::process::{LIMIT, Node, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
-
-/// Tells a node an event of a session of Claude Code.
-async fn hook(node: &Node, session: &str, event: &str, more: Value) -> Value {
-    let mut input = json!({"hook_event_name": event, "session_id": session, "cwd": "/src/app"});
-    input.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
-    let answer = node.http().hook("claude", &input).await;
-    answer.unwrap_or_else(|failed| panic!("{input} on {}: {failed}", node.name()))
-}
-
-async fn call(node: &Node, by: &Speaker, tool: &str, args: Value) -> Value {
-    let answer = node.http().call_as(by, tool, args.clone(), None).await;
-    answer.unwrap_or_else(|failed| panic!("{tool} {args} on {}: {failed}", node.name()))
-}
 
 /// Has a session call a tool as Claude Code does: the hook tells first whose call it is.
 async fn call_of(node: &Node, session: &str, number: u32, tool: &str, args: Value) -> Value {
@@ -25,18 +14,6 @@ async fn call_of(node: &Node, session: &str, number: u32, tool: &str, args: Valu
     let told = json!({"tool_use_id": tool_use, "tool_name": format!("mcp__n2n-nexus__{tool}")});
     hook(node, session, "PreToolUse", told).await;
     call(node, &Speaker::Claude { tool_use, instance: "mcp-app".into() }, tool, args).await
-}
-
-/// Waits until a conversation is listed as wanted.
-async fn until(node: &Node, id: &str, status: &str) {
-    wait::until(&format!("{id} {status}"), LIMIT, async || {
-        let path = "/api/peers?includeOffline=true";
-        let list = node.http().get(path).await.unwrap_or_default();
-        let peers = list["peers"].as_array().cloned().unwrap_or_default();
-        let is_so = |peer: &Value| peer["id"] == id && peer["status"] == status;
-        if peers.iter().any(is_so) { Ok(()) } else { Err(list) }
-    })
-    .await;
 }
 
 /// Waits until the cluster knows what came with state version 2, as it does soon after it began.
@@ -48,10 +25,6 @@ async fn is_upgraded(node: &Node) {
         if events.to_string().contains("cluster.upgrade") { Ok(()) } else { Err(events) }
     })
     .await;
-}
-
-fn texts(read: &Value) -> Vec<String> {
-    read["messages"].as_array().unwrap().iter().map(|one| text(&one["text"])).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -67,7 +40,7 @@ async fn what_is_sent_to_the_background_keeps_its_name_and_inbox() {
     assert!(told.contains("called builder (claude:front)"), "{told}");
     // The end of the session that it came from may be told later.
     hook(&node, "front", "SessionEnd", json!({"reason": "prompt_input_exit"})).await;
-    until(&node, "claude:front", "idle").await;
+    wait_for_status(&node, "claude:front", "idle").await;
     call(&node, &writer, "send", json!({"to": "builder", "text": "after"})).await;
     let read = call_of(&node, "back", 1, "read", json!({})).await;
     assert_eq!(texts(&read), ["before", "after"]);
@@ -97,9 +70,9 @@ async fn what_is_sent_after_a_resume_is_not_earlier() {
     call(&node, &process("first"), "set_profile", json!({"name": "reader"})).await;
     call(&node, &writer, "send", json!({"to": "reader", "text": "for the first"})).await;
     tell("SessionEnd", json!({})).await;
-    until(&node, "codex:reader", "offline").await;
+    wait_for_status(&node, "codex:reader", "offline").await;
     tell("SessionStart", json!({"source": "resume"})).await;
-    until(&node, "codex:reader", "idle").await;
+    wait_for_status(&node, "codex:reader", "idle").await;
     call(&node, &writer, "send", json!({"to": "codex:reader", "text": "for the second"})).await;
     let read = call(&node, &process("second"), "read", json!({})).await;
     let messages = read["messages"].as_array().unwrap().iter();

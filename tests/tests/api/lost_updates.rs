@@ -2,27 +2,15 @@
 //! unread messages, files of nearly the same name, words that went to the wrong room, stances that
 //! do not count, and the titles of tasks.
 
+use nexus_tests::api::{call, codex, instance};
 use nexus_tests::call::Speaker;
 use nexus_tests::process::{LIMIT, Node, text};
 use reqwest::{Method, Response};
 use serde_json::{Value, json};
 
-async fn call(node: &Node, by: &Speaker, tool: &str, args: Value) -> Value {
-    let answer = node.http().call_as(by, tool, args.clone(), None).await;
-    answer.unwrap_or_else(|failed| panic!("{tool} {args}: {failed}"))
-}
-
 async fn refused(node: &Node, by: &Speaker, tool: &str, args: Value) -> String {
     let failed = node.http().call_as(by, tool, args, None).await.unwrap_err();
     format!("{}: {failed}", failed.code())
-}
-
-fn codex(name: &str) -> Speaker {
-    Speaker::Codex(name.to_owned())
-}
-
-fn instance(name: &str) -> Speaker {
-    Speaker::Instance(name.to_owned())
 }
 
 fn project(id: &str, notes: &str) -> Value {

@@ -1,47 +1,11 @@
 //! Direct messages between running nodes: sent, read once, answered, and what became of them.
 
-use nexus_tests::call::{Failed, Http, Speaker};
+use nexus_tests::api::mail::{receipts, settle, state};
+use nexus_tests::api::{call, codex, refused, texts};
+use nexus_tests::call::{Failed, Speaker};
 use nexus_tests::process::{LIMIT, Node, every_role, text, three_voters};
 use nexus_tests::wait;
 use serde_json::{Value, json};
-
-fn codex(name: &str) -> Speaker {
-    Speaker::Codex(name.to_owned())
-}
-
-async fn call(node: &Node, by: &Speaker, tool: &str, args: Value) -> Value {
-    let answer = node.http().call_as(by, tool, args.clone(), None).await;
-    answer.unwrap_or_else(|failed| panic!("{tool} {args} on {}: {failed}", node.name()))
-}
-
-/// Makes a call that must be refused; returns the code and the text.
-async fn refused(node: &Node, by: &Speaker, tool: &str, args: Value) -> (String, String) {
-    match node.http().call_as(by, tool, args.clone(), None).await {
-        Err(Failed::Refused { body, .. }) => (text(&body["code"]), text(&body["error"])),
-        other => panic!("{tool} {args} on {}: {other:?}", node.name()),
-    }
-}
-
-/// Makes a conversation known on a node, under a name.
-async fn settle(node: &Node, by: &Speaker, name: &str) {
-    let set = call(node, by, "set_profile", json!({"name": name})).await;
-    assert_eq!((&set["profile"]["id"], &set["profile"]["name"]), (&json!(by.id()), &json!(name)));
-}
-
-async fn receipts(http: &Http, query: &str) -> Value {
-    let answer = http.get(&format!("/api/receipts?{query}")).await;
-    answer.unwrap_or_else(|failed| panic!("receipts {query}: {failed}"))
-}
-
-/// The state of one message, as its sender sees it on a node.
-async fn state(node: &Node, sender: &Speaker, message: &str) -> String {
-    let query = format!("of={}&message={message}", sender.id());
-    text(&receipts(node.http(), &query).await["receipts"][0]["state"])
-}
-
-fn texts(read: &Value) -> Vec<String> {
-    read["messages"].as_array().unwrap().iter().map(|one| text(&one["text"])).collect()
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_tool_of_mail_works_from_every_role() {

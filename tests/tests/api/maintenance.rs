@@ -1,17 +1,9 @@
 //! Maintenance of the global chat on running nodes: messages go for everybody, places stay.
 
+use nexus_tests::api::{call, instance};
 use nexus_tests::call::Speaker;
 use nexus_tests::process::{LIMIT, Node, agree, every_role, text};
 use serde_json::{Value, json};
-
-async fn call(node: &Node, by: &Speaker, tool: &str, args: Value) -> Value {
-    let answer = node.http().call_as(by, tool, args.clone(), None).await;
-    answer.unwrap_or_else(|failed| panic!("{tool} {args} on {}: {failed}", node.name()))
-}
-
-fn instance(name: &str) -> Speaker {
-    Speaker::Instance(name.to_owned())
-}
 
 async fn say(node: &Node, count: usize) {
     for _ in 0..count {

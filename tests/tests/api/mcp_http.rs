@@ -3,90 +3,13 @@
 use std::io::Write as _;
 use std::process::Stdio;
 
+use nexus_tests::api::mcp::{Client, WIRES, read, said};
 use nexus_tests::command;
 use nexus_tests::process::{LIMIT, Node, Setup, every_role, text, three_voters};
 use nexus_tests::wait;
 use reqwest::header::{HOST, ORIGIN};
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
-
-/// The two generations of the protocol.
-const WIRES: [&str; 2] = ["2025-11-25", "2026-07-28"];
-
-/// A client of one node; it keeps nothing but a request id.
-struct Client<'a> {
-    node: &'a Node,
-    wire: &'a str,
-    query: &'a str,
-}
-
-impl<'a> Client<'a> {
-    fn new(node: &'a Node, wire: &'a str) -> Self {
-        Self { node, wire, query: "" }
-    }
-
-    /// One that its user gave a name.
-    fn named(node: &'a Node, wire: &'a str) -> Self {
-        Self { node, wire, query: "?instance=roamer" }
-    }
-
-    fn is_stateless(&self) -> bool {
-        self.wire == "2026-07-28"
-    }
-
-    fn post(&self, body: impl Into<reqwest::Body>) -> reqwest::RequestBuilder {
-        let http = self.node.http();
-        http.client()
-            .post(format!("{}/mcp{}", http.url(), self.query))
-            .bearer_auth(http.token())
-            .header("content-type", "application/json")
-            .header("accept", "application/json, text/event-stream")
-            .header("mcp-protocol-version", self.wire)
-            .body(body)
-    }
-
-    fn request(&self, method: &str, mut params: Value) -> reqwest::RequestBuilder {
-        if self.is_stateless() {
-            let meta = json!({
-                "io.modelcontextprotocol/protocolVersion": self.wire,
-                "io.modelcontextprotocol/clientInfo": {"name": "raw", "version": "1"},
-                "io.modelcontextprotocol/clientCapabilities": {},
-            });
-            let given = params["_meta"].as_object().cloned().unwrap_or_default();
-            params["_meta"] = meta;
-            params["_meta"].as_object_mut().unwrap().extend(given);
-        }
-        let name = params["name"].as_str().or(params["uri"].as_str()).unwrap_or_default();
-        let name = name.to_owned();
-        let body = json!({"jsonrpc": "2.0", "id": 7, "method": method, "params": params});
-        let request = self.post(body.to_string());
-        if self.is_stateless() {
-            let request = request.header("mcp-method", method);
-            return if name.is_empty() { request } else { request.header("mcp-name", name) };
-        }
-        request
-    }
-
-    async fn ask(&self, method: &str, params: Value) -> Value {
-        let answer = read(self.request(method, params)).await.1;
-        assert_eq!(answer["id"], 7, "{answer}");
-        answer
-    }
-
-    async fn call(&self, tool: &str, arguments: Value, meta: Value) -> Value {
-        let params = json!({"name": tool, "arguments": arguments, "_meta": meta});
-        let answer = self.ask("tools/call", params).await;
-        assert!(answer["error"].is_null(), "{answer}");
-        answer["result"].clone()
-    }
-
-    /// Posts a message, and returns its id in the chat.
-    async fn say(&self, message: &str, meta: Value) -> u64 {
-        let result = self.call("send_message", json!({"message": message}), meta).await;
-        let id = result["structuredContent"]["messageId"].as_u64();
-        id.unwrap_or_else(|| panic!("{result}"))
-    }
-}
 
 /// Replaces a header of a request.
 fn instead(
@@ -97,20 +20,6 @@ fn instead(
     let mut headers = reqwest::header::HeaderMap::new();
     headers.insert(name, value.parse().unwrap());
     request.headers(headers)
-}
-
-async fn read(request: reqwest::RequestBuilder) -> (u16, Value) {
-    let response = request.send().await.unwrap();
-    let status = response.status().as_u16();
-    let body = response.text().await.unwrap();
-    if body.is_empty() {
-        return (status, Value::Null);
-    }
-    (status, serde_json::from_str(&body).unwrap_or_else(|error| panic!("{error}: {body}")))
-}
-
-fn said(result: &Value) -> &str {
-    result["content"][0]["text"].as_str().unwrap_or_else(|| panic!("{result}"))
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,31 +2,11 @@
 
 use std::time::Duration;
 
+use nexus_tests::api::{call, codex, instance, refused};
 use nexus_tests::call::{Failed, Speaker};
 use nexus_tests::process::{LIMIT, Node, every_role, text, three_voters};
 use nexus_tests::wait;
 use serde_json::{Value, json};
-
-fn codex(name: &str) -> Speaker {
-    Speaker::Codex(name.to_owned())
-}
-
-fn instance(name: &str) -> Speaker {
-    Speaker::Instance(name.to_owned())
-}
-
-async fn call(node: &Node, by: &Speaker, tool: &str, args: Value) -> Value {
-    let answer = node.http().call_as(by, tool, args.clone(), None).await;
-    answer.unwrap_or_else(|failed| panic!("{tool} {args} on {}: {failed}", node.name()))
-}
-
-/// Makes a call that must be refused; returns the code and the text.
-async fn refused(node: &Node, by: &Speaker, tool: &str, args: Value) -> (String, String) {
-    match node.http().call_as(by, tool, args.clone(), None).await {
-        Err(Failed::Refused { body, .. }) => (text(&body["code"]), text(&body["error"])),
-        other => panic!("{tool} {args} on {}: {other:?}", node.name()),
-    }
-}
 
 fn ids(list: &Value) -> Vec<String> {
     list["tasks"].as_array().unwrap().iter().map(|task| text(&task["id"])).collect()

@@ -1,9 +1,10 @@
 //! Long, empty and coloured answers of bus agents.
 
+use nexus_tests::api::bus::{good, person};
 use nexus_tests::process::text;
 use serde_json::json;
 
-use crate::bus::client::{alone, good, person};
+use super::alone;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn long_empty_and_coloured_answers_reach_the_asker_as_text() {

@@ -3,13 +3,14 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
+use nexus_tests::api::bus::{Agent, Bus, TOKEN, good, person};
 use nexus_tests::process::{LIMIT, Node, agree, start_voters, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
-use crate::bus::client::{Agent, Bus, TOKEN, alone, good, node, person};
+use super::{alone, bus_of, node};
 
 /// Polls, and waits until the answer lies unread in the socket.
 async fn poll_unread(bus: &Bus) -> TcpStream {
@@ -34,7 +35,7 @@ async fn an_answer_that_was_not_read_comes_again() {
     let _under_way = poll_unread(&bus).await;
     node.kill();
     node.start(&[]).await;
-    let bob = Bus::of(&node).await.connect("bob", "team").await;
+    let bob = bus_of(&node).await.connect("bob", "team").await;
     let (one, other) = tokio::join!(bob.poll(), bob.poll());
     assert_eq!([one, other].concat(), [letter]);
 }
@@ -105,7 +106,7 @@ async fn agents_talk_while_each_of_three_nodes_is_restarted_and_then_killed() {
     let mut nodes = start_voters(made).await;
     let (mut buses, mut agents) = (Vec::new(), Vec::new());
     for node in &nodes {
-        let bus = Bus::of(node).await;
+        let bus = bus_of(node).await;
         agents.push(bus.connect(node.name(), "team").await);
         buses.push(Some(bus));
     }
@@ -126,7 +127,7 @@ async fn agents_talk_while_each_of_three_nodes_is_restarted_and_then_killed() {
                 }
                 ring.goes_on((at + 1) % 3).await;
                 node.start(&[]).await;
-                let bus = Bus::of(node).await;
+                let bus = bus_of(node).await;
                 ring.buses.borrow_mut()[at] = Some(bus);
                 ring.goes_on(at).await;
             }

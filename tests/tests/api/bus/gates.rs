@@ -1,8 +1,9 @@
 //! Broadcasts pass the gates of their room.
 
+use nexus_tests::api::bus::{Agent, Answer, good, person_says};
 use serde_json::json;
 
-use crate::bus::client::{Agent, Answer, alone, good, person_says};
+use super::alone;
 
 fn held(status: u16, reason: &str) -> Answer {
     (status, json!({"held": true, "reason": reason}))

@@ -1,8 +1,9 @@
 //! The directory, channels, relays, and what is refused.
 
+use nexus_tests::api::bus::{Bus, TOKEN, answer, error, good, person};
 use serde_json::json;
 
-use crate::bus::client::{Bus, TOKEN, alone, answer, error, good, node, person};
+use super::{alone, bus_of, node};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn agents_are_conversations_whose_heartbeats_cost_nothing() {
@@ -150,7 +151,7 @@ async fn bad_input_is_refused() {
 async fn without_a_token_only_programs_of_this_machine_are_served() {
     let mut open = node("open", "127.0.0.1:0", None);
     open.start(&[]).await;
-    let bus = Bus::of(&open).await;
+    let bus = bus_of(&open).await;
     let request = || bus.http.get(format!("{}/poll?agentId=ann", bus.url));
     good(answer(request()).await);
     for (name, value) in

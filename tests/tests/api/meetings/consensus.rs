@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use nexus_rt::Backoff;
+use nexus_tests::api::meetings::{
+    draft, history, ids, join, of, say, shown, stance, start, unread,
+};
+use nexus_tests::api::{call, codex};
 use nexus_tests::call::{Http, Speaker};
 use nexus_tests::process::{LIMIT, Node, Setup, agree, text, three_voters};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 use tokio::time::Instant;
-
-use super::{codex, draft, history, join, of, say, shown, stance, start, unread};
 
 /// The steps of an agreement, as the issue has them: who does it, and what.
 const STEPS: [(usize, &str); 9] = [
@@ -158,7 +160,7 @@ async fn record(nodes: &[Node; 3], talk: &Talk) {
     assert_eq!(state, (&json!("closed"), &json!("consensus"), &json!(a.id())), "{shown}");
     assert_eq!((&shown["messageCount"], &shown["decisionCount"]), (&json!(4), &json!(1)));
     assert_eq!(shown["participants"], of(&[a, c]));
-    assert_eq!(json!(super::ids(&shown["members"])), everybody);
+    assert_eq!(json!(ids(&shown["members"])), everybody);
     let said = history(&nodes[0], meeting).await;
     for node in &nodes[1..] {
         assert_eq!(history(node, meeting).await, said, "on {}", node.name());
@@ -191,8 +193,8 @@ async fn three_members_on_three_nodes_agree_whoever_dies() {
     agree(&[&nodes[0], &nodes[1], &nodes[2]], LIMIT).await;
     // Whatever was sent again: as many meetings as were held.
     for node in &nodes {
-        let list = super::call(node, &Speaker::Nobody, "list_meetings", json!({})).await;
-        assert_eq!(super::ids(&list["meetings"]), meetings, "on {}", node.name());
+        let list = call(node, &Speaker::Nobody, "list_meetings", json!({})).await;
+        assert_eq!(ids(&list["meetings"]), meetings, "on {}", node.name());
         assert_eq!(list["activeMeetingId"], Value::Null);
     }
 }

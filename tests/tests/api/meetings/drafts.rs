@@ -1,10 +1,10 @@
 //! Drafts: who must agree to one, what is said of it, and when it is decided.
 
+use nexus_tests::api::meetings::{draft, history, join, of, say, shown, stance, start, unread};
+use nexus_tests::api::{call, codex, instance, refused};
 use nexus_tests::call::Speaker;
 use nexus_tests::process::{Node, text};
 use serde_json::{Value, json};
-
-use super::{call, codex, draft, history, instance, join, of, refused, say, shown, stance, start};
 
 /// A meeting with three members that must agree, and a node that serves it.
 struct Table {
@@ -153,7 +153,7 @@ async fn one_has_one_stance_and_an_objection_blocks() {
     // It is posted with its reason, and by whom; one's own doing is no news to oneself.
     let told = format!("{} (codex:b) objects to #{number}: too soon", name(b).await);
     assert_eq!(table.last().await, ["n2n-nexus".to_owned(), "UPDATE".to_owned(), told]);
-    assert_eq!(super::unread(node, b, meeting).await, ["one"]);
+    assert_eq!(unread(node, b, meeting).await, ["one"]);
     for by in [a, c] {
         assert_eq!(table.stance(by, number, "endorse").await["decided"], false);
     }

@@ -1,10 +1,10 @@
 //! The life of a meeting, and which one is meant when none is named.
 
+use nexus_tests::api::meetings::{events, history, say, shown, start, unread};
+use nexus_tests::api::{call, codex, instance, refused};
 use nexus_tests::call::Speaker;
 use nexus_tests::process::{Node, text};
 use serde_json::{Value, json};
-
-use super::{call, codex, events, history, instance, refused, say, shown, start};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_meeting_is_active_then_closed_then_archived_and_can_be_reopened() {
@@ -93,8 +93,8 @@ async fn what_ended_is_read_and_not_written() {
     }
     // Who never read there finds it all, whatever has become of the meeting.
     call(&node, &a, "end_meeting", json!({})).await;
-    assert_eq!(super::unread(&node, &b, &id).await, ["kept"]);
-    assert_eq!(super::unread(&node, &b, &id).await, [""; 0]);
+    assert_eq!(unread(&node, &b, &id).await, ["kept"]);
+    assert_eq!(unread(&node, &b, &id).await, [""; 0]);
 }
 
 /// Posts without naming a meeting; returns where it went, and the words.

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
+use nexus_tests::api::meetings::{history, ids, join, say, start, unread};
+use nexus_tests::api::{call, codex, instance, refused};
 use nexus_tests::call::Speaker;
 use nexus_tests::process::{LIMIT, Node, text, three_voters};
 use nexus_tests::wait;
 use serde_json::{Value, json};
-
-use super::{call, codex, history, ids, instance, join, refused, say, start, unread};
 
 /// Bytes of one answer, and room for what stands around its texts.
 const ANSWER: usize = 1024 * 1024 + 128 * 1024;

@@ -1,9 +1,9 @@
 //! Who takes part in a meeting, how, and from where on it reads.
 
+use nexus_tests::api::meetings::{events, history, ids, join, of, say, shown, start, unread};
+use nexus_tests::api::{call, codex, instance, refused};
 use nexus_tests::process::{Node, text};
 use serde_json::{Value, json};
-
-use super::{call, codex, events, ids, instance, join, of, refused, say, shown, start, unread};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn members_joined_and_participants_spoke() {
@@ -42,7 +42,7 @@ async fn members_joined_and_participants_spoke() {
     assert_eq!(three, &expected);
     // Everywhere a conversation is called as it is called now.
     call(&node, &guest, "set_profile", json!({"name": "gast"})).await;
-    let said = super::history(&node, &id).await;
+    let said = history(&node, &id).await;
     assert_eq!((&said[0]["senderName"], &said[1]["senderName"]), (&json!("gast"), &Value::Null));
     assert_eq!((&said[0]["from"], &said[1]["from"]), (&json!("codex:guest"), &json!("tool")));
 }

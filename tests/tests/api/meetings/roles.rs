@@ -1,10 +1,10 @@
 //! Every tool of meetings, on the leader, on followers and on a learner: the same results.
 
+use nexus_tests::api::meetings::shown;
+use nexus_tests::api::{call, codex, instance};
 use nexus_tests::call::Speaker;
 use nexus_tests::process::{LIMIT, Node, agree, every_role, text};
 use serde_json::{Value, json};
-
-use super::{call, codex, instance};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_tool_of_meetings_works_from_every_role() {
@@ -71,7 +71,7 @@ async fn life(node: &Node, all: &[Node]) -> Vec<Value> {
             // What one node answers with, another one shows at once.
             let number = result["messageId"].as_u64().unwrap();
             for other in all {
-                let meeting = super::shown(other, &id).await;
+                let meeting = shown(other, &id).await;
                 if meeting["proposal"]["messageId"] == number {
                     let approvals = result["approvals"].as_object().unwrap();
                     for (field, value) in approvals {
@@ -82,7 +82,7 @@ async fn life(node: &Node, all: &[Node]) -> Vec<Value> {
         }
         seen.push(result);
     }
-    seen.push(super::shown(node, &id).await);
+    seen.push(shown(node, &id).await);
     seen.iter().map(|result| plain(result, &id, node.name())).collect()
 }
 

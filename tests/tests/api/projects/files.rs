@@ -1,46 +1,11 @@
 //! Files of projects by HTTP: sent, fetched, replaced, deleted, and what is refused.
 
+use nexus_tests::api::projects::{bytes, call, fetch, get, make, manifest, put, request, sha256};
 use nexus_tests::call::Failed;
 use nexus_tests::process::{LIMIT, Node, every_role, three_voters, upgraded};
 use nexus_tests::wait;
-use reqwest::header::HeaderMap;
-use reqwest::{Method, RequestBuilder};
-use serde_json::{Value, json};
-use sha2::{Digest as _, Sha256};
-
-use super::{bytes, call, get, make, manifest};
-
-/// Begins a request about an asset; both parts of its path are written as given.
-pub(crate) fn request(node: &Node, method: Method, project: &str, name: &str) -> RequestBuilder {
-    let url = format!("{}/api/projects/{project}/assets/{name}", node.http().url());
-    node.http().client().request(method, url).bearer_auth(node.http().token()).timeout(LIMIT)
-}
-
-/// Sends a file as the node's own instance, under a request id if one is given.
-pub(crate) async fn put(
-    node: &Node,
-    (project, name): (&str, &str),
-    file: Vec<u8>,
-    request_id: Option<&str>,
-) -> Result<Value, Failed> {
-    let mut query = vec![("instanceId", format!("worker-{}", node.name()))];
-    query.extend(request_id.map(|id| ("requestId", id.to_owned())));
-    let query: Vec<String> = query.iter().map(|(name, value)| format!("{name}={value}")).collect();
-    let name = format!("{name}?{}", query.join("&"));
-    let request = request(node, Method::PUT, project, &name).header("content-type", "image/png");
-    node.http().send(request.body(file)).await
-}
-
-/// Fetches a file: its headers and its bytes.
-pub(crate) async fn fetch(node: &Node, project: &str, name: &str) -> (HeaderMap, Vec<u8>) {
-    let response = request(node, Method::GET, project, name).send().await.unwrap();
-    assert_eq!(response.status(), 200, "{project} {name} on {}", node.name());
-    (response.headers().clone(), response.bytes().await.unwrap().to_vec())
-}
-
-pub(crate) fn sha256(file: &[u8]) -> String {
-    data_encoding::HEXLOWER.encode(&Sha256::digest(file))
-}
+use reqwest::Method;
+use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_comes_back_byte_for_byte_from_every_node() {

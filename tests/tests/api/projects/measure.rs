@@ -9,15 +9,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use nexus_rt::Jobs;
+use nexus_tests::api::projects::{bytes, make, manifest, request, sha256};
 use nexus_tests::call::{As, Http};
 use nexus_tests::process::{LIMIT, Node, agree, three_voters};
 use reqwest::Method;
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::Instant;
-
-use super::files::{request, sha256};
-use super::{bytes, make, manifest};
 
 /// As long as an asset may be.
 const LENGTH: usize = 256 * 1024 * 1024;

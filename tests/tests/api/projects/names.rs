@@ -1,11 +1,9 @@
 //! File names that are stored under the same name never overwrite each other.
 
+use nexus_tests::api::projects::{call, fetch, make, manifest, put, refused, request};
 use nexus_tests::process::{Node, upgraded};
 use reqwest::Method;
 use serde_json::json;
-
-use super::files::{fetch, put, request};
-use super::{call, make, manifest, refused};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn names_that_collapse_into_one_are_refused_in_either_order() {

@@ -1,10 +1,8 @@
 //! The quota of all files: one for the cluster, set and seen on any node.
 
+use nexus_tests::api::projects::{bytes, make, manifest, put};
 use nexus_tests::process::three_voters;
 use serde_json::{Value, json};
-
-use super::files::put;
-use super::{bytes, make, manifest};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_quota_is_set_on_any_node_and_holds_on_every_one() {

@@ -1,11 +1,9 @@
 //! Downloads of a part of a file.
 
+use nexus_tests::api::projects::{bytes, fetch, make, manifest, put, request};
 use nexus_tests::process::{Node, text};
 use nexus_tests::web::Session;
 use reqwest::Method;
-
-use super::files::{fetch, put, request};
-use super::{bytes, make, manifest};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_download_can_be_resumed() {

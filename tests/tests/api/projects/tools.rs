@@ -1,12 +1,10 @@
 //! The tools, from every role.
 
+use nexus_tests::api::projects::{bytes, call, fetch, get, make, manifest, put, refused};
 use nexus_tests::call::{As, Failed};
 use nexus_tests::process::{LIMIT, Node, every_role, text, three_voters};
 use nexus_tests::wait;
 use serde_json::{Value, json};
-
-use super::files::{fetch, put};
-use super::{bytes, call, get, make, manifest, refused};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_tool_of_projects_works_from_every_role() {
@@ -184,15 +182,15 @@ async fn long_notes_are_one_change_however_often_they_are_sent() {
     let [one, two, _three] = three_voters(["one", "two", "three"]).await;
     // Characters lie across the borders of chunks, and all of it is as long as it may be.
     let docs = format!("x{}", "ü€".repeat((1024 * 1024 - 1) / 5));
-    let call = |docs: &str| json!({"manifest": manifest("web_shop"), "internalDocs": docs});
+    let arguments = |docs: &str| json!({"manifest": manifest("web_shop"), "internalDocs": docs});
     let who = As { instance: "writer", request: Some("r-1") };
     let sync = async |node: &Node, docs: &str| {
-        node.http().call("sync_project_assets", call(docs), who).await
+        node.http().call("sync_project_assets", arguments(docs), who).await
     };
     let first = sync(&two, &docs).await.unwrap();
     assert_eq!(get(&one, "web_shop").await["internalDocs"], docs.as_str());
     let newer = json!({"manifest": manifest("web_shop"), "internalDocs": "newer"});
-    super::call(&one, "sync_project_assets", newer).await;
+    call(&one, "sync_project_assets", newer).await;
     // The same call again has no effect, and the first answer; on other nodes too.
     for node in [&two, &one] {
         assert_eq!(sync(node, &docs).await.unwrap(), first);
@@ -203,7 +201,7 @@ async fn long_notes_are_one_change_however_often_they_are_sent() {
         assert_eq!(failed.code(), "conflict", "{failed}");
     }
     // Another manifest with the same notes is another call.
-    let mut args = call(&docs);
+    let mut args = arguments(&docs);
     args["manifest"]["name"] = "Other".into();
     let failed = two.http().call("sync_project_assets", args, who).await.unwrap_err();
     assert_eq!(failed.code(), "conflict", "{failed}");

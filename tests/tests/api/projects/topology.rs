@@ -1,9 +1,8 @@
 //! How projects stand to each other.
 
+use nexus_tests::api::projects::{call, make, manifest, relate};
 use nexus_tests::process::{Node, three_voters};
 use serde_json::{Value, json};
-
-use super::{call, make, manifest, relate};
 
 async fn focused(node: &Node, id: &str) -> Value {
     call(node, "get_global_topology", json!({"projectId": id})).await

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use nexus_rt::Jobs;
+use nexus_tests::api::projects::{bytes, call, fetch, get, make, manifest, put, request, sha256};
 use nexus_tests::process::{LIMIT, Node, agree, text, three_voters};
 use nexus_tests::wait;
 use reqwest::Method;
@@ -10,9 +11,6 @@ use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
-
-use super::files::{fetch, put, request, sha256};
-use super::{bytes, call, get, make, manifest};
 
 /// Long enough that it is on its way for a while.
 const LONG: usize = 24 * 1024 * 1024;

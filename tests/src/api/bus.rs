@@ -1,50 +1,50 @@
-//! A client that makes the requests of 0xAgent's transport, and the nodes that it calls.
+//! A client that makes the requests of 0xAgent's transport.
 
 use std::cell::Cell;
 
-use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, Node, Setup, text};
-use nexus_tests::wait;
 use serde_json::{Value, json};
 
-pub(crate) const TOKEN: &str = "open-sesame";
+use super::Endpoint;
+use crate::call::Speaker;
+use crate::process::{LIMIT, text};
+use crate::wait;
 
-/// A status and a body; 0 if no answer came.
-pub(crate) type Answer = (u16, Value);
+/// The token of the bus.
+pub const TOKEN: &str = "open-sesame";
 
-pub(crate) fn error(status: u16, text: &str) -> Answer {
+/// A status and a body. The status is 0 if no answer came.
+pub type Answer = (u16, Value);
+
+/// Returns an error response of the bus.
+pub fn error(status: u16, text: &str) -> Answer {
     (status, json!({"error": text}))
 }
 
+/// Returns the body of a response that must be a success.
 #[track_caller]
-pub(crate) fn good((status, body): Answer) -> Value {
+pub fn good((status, body): Answer) -> Value {
     assert_eq!(status, 200, "{body}");
     body
 }
 
-pub(crate) fn node(name: &str, address: &str, token: Option<&str>) -> Node {
-    let settings = json!({"timing": "wired", "rateLimit": 0, "bus": address, "busToken": token});
-    Node::with(name, Setup { settings, ..Setup::default() })
-}
-
-pub(crate) async fn alone() -> (Node, Bus) {
-    let mut node = node("one", "127.0.0.1:0", Some(TOKEN));
-    node.start(&[]).await;
-    let bus = Bus::of(&node).await;
-    (node, bus)
+/// Returns the settings of a node that serves the bus.
+pub fn settings(address: &str, token: Option<&str>) -> Value {
+    json!({"timing": "wired", "rateLimit": 0, "bus": address, "busToken": token})
 }
 
 /// Calls a tool as a person.
-pub(crate) async fn person(node: &Node, tool: &str, args: Value) -> Value {
+pub async fn person(node: &Endpoint, tool: &str, args: Value) -> Value {
     let pat = Speaker::Other("person:pat".to_owned());
     node.http().call_as(&pat, tool, args, None).await.unwrap()
 }
 
-pub(crate) async fn person_says(node: &Node, room: &str, text: &str) {
+/// Posts a message to a room as a person.
+pub async fn person_says(node: &Endpoint, room: &str, text: &str) {
     person(node, "send_message", json!({"meetingId": room, "message": text})).await;
 }
 
-pub(crate) async fn answer(request: reqwest::RequestBuilder) -> Answer {
+/// Sends a request, and returns the response.
+pub async fn answer(request: reqwest::RequestBuilder) -> Answer {
     let whole = async {
         let response = request.send().await?;
         Ok((response.status().as_u16(), response.json().await?))
@@ -52,34 +52,41 @@ pub(crate) async fn answer(request: reqwest::RequestBuilder) -> Answer {
     whole.await.unwrap_or_else(|error: reqwest::Error| (0, error.to_string().into()))
 }
 
-#[derive(Clone)]
-pub(crate) struct Bus {
-    pub(crate) url: String,
-    pub(crate) token: &'static str,
-    pub(crate) http: reqwest::Client,
+/// A client of one node's bus.
+#[derive(Debug, Clone)]
+pub struct Bus {
+    /// `http://ADDRESS:PORT`.
+    pub url: String,
+    /// The token that requests carry.
+    pub token: &'static str,
+    /// The HTTP client.
+    pub http: reqwest::Client,
 }
 
 impl Bus {
-    pub(crate) async fn of(node: &Node) -> Self {
+    /// Waits until the node's log names the address of its bus.
+    pub async fn of(node: &Endpoint, read_log: impl Fn() -> String) -> Self {
         let url = wait::until("the address of the bus", LIMIT, async || {
-            let log = node.log();
+            let log = read_log();
             let rest = log.split_once("the bus is served at ").and_then(|it| it.1.split_once('\n'));
             rest.map(|(url, _)| url.to_owned()).ok_or(log)
         });
         Self { url: url.await, token: TOKEN, http: node.http().client().clone() }
     }
 
-    pub(crate) async fn get(&self, path: &str) -> Answer {
+    /// Sends a GET request.
+    pub async fn get(&self, path: &str) -> Answer {
         answer(self.http.get(format!("{}{path}", self.url)).header("x-bus-token", self.token)).await
     }
 
-    pub(crate) async fn post(&self, path: &str, body: Value) -> Answer {
+    /// Sends a POST request.
+    pub async fn post(&self, path: &str, body: Value) -> Answer {
         let request = self.http.post(format!("{}{path}", self.url)).json(&body);
         answer(request.header("x-bus-token", self.token)).await
     }
 
     /// Starts an agent: its first heartbeat, and its greeting.
-    pub(crate) async fn connect(&self, id: &str, channel: &str) -> Agent {
+    pub async fn connect(&self, id: &str, channel: &str) -> Agent {
         let (id, channel) = (id.to_owned(), channel.to_owned());
         let agent = Agent { bus: self.clone(), id, channel, count: Cell::new(0) };
         agent.heartbeat().await;
@@ -88,29 +95,35 @@ impl Bus {
         agent
     }
 
-    pub(crate) async fn send(&self, envelope: &Value) -> Answer {
+    /// Relays or broadcasts an envelope.
+    pub async fn send(&self, envelope: &Value) -> Answer {
         let path = if envelope["to"] == "broadcast" { "/broadcast" } else { "/relay" };
         self.post(path, envelope.clone()).await
     }
 }
 
-pub(crate) struct Agent {
+/// An agent on the bus.
+#[derive(Debug)]
+pub struct Agent {
     bus: Bus,
-    pub(crate) id: String,
+    /// The agent's id.
+    pub id: String,
     channel: String,
-    /// How many envelopes it has made.
-    pub(crate) count: Cell<u32>,
+    /// The number of envelopes that the agent has made.
+    pub count: Cell<u32>,
 }
 
 impl Agent {
-    pub(crate) async fn heartbeat(&self) {
+    /// Registers the agent, and joins its channel.
+    pub async fn heartbeat(&self) {
         let own = json!({"agentId": self.id, "url": "http://127.0.0.1:0", "card": {"os": "linux"}});
         assert_eq!(good(self.bus.post("/register", own).await), json!({"ok": true}));
         let home = json!({"channel": self.channel, "agentId": self.id});
         good(self.bus.post("/channels/create", home).await);
     }
 
-    pub(crate) fn envelope(&self, kind: &str, to: &str, payload: Value) -> Value {
+    /// Returns a new envelope from this agent.
+    pub fn envelope(&self, kind: &str, to: &str, payload: Value) -> Value {
         let id =
             format!("{}-1700000000000-{:07}", self.id, self.count.replace(self.count.get() + 1));
         let mut envelope = json!({"id": id, "type": kind, "from": self.id, "to": to,
@@ -121,28 +134,32 @@ impl Agent {
         envelope
     }
 
-    pub(crate) fn line(&self, text: &str) -> Value {
+    /// Returns a chat message for the channel.
+    pub fn line(&self, text: &str) -> Value {
         self.envelope("event", "broadcast", json!({"kind": "chat", "text": text}))
     }
 
-    pub(crate) async fn say(&self, text: &str) -> Answer {
+    /// Broadcasts a chat message.
+    pub async fn say(&self, text: &str) -> Answer {
         self.bus.send(&self.line(text)).await
     }
 
-    pub(crate) async fn reply(&self, request: &Value, payload: Value) -> Answer {
+    /// Answers a request.
+    pub async fn reply(&self, request: &Value, payload: Value) -> Answer {
         assert_eq!(request["type"], "request", "{request}");
         let mut response = self.envelope("response", &text(&request["from"]), payload);
         response["correlationId"] = request["correlationId"].clone();
         self.bus.send(&response).await
     }
 
-    pub(crate) async fn poll(&self) -> Vec<Value> {
+    /// Returns the envelopes that wait for this agent.
+    pub async fn poll(&self) -> Vec<Value> {
         let answer = good(self.bus.get(&format!("/poll?agentId={}", self.id)).await);
         answer["messages"].as_array().unwrap().clone()
     }
 
     /// Polls until something comes, which has to be one envelope.
-    pub(crate) async fn next(&self) -> Value {
+    pub async fn next(&self) -> Value {
         let some = async || Some(self.poll().await).filter(|it| !it.is_empty()).ok_or("nothing");
         let mut all = wait::until("an envelope", LIMIT, some).await;
         assert_eq!(all.len(), 1, "{all:#?}");

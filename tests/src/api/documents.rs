@@ -1,0 +1,44 @@
+//! Calls for tests of documents.
+
+use serde_json::{Value, json};
+
+use super::{Endpoint, call};
+use crate::call::Speaker;
+use crate::process::text;
+
+/// The size of the longest text in bytes.
+pub const LONGEST: usize = 1024 * 1024;
+
+/// Returns the arguments that write a document.
+pub fn document(id: &str, content: &str) -> Value {
+    json!({"docId": id, "title": format!("About {id}"), "content": content})
+}
+
+/// Returns a document's text.
+pub async fn content(node: &Endpoint, id: &str) -> String {
+    let found = call(node, &Speaker::Nobody, "get_global_doc", json!({"docId": id})).await;
+    text(&found["content"])
+}
+
+/// Makes a text of so many bytes, in which no two chunks are alike and characters of one to four
+/// bytes are cut by the borders of chunks.
+pub fn long_text(bytes: usize) -> String {
+    let mut made = String::new();
+    let mut number = 0_u32;
+    while made.len() + 32 < bytes {
+        made.push_str(&format!("{number} ü 討 👍\n"));
+        number += 1;
+    }
+    while made.len() < bytes {
+        made.push('x');
+    }
+    assert_eq!(made.len(), bytes);
+    made
+}
+
+/// Counts the events of an action.
+pub async fn writes(node: &Endpoint, action: &str) -> usize {
+    let args = json!({"action": action, "limit": 500});
+    let events = call(node, &Speaker::Nobody, "list_events", args).await;
+    events["events"].as_array().unwrap().len()
+}
