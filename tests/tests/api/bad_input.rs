@@ -3,6 +3,7 @@
 #![expect(clippy::print_stderr, reason = "all of this file is a test")]
 
 mod agents;
+mod commands;
 mod disk;
 mod documents;
 mod hook;

@@ -5,6 +5,7 @@ mod delivery;
 mod gates;
 mod registry;
 mod team;
+mod token;
 
 use nexus_tests::api::bus::{self, Bus, TOKEN};
 use nexus_tests::process::{Node, Setup};

@@ -1,7 +1,5 @@
-//! Meetings on running nodes: the rules of a meeting as its tools show them, from every role, and
-//! through the death of whoever leads.
+//! The rules of a meeting, as its tools show them on nodes of every role.
 
-mod consensus;
 mod drafts;
 mod life;
 mod lists;

@@ -1,5 +1,6 @@
 //! Projects and their files on running nodes.
 
+mod concurrent_uploads;
 mod files;
 mod measure;
 mod names;

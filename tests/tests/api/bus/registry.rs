@@ -3,7 +3,7 @@
 use nexus_tests::api::bus::{Bus, TOKEN, answer, error, good, person};
 use serde_json::json;
 
-use super::{alone, bus_of, node};
+use super::alone;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn agents_are_conversations_whose_heartbeats_cost_nothing() {
@@ -145,28 +145,4 @@ async fn bad_input_is_refused() {
     assert_eq!(bus.send(&unasked).await, error(404, "Request not found"));
     assert_eq!(good(bus.get("/metrics").await)["broadcasts"], 0);
     assert!(!node.log().contains(TOKEN));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn without_a_token_only_programs_of_this_machine_are_served() {
-    let mut open = node("open", "127.0.0.1:0", None);
-    open.start(&[]).await;
-    let bus = bus_of(&open).await;
-    let request = || bus.http.get(format!("{}/poll?agentId=ann", bus.url));
-    good(answer(request()).await);
-    for (name, value) in
-        [("origin", "null"), ("sec-fetch-site", "cross-site"), ("host", "page.test")]
-    {
-        assert_eq!(answer(request().header(name, value)).await.0, 403, "{name}");
-    }
-    for (address, token, says) in [
-        ("0.0.0.0:0", None, "set busToken"),
-        ("127.0.0.1:0", Some("my secret"), "without spaces"),
-        (bus.url.trim_start_matches("http://"), None, "(bus of the settings)"),
-    ] {
-        let mut wrong = node("wrong", address, token);
-        wrong.launch(&[]);
-        let said = wrong.refused().await.stderr;
-        assert!(said.contains(says) && !said.contains("my secret"), "{said}");
-    }
 }

@@ -1,0 +1,50 @@
+//! Uploads that arrive at the same time, through different nodes.
+
+use nexus_tests::api::projects::{bytes, call, fetch, make, manifest, put, request};
+use nexus_tests::process::{Node, three_voters};
+use reqwest::Method;
+use serde_json::json;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_id_stores_once_wherever_it_is_sent() {
+    let [one, two, three] = three_voters(["one", "two", "three"]).await;
+    make(&one, &manifest("web_shop")).await;
+    let (file, other) = (bytes(500_000, 8), bytes(500_000, 9));
+    let send = async |node: &Node, name: &str, file: &[u8]| {
+        let name = format!("{name}?instanceId=sender&requestId=r-1");
+        let request = request(node, Method::PUT, "web_shop", &name);
+        node.http().send(request.body(file.to_vec())).await
+    };
+    // At once from two nodes: one upload, which both bring.
+    let (first, second) = tokio::join!(send(&one, "a", &file), send(&two, "a", &file));
+    let (first, second) = (first.unwrap(), second.unwrap());
+    assert_eq!(first, second);
+    put(&three, ("web_shop", "a"), other.clone(), None).await.unwrap();
+    for node in [&one, &two, &three] {
+        assert_eq!(send(node, "a", &file).await.unwrap(), first);
+    }
+    assert!(fetch(&two, "web_shop", "a").await.1 == other);
+    for (name, file) in [("a", &other), ("b", &file)] {
+        let failed = send(&three, name, file).await.unwrap_err();
+        assert_eq!(failed.code(), "conflict", "{failed}");
+    }
+    let events = call(&one, "list_events", json!({"action": "project.asset"})).await;
+    assert_eq!(events["count"], 2, "{events:#}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn more_than_two_files_at_once_wait_for_a_place() {
+    let [one, two, three] = three_voters(["one", "two", "three"]).await;
+    make(&one, &manifest("web_shop")).await;
+    let nodes = [&one, &two, &three, &two, &three];
+    let names = ["a", "b", "c", "d", "e"];
+    let file = bytes(2_000_000, 4);
+    let send = |at: usize| put(nodes[at], ("web_shop", names[at]), file.clone(), None);
+    let (a, b, c, d, e) = tokio::join!(send(0), send(1), send(2), send(3), send(4));
+    for stored in [a, b, c, d, e] {
+        assert_eq!(stored.unwrap()["size"], 2_000_000);
+    }
+    for name in names {
+        assert!(fetch(&one, "web_shop", name).await.1 == file, "{name}");
+    }
+}

@@ -1,0 +1,43 @@
+//! A conversation that continues in another session keeps its identity over a restart.
+
+use nexus_tests::api::hooks::hook;
+use nexus_tests::api::{call, texts, wait_for_status};
+use nexus_tests::call::Speaker;
+use nexus_tests::process::Node;
+use serde_json::{Value, json};
+
+/// Has a session call a tool as Claude Code does: the hook tells first whose call it is.
+async fn call_of(node: &Node, session: &str, number: u32, tool: &str, args: Value) -> Value {
+    let tool_use = format!("toolu_{session}_{number}");
+    let told = json!({"tool_use_id": tool_use, "tool_name": format!("mcp__n2n-nexus__{tool}")});
+    hook(node, session, "PreToolUse", told).await;
+    call(node, &Speaker::Claude { tool_use, instance: "mcp-app".into() }, tool, args).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_sent_to_the_background_keeps_its_name_and_inbox() {
+    let mut node = Node::found("sole").await;
+    let writer = Speaker::Codex("writer".to_owned());
+    hook(&node, "front", "SessionStart", json!({"source": "startup"})).await;
+    call_of(&node, "front", 1, "set_profile", json!({"name": "builder"})).await;
+    call(&node, &writer, "send", json!({"to": "builder", "text": "before"})).await;
+
+    let moved = json!({"source": "fork", "continued_session": "front"});
+    let told = hook(&node, "back", "SessionStart", moved).await.to_string();
+    assert!(told.contains("called builder (claude:front)"), "{told}");
+    // The end of the session that it came from may be told later.
+    hook(&node, "front", "SessionEnd", json!({"reason": "prompt_input_exit"})).await;
+    wait_for_status(&node, "claude:front", "idle").await;
+    call(&node, &writer, "send", json!({"to": "builder", "text": "after"})).await;
+    let read = call_of(&node, "back", 1, "read", json!({})).await;
+    assert_eq!(texts(&read), ["before", "after"]);
+
+    // The node remembers it, and the session that was left is nobody's double.
+    node.kill();
+    node.start(&[]).await;
+    let own = call_of(&node, "back", 2, "peers", json!({})).await["self"].clone();
+    assert_eq!((&own["name"], &own["id"]), (&json!("builder"), &json!("claude:front")), "{own}");
+    hook(&node, "front", "SessionStart", json!({"source": "resume"})).await;
+    let own = call_of(&node, "front", 2, "set_profile", json!({"note": "resumed"})).await;
+    assert_eq!(own["profile"]["id"], "claude:back", "{own}");
+}
