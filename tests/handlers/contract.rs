@@ -7,9 +7,11 @@ use nexus_contract::http::ToolList;
 use nexus_contract::testing::manifest;
 use nexus_contract::{CONTRACT_VERSION, catalog};
 use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, Node, agree, every_role, text};
+use nexus_tests::process::{LIMIT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
+
+use crate::node::{Node, agree, every_role};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_tool_gives_the_same_from_every_role() {

@@ -5,9 +5,11 @@ mod events;
 mod turns;
 
 use nexus_tests::api::delivery::{QUIET, Talker, stays_silent};
-use nexus_tests::process::{LIMIT, Node, text, three_voters};
+use nexus_tests::process::{LIMIT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
+
+use crate::node::{Node, three_voters};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_conversation_is_introduced_when_it_starts() {

@@ -1,12 +1,13 @@
-//! Documents and the strategy on running nodes: short and long texts, from everywhere, whatever
-//! happens on the way.
+//! Documents and the strategy: short and long texts, through nodes of every role.
 
 use nexus_tests::api::documents::{LONGEST, content, document, long_text, writes};
 use nexus_tests::api::{call, instance};
 use nexus_tests::call::{Failed, Speaker};
-use nexus_tests::process::{LIMIT, Node, agree, every_role, text, three_voters};
+use nexus_tests::process::{LIMIT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
+
+use crate::node::{Node, agree, every_role, three_voters};
 
 /// Bytes of a text that goes in one entry.
 const CHUNK: usize = 64 * 1024;
@@ -155,12 +156,12 @@ async fn a_long_text_under_one_request_id_is_written_once_from_wherever_it_is_re
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_majority_a_text_is_read_as_it_was_and_not_written() {
-    let [one, mut two, mut three] = three_voters(["one", "two", "three"]).await;
+    let [one, two, three] = three_voters(["one", "two", "three"]).await;
     let by = instance("writer");
     let written = long_text(2 * CHUNK);
     call(&one, &by, "sync_global_doc", document("a", &written)).await;
-    two.kill();
-    three.kill();
+    two.disconnect();
+    three.disconnect();
     let read = wait::until("a stale document", LIMIT, async || {
         let read = call(&one, &by, "get_global_doc", json!({"docId": "a"})).await;
         if read.get("stale").is_some() { Ok(read) } else { Err("it is not stale") }
@@ -174,12 +175,13 @@ async fn without_a_majority_a_text_is_read_as_it_was_and_not_written() {
     // Nobody gave an id, and the call can be repeated under the one that it was given.
     let id = text(&body["requestId"]);
     assert!(text(&body["error"]).contains(&format!("; use request id {id} again")), "{body}");
-    two.start(&[]).await;
+    one.reconnect_all();
     let answer = wait::until("the call, repeated with a majority", LIMIT, async || {
         one.http().call_as(&by, "sync_global_doc", document("a", &other), Some(&id)).await
     })
     .await;
     assert_eq!(answer, json!({"ok": true, "docId": "a"}));
+    agree(&[&one, &two], LIMIT).await;
     assert!(content(&two, "a").await == other);
     assert_eq!(writes(&two, "doc.sync").await, 2);
 }

@@ -5,9 +5,11 @@ use std::ops::Deref;
 use nexus_tests::api::Endpoint;
 use nexus_tests::api::hooks::{claude, hook, shown, start, until, using};
 use nexus_tests::call::{Failed, Speaker};
-use nexus_tests::process::{LIMIT, Node, Setup, every_role, text, three_voters};
+use nexus_tests::process::{LIMIT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
+
+use crate::node::{Node, every_role, three_voters};
 
 /// Has a conversation call a tool as Claude Code does: the hook tells first.
 async fn call(node: &Node, session: &str, tool: &str, args: Value) -> Value {
@@ -223,8 +225,7 @@ async fn a_conversation_is_at_home_where_its_last_event_came() {
 #[tokio::test(flavor = "multi_thread")]
 async fn hooks_have_a_budget_of_their_own() {
     let settings = json!({"timing": "wired", "rateLimit": 1, "rateBurst": 3});
-    let mut node = Node::with("strict", Setup { settings, ..Setup::default() });
-    node.start(&[]).await;
+    let node = Node::with_settings("strict", &settings).await;
     let event = json!({"hook_event_name": "Stop", "session_id": "a"});
     let mut refused = 0;
     for _ in 0..6 {

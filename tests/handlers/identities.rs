@@ -1,27 +1,15 @@
-//! Who a conversation is when its client does not say so plainly: it goes on in another session, in
-//! another process, or in a program without hooks.
+//! The identity of a conversation that continues in another process, or whose client has no hooks.
 
 use nexus_tests::api::{call, texts, wait_for_status};
-use nexus_tests::call::{As, Speaker};
-use nexus_tests::process::{LIMIT, Node, text};
-use nexus_tests::wait;
+use nexus_tests::call::Speaker;
+use nexus_tests::process::text;
 use serde_json::{Value, json};
 
-/// Waits until the cluster knows what came with state version 2, as it does soon after it began.
-async fn is_upgraded(node: &Node) {
-    wait::until("state version 2", LIMIT, async || {
-        let who = As { instance: "test", request: None };
-        let events = node.http().call("list_events", json!({}), who).await;
-        let events = events.unwrap_or_default();
-        if events.to_string().contains("cluster.upgrade") { Ok(()) } else { Err(events) }
-    })
-    .await;
-}
+use crate::node::Node;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_sent_after_a_resume_is_not_earlier() {
     let node = Node::found("sole").await;
-    is_upgraded(&node).await;
     let writer = Speaker::Codex("writer".to_owned());
     let process = |name: &str| Speaker::Process("reader".to_owned(), name.to_owned());
     let tell = async |event: &str, more: Value| {
@@ -46,7 +34,6 @@ async fn what_is_sent_after_a_resume_is_not_earlier() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_program_without_hooks_is_told_with_its_answers() {
     let node = Node::found("sole").await;
-    is_upgraded(&node).await;
     let writer = Speaker::Codex("writer".to_owned());
     let reader = Speaker::Other("opencode:ses_1".to_owned());
     let own = call(&node, &reader, "set_profile", json!({"name": "open"})).await;

@@ -4,9 +4,11 @@
 
 use nexus_tests::api::{call, codex, instance};
 use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, Node, text};
+use nexus_tests::process::{LIMIT, text};
 use reqwest::{Method, Response};
 use serde_json::{Value, json};
+
+use crate::node::Node;
 
 async fn refused(node: &Node, by: &Speaker, tool: &str, args: Value) -> String {
     let failed = node.http().call_as(by, tool, args, None).await.unwrap_err();

@@ -3,9 +3,11 @@
 use nexus_tests::api::mail::{receipts, settle, state};
 use nexus_tests::api::{call, codex, refused, texts};
 use nexus_tests::call::{Failed, Speaker};
-use nexus_tests::process::{LIMIT, Node, every_role, text, three_voters};
+use nexus_tests::process::{LIMIT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
+
+use crate::node::{Node, every_role, three_voters};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_tool_of_mail_works_from_every_role() {
@@ -188,13 +190,13 @@ async fn an_answer_that_the_user_cancelled_is_not_read() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_majority_mail_is_shown_and_stays_unread() {
-    let [one, mut two, mut three] = three_voters(["one", "two", "three"]).await;
+    let [one, two, three] = three_voters(["one", "two", "three"]).await;
     let (a, b) = (codex("a"), codex("b"));
     settle(&one, &a, "a").await;
     settle(&one, &b, "b").await;
     call(&one, &b, "send", json!({"to": "a", "text": "kept"})).await;
-    two.kill();
-    three.kill();
+    two.disconnect();
+    three.disconnect();
     let read = wait::until("stale mail", LIMIT, async || {
         let read = call(&one, &a, "read", json!({})).await;
         if read.get("stale").is_some() { Ok(read) } else { Err(read) }
@@ -202,7 +204,7 @@ async fn without_a_majority_mail_is_shown_and_stays_unread() {
     .await;
     assert_eq!((texts(&read).join(" "), &read["remaining"]), ("kept".into(), &json!(1)));
     assert_eq!((&read["cursorMoved"], &read["stale"]), (&json!(false), &json!(true)), "{read}");
-    two.start(&[]).await;
+    one.reconnect_all();
     let read = wait::until("mail with a majority", LIMIT, async || {
         match one.http().call_as(&a, "read", json!({}), Some("r-1")).await {
             Ok(read) if read.get("stale").is_none() => Ok(read),

@@ -2,8 +2,10 @@
 
 use nexus_tests::api::{call, instance};
 use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, Node, agree, every_role, text};
+use nexus_tests::process::{LIMIT, text};
 use serde_json::{Value, json};
+
+use crate::node::{Node, agree, every_role};
 
 async fn say(node: &Node, count: usize) {
     for _ in 0..count {

@@ -1,9 +1,12 @@
 //! `/mcp`: MCP over Streamable HTTP on every node, without sessions, on both wires.
 
+use nexus_tests::api::instance;
 use nexus_tests::api::mcp::{Client, WIRES, read, said};
-use nexus_tests::process::{Node, Setup, text, three_voters};
+use nexus_tests::process::text;
 use reqwest::header::{HOST, ORIGIN};
 use serde_json::{Value, json};
+
+use crate::node::{Node, three_voters};
 
 /// Replaces a header of a request.
 fn instead(
@@ -247,8 +250,7 @@ async fn a_call_with_an_id_has_one_effect() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_settings_choose_the_tools() {
     let settings = json!({"tools": "core", "rateLimit": 1, "rateBurst": 2});
-    let mut node = Node::with("short", Setup { settings, ..Setup::default() });
-    node.start(&[]).await;
+    let node = Node::with_settings("short", &settings).await;
     for wire in WIRES {
         let client = Client { node: &node, wire, query: &format!("?instance=in-{wire}") };
         let list = client.ask("tools/list", json!({})).await;
@@ -269,6 +271,6 @@ async fn the_settings_choose_the_tools() {
         let refused = refused.expect("one of 200 calls is too many");
         assert_eq!(said(&refused), "Rate limit exceeded: retry after 1s");
     }
-    let listed = node.nexus(&["call", "list_events", "{}"]).await;
-    assert_eq!(listed.code(), 0, "what a script calls by HTTP has every tool: {listed}");
+    let listed = node.http().call_as(&instance("script"), "list_events", json!({}), None).await;
+    assert!(listed.is_ok(), "what a script calls by HTTP has every tool: {listed:?}");
 }

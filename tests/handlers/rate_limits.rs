@@ -1,18 +1,14 @@
 //! How often a caller may call: by HTTP with a status and a time to wait, over MCP in words.
 
 use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, Node, Setup};
+use nexus_tests::process::LIMIT;
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
+use crate::node::Node;
+
 /// More calls than any of these tests may make before it is refused.
 const CALLS_MAX: usize = 300;
-
-async fn started(settings: Value) -> Node {
-    let mut node = Node::with("limited", Setup { settings, ..Setup::default() });
-    node.start(&[]).await;
-    node
-}
 
 /// Calls once; returns the status, how long to wait by the header, and the body.
 async fn call(node: &Node, speaker: &Speaker) -> (u16, Option<String>, Value) {
@@ -27,7 +23,7 @@ async fn call(node: &Node, speaker: &Speaker) -> (u16, Option<String>, Value) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_caller_is_refused_for_itself_and_told_how_long() {
-    let node = started(json!({"rateLimit": 1, "rateBurst": 3})).await;
+    let node = Node::with_settings("limited", &json!({"rateLimit": 1, "rateBurst": 3})).await;
     let speakers = [
         Speaker::Instance("a".to_owned()),
         Speaker::Codex("a".to_owned()),
@@ -63,7 +59,7 @@ async fn each_caller_is_refused_for_itself_and_told_how_long() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rate_of_zero_refuses_nobody() {
-    let node = started(json!({"rateLimit": 0, "rateBurst": 1})).await;
+    let node = Node::with_settings("limited", &json!({"rateLimit": 0, "rateBurst": 1})).await;
     for _ in 0..CALLS_MAX {
         assert_eq!(call(&node, &Speaker::Nobody).await.0, 200);
     }

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use nexus_tests::api::{call, codex, instance, refused};
 use nexus_tests::call::{Failed, Speaker};
-use nexus_tests::process::{LIMIT, Node, every_role, text, three_voters};
+use nexus_tests::process::{LIMIT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
+
+use crate::node::{Node, every_role, three_voters};
 
 fn ids(list: &Value) -> Vec<String> {
     list["tasks"].as_array().unwrap().iter().map(|task| text(&task["id"])).collect()
@@ -244,11 +246,11 @@ async fn the_same_target_is_told_and_the_same_call_makes_one_task() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_majority_tasks_are_read_as_they_were_and_not_changed() {
-    let [one, mut two, mut three] = three_voters(["one", "two", "three"]).await;
+    let [one, two, three] = three_voters(["one", "two", "three"]).await;
     let by = instance("worker");
     call(&one, &by, "create_task", json!({})).await;
-    two.kill();
-    three.kill();
+    two.disconnect();
+    three.disconnect();
     let list = wait::until("a stale list", LIMIT, async || {
         let list = call(&one, &by, "list_tasks", json!({})).await;
         if list.get("stale").is_some() { Ok(list) } else { Err(list) }

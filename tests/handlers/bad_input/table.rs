@@ -4,8 +4,8 @@
 //!
 //! A family of tools is a file beside this one, such as `tasks.rs`, with
 //!
-//! 1. `TOOLS`: the names of its tools. `main.rs` has a test that every served tool is in the list
-//!    of some family; add the new list there;
+//! 1. `TOOLS`: the names of its tools. `bad_input.rs` has a test that every served tool is in the
+//!    list of some family; add the new list there;
 //! 2. one test, which starts a [`Stage`], makes the things that its rows need (a finished task, an
 //!    ended meeting) by [`Stage::call`], and gives [`Stage::hold`] a [`Table`] for each tool.
 //!
@@ -40,11 +40,14 @@ use std::collections::BTreeSet;
 
 use nexus_contract::testing::{self, InvalidCall};
 use nexus_contract::{ErrorCode, ToolSpec, catalog, limits};
+use nexus_tests::api::call;
 use nexus_tests::call::{Failed, Speaker};
-use nexus_tests::process::{LIMIT, Node, agree, every_role};
+use nexus_tests::process::LIMIT;
 use serde_json::{Value, json};
 
 use super::kinds;
+use crate::log;
+use crate::node::{Node, agree, every_role};
 
 /// Words that a text for people and models never has: they are of our language, or our machine's.
 const FOREIGN: [&str; 9] =
@@ -241,10 +244,10 @@ impl Stage {
                 self.content.as_str(),
                 "{tool} with {what} changed something on {}: {}",
                 node.name(),
-                node.nexus(&["call", "list_events"]).await
+                call(node, &Speaker::Nobody, "list_events", json!({})).await
             );
-            assert!(!node.log().contains("panicked"), "{tool}, {what}: {}", node.log());
         }
+        assert!(!log::text().contains("panicked"), "{tool}, {what}");
     }
 }
 

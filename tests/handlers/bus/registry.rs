@@ -4,6 +4,7 @@ use nexus_tests::api::bus::{Bus, TOKEN, answer, error, good, person};
 use serde_json::json;
 
 use super::alone;
+use crate::log;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn agents_are_conversations_whose_heartbeats_cost_nothing() {
@@ -104,7 +105,7 @@ async fn envelopes_arrive_as_they_were_sent_once_and_within_their_channel() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bad_input_is_refused() {
-    let (node, bus) = alone().await;
+    let (_node, bus) = alone().await;
     let ann = bus.connect("ann", "team").await;
     let stranger = Bus { token: "open-sesami", ..bus.clone() };
     for path in ["/poll?agentId=ann", "/metrics", "/nowhere"] {
@@ -144,5 +145,5 @@ async fn bad_input_is_refused() {
     let unasked = ann.envelope("response", "web-gateway", json!({"action": "submit"}));
     assert_eq!(bus.send(&unasked).await, error(404, "Request not found"));
     assert_eq!(good(bus.get("/metrics").await)["broadcasts"], 0);
-    assert!(!node.log().contains(TOKEN));
+    assert!(!log::text().contains(TOKEN));
 }

@@ -1,10 +1,10 @@
 //! Agents among people and conversations: talk, tasks, promises, votes and reminders.
 
 use nexus_tests::api::bus::{good, person, person_says};
-use nexus_tests::process::Node;
 use serde_json::{Value, json};
 
 use super::alone;
+use crate::node::Node;
 
 async fn last_line(node: &Node) -> Value {
     let args = json!({"meetingId": "team", "latest": true, "count": 1});

@@ -1,10 +1,11 @@
 //! What each event of a client brings: who is there, and what is new, each thing once.
 
-use nexus_tests::process::{LIMIT, Node, text};
+use nexus_tests::process::{LIMIT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
 use super::{Talker, stays_silent};
+use crate::node::Node;
 
 /// What a hook of the start says.
 async fn started(talker: &Talker<'_>, source: &str) -> String {

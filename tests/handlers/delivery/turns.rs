@@ -1,17 +1,16 @@
 //! Turns: the limit on those that nexus starts by itself, and the notice when one ends.
 
-use nexus_tests::process::{LIMIT, Node, Setup, text};
+use nexus_tests::process::{LIMIT, text};
 use nexus_tests::wait;
 use serde_json::json;
 
 use super::{Talker, stays_silent};
+use crate::node::Node;
 
 /// Starts a node that may begin so many turns.
 async fn limited(turns: u32) -> Node {
     let settings = json!({"timing": "wired", "rateLimit": 0, "maxAutoTurns": turns});
-    let mut node = Node::with("desk", Setup { settings, ..Setup::default() });
-    node.start(&[]).await;
-    node
+    Node::with_settings("desk", &settings).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

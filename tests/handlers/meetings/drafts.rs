@@ -3,8 +3,10 @@
 use nexus_tests::api::meetings::{draft, history, join, of, say, shown, stance, start, unread};
 use nexus_tests::api::{call, codex, instance, refused};
 use nexus_tests::call::Speaker;
-use nexus_tests::process::{Node, text};
+use nexus_tests::process::text;
 use serde_json::{Value, json};
+
+use crate::node::Node;
 
 /// A meeting with three members that must agree, and a node that serves it.
 struct Table {

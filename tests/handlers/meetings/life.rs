@@ -3,8 +3,10 @@
 use nexus_tests::api::meetings::{events, history, say, shown, start, unread};
 use nexus_tests::api::{call, codex, instance, refused};
 use nexus_tests::call::Speaker;
-use nexus_tests::process::{Node, text};
+use nexus_tests::process::text;
 use serde_json::{Value, json};
+
+use crate::node::Node;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_meeting_is_active_then_closed_then_archived_and_can_be_reopened() {

@@ -6,9 +6,11 @@ use std::time::Duration;
 use nexus_tests::api::meetings::{history, ids, join, say, start, unread};
 use nexus_tests::api::{call, codex, instance, refused};
 use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, Node, text, three_voters};
+use nexus_tests::process::{LIMIT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
+
+use crate::node::{Node, three_voters};
 
 /// Bytes of one answer, and room for what stands around its texts.
 const ANSWER: usize = 1024 * 1024 + 128 * 1024;
@@ -118,7 +120,7 @@ async fn what_is_read_of_a_room_is_bounded_in_bytes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_majority_a_meeting_is_read_as_it_was_and_not_changed() {
-    let [one, mut two, mut three] = three_voters(["one", "two", "three"]).await;
+    let [one, two, three] = three_voters(["one", "two", "three"]).await;
     let (a, b, c) = (codex("a"), codex("b"), codex("c"));
     let id = start(&one, &a, "plan").await;
     join(&one, &b, &id).await;
@@ -126,8 +128,8 @@ async fn without_a_majority_a_meeting_is_read_as_it_was_and_not_changed() {
     assert_eq!(unread(&one, &b, &id).await, ["first"]);
     say(&one, &a, &id, "second").await;
     call(&one, &c, "set_profile", json!({"note": "here"})).await;
-    two.kill();
-    three.kill();
+    two.disconnect();
+    three.disconnect();
     let page = wait::until("a stale list", LIMIT, async || {
         let page = list(&one, json!({})).await;
         if page.get("stale").is_some() { Ok(page) } else { Err(page) }
@@ -167,7 +169,6 @@ async fn without_a_majority_a_meeting_is_read_as_it_was_and_not_changed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn global_true_posts_to_the_global_chat_during_a_meeting() {
     let node = Node::found("desk").await;
-    nexus_tests::process::upgraded(&node).await;
     let by = Speaker::Codex("a".to_owned());
     call(&node, &by, "start_meeting", json!({"topic": "Release"})).await;
     let sent = call(&node, &by, "send_message", json!({"message": "x", "global": true})).await;

@@ -2,8 +2,10 @@
 
 use nexus_tests::api::meetings::{events, history, ids, join, of, say, shown, start, unread};
 use nexus_tests::api::{call, codex, instance, refused};
-use nexus_tests::process::{Node, text};
+use nexus_tests::process::text;
 use serde_json::{Value, json};
+
+use crate::node::Node;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn members_joined_and_participants_spoke() {

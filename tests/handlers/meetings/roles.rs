@@ -3,8 +3,10 @@
 use nexus_tests::api::meetings::shown;
 use nexus_tests::api::{call, codex, instance};
 use nexus_tests::call::Speaker;
-use nexus_tests::process::{LIMIT, Node, agree, every_role, text};
+use nexus_tests::process::{LIMIT, text};
 use serde_json::{Value, json};
+
+use crate::node::{Node, agree, every_role};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_tool_of_meetings_works_from_every_role() {

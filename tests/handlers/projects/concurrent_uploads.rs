@@ -1,9 +1,10 @@
 //! Uploads that arrive at the same time, through different nodes.
 
 use nexus_tests::api::projects::{bytes, call, fetch, make, manifest, put, request};
-use nexus_tests::process::{Node, three_voters};
 use reqwest::Method;
 use serde_json::json;
+
+use crate::node::{Node, three_voters};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_request_id_stores_once_wherever_it_is_sent() {

@@ -2,10 +2,11 @@
 
 use nexus_tests::api::projects::{bytes, call, fetch, get, make, manifest, put, request, sha256};
 use nexus_tests::call::Failed;
-use nexus_tests::process::{LIMIT, Node, every_role, three_voters, upgraded};
-use nexus_tests::wait;
 use reqwest::Method;
 use serde_json::json;
+
+use crate::log;
+use crate::node::{Node, every_role, three_voters};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_comes_back_byte_for_byte_from_every_node() {
@@ -152,17 +153,11 @@ fn cases() -> Vec<Case> {
 async fn bad_requests_are_refused_in_words_and_change_nothing() {
     let node = Node::found("one").await;
     make(&node, &manifest("web_shop")).await;
-    // Whoever is refused is registered by then, and so is what a new cluster writes down.
+    // Whoever is refused is registered by then.
     for by in ["kept?instanceId=me", "kept"] {
         let kept = request(&node, Method::PUT, "web_shop", by).body(vec![1]);
         node.http().send(kept).await.unwrap();
     }
-    upgraded(&node).await;
-    wait::until("what the first voter notes", LIMIT, async || {
-        let events = call(&node, "list_events", json!({"action": "node.promote"})).await;
-        if events["count"] == 1 { Ok(()) } else { Err(events) }
-    })
-    .await;
     let before = node.content().await;
     for (method, project, name, status, code, words) in cases() {
         let what = format!("{method} {project} {name}");
@@ -178,7 +173,7 @@ async fn bad_requests_are_refused_in_words_and_change_nothing() {
     let too_long = too_long(&node).await;
     assert!(too_long.starts_with("HTTP/1.1 413 ") && too_long.contains("268435456"), "{too_long}");
     assert_eq!(node.content().await, before);
-    assert!(!node.log().contains("panicked"), "{}", node.log());
+    assert!(!log::text().contains("panicked"));
 }
 
 /// Announces a file that is too long, sends nothing of it, and returns the answer.

@@ -1,14 +1,14 @@
 //! File names that are stored under the same name never overwrite each other.
 
 use nexus_tests::api::projects::{call, fetch, make, manifest, put, refused, request};
-use nexus_tests::process::{Node, upgraded};
 use reqwest::Method;
 use serde_json::json;
+
+use crate::node::Node;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn names_that_collapse_into_one_are_refused_in_either_order() {
     let node = Node::found("desk").await;
-    upgraded(&node).await;
     make(&node, &manifest("web_shop")).await;
     let file =
         |name: &str| json!({"projectId": "web_shop", "fileName": name, "base64Content": "MQ=="});

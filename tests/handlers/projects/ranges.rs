@@ -1,9 +1,13 @@
 //! Downloads of a part of a file.
 
+use nexus_contract::browsers::PATH_BROWSERS;
 use nexus_tests::api::projects::{bytes, fetch, make, manifest, put, request};
-use nexus_tests::process::{Node, text};
+use nexus_tests::process::text;
 use nexus_tests::web::Session;
 use reqwest::Method;
+use serde_json::json;
+
+use crate::node::Node;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_download_can_be_resumed() {
@@ -40,7 +44,8 @@ async fn a_download_can_be_resumed() {
         assert!(answer.status() == 200 && answer.bytes().await.unwrap() == file, "{range}");
     }
 
-    let link = text(&node.nexus(&["open", "--json"]).await.json()["url"]);
+    let opened = node.http().post(PATH_BROWSERS, &json!({"person": "person:anna"})).await;
+    let link = text(&opened.unwrap()["url"]);
     let download = Session::sign_in(&link).await.request(Method::GET, "/projects/web_shop/files/a");
     let answer = download.header("range", "bytes=2-3").send().await.unwrap();
     assert!(answer.status() == 206 && answer.bytes().await.unwrap() == file[2..=3]);

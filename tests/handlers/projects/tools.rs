@@ -2,9 +2,11 @@
 
 use nexus_tests::api::projects::{bytes, call, fetch, get, make, manifest, put, refused};
 use nexus_tests::call::{As, Failed};
-use nexus_tests::process::{LIMIT, Node, every_role, text, three_voters};
+use nexus_tests::process::{LIMIT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
+
+use crate::node::{Node, agree, every_role, three_voters};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_tool_of_projects_works_from_every_role() {
@@ -215,8 +217,8 @@ async fn without_a_majority_projects_are_shown_as_stale_and_not_changed() {
     let file = bytes(100_000, 13);
     put(&two, ("web_shop", "a"), file.clone(), None).await.unwrap();
     fetch(&one, "web_shop", "a").await;
-    two.freeze();
-    three.freeze();
+    two.disconnect();
+    three.disconnect();
     for (tool, args) in [
         ("get_project", json!({"projectId": "web_shop"})),
         ("search_projects", json!({"query": "shop"})),
@@ -238,8 +240,7 @@ async fn without_a_majority_projects_are_shown_as_stale_and_not_changed() {
     let who = As { instance: "writer", request: Some("r-2") };
     let failed = one.http().call("sync_project_assets", long.clone(), who).await.unwrap_err();
     assert!(matches!(failed.code(), "no_quorum" | "unknown_outcome"), "{failed}");
-    two.thaw();
-    three.thaw();
+    one.reconnect_all();
     wait::until("the same call, done", LIMIT, async || {
         match one.http().call("sync_project_assets", long.clone(), who).await {
             Ok(done) => Ok(done),
@@ -248,6 +249,7 @@ async fn without_a_majority_projects_are_shown_as_stale_and_not_changed() {
         }
     })
     .await;
+    agree(&[&one, &two], LIMIT).await;
     assert_eq!(get(&two, "web_shop").await["internalDocs"], long["internalDocs"]);
 }
 

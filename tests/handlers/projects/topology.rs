@@ -1,8 +1,9 @@
 //! How projects stand to each other.
 
 use nexus_tests::api::projects::{call, make, manifest, relate};
-use nexus_tests::process::{Node, three_voters};
 use serde_json::{Value, json};
+
+use crate::node::{Node, three_voters};
 
 async fn focused(node: &Node, id: &str) -> Value {
     call(node, "get_global_topology", json!({"projectId": id})).await

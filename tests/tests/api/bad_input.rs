@@ -1,55 +1,16 @@
-//! Bad input of every kind against real nodes: a clear error on the right stream, nothing changed,
-//! no panic, and the node serves on.
-#![expect(clippy::print_stderr, reason = "all of this file is a test")]
+//! Bad command lines, starts, disks and packets: a clear error on the right stream, nothing
+//! changed, no panic, and the node serves on.
 
-mod agents;
 mod commands;
 mod disk;
-mod documents;
-mod hook;
-mod http;
-mod kinds;
-mod mail;
-mod maintenance;
-mod meetings;
-mod projects;
 mod quic;
-mod rest;
 mod starts;
-mod table;
-mod talk;
-mod tasks;
-mod team;
 
-use std::collections::BTreeSet;
-
-use nexus_contract::catalog;
 use nexus_tests::call::As;
 use nexus_tests::command::Ended;
 use nexus_tests::process::{LIMIT, Node};
 use nexus_tests::wait;
 use serde_json::json;
-
-/// The tools that the tables hold, by family.
-const FAMILIES: [&[&str]; 9] = [
-    team::TOOLS,
-    agents::TOOLS,
-    talk::TOOLS,
-    mail::TOOLS,
-    meetings::TOOLS,
-    tasks::TOOLS,
-    projects::TOOLS,
-    documents::TOOLS,
-    maintenance::TOOLS,
-];
-
-#[test]
-fn every_served_tool_has_a_table() {
-    let held: BTreeSet<&str> = FAMILIES.into_iter().flatten().copied().collect();
-    let served: BTreeSet<&str> = catalog::all().iter().map(|tool| tool.name).collect();
-    assert_eq!(held, served);
-    assert_eq!(held.len(), FAMILIES.into_iter().flatten().count(), "a tool is held twice");
-}
 
 /// A node with one message, and what it holds.
 struct Intact {

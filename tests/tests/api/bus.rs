@@ -1,10 +1,6 @@
-//! The registry of 0xAgent, called as its agents call it.
+//! The registry of 0xAgent, on nodes that are restarted or refuse to start.
 
-mod answers;
 mod delivery;
-mod gates;
-mod registry;
-mod team;
 mod token;
 
 use nexus_tests::api::bus::{self, Bus, TOKEN};

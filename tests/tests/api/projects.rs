@@ -1,11 +1,5 @@
-//! Projects and their files on running nodes.
+//! Project files: `nexus quota`, and long uploads while nodes hang or are killed.
 
-mod concurrent_uploads;
-mod files;
 mod measure;
-mod names;
 mod quota;
-mod ranges;
-mod tools;
-mod topology;
 mod uploads;

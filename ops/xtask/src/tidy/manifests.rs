@@ -44,19 +44,10 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("base2histogram", &[]),
     ("nexus-bench", &["nexus-rt"]),
     ("nexus-xtask", &["nexus-contract"]),
+    ("nexus-tests", &["nexus-discovery", "nexus-contract", "nexus-domain", "nexus-rt"]),
     (
-        "nexus-tests",
-        &[
-            "nexus-node",
-            "nexus-adapter",
-            "nexus-agents",
-            "nexus-ops",
-            "nexus-raft",
-            "nexus-discovery",
-            "nexus-contract",
-            "nexus-domain",
-            "nexus-rt",
-        ],
+        "nexus-handler-tests",
+        &["nexus-node", "nexus-tests", "nexus-contract", "nexus-domain", "nexus-rt"],
     ),
 ];
 

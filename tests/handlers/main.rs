@@ -1,0 +1,23 @@
+//! The tools and HTTP routes, called on nodes that run inside the test's process.
+//!
+//! `node` starts the nodes. A test that kills or restarts a node, runs a command, reads `/metrics`
+//! or waits for a long timer belongs in `tests/tests/api`.
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+
+mod bad_input;
+mod bus;
+mod contract;
+mod delivery;
+mod documents;
+mod hooks;
+mod identities;
+mod log;
+mod lost_updates;
+mod mail;
+mod maintenance;
+mod mcp_http;
+mod meetings;
+mod node;
+mod projects;
+mod rate_limits;
+mod tasks;

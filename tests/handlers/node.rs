@@ -1,0 +1,129 @@
+//! Clusters of nodes that run inside the test's process.
+//!
+//! Each node has a real log and state in a folder of its own, and serves HTTP on a loopback port.
+//! The nodes reach each other over the in-memory network. A cluster is returned once it has written
+//! all entries about itself, so only a test's own calls change its digests.
+
+use std::ops::Deref;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use nexus_domain::command::Role;
+use nexus_domain::{SUPPORTED, cluster, system};
+use nexus_node::InMemoryNode;
+use nexus_tests::api::{self, Endpoint};
+use nexus_tests::call::Http;
+use nexus_tests::process::{LIMIT, Setup};
+use nexus_tests::{command, wait};
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::log;
+
+/// A running node. Dropping it stops the node and deletes its folder.
+#[derive(Debug)]
+pub(crate) struct Node {
+    endpoint: Endpoint,
+    running: InMemoryNode,
+    data: PathBuf,
+    _folder: TempDir,
+}
+
+impl Node {
+    /// Starts a cluster of one.
+    pub(crate) async fn found(name: &str) -> Self {
+        Self::with_settings(name, &Setup::default().settings).await
+    }
+
+    /// Starts a cluster of one with this `settings.json`.
+    pub(crate) async fn with_settings(name: &str, settings: &Value) -> Self {
+        let node = Self::start(name, settings, None).await;
+        settle(&[&node], 1).await;
+        node
+    }
+
+    async fn join(name: &str, inviter: &Self, role: Role) -> Self {
+        Self::start(name, &Setup::default().settings, Some((&inviter.running, role))).await
+    }
+
+    async fn start(name: &str, settings: &Value, invite: Option<(&InMemoryNode, Role)>) -> Self {
+        log::capture();
+        let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+        let (data, home) = (folder.path().join("data"), folder.path().join("home"));
+        std::fs::create_dir(&data).unwrap();
+        std::fs::write(data.join("settings.json"), settings.to_string()).unwrap();
+        let started = Box::pin(InMemoryNode::start(name, &data, &home, invite)).await;
+        let running = started.unwrap_or_else(|error| panic!("{name} cannot start: {error:#}"));
+        let endpoint = Endpoint::new(name, Http::at(running.url(), &data, true));
+        Self { endpoint, running, data, _folder: folder }
+    }
+
+    /// Returns the data folder.
+    pub(crate) fn data(&self) -> &Path {
+        &self.data
+    }
+
+    /// Cuts the node off from all other members. It still answers HTTP.
+    pub(crate) fn disconnect(&self) {
+        let own = self.running.cluster().node();
+        let members = self.running.cluster().local_status().members;
+        let others: Vec<_> = members.iter().map(|it| it.id).filter(|id| *id != own).collect();
+        self.running.net().partition(&[own], &others);
+    }
+
+    /// Reconnects all nodes of this node's cluster.
+    pub(crate) fn reconnect_all(&self) {
+        self.running.net().heal();
+    }
+}
+
+impl Deref for Node {
+    type Target = Endpoint;
+
+    fn deref(&self) -> &Endpoint {
+        &self.endpoint
+    }
+}
+
+/// Starts three voters. The first one leads.
+pub(crate) async fn three_voters([first, second, third]: [&str; 3]) -> [Node; 3] {
+    let first = Node::found(first).await;
+    let second = Node::join(second, &first, Role::Voter).await;
+    let third = Node::join(third, &first, Role::Voter).await;
+    settle(&[&first, &second, &third], 3).await;
+    [first, second, third]
+}
+
+/// Starts a leader, two followers and a learner.
+pub(crate) async fn every_role([first, second, third, learner]: [&str; 4]) -> [Node; 4] {
+    let [first, second, third] = three_voters([first, second, third]).await;
+    let learner = Node::join(learner, &first, Role::Learner).await;
+    settle(&[&first, &second, &third, &learner], 3).await;
+    [first, second, third, learner]
+}
+
+/// Waits until all nodes have the same digests, and returns that of the content.
+pub(crate) async fn agree(nodes: &[&Node], limit: Duration) -> String {
+    let endpoints: Vec<&Endpoint> = nodes.iter().map(|node| &node.endpoint).collect();
+    api::agree(&endpoints, limit).await
+}
+
+/// Waits until each node's state has the newest version, all members with their addresses, and this
+/// many voters and signers.
+async fn settle(nodes: &[&Node], voter_count: usize) {
+    for node in nodes {
+        wait::until(&format!("a settled cluster on {}", node.name()), LIMIT, async || {
+            let seen = node.running.cluster().read_local(|view| {
+                let members = cluster::members(view)?;
+                let started = members.iter().filter(|it| !it.addresses.is_empty()).count();
+                let voters = cluster::voters(view)?.len();
+                let signers = cluster::signers(view)?.holders.len();
+                Ok((system::state_version(view)?, started, voters, signers))
+            });
+            let seen = seen.unwrap();
+            let is_settled = seen == (SUPPORTED, nodes.len(), voter_count, voter_count);
+            is_settled.then_some(()).ok_or(format!("version, members, voters, signers: {seen:?}"))
+        })
+        .await;
+    }
+}
