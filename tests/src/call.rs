@@ -67,7 +67,7 @@ pub struct Http {
     url: String,
     data: PathBuf,
     client: reqwest::Client,
-    is_near: bool,
+    pub(crate) is_near: bool,
 }
 
 impl Default for Http {

@@ -408,12 +408,12 @@ impl Node {
         self.nexus(&arguments).await.good().json()
     }
 
-    /// Returns `nexus status --json`.
+    /// Returns the cluster's status, as `nexus status --json` prints it.
     ///
     /// # Panics
     /// When the node does not answer.
     pub async fn status(&self) -> Value {
-        self.nexus(&["status", "--json"]).await.good().json()
+        self.query("/api/cluster", &["status", "--json"]).await
     }
 
     /// Returns this node's digests.
@@ -421,7 +421,19 @@ impl Node {
     /// # Panics
     /// When the node does not answer.
     pub async fn digest(&self) -> Value {
-        self.nexus(&["status", "--digest", "--json"]).await.good().json()
+        self.query("/api/digest", &["status", "--digest", "--json"]).await
+    }
+
+    /// Asks over HTTP, because tests poll, and a process for each poll takes the nodes' processor.
+    /// Falls back to the command, which also finds a node in another namespace or at a new port.
+    async fn query(&self, path: &str, arguments: &[&str]) -> Value {
+        if self.child.is_some()
+            && self.http.is_near
+            && let Ok(answer) = self.http.get(path).await
+        {
+            return answer;
+        }
+        self.nexus(arguments).await.good().json()
     }
 
     /// Returns the digest of what the conversations hold.

@@ -8,7 +8,7 @@ mod starts;
 
 use nexus_tests::call::As;
 use nexus_tests::command::Ended;
-use nexus_tests::process::{LIMIT, Node};
+use nexus_tests::process::{LIMIT, Node, upgraded};
 use nexus_tests::wait;
 use serde_json::json;
 
@@ -22,6 +22,7 @@ struct Intact {
 impl Intact {
     async fn new() -> Self {
         let node = Node::found("intact").await;
+        upgraded(&node).await;
         // A new cluster writes down who votes a moment after its start.
         wait::until("the first voter's entry", LIMIT, async || {
             let events = node.nexus(&["call", "list_events"]).await;

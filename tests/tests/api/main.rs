@@ -9,4 +9,5 @@ mod mcp_processes;
 mod people;
 mod projects;
 mod restarts;
+mod status;
 mod team;
