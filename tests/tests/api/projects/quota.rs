@@ -1,7 +1,7 @@
 //! The quota of all files: one for the cluster, set and seen on any node.
 
 use nexus_tests::api::projects::{bytes, make, manifest, put};
-use nexus_tests::process::three_voters;
+use nexus_tests::process::{Node, three_voters};
 use serde_json::{Value, json};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -31,7 +31,7 @@ async fn the_quota_is_set_on_any_node_and_holds_on_every_one() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_quota_that_is_none_is_refused_in_words() {
-    let [one, ..] = &three_voters(["one", "two", "three"]).await;
+    let one = Node::found("one").await;
     let before = one.http().get("/api/quota").await.unwrap();
     for (size, code, words) in [
         ("lots", 2, "give an amount of bytes, such as 2GiB"),
