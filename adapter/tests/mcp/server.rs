@@ -501,8 +501,9 @@ async fn a_client_may_leave_at_once() {
 #[tokio::test]
 async fn lists_are_answered_at_once_while_no_node_runs() {
     let data = tempfile::tempdir().unwrap();
-    let mut client = RawClient::initialized(options(data.path()), "2025-11-25").await;
-    let since = tokio::time::Instant::now();
+    // A list that waited for the node, as a call does, would outlast the test's timeout.
+    let patient = Options { retry_for: Duration::from_secs(3_600), ..options(data.path()) };
+    let mut client = RawClient::initialized(patient, "2025-11-25").await;
     let listed = client.ask("resources/list", json!({})).await;
     assert_eq!(listed["result"]["resources"][0]["uri"], "nexus://strategy", "{listed}");
     assert!(listed["result"].get("nextCursor").is_none(), "{listed}");
@@ -512,8 +513,6 @@ async fn lists_are_answered_at_once_while_no_node_runs() {
         let answer = client.ask(method, json!({})).await;
         assert!(!answer["result"][list].as_array().unwrap().is_empty(), "{answer}");
     }
-    // A call would wait for 20 seconds.
-    assert!(since.elapsed() < Duration::from_secs(5), "{:?}", since.elapsed());
     client.close().await;
 }
 

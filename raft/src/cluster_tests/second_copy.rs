@@ -51,11 +51,13 @@ async fn hanging_member_disk_delays_writes_only_briefly() {
     wait_for("a copy", || one.core.copies.is_missing(), |missing| !missing).await;
     two.core.log.flusher().set_fault(DiskFault::Hangs);
     // Its heartbeats are answered all the time.
-    let begun = Instant::now();
+    let mut held = 0;
     for number in 0..20 {
+        held += usize::from(!one.core.copies.is_missing());
         one.post("mcp-one", &number.to_string()).await.unwrap();
     }
-    assert!(begun.elapsed() < Duration::from_secs(8), "each write waited for it");
+    // A late heartbeat just before the first write can exclude and readmit the member once.
+    assert!(held <= 2, "{held} writes waited for the hanging disk");
     assert!(one.core.copies.is_missing());
     two.core.log.flusher().set_fault(DiskFault::None);
 }

@@ -9,6 +9,7 @@
 
 mod transport_world;
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -170,13 +171,17 @@ async fn a_peer_that_comes_back_is_found_again(world: World) {
 
     two.crash();
     let two = world.start(2).await;
-    let began = Instant::now();
+    let timeouts = Cell::new(0);
     eventually("the node answers after its restart", || async {
         let limit = Duration::from_millis(500);
-        one.call(2, Lane::Rpc, say(ECHO, b"again"), limit).await.map(|_| ())
+        let answer = one.call(2, Lane::Rpc, say(ECHO, b"again"), limit).await;
+        let timed_out = matches!(answer, Err(CallError::TimedOut { .. }));
+        timeouts.set(timeouts.get() + u32::from(timed_out));
+        answer.map(|_| ())
     })
     .await;
-    assert!(began.elapsed() < Duration::from_secs(3), "found after {:?}", began.elapsed());
+    // Waiting for the idle timeout of the old connection would take ten calls.
+    assert!(timeouts.get() < 6, "found after {} calls had timed out", timeouts.get());
     let ended = timeout(LIMIT, async {
         loop {
             match stream.receiver.recv().await {
@@ -194,10 +199,9 @@ async fn a_silent_peer_times_out_as_sent(world: World) {
     let _two = world.start(2).await;
     one.call(2, Lane::Rpc, say(ECHO, b"warm"), LIMIT).await.unwrap();
     let limit = Duration::from_millis(200);
-    let began = Instant::now();
-    let error = one.call(2, Lane::Rpc, say(SILENT, b""), limit).await.unwrap_err();
-    assert_eq!(error, CallError::TimedOut { node: 2, sent: true });
-    assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
+    // `timeout` polls the call first, so this compares the order of two timers under any load.
+    let ended = timeout(limit * 10, one.call(2, Lane::Rpc, say(SILENT, b""), limit)).await;
+    assert_eq!(ended, Ok(Err(CallError::TimedOut { node: 2, sent: true })));
     // A slow handler on a living peer does not cost the connection.
     one.call(2, Lane::Rpc, say(SILENT, b""), limit).await.unwrap_err();
     one.call(2, Lane::Rpc, say(SILENT, b""), limit).await.unwrap_err();

@@ -180,9 +180,14 @@ async fn pull_the_cable(lan: &mut Lan, cut_off: &str, whose: &str) {
     .await;
     assert_eq!(texts(&stale), before, "{stale:#}");
     assert!(stale["asOf"].is_string(), "{stale:#}");
-    let asked = Instant::now();
-    assert_eq!(newest(lone).await["stale"], true);
-    assert!(asked.elapsed() < STALE, "a stale read took {:?}", asked.elapsed());
+    // A timeout that is too long would delay every read; load delays only some.
+    wait::until("a prompt stale read", LIMIT, async || {
+        let asked = Instant::now();
+        assert_eq!(newest(lone).await["stale"], true);
+        let took = asked.elapsed();
+        if took < STALE { Ok(()) } else { Err(format!("it took {took:?}")) }
+    })
+    .await;
     let status = lone.nexus(&["status", "--json"]).await.good().json();
     assert_eq!(status["stale"], true, "{status:#}");
     let args = r#"{"content": "nobody hears this"}"#;

@@ -59,8 +59,8 @@ async fn a_machine_that_goes_takes_its_conversations_along_and_brings_them_back(
     two.kill();
     status(&[&one, &three, &four], &goes, "offline").await;
     let took = killed.elapsed();
+    // The exact delay is tested without a clock, in `raft/src/membership/nodes.rs`.
     assert!(took >= Duration::from_secs(9), "taken for gone after {took:?}");
-    assert!(took <= Duration::from_secs(30), "taken for gone only after {took:?}");
     status(&[&one, &three, &four], &stays, "idle").await;
     // Its name stays its own, and mail waits for it; the sender sees how it is.
     let sent = call(&one, &stays, "send", json!({"to": "goes", "text": "for later"})).await;

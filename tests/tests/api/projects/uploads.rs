@@ -1,7 +1,5 @@
 //! Long files on their way: one effect, no place taken for nothing, nobody buried.
 
-use std::time::Duration;
-
 use nexus_rt::Jobs;
 use nexus_tests::api::projects::{bytes, fetch, get, make, manifest, put, sha256};
 use nexus_tests::process::{LIMIT, Node, agree, text, three_voters};
@@ -9,7 +7,6 @@ use nexus_tests::wait;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
-use tokio::time::Instant;
 
 /// Long enough that it is on its way for a while.
 const LONG: usize = 24 * 1024 * 1024;
@@ -47,11 +44,13 @@ async fn who_hangs_up_takes_neither_place_nor_room() {
     let long = bytes(LONG, 5);
     let (a, b) = ("a?instanceId=first", "b?instanceId=second&requestId=r-1");
     tokio::join!(hang_up(&two, a, &long, 20), hang_up(&three, b, &long, 20));
-    // Both places would be taken for a minute by uploads that nobody brings.
-    let since = Instant::now();
+    // An upload that is not abandoned keeps its share of the quota for an hour.
+    wait::until("the end of both uploads", LIMIT, async || {
+        let quota = one.http().get("/api/quota").await.unwrap();
+        if quota["coming"] == 0 { Ok(()) } else { Err(quota) }
+    })
+    .await;
     put(&one, ("web_shop", "c"), bytes(200_000, 6), None).await.unwrap();
-    let took = since.elapsed();
-    assert!(took < Duration::from_secs(20), "{took:?}");
     let assets = get(&one, "web_shop").await["assets"].clone();
     assert_eq!((&assets[0]["fileName"], assets.get(1)), (&json!("c"), None), "{assets}");
     // Half of a file that stays away is nothing at all.

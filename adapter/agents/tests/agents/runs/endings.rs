@@ -54,11 +54,12 @@ async fn trouble_on_the_way_is_no_failure() {
 #[tokio::test]
 async fn a_child_that_holds_the_output_does_not_hold_the_run() {
     for child in ["while :; do echo x; sleep 0.1; done", "sleep 60"] {
-        let machine = Machine::new(&format!("{child} & echo $! > child; say a; success"));
+        // Waiting for either of these limits would outlast the test's timeout.
+        let limits = Limits { exit: LIMIT * 2, closed: LIMIT * 2, ..Limits::default() };
+        let act = format!("{child} & echo $! > child; say a; success");
+        let machine = Machine::with_limits(&act, limits);
         let run = machine.finish(order(AgentKind::Claude, "x")).await;
         assert_done(&run, "a");
-        let took = run.ended_at.unwrap() - run.started_at;
-        assert!(took < 10.0, "{took} seconds");
         let process = machine.written("child").await;
         // It may be a server that somebody has asked for; but nobody reads any longer what it says.
         assert!(child != "sleep 60" || !is_gone(&process));

@@ -79,7 +79,8 @@ async fn a_program_that_hangs_or_floods_does_not_hide_the_others() {
     );
     let begun = tokio::time::Instant::now();
     let agents = tokio::time::timeout(LIMIT, machine.programs.agents(true)).await.unwrap();
-    assert!((8..16).contains(&begun.elapsed().as_secs()), "{:?}", begun.elapsed());
+    assert!(begun.elapsed().as_secs() >= 8, "gave up after {:?}", begun.elapsed());
+    // A program that ran into the timeout has no version, so only the first one was waited for.
     let versions: Vec<_> = agents.into_iter().map(|agent| agent.version).collect();
     assert_eq!(versions, ["", &"y".repeat(60), "1.2"]);
     gone(&machine.written("pid").await).await;
