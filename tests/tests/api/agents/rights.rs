@@ -269,15 +269,20 @@ async fn a_right_for_a_while_ends_with_its_runs_and_the_old_one_comes_back() {
 async fn a_machine_that_only_sends_has_twenty_runs_a_minute() {
     let (desk, sofa) = pair().await;
     allow(&desk, &["send"]).await;
-    let begun = tokio::time::Instant::now();
-    for _ in 0..20 {
-        assert_eq!(outcome(&sofa, "send", order(json!({}))).await, "ok");
-    }
-    let next = sofa.http().post("/api/coding/send", &order(json!({}))).await;
-    match next {
-        Ok(_) => assert!(begun.elapsed().as_secs() >= 60, "the twenty-first within a minute"),
-        Err(refused) => assert!(refused.to_string().contains("within a minute"), "{refused}"),
-    }
+    // On a busy machine, the first runs may be a minute old before the limit is reached.
+    let mut starts = Vec::new();
+    let refused = wait::until("the rate limit", 3 * LIMIT, async || {
+        match sofa.http().post("/api/coding/send", &order(json!({}))).await {
+            Ok(run) => starts.push(run["started_at"].as_f64().unwrap()),
+            Err(refused) => return Ok(refused),
+        }
+        Err(format!("{} runs were accepted", starts.len()))
+    })
+    .await;
+    assert!(refused.to_string().contains("within a minute"), "{refused}");
+    assert!(starts.len() >= 20, "refused after {} runs", starts.len());
+    let too_many = starts.windows(21).find(|runs| runs[20] - runs[0] < 59.9);
+    assert_eq!(too_many, None, "21 runs within a minute");
     assert_eq!(outcome(&desk.node, "send", order(json!({}))).await, "ok");
 }
 
