@@ -1,4 +1,4 @@
-//! Tests of argument parsing, error hints and exit codes.
+//! Tests of argument parsing, help, error hints and exit codes.
 
 use nexus_contract::ErrorCode;
 use nexus_node_cli::{end_it, percent_encoded};
@@ -14,6 +14,35 @@ fn parse(line: &str) -> Result<Cli, clap::Error> {
 #[test]
 fn clap_definition_is_valid() {
     Cli::command().debug_assert();
+}
+
+/// Leaves the values of this process's environment variables out of the help.
+fn without_variable_values(command: Command) -> Command {
+    command.mut_args(|arg| arg.hide_env_values(true)).mut_subcommands(without_variable_values)
+}
+
+/// Returns what `--help` prints for a command, and for all commands below it.
+fn help_pages(line: &str, command: &Command) -> String {
+    let line_with_help = format!("{line} --help");
+    let mut root = without_variable_values(without_blank_variables(Cli::command()));
+    let help = match root.try_get_matches_from_mut(line_with_help.split(' ')) {
+        Err(help) => {
+            assert_eq!(help.kind(), clap::error::ErrorKind::DisplayHelp, "{line}: {help}");
+            help.to_string()
+        }
+        // `nexus call` handles the flag itself, with `print_help`.
+        Ok(_) => root.find_subcommand_mut(command.get_name()).unwrap().render_help().to_string(),
+    };
+    let below = command.get_subcommands();
+    let below = below.map(|below| help_pages(&format!("{line} {}", below.get_name()), below));
+    format!("$ {line_with_help}\n{help}\n{}", below.collect::<String>())
+}
+
+#[test]
+fn help_of_every_command_matches_its_snapshot() {
+    insta::with_settings!({snapshot_path => "snapshots"}, {
+        insta::assert_snapshot!("help", help_pages("nexus", &Cli::command()));
+    });
 }
 
 #[test]
