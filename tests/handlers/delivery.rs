@@ -1,5 +1,5 @@
 //! What conversations are told: by the answers of their hooks, and by programs that wait for news.
-//! Everything here speaks to nodes as hooks do; `nexus hook` itself is in `hook_program.rs`.
+//! The tests call nodes as hooks do; `tests/tests/clients/hook_program.rs` runs `nexus hook`.
 
 mod events;
 mod turns;

@@ -3,7 +3,8 @@
 //! The tests are in three binaries under `tests/tests/`: `api`, `cluster` and `clients`. This
 //! library is their harness: a [`process`] for each node, a [`command`] run to its end, a [`call`]
 //! by HTTP, and [`wait`] for everything that takes time. `tests/clients/` holds the scripted model
-//! behind the real clients, and the programs that use the official SDKs.
+//! behind the real clients, and the programs that use the official SDKs. The calls in [`api`] also
+//! serve `tests/handlers`, whose nodes are not processes.
 #![expect(clippy::indexing_slicing, reason = "JSON without the key gives null, and a test fails")]
 
 pub mod agent;

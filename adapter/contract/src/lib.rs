@@ -37,7 +37,7 @@
 //!    `tests/contract/families/results.rs`, and the tool to the table in
 //!    `tests/contract/golden.rs`. Then run `UPDATE_GOLDENFILES=1 cargo test -p nexus-contract`, and
 //!    read the diff. What running nodes must refuse goes into a table in
-//!    `tests/tests/api/bad_input/`.
+//!    `tests/handlers/bad_input/`.
 //!
 //! Good reading order: [`tool`], [`catalog`], [`chat`], [`validate`], [`error`], [`http`].
 
