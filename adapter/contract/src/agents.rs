@@ -236,7 +236,7 @@ pub struct Hit {
 /// How much an agent may do without asking.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Freedom {
+pub enum PermissionMode {
     /// It reads, and changes nothing.
     ReadOnly,
     /// It changes files of its folder.
@@ -295,7 +295,7 @@ pub struct Run {
     pub seq: u64,
     /// The permission mode: the actions that need no approval.
     #[serde(default)]
-    pub freedom: Freedom,
+    pub freedom: PermissionMode,
     /// The usage so far, if the agent reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usage: Option<Usage>,

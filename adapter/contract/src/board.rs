@@ -69,7 +69,7 @@ pub enum Risk {
 
 /// A conversation or a person.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Somebody {
+pub struct Participant {
     /// The id.
     pub id: String,
     /// The name, or else the id.
@@ -85,13 +85,13 @@ pub struct Work {
     pub criteria: Vec<String>,
     /// The current, past or designated owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub owner: Option<Somebody>,
+    pub owner: Option<Participant>,
     /// The machine that has started an agent for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_on: Option<String>,
     /// The approver. Without one, any person may accept a task in review.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub approver: Option<Somebody>,
+    pub approver: Option<Participant>,
     /// The tasks that have to be done before.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub depends_on: Vec<String>,
@@ -131,7 +131,7 @@ pub struct Work {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Promise {
     /// The promiser.
-    pub by: Somebody,
+    pub by: Participant,
     /// The date.
     pub at: String,
     /// `asked`, `confirmed`, `kept`, `broken` or `void`.
@@ -144,7 +144,7 @@ pub struct Step {
     /// The time.
     pub at: String,
     /// The actor.
-    pub by: Somebody,
+    pub by: Participant,
     /// The action, such as `handed in`.
     pub did: String,
     /// The comment.
@@ -239,7 +239,7 @@ pub struct BoardInput {
     /// The tasks that have to be done before.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(with = "Vec<KnownId>", transform = no_description)]
-    #[schemars(length(max = limits::NEEDS_MAX))]
+    #[schemars(length(max = limits::DEPENDENCIES_MAX))]
     pub depends_on: Vec<String>,
     /// Promised date, or 2h.
     #[serde(default, skip_serializing_if = "Option::is_none")]

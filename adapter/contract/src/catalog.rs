@@ -128,7 +128,7 @@ pub fn find(name: &str) -> Option<&'static ToolSpec> {
 }
 
 /// Returns whether a tool's effect depends on its caller.
-pub fn is_talk(tool: &str) -> bool {
+pub fn depends_on_caller(tool: &str) -> bool {
     let mut specs = all().iter();
     let family = FAMILIES.iter().find(|(_, tools)| {
         // All of the family is taken, so that the next one begins after it.
@@ -144,15 +144,15 @@ pub fn listed() -> Vec<Value> {
 
 #[cfg(test)]
 mod tests {
-    use super::is_talk;
+    use super::depends_on_caller;
 
     #[test]
     fn only_talk_depends_on_who_calls() {
         for tool in ["peers", "reply", "send_message", "list_meetings", "stance", "receipts"] {
-            assert!(is_talk(tool), "{tool}");
+            assert!(depends_on_caller(tool), "{tool}");
         }
         for tool in ["create_task", "get_project", "sync_global_doc", "host_maintenance", "none"] {
-            assert!(!is_talk(tool), "{tool}");
+            assert!(!depends_on_caller(tool), "{tool}");
         }
     }
 }

@@ -6,11 +6,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::agents::{Agent, AgentKind, Freedom, Hit, Run, RunEvent, Session};
+use crate::agents::{Agent, AgentKind, Hit, PermissionMode, Run, RunEvent, Session};
 use crate::endpoints::EndpointView;
 use crate::http::Body;
 use crate::marks::is_false;
-use crate::rights::{GrantQuestion, Terms};
+use crate::rights::{AccessRequestView, Terms};
 use crate::{ApiError, ErrorCode, limits, newer_agents, schema};
 
 /// `GET` the [`AgentsView`] of a machine. With `elsewhere=true`, its runs include those that the
@@ -29,7 +29,7 @@ pub const PATH_SEND: &str = "/api/coding/send";
 pub const PATH_STOP_RUN: &str = "/api/coding/stop";
 /// `POST` an [`InterruptRequest`]; returns [`Stopped`].
 pub const PATH_INTERRUPT: &str = "/api/coding/interrupt";
-/// `GET` a [`Followed`] run at `/api/coding/runs/{run}`: with `after=N`, as soon as there is an
+/// `GET` a [`RunUpdate`] run at `/api/coding/runs/{run}`: with `after=N`, as soon as there is an
 /// event after that one.
 pub const PATH_RUNS: &str = "/api/coding/runs";
 /// `GET` what happens in the runs of this machine, as a stream of events.
@@ -60,7 +60,7 @@ pub struct AgentsView {
     pub may: Vec<Terms>,
     /// The pending access requests there, if the caller may approve them remotely.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub requests: Vec<GrantQuestion>,
+    pub requests: Vec<AccessRequestView>,
     /// The machine, if it is another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device: Option<String>,
@@ -117,7 +117,7 @@ pub struct AgentMachine {
     pub may: Vec<Terms>,
     /// The pending access requests there, if the caller may approve them remotely.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub requests: Vec<GrantQuestion>,
+    pub requests: Vec<AccessRequestView>,
     /// The reason why the machine did not answer now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,
@@ -163,7 +163,7 @@ pub struct SendRequest {
     pub wait: bool,
     /// What the agent may do without asking.
     #[serde(default)]
-    pub freedom: Freedom,
+    pub freedom: PermissionMode,
     /// Who says it, as `person:NAME`; without that, whoever the node belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
@@ -261,7 +261,7 @@ pub struct Stopped {
 
 /// A run and its recent events.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Followed {
+pub struct RunUpdate {
     /// The run as it is now.
     pub run: Run,
     /// The events after the requested one, oldest first.

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::board::Somebody;
+use crate::board::Participant;
 use crate::limits;
 use crate::schema::{KnownId, brief, no_description};
 use crate::tool::{Hints, Tool, ToolSpec};
@@ -127,7 +127,7 @@ pub struct Decision {
     pub votes: Vec<Vote>,
     /// Who was asked and has not voted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub missing: Vec<Somebody>,
+    pub missing: Vec<Participant>,
     /// When the time of the members is up, or then that of people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
@@ -146,7 +146,7 @@ pub struct Decision {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Vote {
     /// Whose.
-    pub by: Somebody,
+    pub by: Participant,
     /// For what.
     pub option: String,
     /// The reason; may be empty.

@@ -198,13 +198,13 @@ pub struct WaitAnswer {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HookStatus {
     /// The conversations from which a hook was received since the node's start, by id.
-    pub conversations: Vec<HeardConversation>,
+    pub conversations: Vec<ConversationHookStatus>,
 }
 
 /// A conversation from which a hook was heard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct HeardConversation {
+pub struct ConversationHookStatus {
     /// Its id.
     pub id: String,
     /// Its program.

@@ -64,7 +64,7 @@ pub const PATH_MEMBERS: &str = "/api/members";
 /// `?instanceId=ID`, and can be retried safely with `&requestId=ID`.
 pub const PATH_PROJECTS: &str = "/api/projects";
 /// The hint for a caller whose file is too long for a call.
-pub const STREAM_A_FILE: &str = "a longer file is sent by PUT /api/projects/{id}/assets/{name}";
+pub const STREAMING_HINT: &str = "a longer file is sent by PUT /api/projects/{id}/assets/{name}";
 /// The header that marks a stale response whose body is not JSON. Its value is `true`.
 pub const HEADER_STALE: &str = "nexus-stale";
 /// The header that says when such a response was last known to be true; see
@@ -186,7 +186,7 @@ pub trait Body: DeserializeOwned + JsonSchema + 'static {
 impl Body for ToolCall {
     const EXAMPLE: &'static str = "{\"tool\": NAME, \"args\": {…}}";
     const BYTES_MAX: usize = limits::CALL_BYTES_MAX;
-    const TOO_LARGE_HINT: Option<&'static str> = Some(STREAM_A_FILE);
+    const TOO_LARGE_HINT: Option<&'static str> = Some(STREAMING_HINT);
     /// The names that MCP has for the same.
     const ALIASES: &'static [(&'static str, &'static str)] =
         &[("name", "tool"), ("arguments", "args")];
@@ -427,7 +427,8 @@ pub struct DigestPoint {
     /// The digest of the user content, in hex.
     pub content: String,
     /// The digest of clocks, request records and timers, in hex.
-    pub books: String,
+    #[serde(rename = "books")]
+    pub bookkeeping: String,
 }
 
 /// The digest of the current state and at the last multiples of 64, so that two nodes can be

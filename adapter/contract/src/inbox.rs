@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::approvals::ApprovalView;
 use crate::decisions::Decision;
 use crate::meetings::Meeting;
-use crate::rights::GrantQuestion;
+use crate::rights::AccessRequestView;
 use crate::tasks::Task;
 
 /// `GET` with `by=person:NAME` returns the [`Pending`] items of that person.
@@ -18,7 +18,7 @@ pub struct Pending {
     /// Permission requests and questions of coding agents.
     pub approvals: Vec<ApprovalView>,
     /// Requests for access to the coding agents of this machine.
-    pub access_requests: Vec<GrantQuestion>,
+    pub access_requests: Vec<AccessRequestView>,
     /// Meetings whose draft needs the person's stance.
     pub drafts: Vec<Meeting>,
     /// Tasks to review, confirm, reassign or do.

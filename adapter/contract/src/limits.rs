@@ -109,7 +109,7 @@ pub const DOCUMENT_TITLE_CHARS_MAX: u32 = 200;
 
 /// Characters of a prompt for a coding agent: as many as all systems take as one argument of a
 /// program.
-pub const ORDER_CHARS_MAX: u32 = 20_000;
+pub const PROMPT_CHARS_MAX: u32 = 20_000;
 /// Characters of the path of a folder.
 pub const FOLDER_CHARS_MAX: u32 = 1_000;
 /// Sessions or runs in one list of coding agents.
@@ -143,7 +143,7 @@ pub const DIFF_BYTES_MAX: u32 = 65_536;
 /// Criteria of a task.
 pub const CRITERIA_MAX: u32 = 20;
 /// Tasks on which one depends.
-pub const NEEDS_MAX: u32 = 16;
+pub const DEPENDENCIES_MAX: u32 = 16;
 /// Files that evidence names.
 pub const FILES_MAX: u32 = 100;
 /// Options of a decision.

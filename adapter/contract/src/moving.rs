@@ -16,7 +16,7 @@ pub const PATH_MOVE: &str = "/api/coding/move";
 /// `GET` the [`CopyList`] of a machine (`device=`). `POST` a [`CopyRequest`]; returns the new list.
 pub const PATH_COPIES: &str = "/api/coding/copies";
 /// The timeout of a move or a copy, sized for a repository of gigabytes on a slow link.
-pub const MOVE_LIMIT: Duration = Duration::from_secs(3_600);
+pub const MOVE_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// Has a session go on on another machine, with its history and the files of its folder.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::board::Somebody;
+use crate::board::Participant;
 use crate::limits;
 use crate::schema::{KnownId, brief, no_description};
 use crate::tool::{Hints, Tool, ToolSpec};
@@ -51,7 +51,7 @@ pub struct Reminder {
     /// When.
     pub at: String,
     /// Whom it reminds.
-    pub to: Somebody,
+    pub to: Participant,
     /// Of what.
     pub text: String,
 }

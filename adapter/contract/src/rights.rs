@@ -237,7 +237,7 @@ pub struct GrantList {
     /// The current grants.
     pub grants: Vec<Grant>,
     /// The pending access requests.
-    pub requests: Vec<GrantQuestion>,
+    pub requests: Vec<AccessRequestView>,
 }
 
 /// The permissions of one grantee.
@@ -288,7 +288,7 @@ impl Grant {
 
 /// An access request: a machine asks to see or control another machine's coding agents.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GrantQuestion {
+pub struct AccessRequestView {
     /// The machine from which they ask.
     pub machine: String,
     /// The requester, as reported by the requesting machine.

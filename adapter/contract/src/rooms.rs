@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::board::Somebody;
+use crate::board::Participant;
 use crate::marks::is_false;
 use crate::schema::{KnownId, no_description};
 use crate::tool::{Hints, Tool, ToolSpec};
@@ -61,7 +61,7 @@ pub struct RoomView {
     pub name: String,
     /// Who has joined it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub members: Vec<Somebody>,
+    pub members: Vec<Participant>,
     /// How many it has.
     pub messages: u64,
     /// Whether messages of agents can be held there.

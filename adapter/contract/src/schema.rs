@@ -30,7 +30,7 @@ pub(crate) const TOO_LONG_HINT: &str = "x-beyond";
 
 /// Adds a hint on how to send a file that is too long for a text.
 pub(crate) fn suggest_streaming(schema: &mut Schema) {
-    schema.insert(TOO_LONG_HINT.into(), crate::http::STREAM_A_FILE.into());
+    schema.insert(TOO_LONG_HINT.into(), crate::http::STREAMING_HINT.into());
 }
 
 /// Marks a text as base64, of which the white space does not count.

@@ -55,7 +55,7 @@ pub struct CodingAgentsInput {
     pub workspace: Option<String>,
     /// For send and search.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::ORDER_CHARS_MAX))]
+    #[schemars(length(max = limits::PROMPT_CHARS_MAX))]
     pub text: Option<String>,
     /// For stop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -84,7 +84,7 @@ pub struct CodingAgentsOutput {
     pub sessions: Vec<SessionLine>,
     /// What was said in the session, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub transcript: Vec<Said>,
+    pub transcript: Vec<MessageLine>,
     /// The runs, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub runs: Vec<RunLine>,
@@ -133,7 +133,7 @@ pub struct SessionLine {
 
 /// A message of a session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Said {
+pub struct MessageLine {
     /// `user` or `assistant`.
     pub role: String,
     /// The message.

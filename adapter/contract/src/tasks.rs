@@ -234,7 +234,7 @@ pub struct CreateTaskInput {
     /// The tasks that have to be done before.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(with = "Vec<KnownId>", transform = no_description)]
-    #[schemars(length(max = limits::NEEDS_MAX))]
+    #[schemars(length(max = limits::DEPENDENCIES_MAX))]
     pub depends_on: Vec<String>,
     /// With a high one, a person confirms it first.
     #[serde(default, skip_serializing_if = "Option::is_none")]

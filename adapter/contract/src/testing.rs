@@ -20,12 +20,12 @@ pub struct Place {
     /// The schema of the value.
     pub schema: Value,
     /// The requirement for a value here.
-    pub need: Need,
+    pub need: Requirement,
 }
 
 /// The requirement for a value at a place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Need {
+pub enum Requirement {
     /// A required field.
     Required,
     /// An optional field.
@@ -56,7 +56,7 @@ impl Place {
     #[must_use]
     pub fn root(spec: &ToolSpec) -> Self {
         let schema = Value::Object(spec.input_schema.clone());
-        Self { steps: Vec::new(), schema, need: Need::Required }
+        Self { steps: Vec::new(), schema, need: Requirement::Required }
     }
 
     /// Returns the path by which errors name the place.
@@ -92,7 +92,7 @@ impl Place {
         let (last, parent) = self.steps.split_last()?;
         let Step::Key(key) = last else { return None };
         let steps = parent.to_vec();
-        Some((Self { steps, schema: Value::Null, need: Need::Required }, key))
+        Some((Self { steps, schema: Value::Null, need: Requirement::Required }, key))
     }
 
     /// Returns whether the value is an id.
@@ -126,11 +126,11 @@ fn add_inner_places(schema: &Map<String, Value>, steps: &[Step], found: &mut Vec
     };
     let properties = schema.get("properties").and_then(Value::as_object);
     for (key, schema) in properties.into_iter().flatten() {
-        let need = if required(key) { Need::Required } else { Need::Optional };
+        let need = if required(key) { Requirement::Required } else { Requirement::Optional };
         add_place(schema, steps, Step::Key(key.clone()), need, found);
     }
     if let Some(items) = schema.get("items") {
-        add_place(items, steps, Step::First, Need::Part, found);
+        add_place(items, steps, Step::First, Requirement::Part, found);
     }
     if let Some(values @ Value::Object(_)) = schema.get("additionalProperties") {
         // The keys that the valid calls have there.
@@ -138,11 +138,17 @@ fn add_inner_places(schema: &Map<String, Value>, steps: &[Step], found: &mut Vec
             [.., Step::Key(key)] if key == "apiDependencies" => "lib_money",
             _ => "cart",
         };
-        add_place(values, steps, Step::Key(key.into()), Need::Part, found);
+        add_place(values, steps, Step::Key(key.into()), Requirement::Part, found);
     }
 }
 
-fn add_place(schema: &Value, steps: &[Step], step: Step, need: Need, found: &mut Vec<Place>) {
+fn add_place(
+    schema: &Value,
+    steps: &[Step],
+    step: Step,
+    need: Requirement,
+    found: &mut Vec<Place>,
+) {
     let steps: Vec<Step> = steps.iter().cloned().chain([step]).collect();
     found.push(Place { steps: steps.clone(), schema: schema.clone(), need });
     if let Some(schema) = schema.as_object() {
@@ -178,7 +184,7 @@ fn add_invalid_calls(place: &Place, valid: &Value, calls: &mut Vec<InvalidCall>)
         let error_start = format!("{path}: {problem}");
         calls.push(InvalidCall { path: path.clone(), arguments, error_start });
     }
-    if place.need == Need::Required
+    if place.need == Requirement::Required
         && let Some((parent, key)) = place.parent()
     {
         let mut arguments = valid.clone();
@@ -204,7 +210,7 @@ type BadValue = (Value, &'static str);
 /// Returns values that are invalid in a place.
 fn bad_values(place: &Place) -> Vec<BadValue> {
     let mut bad = wrong_types(place);
-    if place.need != Need::Optional {
+    if place.need != Requirement::Optional {
         bad.push((Value::Null, "is null"));
     }
     if place.schema.get("enum").is_some() {

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// `GET` the [`ProgramView`]. `?from=NAME` asks a certain machine, whatever its version.
+/// `GET` the [`BinaryView`]. `?from=NAME` asks a certain machine, whatever its version.
 pub const PATH_PROGRAM: &str = "/api/program";
 /// `GET` the offered binary, as a compressed tar archive. `?from=NAME` selects the machine.
 pub const PATH_ARCHIVE: &str = "/api/program/archive";
@@ -14,20 +14,20 @@ pub const PATH_RESTART: &str = "/api/node/restart";
 /// The binary that this node runs, and a newer one that another machine has.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct ProgramView {
+pub struct BinaryView {
     /// The version that this node runs.
     pub version: String,
     /// The path of the node's binary.
     pub path: String,
     /// Another machine's binary; `None` if no reachable machine has a newer one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub offer: Option<ProgramOffer>,
+    pub offer: Option<BinaryOffer>,
 }
 
 /// The program of another machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct ProgramOffer {
+pub struct BinaryOffer {
     /// The machine's name.
     pub from: String,
     /// The program's version.

@@ -21,7 +21,7 @@ pub const DAYS_MAX: u32 = 366;
 /// The grouping of a report's rows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Per {
+pub enum Grouping {
     /// A conversation, on whichever machines it has worked.
     #[default]
     Conversation,
@@ -33,7 +33,7 @@ pub enum Per {
     Task,
 }
 
-impl Per {
+impl Grouping {
     /// All of them.
     pub const ALL: [Self; 4] = [Self::Conversation, Self::Task, Self::Machine, Self::Day];
 
@@ -49,7 +49,7 @@ impl Per {
     }
 }
 
-impl FromStr for Per {
+impl FromStr for Grouping {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -76,8 +76,12 @@ pub struct Cost {
 impl Cost {
     /// Returns the column headings for [`Self::cells`].
     #[must_use]
-    pub fn headings(per: Per) -> &'static [&'static str] {
-        if per == Per::Task { &["Tokens", "Time"] } else { &["In", "Out", "From cache", "Time"] }
+    pub fn headings(per: Grouping) -> &'static [&'static str] {
+        if per == Grouping::Task {
+            &["Tokens", "Time"]
+        } else {
+            &["In", "Out", "From cache", "Time"]
+        }
     }
 
     /// Adds more.
@@ -100,7 +104,7 @@ impl Cost {
 
     /// Returns it for a table.
     #[must_use]
-    pub fn cells(&self, per: Per) -> Vec<String> {
+    pub fn cells(&self, per: Grouping) -> Vec<String> {
         let unknown = || "unknown".to_owned();
         let least = if self.incomplete { "at least " } else { "" };
         let count = |of: fn(Usage) -> u64| {
@@ -109,7 +113,7 @@ impl Cost {
         let seconds = self.duration_ms.map(|millis| millis / 1_000);
         let time =
             seconds.map(|all| format!("{}:{:02}:{:02}", all / 3_600, all / 60 % 60, all % 60));
-        if per == Per::Task {
+        if per == Grouping::Task {
             let sum = self.sum.map(|sum| format!("{least}{sum}"));
             return [sum, time].map(|cell| cell.unwrap_or_else(unknown)).into();
         }
@@ -167,9 +171,12 @@ mod tests {
     #[test]
     fn what_is_not_written_down_is_shown_as_unknown() {
         let mut cost = Cost { incomplete: true, ..Cost::default() };
-        assert_eq!(cost.cells(Per::Day), ["unknown"; 4]);
+        assert_eq!(cost.cells(Grouping::Day), ["unknown"; 4]);
         let usage = Usage { input_tokens: 9, cached_input_tokens: 7, ..Usage::default() };
         cost.add(Cost { usage: Some(usage), duration_ms: Some(3_723_000), ..Cost::default() });
-        assert_eq!(cost.cells(Per::Day), ["at least 2", "at least 0", "at least 7", "1:02:03"]);
+        assert_eq!(
+            cost.cells(Grouping::Day),
+            ["at least 2", "at least 0", "at least 7", "1:02:03"]
+        );
     }
 }

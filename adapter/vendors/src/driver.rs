@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_contract::agents::Freedom;
+use nexus_contract::agents::PermissionMode;
 use serde_json::Value;
 
 pub use confinement::{Confinement, Sandbox};
@@ -30,7 +30,7 @@ pub struct Turn<'a> {
     /// The working directory.
     pub folder: &'a Path,
     /// The permission mode.
-    pub freedom: Freedom,
+    pub freedom: PermissionMode,
     /// The prompt.
     pub text: &'a str,
     /// True if the turn runs in a [`SharedServer`], where the session keeps its own permissions.

@@ -275,7 +275,7 @@ pub fn digest(handle: &Cluster) -> Result<DigestView, ApiError> {
     let point = |mark: &DigestAt| DigestPoint {
         index: mark.index,
         content: mark.content.clone(),
-        books: mark.bookkeeping.clone(),
+        bookkeeping: mark.bookkeeping.clone(),
     };
     Ok(DigestView {
         node: member.map_or_else(|| format!("node {own}"), |member| member.name),

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::{self, Stream};
-use nexus_contract::upgrade::{ProgramOffer, ProgramView};
+use nexus_contract::upgrade::{BinaryOffer, BinaryView};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::NodeId;
 use nexus_node_config::VERSION;
@@ -146,9 +146,9 @@ fn system() -> String {
 ///
 /// # Errors
 /// If there is no such machine, or its binary cannot be fetched.
-pub async fn program(context: &Context, from: Option<&str>) -> Result<ProgramView, ApiError> {
+pub async fn program(context: &Context, from: Option<&str>) -> Result<BinaryView, ApiError> {
     let path = binaries::own().map_err(|error| ApiError::internal(error.to_string()))?;
-    Ok(ProgramView {
+    Ok(BinaryView {
         version: VERSION.to_owned(),
         path: path.display().to_string(),
         offer: offered(context, from).await?.map(|(_, offer)| offer),
@@ -181,7 +181,7 @@ pub async fn archive(
 async fn offered(
     context: &Context,
     from: Option<&str>,
-) -> Result<Option<(NodeId, ProgramOffer)>, ApiError> {
+) -> Result<Option<(NodeId, BinaryOffer)>, ApiError> {
     let members = context.cluster.status().await.members;
     let candidates = candidates(&members, context.cluster.node(), from)?;
     let mut trouble = None;
@@ -189,7 +189,7 @@ async fn offered(
         let name = &member.name;
         match described(&context.cluster, member.id).await {
             Ok(theirs) if theirs.system == system() => {
-                let offer = ProgramOffer {
+                let offer = BinaryOffer {
                     from: name.clone(),
                     version: theirs.version,
                     hash: theirs.hash,

@@ -4,7 +4,7 @@ use nexus_contract::board::{Action, Stage};
 use nexus_contract::decisions::State;
 use nexus_contract::inbox::{PATH_INBOX, Pending};
 use nexus_contract::mail::{DirectMessage, Read, ReadInput};
-use nexus_contract::rights::GrantQuestion;
+use nexus_contract::rights::AccessRequestView;
 use nexus_contract::tasks::Task;
 use nexus_contract::{ErrorCode, limits};
 use nexus_node_format::time::local_text;
@@ -77,7 +77,7 @@ fn show_pending(pending: &Pending, out: &mut Out) {
     for approval in &pending.approvals {
         agents::show_wish(approval, out);
     }
-    for GrantQuestion { machine, by, access } in &pending.access_requests {
+    for AccessRequestView { machine, by, access } in &pending.access_requests {
         out.line(&format!("{by} on {machine} requests the permission {}", access.word()));
         out.hint(&format!("nexus agents allow {machine} {}", access.word()));
     }

@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use nexus_contract::moving::{
-    CopyList, CopyRequest, CopyView, MOVE_LIMIT, MoveRequest, Moved, PATH_COPIES, PATH_MOVE,
+    CopyList, CopyRequest, CopyView, MOVE_TIMEOUT, MoveRequest, Moved, PATH_COPIES, PATH_MOVE,
 };
 use nexus_node_format::time::local_text;
 use tokio::time::{Instant, timeout};
@@ -58,7 +58,7 @@ pub struct MoveArgs {
 /// # Errors
 /// If the node is unreachable or refuses the request.
 pub async fn run(args: MoveArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let (machine, node) = (&args.machine, args.machine.local.node()?.with_limit(MOVE_LIMIT));
+    let (machine, node) = (&args.machine, args.machine.local.node()?.with_limit(MOVE_TIMEOUT));
     let Some(name) = &args.session else {
         let device = machine.on.as_deref().unwrap_or_default();
         let copies: CopyList = node.get(&machine.path(PATH_COPIES, &[("device", device)])).await?;

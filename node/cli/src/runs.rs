@@ -1,9 +1,11 @@
 //! `nexus runs`: starts, follows and stops runs of coding agents on any machine.
 
 use nexus_adapter::ClientError;
-use nexus_contract::agents::{Freedom, Phase, Run, RunEvent, RunEventKind, RunStatus, Session};
+use nexus_contract::agents::{
+    PermissionMode, Phase, Run, RunEvent, RunEventKind, RunStatus, Session,
+};
 use nexus_contract::coding::{
-    AgentMachine, Followed, InterruptRequest, PATH_INTERRUPT, PATH_RUNS, PATH_SEND, PATH_STOP_RUN,
+    AgentMachine, InterruptRequest, PATH_INTERRUPT, PATH_RUNS, PATH_SEND, PATH_STOP_RUN, RunUpdate,
     SendRequest, StopRequest, Stopped,
 };
 use nexus_node_format::time::local_time;
@@ -154,9 +156,9 @@ async fn begin(args: StartArgs, out: &mut Out) -> Result<Exit, Failure> {
         workspace,
         device: args.machine.on.clone(),
         freedom: match (args.read_only, args.full) {
-            (true, _) => Freedom::ReadOnly,
-            (_, true) => Freedom::Full,
-            _ => Freedom::Edit,
+            (true, _) => PermissionMode::ReadOnly,
+            (_, true) => PermissionMode::Full,
+            _ => PermissionMode::Edit,
         },
         by: Some(args.machine.person.id()),
         ..SendRequest::default()
@@ -238,7 +240,7 @@ async fn follow(
         let number = after.to_string();
         let query = [("device", device), ("after", number.as_str())];
         let path = machine.path(&format!("{PATH_RUNS}/{id}"), &query);
-        let found: Followed = tokio::select! {
+        let found: RunUpdate = tokio::select! {
             found = node.get(&path) => found.map_err(|error| lost(error, id))?,
             _pressed = tokio::signal::ctrl_c() => {
                 out.note(&format!("\nIt goes on: nexus runs show {id}, or stop {id}"));

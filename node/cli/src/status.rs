@@ -175,7 +175,12 @@ fn member_row(member: &MemberView) -> Vec<String> {
 
 fn digest_table(view: &DigestView, out: &mut Out) {
     let row = |kind: &str, point: &DigestPoint| {
-        vec![kind.to_owned(), point.index.to_string(), point.content.clone(), point.books.clone()]
+        vec![
+            kind.to_owned(),
+            point.index.to_string(),
+            point.content.clone(),
+            point.bookkeeping.clone(),
+        ]
     };
     let mut rows = vec![row("now", &view.now)];
     rows.extend(view.kept.iter().rev().map(|point| row("kept", point)));

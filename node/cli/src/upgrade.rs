@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use nexus_contract::http::{ClusterView, MemberState, PATH_CLUSTER, Role};
-use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, ProgramOffer, ProgramView};
+use nexus_contract::upgrade::{BinaryOffer, BinaryView, PATH_ARCHIVE, PATH_PROGRAM};
 use nexus_contract::{Hint, Reason};
 use nexus_node_format::{join_names, time, to_u64};
 use nexus_rt::{Clock as _, SystemClock};
@@ -129,7 +129,7 @@ pub async fn run(args: UpgradeArgs, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 /// Asks the node for the available upgrade.
-async fn look(args: &UpgradeArgs) -> Result<ProgramView, Failure> {
+async fn look(args: &UpgradeArgs) -> Result<BinaryView, Failure> {
     let query = args.from.as_ref().map(|from| format!("?from={}", encoded(from)));
     let path = format!("{PATH_PROGRAM}{}", query.unwrap_or_default());
     args.local.node()?.get(&path).await.map_err(|error| {
@@ -150,7 +150,7 @@ fn encoded(name: &str) -> impl std::fmt::Display {
 /// Shows where the binaries come from, and asks the user unless a flag has accepted them.
 fn confirm(
     args: &UpgradeArgs,
-    offer: &ProgramOffer,
+    offer: &BinaryOffer,
     binaries: &[Binary],
     out: &mut Out,
 ) -> Result<(), Failure> {
@@ -185,7 +185,7 @@ fn confirm(
 /// Downloads the archive, and returns its path.
 async fn fetch(
     local: &Local,
-    offer: &ProgramOffer,
+    offer: &BinaryOffer,
     staging: &Staging,
     out: &mut Out,
 ) -> Result<PathBuf, Failure> {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use nexus_contract::usage::{Cost, DAYS, PATH_USAGE, Per, UsageReport};
+use nexus_contract::usage::{Cost, DAYS, Grouping, PATH_USAGE, UsageReport};
 use nexus_node_config::value;
 
 use crate::machine::MachineArgs;
@@ -27,7 +27,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 pub struct UsageArgs {
     /// A row for each conversation, task, machine or day
     #[arg(long, value_name = "WHAT", default_value = "conversation")]
-    by: Per,
+    by: Grouping,
     /// How many days, today included
     #[arg(long, value_name = "COUNT", default_value_t = DAYS.into(), value_parser = value::whole)]
     days: u64,
@@ -52,7 +52,8 @@ pub async fn run(args: UsageArgs, out: &mut Out) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     let line = |name: &str, cells: Vec<String>, title: &str| -> Vec<String> {
-        let title = matches!(args.by, Per::Conversation | Per::Task).then(|| title.to_owned());
+        let title =
+            matches!(args.by, Grouping::Conversation | Grouping::Task).then(|| title.to_owned());
         [name.to_owned()].into_iter().chain(cells).chain(title).collect()
     };
     if report.rows.is_empty() {

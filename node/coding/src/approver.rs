@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use nexus_contract::approvals::{AnswerRequest, ApprovalView};
 use nexus_contract::browsers::PERSON;
-use nexus_contract::rights::GrantQuestion;
+use nexus_contract::rights::AccessRequestView;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::Command;
 use nexus_domain::agents::{self, Approval};
@@ -51,12 +51,12 @@ impl Approver {
     }
 
     /// Returns the open requests for access to this machine's agents.
-    pub fn access_requests(&self) -> Vec<GrantQuestion> {
+    pub fn access_requests(&self) -> Vec<AccessRequestView> {
         self.control.pending_requests()
     }
 
     /// Denies an access request, and suppresses repeats of it for a limited time.
-    pub fn deny_access_request(&self, request: &GrantQuestion) {
+    pub fn deny_access_request(&self, request: &AccessRequestView) {
         self.control.deny_request(request);
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use nexus_agents::runs::Runs;
 use nexus_contract::Reason;
 use nexus_contract::agents::{Run, RunEventKind};
-use nexus_contract::coding::Followed;
+use nexus_contract::coding::RunUpdate;
 use nexus_rt::Jobs;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -96,7 +96,7 @@ impl RunEvents {
         sender.send(message(&run, None, true)).await.ok()?;
         let mut after = if is_new { 0 } else { run.seq };
         loop {
-            let Followed { run, events } = self.poll_run(&record, Some(after), &sender).await?;
+            let RunUpdate { run, events } = self.poll_run(&record, Some(after), &sender).await?;
             if events.is_empty() && run.ended_at.is_some() {
                 return sender.send(message(&run, None, true)).await.ok();
             }
@@ -115,12 +115,12 @@ impl RunEvents {
         record: &RemoteRun,
         after: Option<u64>,
         sender: &mpsc::Sender<Value>,
-    ) -> Option<Followed> {
+    ) -> Option<RunUpdate> {
         while !sender.is_closed() {
             let request = AgentRequest::Run { id: record.run.id.clone(), after };
             match self
                 .router
-                .send_request::<Followed>(&record.by, Some(&record.machine), request, false)
+                .send_request::<RunUpdate>(&record.by, Some(&record.machine), request, false)
                 .await
             {
                 Ok(mut found) => {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_contract::error::coding::PeerError;
-use nexus_contract::moving::MOVE_LIMIT;
+use nexus_contract::moving::MOVE_TIMEOUT;
 use nexus_contract::{ApiError, Hint, Listing, Reason};
 use nexus_domain::NodeId;
 use nexus_node_core::machines::Machines;
@@ -70,7 +70,7 @@ impl Peers {
         let is_send = matches!(envelope.request, AgentRequest::Send { .. });
         // The long timeout is safe: the connection fails much earlier if the machine goes offline.
         let is_long = matches!(envelope.request, AgentRequest::Transfer(_));
-        let timeout = if is_long { MOVE_LIMIT } else { REQUEST_TIMEOUT };
+        let timeout = if is_long { MOVE_TIMEOUT } else { REQUEST_TIMEOUT };
         let envelope = PeerRequest::Agents(envelope);
         let attempt = || peer::put(&self.context.cluster, member.id, &envelope, timeout);
         let mut answer = attempt().await;

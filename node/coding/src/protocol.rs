@@ -6,11 +6,11 @@ use std::time::Duration;
 use data_encoding::HEXLOWER;
 use nexus_agents::handover::{Manifest, Offer};
 use nexus_agents::sessions::Listing;
-use nexus_contract::agents::{AgentKind, Freedom, Run, Session};
+use nexus_contract::agents::{AgentKind, PermissionMode, Run, Session};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::SendRequest;
 use nexus_contract::rights::{Access, RightsRequest};
-use nexus_contract::usage::Per;
+use nexus_contract::usage::Grouping;
 use nexus_contract::{ApiError, Reason};
 use nexus_domain::NodeId;
 use serde::de::DeserializeOwned;
@@ -58,7 +58,7 @@ pub enum AgentRequest {
         #[serde(default)]
         skip: Option<usize>,
     },
-    /// Reads a run: [`nexus_contract::coding::Followed`].
+    /// Reads a run: [`nexus_contract::coding::RunUpdate`].
     Run {
         /// The run id.
         id: String,
@@ -110,7 +110,7 @@ pub enum AgentRequest {
     /// Reads usage: a list of [`nexus_contract::usage::UsageRow`].
     Usage {
         /// The grouping of the rows.
-        per: Per,
+        per: Grouping,
         /// The number of days, including today.
         days: u32,
     },
@@ -413,7 +413,7 @@ pub(crate) struct SuspendedSession {
 pub(crate) struct InterruptedWork {
     /// The permission mode of the interrupted turn, if there was one.
     #[serde(rename = "turn")]
-    pub(crate) turn_mode: Option<Freedom>,
+    pub(crate) turn_mode: Option<PermissionMode>,
     /// The run of that turn, if nexus started it.
     #[serde(default, rename = "turnRun")]
     pub(crate) interrupted_run: Option<Run>,

@@ -10,7 +10,7 @@ use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use nexus_agents::sessions::Abroad;
 use nexus_contract::ApiError;
-use nexus_contract::usage::{Cost, DAYS_MAX, Per, UsageReport, UsageRow};
+use nexus_contract::usage::{Cost, DAYS_MAX, Grouping, UsageReport, UsageRow};
 use nexus_domain::{Fault, Read, tasks};
 use nexus_node_core::Context;
 
@@ -68,7 +68,7 @@ impl Usage {
     /// Returns this machine's tokens since local midnight, counted as in [`Self::tokens_since`].
     pub async fn tokens_today(&self) -> u64 {
         // This fails only during shutdown.
-        let rows = self.local_rows(Per::Machine, 1).await.unwrap_or_default();
+        let rows = self.local_rows(Grouping::Machine, 1).await.unwrap_or_default();
         total_cost(rows.iter().map(|row| row.cost)).tokens().unwrap_or(0)
     }
 
@@ -85,7 +85,7 @@ impl Usage {
         let from =
             period_start(self.context.clock.wall_millis(), days, &TimeZone::system()).unwrap_or(0);
         let found = self.context.cluster.read_local(|view| task_costs(view, from));
-        let mut rows = merge_rows(found.map_err(ApiError::internal)?, Per::Task);
+        let mut rows = merge_rows(found.map_err(ApiError::internal)?, Grouping::Task);
         cap_rows(&mut rows);
         Ok(UsageReport {
             total: total_cost(rows.iter().map(|row| row.cost)),
@@ -95,7 +95,11 @@ impl Usage {
     }
 
     /// Returns this machine's usage.
-    pub(crate) async fn local_rows(&self, per: Per, days: u32) -> Result<Vec<UsageRow>, ApiError> {
+    pub(crate) async fn local_rows(
+        &self,
+        per: Grouping,
+        days: u32,
+    ) -> Result<Vec<UsageRow>, ApiError> {
         let (zone, here) = (TimeZone::system(), self.peers.own_name());
         let from = period_start(self.context.clock.wall_millis(), days, &zone).unwrap_or(0);
         let (remote_periods, presence) =
@@ -108,9 +112,9 @@ impl Usage {
                     let agent_ids = presence.spoken_for(&session_key(*agent, id));
                     answers.iter().map(move |answer| {
                         let name = match per {
-                            Per::Conversation => agent_ids.at(answer.at).to_owned(),
-                            Per::Machine | Per::Task => here.clone(),
-                            Per::Day => {
+                            Grouping::Conversation => agent_ids.at(answer.at).to_owned(),
+                            Grouping::Machine | Grouping::Task => here.clone(),
+                            Grouping::Day => {
                                 local_date(answer.at, zone).unwrap_or(Date::MAX).to_string()
                             }
                         };
@@ -118,7 +122,7 @@ impl Usage {
                     })
                 });
                 let mut rows = merge_rows(rows, per);
-                if per == Per::Conversation {
+                if per == Grouping::Conversation {
                     cap_rows(&mut rows);
                     let named: Vec<_> =
                         rows.iter().map_while(|row| parse_session_key(&row.name)).collect();
@@ -139,7 +143,7 @@ pub(crate) fn total_cost(costs: impl Iterator<Item = Cost>) -> Cost {
 }
 
 /// Merges rows with the same name, and sorts them.
-pub(crate) fn merge_rows(rows: impl IntoIterator<Item = UsageRow>, per: Per) -> Vec<UsageRow> {
+pub(crate) fn merge_rows(rows: impl IntoIterator<Item = UsageRow>, per: Grouping) -> Vec<UsageRow> {
     let mut named = BTreeMap::<String, UsageRow>::new();
     for row in rows {
         let sum = named.entry(row.name).or_default();
@@ -150,8 +154,8 @@ pub(crate) fn merge_rows(rows: impl IntoIterator<Item = UsageRow>, per: Per) -> 
     }
     let mut rows: Vec<_> = named.into_iter().map(|(name, row)| UsageRow { name, ..row }).collect();
     match per {
-        Per::Day => rows.reverse(),
-        Per::Conversation | Per::Machine | Per::Task => {
+        Grouping::Day => rows.reverse(),
+        Grouping::Conversation | Grouping::Machine | Grouping::Task => {
             rows.sort_by_key(|row| Reverse(row.cost.tokens()));
         }
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use nexus_contract::coding::AgentMachine;
-use nexus_contract::usage::{DAYS_MAX, Per, UsageReport, UsageRow};
+use nexus_contract::usage::{DAYS_MAX, Grouping, UsageReport, UsageRow};
 use nexus_contract::{ApiError, Reason};
 
 use crate::components::Components;
@@ -38,14 +38,14 @@ impl UsageReports {
         &self,
         by: &str,
         machine: Option<&str>,
-        per: Per,
+        per: Grouping,
         days: u32,
     ) -> Result<UsageReport, ApiError> {
         if !(1..=DAYS_MAX).contains(&days) {
             let text = format!("days is {days}: give 1 to {DAYS_MAX}");
             return Err(ApiError::invalid(text));
         }
-        if per == Per::Task {
+        if per == Grouping::Task {
             return self.usage.task_report(days, machine);
         }
         let names = machine.map_or_else(|| self.peers.names(), |name| vec![name.to_owned()]);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use nexus_agents::runs::Runs;
 use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, Transcript};
-use nexus_contract::coding::Followed;
+use nexus_contract::coding::RunUpdate;
 
 use crate::components::Components;
 use crate::protocol::AgentRequest;
@@ -68,7 +68,7 @@ impl Watcher {
             }
             WatchTarget::Run { machine, run, after } => {
                 let request = AgentRequest::Run { id: run.clone(), after: Some(*after) };
-                self.router.ask::<Followed>(by, Some(machine), request).await.map(drop)
+                self.router.ask::<RunUpdate>(by, Some(machine), request).await.map(drop)
             }
             WatchTarget::Session { machine, agent, id, since } => {
                 let (agent, id, since) = (*agent, id.clone(), Some(*since));

@@ -9,7 +9,7 @@
 use std::net::IpAddr;
 
 use nexus_contract::agents::AgentKind;
-use nexus_contract::board::Somebody;
+use nexus_contract::board::Participant;
 use nexus_contract::chat::Identity;
 use nexus_contract::http::{self, ToolCall};
 use nexus_contract::ids;
@@ -298,8 +298,8 @@ pub fn person_caller(person: &str) -> Caller {
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub fn somebody(state: &impl Read, id: &str) -> Result<Somebody, Fault> {
-    Ok(Somebody { id: id.to_owned(), name: name_of(state, id)? })
+pub fn somebody(state: &impl Read, id: &str) -> Result<Participant, Fault> {
+    Ok(Participant { id: id.to_owned(), name: name_of(state, id)? })
 }
 
 /// Returns the name of a conversation or person, or else its id.

@@ -49,7 +49,7 @@ impl Shared {
     ) -> Result<Map<String, Value>, ApiError> {
         let key = caller::rate_limit_key(&call, from, &*self.node.presence);
         self.limiter.take(&key, from)?;
-        if !catalog::is_talk(&call.tool) {
+        if !catalog::depends_on_caller(&call.tool) {
             caller::sign(&mut call, from);
         }
         let tool = catalog::find(&call.tool).map_or("unknown", |spec| spec.name);

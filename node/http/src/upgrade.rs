@@ -9,7 +9,7 @@ use axum::http::header::CONTENT_LENGTH;
 use axum::response::{IntoResponse as _, Response};
 use nexus_contract::ApiError;
 use nexus_contract::http::Done;
-use nexus_contract::upgrade::ProgramView;
+use nexus_contract::upgrade::BinaryView;
 use nexus_node_admin::upgrade;
 
 use crate::Shared;
@@ -37,7 +37,7 @@ impl QueryParams for From {
 pub(super) async fn view(
     State(shared): State<Arc<Shared>>,
     Query(From { from }): Query<From>,
-) -> Result<Json<ProgramView>, ErrorResponse> {
+) -> Result<Json<BinaryView>, ErrorResponse> {
     Ok(Json(upgrade::program(&shared.node.context, from.as_deref()).await?))
 }
 

@@ -1,7 +1,7 @@
 //! Components that many pages share: times, names, message texts and form fields.
 
 use maud::{Markup, html};
-use nexus_contract::board::Somebody;
+use nexus_contract::board::Participant;
 use nexus_contract::conversations::Status;
 
 use crate::address::link;
@@ -46,7 +46,7 @@ pub(crate) fn who(id: &str, name: &str) -> Markup {
 }
 
 /// Renders a participant of a task or a decision.
-pub(crate) fn somebody(one: &Somebody) -> Markup {
+pub(crate) fn somebody(one: &Participant) -> Markup {
     who(&one.id, &one.name)
 }
 

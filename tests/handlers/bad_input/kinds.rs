@@ -2,7 +2,7 @@
 //! catalogue cannot do without.
 
 use nexus_contract::ErrorCode;
-use nexus_contract::testing::{self, Need, Place};
+use nexus_contract::testing::{self, Place, Requirement};
 use serde_json::Value;
 
 use super::table::{Row, Table};
@@ -47,7 +47,7 @@ fn missing_at(table: &Table, place: &Place) -> Vec<String> {
         "of another type",
         has(&|value, row| row.code == ErrorCode::InvalidArguments && !fits(&place.schema, value)),
     )];
-    if place.need == Need::Required {
+    if place.need == Requirement::Required {
         kinds.push(("left out", is_left_out()));
     }
     if let Some(words) = key("enum").and_then(Value::as_array) {

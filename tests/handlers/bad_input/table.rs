@@ -77,7 +77,7 @@ impl Table {
     /// Begins the table of a tool.
     pub(crate) fn of(tool: &str) -> Self {
         let spec = catalog::find(tool).unwrap_or_else(|| panic!("{tool} is not served"));
-        let needs_caller = catalog::is_talk(tool) && !spec.hints.read_only;
+        let needs_caller = catalog::depends_on_caller(tool) && !spec.hints.read_only;
         Self { spec, is_spoken: false, needs_caller, rows: Vec::new() }
     }
 

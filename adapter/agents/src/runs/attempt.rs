@@ -5,7 +5,7 @@ use std::mem;
 use std::path::Path;
 use std::sync::Arc;
 
-use nexus_contract::agents::Freedom;
+use nexus_contract::agents::PermissionMode;
 use nexus_vendors::VendorRef;
 use nexus_vendors::driver::{self, Confinement, Driver, Event, ModelRelay, Protocol};
 use tokio::sync::mpsc;
@@ -191,9 +191,9 @@ impl Work<'_> {
         let (order, programs) = (&self.task.order, &self.shared.programs);
         let (agent, protected) = (order.agent, order.protected.as_ref());
         let is_strict = match order.freedom {
-            Freedom::ReadOnly => true,
-            Freedom::Edit => protected.is_some_and(|protected| !protected.is_sender_trusted),
-            Freedom::Full => false,
+            PermissionMode::ReadOnly => true,
+            PermissionMode::Edit => protected.is_some_and(|protected| !protected.is_sender_trusted),
+            PermissionMode::Full => false,
         };
         if !is_strict && protected.is_none() {
             return Ok(None);

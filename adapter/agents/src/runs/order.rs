@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use nexus_contract::agents::{AgentKind, Freedom, SessionMessage};
+use nexus_contract::agents::{AgentKind, PermissionMode, SessionMessage};
 
 use crate::confinement::Protected;
 use crate::endpoints::Endpoint;
@@ -29,7 +29,7 @@ pub struct Order {
     /// The canonical folders that the working directory must be inside; empty for no limit.
     pub within: Vec<PathBuf>,
     /// The permission mode.
-    pub freedom: Freedom,
+    pub freedom: PermissionMode,
     /// True if the run must not get more permissions, as it would in an open session.
     pub stays_held: bool,
     /// The node's data, if the run is started for someone else and must not access it.
@@ -138,9 +138,11 @@ impl Order {
     /// gave it.
     pub(super) fn refuses_open(&self) -> Option<String> {
         let limit = match self.freedom {
-            Freedom::ReadOnly => "reading",
-            Freedom::Edit | Freedom::Full if self.stays_held => "what you may have it do",
-            Freedom::Edit | Freedom::Full => return None,
+            PermissionMode::ReadOnly => "reading",
+            PermissionMode::Edit | PermissionMode::Full if self.stays_held => {
+                "what you may have it do"
+            }
+            PermissionMode::Edit | PermissionMode::Full => return None,
         };
         Some(format!(
             "this session is open, and cannot be held to {limit}: write a direct message to its \

@@ -8,7 +8,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use nexus_contract::agents::{Freedom, Phase};
+use nexus_contract::agents::{PermissionMode, Phase};
 use serde_json::{Value, json};
 
 use crate::driver::events::{failure, message_text, result, text_at, tool_label};
@@ -35,9 +35,9 @@ pub(crate) struct ClaudeDriver;
 impl Driver for ClaudeDriver {
     fn arguments(&self, turn: &Turn<'_>) -> Vec<OsString> {
         let mode = match turn.freedom {
-            Freedom::ReadOnly => "plan",
-            Freedom::Edit => "acceptEdits",
-            Freedom::Full => "bypassPermissions",
+            PermissionMode::ReadOnly => "plan",
+            PermissionMode::Edit => "acceptEdits",
+            PermissionMode::Full => "bypassPermissions",
         };
         let mut all = vec!["-p", "--input-format", "stream-json", "--output-format", "stream-json"];
         all.extend(["--verbose", "--permission-prompt-tool", "stdio", "--replay-user-messages"]);

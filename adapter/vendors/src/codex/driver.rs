@@ -14,7 +14,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use nexus_contract::agents::{Freedom, Phase, Usage};
+use nexus_contract::agents::{PermissionMode, Phase, Usage};
 use nexus_rt::platform;
 use serde_json::{Value, json};
 
@@ -88,7 +88,7 @@ struct AppServerTurn {
     turn: String,
     text: String,
     /// The most that the thread may do. A shared thread keeps its own permissions.
-    freedom: Freedom,
+    freedom: PermissionMode,
     confinement: Option<Arc<Confinement>>,
     /// The result of the last turn, held back until the server has released the thread.
     over: Option<Result<String, String>>,
@@ -117,7 +117,7 @@ enum Request {
 
 impl AppServerTurn {
     fn new(turn: &Turn<'_>) -> Self {
-        let policy = if turn.freedom == Freedom::Full { "never" } else { "on-request" };
+        let policy = if turn.freedom == PermissionMode::Full { "never" } else { "on-request" };
         let rights = json!({
             "sandbox": sandbox(turn.freedom), "approvalPolicy": policy, "cwd": turn.folder,
         });
@@ -135,7 +135,7 @@ impl AppServerTurn {
             thread: String::new(),
             turn: String::new(),
             text: turn.text.to_owned(),
-            freedom: if turn.is_shared { Freedom::Full } else { turn.freedom },
+            freedom: if turn.is_shared { PermissionMode::Full } else { turn.freedom },
             confinement: turn
                 .confinement
                 .filter(|confinement| confinement.is_strict || confinement.has_sandbox)
@@ -354,20 +354,20 @@ pub(super) fn is_unknown_session(error: &str) -> bool {
     ["no saved session found", "no rollout found"].iter().any(|says| error.contains(says))
 }
 
-pub(super) fn sandbox(freedom: Freedom) -> &'static str {
+pub(super) fn sandbox(freedom: PermissionMode) -> &'static str {
     match freedom {
-        Freedom::ReadOnly => "read-only",
-        Freedom::Edit => "workspace-write",
-        Freedom::Full => "danger-full-access",
+        PermissionMode::ReadOnly => "read-only",
+        PermissionMode::Edit => "workspace-write",
+        PermissionMode::Full => "danger-full-access",
     }
 }
 
 /// Returns true if an opened thread has more permissions than requested: a resumed thread may keep
 /// an earlier sandbox.
-fn is_more_permissive(opened: &Value, asked: Freedom) -> bool {
+fn is_more_permissive(opened: &Value, asked: PermissionMode) -> bool {
     match text_at(opened, "/sandbox/type") {
-        "dangerFullAccess" => asked != Freedom::Full,
-        "workspaceWrite" => asked == Freedom::ReadOnly,
+        "dangerFullAccess" => asked != PermissionMode::Full,
+        "workspaceWrite" => asked == PermissionMode::ReadOnly,
         _ => false,
     }
 }

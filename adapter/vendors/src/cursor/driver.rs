@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use nexus_contract::agents::{Freedom, Phase};
+use nexus_contract::agents::{PermissionMode, Phase};
 use serde_json::Value;
 
 use crate::driver::events::{message_text, result, text_at, tool_label};
@@ -18,8 +18,8 @@ impl Driver for CursorDriver {
         // Without this flag it exits in any folder that was not trusted interactively.
         all.push("--trust");
         // Cursor either asks for every command or for none.
-        all.extend((turn.freedom == Freedom::Full).then_some("--force"));
-        if turn.freedom == Freedom::ReadOnly {
+        all.extend((turn.freedom == PermissionMode::Full).then_some("--force"));
+        if turn.freedom == PermissionMode::ReadOnly {
             all.extend(["--mode", "ask"]);
         }
         all.extend(turn.session.into_iter().flat_map(|id| ["--resume", id]));

@@ -12,7 +12,7 @@ fn of(agent: AgentKind) -> &'static dyn Driver {
     crate::of(agent).unwrap().driver()
 }
 
-fn turn<'a>(freedom: Freedom, session: Option<&'a str>, text: &'a str) -> Turn<'a> {
+fn turn<'a>(freedom: PermissionMode, session: Option<&'a str>, text: &'a str) -> Turn<'a> {
     Turn { session, folder: Path::new("/w"), freedom, text, is_shared: false, confinement: None }
 }
 
@@ -21,7 +21,7 @@ fn line(driver: &dyn Driver, turn: &Turn<'_>) -> String {
 }
 
 fn all_of(driver: &dyn Driver, lines: &str) -> Vec<Event> {
-    let mut protocol = driver.protocol(&turn(Freedom::Edit, None, "x"));
+    let mut protocol = driver.protocol(&turn(PermissionMode::Edit, None, "x"));
     protocol.start();
     lines.lines().filter_map(parse_line).flat_map(|line| protocol.on_line(&line)).collect()
 }
@@ -39,23 +39,26 @@ fn claude_code_gets_the_permission_mode() {
     let begin = "-p --input-format stream-json --output-format stream-json --verbose \
                  --permission-prompt-tool stdio --replay-user-messages --include-partial-messages";
     let of = |freedom, session| line(&ClaudeDriver, &turn(freedom, session, "-x"));
-    assert_eq!(of(Freedom::Edit, None), format!("{begin} --permission-mode acceptEdits"));
-    let read = of(Freedom::ReadOnly, Some("s"));
+    assert_eq!(of(PermissionMode::Edit, None), format!("{begin} --permission-mode acceptEdits"));
+    let read = of(PermissionMode::ReadOnly, Some("s"));
     assert_eq!(read, format!("{begin} --permission-mode plan --resume s"));
-    assert_eq!(of(Freedom::Full, None), format!("{begin} --permission-mode bypassPermissions"));
+    assert_eq!(
+        of(PermissionMode::Full, None),
+        format!("{begin} --permission-mode bypassPermissions")
+    );
 }
 
 #[test]
 fn codex_gets_its_sandbox_also_on_resume() {
     let options = "--json --skip-git-repo-check -c sandbox_mode";
     let of = |freedom, session| line(&CodexExec, &turn(freedom, session, "-x"));
-    let new = of(Freedom::Edit, None);
+    let new = of(PermissionMode::Edit, None);
     assert_eq!(new, format!("exec {options}=\"workspace-write\" -C /w -- -x"));
-    let on = of(Freedom::ReadOnly, Some("s"));
+    let on = of(PermissionMode::ReadOnly, Some("s"));
     assert_eq!(on, format!("exec resume s {options}=\"read-only\" -- -x"));
-    let full = of(Freedom::Full, Some("s"));
+    let full = of(PermissionMode::Full, Some("s"));
     assert_eq!(full, format!("exec resume s {options}=\"danger-full-access\" -- -x"));
-    let dash = CodexExec.arguments(&turn(Freedom::Edit, None, "-"));
+    let dash = CodexExec.arguments(&turn(PermissionMode::Edit, None, "-"));
     assert_eq!(dash.last().unwrap(), " -", "else it would read its input");
 }
 
@@ -63,10 +66,13 @@ fn codex_gets_its_sandbox_also_on_resume() {
 fn cursor_is_forced_only_with_full_freedom() {
     let begin = "-p --output-format stream-json --stream-partial-output --trust";
     let of = |freedom, session| line(&CursorDriver, &turn(freedom, session, "-x"));
-    let edit = of(Freedom::Edit, Some("s"));
+    let edit = of(PermissionMode::Edit, Some("s"));
     assert_eq!(edit, format!("{begin} --resume s --workspace /w -- -x"));
-    assert_eq!(of(Freedom::Full, None), format!("{begin} --force --workspace /w -- -x"));
-    assert_eq!(of(Freedom::ReadOnly, None), format!("{begin} --mode ask --workspace /w -- -x"));
+    assert_eq!(of(PermissionMode::Full, None), format!("{begin} --force --workspace /w -- -x"));
+    assert_eq!(
+        of(PermissionMode::ReadOnly, None),
+        format!("{begin} --mode ask --workspace /w -- -x")
+    );
 }
 
 #[test]
@@ -82,7 +88,7 @@ fn each_driver_recognises_only_its_own_unknown_session_error() {
 
 #[test]
 fn a_message_that_comes_too_late_for_a_turn_opens_the_next_one() {
-    let mut protocol = ClaudeDriver.protocol(&turn(Freedom::Edit, None, "x"));
+    let mut protocol = ClaudeDriver.protocol(&turn(PermissionMode::Edit, None, "x"));
     let acknowledged = json!({"type": "user", "isReplay": true});
     let over = json!({"type": "result", "subtype": "success"});
     protocol.start();

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use nexus_adapter::doctor::{self, Finding};
 use nexus_contract::agents::AgentKind;
-use nexus_contract::hook::{HeardConversation, HookStatus, WaitKind};
+use nexus_contract::hook::{ConversationHookStatus, HookStatus, WaitKind};
 use nexus_vendors::VendorRef;
 use nexus_vendors::install::{self, Duplicate, Setup};
 
@@ -99,7 +99,7 @@ pub(super) fn conversations(status: &HookStatus, setup: &Setup) -> Vec<Finding> 
     status.conversations.iter().map(|heard| conversation(heard, setup)).collect()
 }
 
-fn conversation(heard: &HeardConversation, setup: &Setup) -> Finding {
+fn conversation(heard: &ConversationHookStatus, setup: &Setup) -> Finding {
     let id = &heard.id;
     match heard.waits {
         Some(WaitKind::Monitor) => Finding::good(format!("{id} is woken by its monitor")),

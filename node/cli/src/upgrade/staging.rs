@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, ensure};
 use data_encoding::HEXLOWER;
 use flate2::read::GzDecoder;
-use nexus_contract::upgrade::ProgramOffer;
+use nexus_contract::upgrade::BinaryOffer;
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use tempfile::TempDir;
@@ -65,7 +65,7 @@ impl Staging {
     pub(super) fn unpack(
         &self,
         archive: &Path,
-        offer: &ProgramOffer,
+        offer: &BinaryOffer,
     ) -> anyhow::Result<Vec<Binary>> {
         let unpack = || {
             let packed = GzDecoder::new(BufReader::new(File::open(archive)?));
@@ -103,7 +103,7 @@ impl Staging {
     }
 
     /// Runs each binary once, to check that it works here and is what the offer says.
-    pub(super) fn test(&self, binaries: &[Binary], offer: &ProgramOffer) -> anyhow::Result<()> {
+    pub(super) fn test(&self, binaries: &[Binary], offer: &BinaryOffer) -> anyhow::Result<()> {
         for Binary { name, .. } in binaries {
             let (argument, expected) = match *name {
                 PROGRAM => ("version", format!("nexus {}\n", offer.version)),

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use nexus_contract::agents::{AgentKind, Run};
 use nexus_contract::browsers::PERSON;
-use nexus_contract::rights::{Access, GrantQuestion, Terms};
+use nexus_contract::rights::{Access, AccessRequestView, Terms};
 use nexus_contract::{ApiError, Hint, Reason};
 use nexus_domain::command::agents::Who;
 use nexus_domain::{agents, cluster};
@@ -231,8 +231,8 @@ impl AccessControl {
     }
 
     /// Returns the pending access requests.
-    pub(crate) fn pending_requests(&self) -> Vec<GrantQuestion> {
-        let named = |AccessRequest { node, by, access }| GrantQuestion {
+    pub(crate) fn pending_requests(&self) -> Vec<AccessRequestView> {
+        let named = |AccessRequest { node, by, access }| AccessRequestView {
             machine: self.peers.name_of(node),
             by,
             access,
@@ -241,7 +241,7 @@ impl AccessControl {
     }
 
     /// Denies an access request, and suppresses repeats of it for a limited time.
-    pub(crate) fn deny_request(&self, request: &GrantQuestion) {
+    pub(crate) fn deny_request(&self, request: &AccessRequestView) {
         let members = self.cluster.local_status().members;
         if let Some(member) = members.iter().find(|member| member.name == request.machine) {
             let (node, by, access) = (member.id, request.by.clone(), request.access);

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use nexus_contract::agents::{AgentKind, Freedom, Run};
+use nexus_contract::agents::{AgentKind, PermissionMode, Run};
 use nexus_contract::rights::{Access, Terms};
 use nexus_domain::command::agents as logged;
 use nexus_domain::command::agents::Right;
@@ -73,10 +73,10 @@ impl fmt::Display for Permissions {
 }
 
 /// Returns the permission that a run in this permission mode needs.
-pub(crate) fn required_for(freedom: Freedom) -> Access {
+pub(crate) fn required_for(freedom: PermissionMode) -> Access {
     match freedom {
-        Freedom::ReadOnly | Freedom::Edit => Access::Send,
-        Freedom::Full => Access::Full,
+        PermissionMode::ReadOnly | PermissionMode::Edit => Access::Send,
+        PermissionMode::Full => Access::Full,
     }
 }
 

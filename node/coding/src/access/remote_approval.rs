@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use nexus_contract::rights::{Access, GrantList, GrantQuestion, RightsRequest};
+use nexus_contract::rights::{Access, AccessRequestView, GrantList, RightsRequest};
 use nexus_contract::{ApiError, ErrorCode, Reason};
 use tokio::sync::{mpsc, oneshot};
 
@@ -51,7 +51,7 @@ impl RemoteApproval {
     }
 
     /// Returns the access requests that a remote requester may decide.
-    pub(crate) fn decidable_requests(&self, requester: Requester<'_>) -> Vec<GrantQuestion> {
+    pub(crate) fn decidable_requests(&self, requester: Requester<'_>) -> Vec<AccessRequestView> {
         let approves = |by| {
             self.control
                 .permissions(Requester { by, ..requester })

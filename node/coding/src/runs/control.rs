@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nexus_agents::runs::Runs;
 use nexus_contract::agents::Run;
-use nexus_contract::coding::{Followed, SendRequest, Stopped};
+use nexus_contract::coding::{RunUpdate, SendRequest, Stopped};
 use nexus_contract::rights::Access;
 use nexus_contract::{ApiError, Reason};
 use nexus_node_core::Context;
@@ -86,14 +86,14 @@ impl RunControl {
         requester: Requester<'_>,
         id: &str,
         after: Option<u64>,
-    ) -> Result<Followed, ApiError> {
+    ) -> Result<RunUpdate, ApiError> {
         let events = match after {
             Some(after) => self.runs.follow(id, after, LONG_POLL_TIMEOUT).await.unwrap_or_default(),
             None => Vec::new(),
         };
         let run = self.runs.get(id).ok_or_else(|| no_run_error(id))?;
         self.control.check_run(requester, Access::Read, &run)?;
-        Ok(Followed { run, events })
+        Ok(RunUpdate { run, events })
     }
 
     /// Stops a run. An agent may stop only its own runs.

@@ -8,7 +8,7 @@ use nexus_agents::confinement::Protected;
 use nexus_agents::programs::Programs;
 use nexus_agents::runs::{Order, Prior, RunError, Runs};
 use nexus_agents::sessions::{FRESH, Origin};
-use nexus_contract::agents::{AgentKind, Freedom, Run, Session, SessionStatus};
+use nexus_contract::agents::{AgentKind, PermissionMode, Run, Session, SessionStatus};
 use nexus_contract::coding::SendRequest;
 use nexus_contract::rights::Access;
 use nexus_contract::{ApiError, ErrorCode, Reason};
@@ -78,7 +78,8 @@ impl RunLauncher {
         let (agent, endpoint) = self.models.resolve(&request.agent)?;
         let session_id = request.session_id.filter(|id| !id.is_empty());
         // A read-only agent must not gain write access through another agent.
-        let freedom = if requester.is_person() { request.freedom } else { Freedom::ReadOnly };
+        let freedom =
+            if requester.is_person() { request.freedom } else { PermissionMode::ReadOnly };
         // Joining a turn inherits its permission mode, so it requires `steer`.
         let may_join = request.now && requester.is_person() && permissions.has(Access::Steer);
         if let Some(session) = session_id.as_ref().filter(|_| may_join)
@@ -100,8 +101,8 @@ impl RunLauncher {
             ),
             None => (None, None),
         };
-        let lacks_folder = freedom == Freedom::Edit && stays_held && within.is_empty();
-        let freedom = if lacks_folder { Freedom::ReadOnly } else { freedom };
+        let lacks_folder = freedom == PermissionMode::Edit && stays_held && within.is_empty();
+        let freedom = if lacks_folder { PermissionMode::ReadOnly } else { freedom };
         let order = Order {
             protected: self.protected_data(
                 requester,
@@ -144,7 +145,7 @@ impl RunLauncher {
         &self,
         requester: Requester<'_>,
         permissions: &Permissions,
-        freedom: Freedom,
+        freedom: PermissionMode,
         (agent, session, workspace): (AgentKind, Option<&str>, Option<&str>),
     ) -> Result<bool, ApiError> {
         if permissions.has(Access::Steer) {
@@ -165,7 +166,7 @@ impl RunLauncher {
         &self,
         requester: Requester<'_>,
         permissions: &Permissions,
-        freedom: Freedom,
+        freedom: PermissionMode,
         workspace: Option<&str>,
         prompt: &str,
     ) -> Option<Protected> {
@@ -177,7 +178,7 @@ impl RunLauncher {
             || workspace.is_some_and(|it| real(Path::new(it)).starts_with(&worktrees));
         let is_sender_trusted = !is_task && requester.is_person() && permissions.has(Access::Steer);
         let is_owner = is_sender_trusted
-            && (requester.node == self.context.cluster.node() || freedom == Freedom::Full);
+            && (requester.node == self.context.cluster.node() || freedom == PermissionMode::Full);
         (!is_owner).then_some(Protected { data, worktrees, is_sender_trusted })
     }
 

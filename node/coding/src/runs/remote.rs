@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use nexus_contract::agents::{Run, RunStatus};
-use nexus_contract::coding::Followed;
+use nexus_contract::coding::RunUpdate;
 use nexus_contract::error::coding::CodingCode;
 use nexus_contract::{ApiError, Reason};
 use nexus_node_core::Context;
@@ -113,7 +113,7 @@ impl RemoteRuns {
         let answer = async {
             let member = self.peers.find_remote(Some(&machine))?;
             let member = member.ok_or_else(|| ApiError::because(Reason::NoDevice, "it is gone"))?;
-            decode::<Followed>(self.peers.send(&member, envelope).await?)
+            decode::<RunUpdate>(self.peers.send(&member, envelope).await?)
         };
         let answer = answer.await.map(|found| found.run);
         let is_offline = answer.as_ref().is_err_and(|error| error.is(Reason::DeviceOffline));

@@ -6,7 +6,7 @@ use nexus_contract::ApiError;
 use nexus_contract::agents::{Hit, Run, Session, SessionMessage, SessionStatus, Transcript};
 use nexus_contract::coding::{AgentMachine, SendRequest, SessionList, Stopped};
 use nexus_contract::steering::{
-    Action, CodingAgentsInput, CodingAgentsOutput, MachineLine, RunLine, Said, SessionLine,
+    Action, CodingAgentsInput, CodingAgentsOutput, MachineLine, MessageLine, RunLine, SessionLine,
 };
 use nexus_node_format::time;
 
@@ -172,7 +172,7 @@ fn session_line(session: &Session) -> SessionLine {
 }
 
 /// Returns the latest messages that fit within `TRANSCRIPT_CHARS_MAX`.
-fn latest_that_fit(messages: Vec<SessionMessage>) -> Vec<Said> {
+fn latest_that_fit(messages: Vec<SessionMessage>) -> Vec<MessageLine> {
     let mut remaining = TRANSCRIPT_CHARS_MAX;
     let mut kept = Vec::new();
     for message in messages.into_iter().rev().map(message_line) {
@@ -186,13 +186,13 @@ fn latest_that_fit(messages: Vec<SessionMessage>) -> Vec<Said> {
     kept
 }
 
-fn message_line(message: SessionMessage) -> Said {
+fn message_line(message: SessionMessage) -> MessageLine {
     let role = match message.role {
         nexus_contract::agents::Role::User => "user",
         nexus_contract::agents::Role::Assistant => "assistant",
     };
     let text = message.text.chars().take(MESSAGE_CHARS_MAX).collect();
-    Said { role: role.to_owned(), text }
+    MessageLine { role: role.to_owned(), text }
 }
 
 fn run_line(run: &Run, device: Option<&str>) -> RunLine {

@@ -7,7 +7,7 @@ use nexus_agents::runs::Runs;
 use nexus_agents::sessions::Sessions;
 use nexus_agents::terminals;
 use nexus_contract::ApiError;
-use nexus_contract::agents::{AgentKind, Freedom, Run, RunStatus};
+use nexus_contract::agents::{AgentKind, PermissionMode, Run, RunStatus};
 use tokio::time::Instant;
 
 use crate::archives::SessionArchives;
@@ -70,7 +70,7 @@ impl MoveSource {
         let mut queued = self.run_control.list_after_submissions().await;
         queued.retain(|run| run.agent == agent && run.session_id == id);
         let running = queued.iter().find(|run| run.status == RunStatus::Running);
-        let freedom = running.map_or(Freedom::Edit, |run| run.freedom);
+        let freedom = running.map_or(PermissionMode::Edit, |run| run.freedom);
         let interrupted_run = running.cloned().map(with_short_output);
         // An older node would send other senders' prompts in its own name.
         let is_carried =

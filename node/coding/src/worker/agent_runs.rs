@@ -7,8 +7,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use nexus_agents::worktrees::{Left, Worktree};
-use nexus_contract::agents::{Freedom, Run, RunStatus};
-use nexus_contract::coding::{AgentsView, Followed, SendRequest, Stopped};
+use nexus_contract::agents::{PermissionMode, Run, RunStatus};
+use nexus_contract::coding::{AgentsView, RunUpdate, SendRequest, Stopped};
 use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_domain::command::board::{Evidence, Offer, Sighting};
 use nexus_domain::limits::team;
@@ -164,7 +164,7 @@ impl TaskRunner {
             text,
             session_id: owner.map(|(_, session)| session.to_owned()),
             workspace: Some(tree.folder.display().to_string()),
-            freedom: if offer.is_free { Freedom::Full } else { Freedom::Edit },
+            freedom: if offer.is_free { PermissionMode::Full } else { PermissionMode::Edit },
             ..SendRequest::default()
         })
     }
@@ -200,7 +200,7 @@ impl TaskRunner {
             }
             sleep(POLL_INTERVAL).await;
             let request = AgentRequest::Run { id: run.id, after: None };
-            run = self.router.ask::<Followed>(by, None, request).await?.run;
+            run = self.router.ask::<RunUpdate>(by, None, request).await?.run;
         }
         self.router.ask::<Stopped>(by, None, AgentRequest::Stop { run: run.id }).await.map(|_| None)
     }

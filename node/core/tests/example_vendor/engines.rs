@@ -10,7 +10,7 @@ use nexus_agents::handover::{self, HandoverError};
 use nexus_agents::programs::Programs;
 use nexus_agents::runs::{Order, Prior, Runs};
 use nexus_agents::sessions::{Page, Sessions, Wanted};
-use nexus_contract::agents::{AgentKind, Freedom, Run, RunStatus};
+use nexus_contract::agents::{AgentKind, PermissionMode, Run, RunStatus};
 use nexus_rt::{Jobs, SystemClock};
 use nexus_vendors::Homes;
 use nexus_vendors::install::{self, Plan, Setup};
@@ -42,7 +42,7 @@ fn order(text: &str) -> Order {
         session_id: None,
         workspace: None,
         within: Vec::new(),
-        freedom: Freedom::Edit,
+        freedom: PermissionMode::Edit,
         stays_held: false,
         protected: None,
         remark: None,
@@ -85,7 +85,7 @@ async fn a_new_vendor_is_detected_run_listed_and_searched() {
     let prior = Some(Prior { resumable: true, ..Prior::default() });
     let resume = Order { session_id: Some(first.session_id), prior, ..order("glaze") };
     assert_done(&finish(&runs, resume).await, "echo glaze");
-    let read_only = finish(&runs, Order { freedom: Freedom::ReadOnly, ..order("x") }).await;
+    let read_only = finish(&runs, Order { freedom: PermissionMode::ReadOnly, ..order("x") }).await;
     assert!(read_only.error.contains("Example CLI cannot be restricted"), "{read_only:?}");
     runs.shutdown().await;
 

@@ -18,8 +18,8 @@ use nexus_contract::approvals::{
 use nexus_contract::audit::{Audit, PATH_AUDIT};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::{
-    AgentsView, Followed, InterruptRequest, PATH_CODING, PATH_CODING_EVENTS, PATH_INTERRUPT,
-    PATH_RUNS, PATH_SEARCH, PATH_SEND, PATH_SESSIONS, PATH_SOCKET, PATH_STOP_RUN, SearchResult,
+    AgentsView, InterruptRequest, PATH_CODING, PATH_CODING_EVENTS, PATH_INTERRUPT, PATH_RUNS,
+    PATH_SEARCH, PATH_SEND, PATH_SESSIONS, PATH_SOCKET, PATH_STOP_RUN, RunUpdate, SearchResult,
     SendRequest, SessionList, StopRequest, Stopped,
 };
 use nexus_contract::endpoints::{EndpointView, PATH_ENDPOINTS};
@@ -27,7 +27,7 @@ use nexus_contract::error::coding::{self, CodingCode};
 use nexus_contract::http::{Body, Done};
 use nexus_contract::moving::{CopyList, CopyRequest, MoveRequest, Moved, PATH_COPIES, PATH_MOVE};
 use nexus_contract::rights::{GrantList, GrantRequest, PATH_GRANTS, PATH_RIGHTS, RightsRequest};
-use nexus_contract::usage::{DAYS, PATH_SPENT, PATH_USAGE, Per, Spent, UsageReport};
+use nexus_contract::usage::{DAYS, Grouping, PATH_SPENT, PATH_USAGE, Spent, UsageReport};
 use nexus_contract::{ApiError, Reason, json};
 use nexus_node_coding::{AgentRequest, LISTED_RUNS_MAX, SessionFilter, TransferStep};
 use nexus_node_format::time;
@@ -119,7 +119,7 @@ pub(super) struct Params {
     since: Option<f64>,
     after: Option<u64>,
     words: String,
-    per: Per,
+    per: Grouping,
     days: Option<u32>,
     by: Option<String>,
 }
@@ -302,7 +302,7 @@ async fn send(
     let mut run: Run = agents.router.ask(&by, device.as_deref(), order).await?;
     while waits && run.ended_at.is_none() {
         let news = AgentRequest::Run { id: run.id, after: Some(run.seq) };
-        run = agents.router.ask::<Followed>(&by, device.as_deref(), news).await?.run;
+        run = agents.router.ask::<RunUpdate>(&by, device.as_deref(), news).await?.run;
     }
     run.device = device;
     Ok(Json(run))
@@ -374,11 +374,11 @@ async fn run(
     State(shared): State<Arc<Shared>>,
     path: Result<Path<String>, PathRejection>,
     Query(params): Query<Params>,
-) -> Result<Json<Followed>, Refusal> {
+) -> Result<Json<RunUpdate>, Refusal> {
     let id = crate::respond::path_segment(path, "run").map_err(ErrorResponse)?;
     let question = AgentRequest::Run { id, after: params.after };
     let (by, device) = (asker(params.by), params.device);
-    let mut found: Followed =
+    let mut found: RunUpdate =
         shared.node.agents.router.ask(&by, device.as_deref(), question).await?;
     found.run.device = device;
     Ok(Json(found))

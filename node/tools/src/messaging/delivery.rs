@@ -20,7 +20,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use marks::Memory;
 use news::News;
 use nexus_adapter::hook as client;
-use nexus_contract::hook::{HeardConversation, HookAnswer, HookStatus, WaitKind};
+use nexus_contract::hook::{ConversationHookStatus, HookAnswer, HookStatus, WaitKind};
 use nexus_domain::agents;
 use nexus_domain::command::Status;
 use nexus_domain::conversations::caller_row;
@@ -102,7 +102,7 @@ impl Delivery {
         let inner = self.lock();
         let conversations = inner.conversations.iter().filter_map(|(id, heard)| {
             let client = nexus_node_core::clients::agent_with_hooks(id)?;
-            Some(HeardConversation {
+            Some(ConversationHookStatus {
                 id: id.clone(),
                 client,
                 is_working: heard.memory.is_working(),

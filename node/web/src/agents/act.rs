@@ -1,11 +1,11 @@
 //! The form actions for coding agents.
 
 use maud::html;
-use nexus_contract::agents::{AgentKind, Freedom, Run};
+use nexus_contract::agents::{AgentKind, PermissionMode, Run};
 use nexus_contract::coding::{AgentsView, SendRequest, Stopped};
 use nexus_contract::mail::{Send, SendInput};
 use nexus_contract::moving::{MoveRequest, Moved};
-use nexus_contract::rights::{Access, GrantQuestion, RightsRequest};
+use nexus_contract::rights::{Access, AccessRequestView, RightsRequest};
 use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_node_coding::{AgentRequest, TransferStep};
 use serde_json::Value;
@@ -54,9 +54,9 @@ async fn start(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
         text: form.get("text").to_owned(),
         workspace: form.given("folder").map(|folder| folder.trim().to_owned()),
         freedom: match form.get("freedom") {
-            "read" => Freedom::ReadOnly,
-            "full" => Freedom::Full,
-            _ => Freedom::Edit,
+            "read" => PermissionMode::ReadOnly,
+            "full" => PermissionMode::Full,
+            _ => PermissionMode::Edit,
         },
         ..SendRequest::default()
     };
@@ -128,7 +128,8 @@ pub(crate) async fn on_place(
             if word == "take" {
                 interrupt(visit, (agent, id.clone()), &machine, true).await?;
             }
-            let freedom = if form.is_on("full") { Freedom::Full } else { Freedom::Edit };
+            let freedom =
+                if form.is_on("full") { PermissionMode::Full } else { PermissionMode::Edit };
             let request = SendRequest {
                 agent: agent.id().to_owned(),
                 text: form.get("text").to_owned(),
@@ -183,7 +184,7 @@ async fn session_of(
         What::Run(id) => {
             let question = AgentRequest::Run { id, after: None };
             let agents = &visit.node().agents;
-            let found: nexus_contract::coding::Followed =
+            let found: nexus_contract::coding::RunUpdate =
                 agents.router.ask(visit.person, Some(machine), question).await?;
             Ok((found.run.agent, found.run.session_id))
         }
@@ -204,7 +205,7 @@ pub(crate) async fn let_in(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
         "once" => (vec![access], Some(ONCE_SECONDS)),
         "never" if device.is_some() => (Vec::new(), None),
         "never" => {
-            node.agents.approver.deny_access_request(&GrantQuestion { machine, by, access });
+            node.agents.approver.deny_access_request(&AccessRequestView { machine, by, access });
             return Ok(());
         }
         what => return Err(unknown(what)),

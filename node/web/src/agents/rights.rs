@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use nexus_contract::agents::AgentKind;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::{AgentMachine, SessionList};
-use nexus_contract::rights::{Access, Grant, GrantList, GrantQuestion, RightsRequest};
+use nexus_contract::rights::{Access, AccessRequestView, Grant, GrantList, RightsRequest};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_config::value;
 
@@ -57,7 +57,7 @@ pub(super) fn there(machine: &AgentMachine) -> Markup {
 }
 
 /// Renders an access request for this machine, or for the machine `on`.
-pub(crate) fn guest(guest: &GrantQuestion, on: Option<&str>) -> Markup {
+pub(crate) fn guest(guest: &AccessRequestView, on: Option<&str>) -> Markup {
     let (machine, there) = on.map_or(("this machine", "here"), |name| (name, "there"));
     let wish = match guest.access == Access::Read {
         true => format!("see the coding agents of {machine}, and what was said to them"),

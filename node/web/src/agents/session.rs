@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use nexus_contract::agents::{
     AgentKind, Changes, Role, Run, RunStatus, Session, SessionMessage, SessionStatus, Transcript,
 };
-use nexus_contract::coding::Followed;
+use nexus_contract::coding::RunUpdate;
 use nexus_contract::moving::CopyView;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_coding::{AgentRequest, WatchTarget};
@@ -60,7 +60,7 @@ async fn found(visit: &Visit<'_>, place: &str) -> Result<View, ApiError> {
         What::Session(agent, id) => (agent, id),
         What::Run(run) => {
             let question = AgentRequest::Run { id: run.clone(), after: None };
-            let found: Followed = ask(visit, &machine, question).await?;
+            let found: RunUpdate = ask(visit, &machine, question).await?;
             if found.run.session_id.is_empty() {
                 let after = found.run.seq;
                 visit.follow(WatchTarget::Run { machine: machine.clone(), run, after });

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
-use nexus_contract::usage::{Cost, DAYS, Per};
+use nexus_contract::usage::{Cost, DAYS, Grouping};
 use nexus_node_coding::WatchTarget;
 
 use crate::address::{filtered, link};
@@ -16,14 +16,15 @@ const SPANS: [(&str, &str); 3] = [("1", "Today"), ("7", "7 days"), ("30", "30 da
 /// `/agents/usage`
 pub(crate) async fn usage(visit: &Visit<'_>) -> Result<View, ApiError> {
     visit.follow(WatchTarget::Runs);
-    let per: Per = visit.address.get("per").and_then(|per| per.parse().ok()).unwrap_or_default();
+    let per: Grouping =
+        visit.address.get("per").and_then(|per| per.parse().ok()).unwrap_or_default();
     let days = visit.address.get("days").and_then(|days| days.parse().ok()).unwrap_or(DAYS);
     let report = visit.node().agents.usage_reports.collect(visit.person, None, per, days).await?;
     let days = days.to_string();
-    let to = |per: Per, days: &str| {
+    let to = |per: Grouping, days: &str| {
         filtered(&["agents", "usage"], &[("per", per.word()), ("days", days)])
     };
-    let rows = Per::ALL.map(|per| (per.word(), to(per, &days), heading(per)));
+    let rows = Grouping::ALL.map(|per| (per.word(), to(per, &days), heading(per)));
     let spans = SPANS.map(|(days, label)| (days, to(per, days), label));
     let body = html! {
         div.head {
@@ -68,7 +69,7 @@ pub(crate) async fn usage(visit: &Visit<'_>) -> Result<View, ApiError> {
 }
 
 /// Renders a row's cells, each with its heading, because phones hide the table header.
-fn cells(cost: &Cost, per: Per) -> Markup {
+fn cells(cost: &Cost, per: Grouping) -> Markup {
     html! {
         @for (head, cell) in std::iter::zip(Cost::headings(per), cost.cells(per)) {
             td data-head=(head) { (cell) }
@@ -76,11 +77,11 @@ fn cells(cost: &Cost, per: Per) -> Markup {
     }
 }
 
-fn heading(per: Per) -> &'static str {
+fn heading(per: Grouping) -> &'static str {
     match per {
-        Per::Conversation => "Conversation",
-        Per::Machine => "Machine",
-        Per::Day => "Day",
-        Per::Task => "Task",
+        Grouping::Conversation => "Conversation",
+        Grouping::Machine => "Machine",
+        Grouping::Day => "Day",
+        Grouping::Task => "Task",
     }
 }

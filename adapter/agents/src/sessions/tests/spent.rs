@@ -1,7 +1,7 @@
 //! What sessions have cost.
 
 use nexus_contract::agents::AgentKind;
-use nexus_contract::usage::{Cost, Per};
+use nexus_contract::usage::{Cost, Grouping};
 use serde_json::{Value, json};
 
 use super::{Home, claude, codex, cursor, lines};
@@ -28,7 +28,7 @@ fn spent(home: &Home, second: u64, abroad: &Abroad) -> Vec<String> {
     all.map(|((_, id), answers)| {
         let mut cost = Cost::default();
         answers.iter().for_each(|answer| cost.add(answer.cost));
-        format!("{id} {}", cost.cells(Per::Day).join(" "))
+        format!("{id} {}", cost.cells(Grouping::Day).join(" "))
     })
     .collect()
 }

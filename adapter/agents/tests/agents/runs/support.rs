@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::{SinkExt as _, StreamExt as _};
 use nexus_agents::programs::Programs;
 use nexus_agents::runs::{Limits, Order, Runs};
-use nexus_contract::agents::{AgentKind, Freedom, Run, RunEvent, RunEventKind, RunStatus};
+use nexus_contract::agents::{AgentKind, PermissionMode, Run, RunEvent, RunEventKind, RunStatus};
 use nexus_rt::{Jobs, SystemClock, lock};
 use nexus_vendors::Homes;
 use serde_json::{Value, json};
@@ -172,7 +172,7 @@ pub(crate) fn order(agent: AgentKind, text: &str) -> Order {
         protected: None,
         remark: None,
         from_node: None,
-        freedom: Freedom::Edit,
+        freedom: PermissionMode::Edit,
         by: "a test".to_owned(),
         prior: None,
         endpoint: None,

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use nexus_agents::runs::{Order, Prior, RunError};
-use nexus_contract::agents::{AgentKind, Freedom, RunEventKind, RunStatus};
+use nexus_contract::agents::{AgentKind, PermissionMode, RunEventKind, RunStatus};
 
 use crate::runs::skip::skip;
 use crate::runs::support::{LIMIT, Machine, SESSION, assert_done, further, order};
@@ -36,7 +36,7 @@ async fn a_text_arrives_whole_whatever_it_begins_with() {
 async fn codex_keeps_to_its_sandbox_when_it_goes_on() {
     let machine = Machine::new(WRITE_TEXT);
     let session_id = Some(SESSION.to_owned());
-    let freedom = Freedom::Edit;
+    let freedom = PermissionMode::Edit;
     machine.finish(Order { session_id, freedom, ..order(AgentKind::Codex, "x") }).await;
     let arguments = machine.written("arguments").await;
     assert!(arguments.starts_with(&format!("exec\nresume\n{SESSION}\n")), "{arguments}");
@@ -47,7 +47,8 @@ async fn codex_keeps_to_its_sandbox_when_it_goes_on() {
 async fn read_only_runs_are_refused_for_agents_that_cannot_be_restricted() {
     let machine = Machine::new(WRITE_TEXT);
     for agent in [AgentKind::Codex, AgentKind::Cursor] {
-        let run = machine.finish(Order { freedom: Freedom::ReadOnly, ..order(agent, "x") }).await;
+        let run =
+            machine.finish(Order { freedom: PermissionMode::ReadOnly, ..order(agent, "x") }).await;
         assert!(run.error.contains("cannot be restricted"), "{run:?}");
         assert!(!machine.home("text").exists());
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use nexus_contract::testing::{self, InvalidCall, Need, Place};
+use nexus_contract::testing::{self, InvalidCall, Place, Requirement};
 use nexus_contract::{ErrorCode, ToolSpec, catalog, validate};
 use serde_json::{Value, json};
 
@@ -73,7 +73,8 @@ fn optional_fields_may_be_null() {
     let mut needed = Vec::new();
     for (tool, arguments) in testing::valid_calls() {
         let spec = spec(tool);
-        for place in testing::places(spec).into_iter().filter(|place| place.need == Need::Optional)
+        for place in
+            testing::places(spec).into_iter().filter(|place| place.need == Requirement::Optional)
         {
             let mut call = arguments.clone();
             let Some(value) = place.find(&mut call) else { continue };

@@ -25,7 +25,7 @@ use nexus_contract::mail::{
 use nexus_contract::maintenance::{HostMaintenance, HostMaintenanceOutput};
 use nexus_contract::receipts::Receipts;
 use nexus_contract::steering::{
-    Action, CodingAgents, CodingAgentsOutput, MachineLine, RunLine, Said, SessionLine,
+    Action, CodingAgents, CodingAgentsOutput, MachineLine, MessageLine, RunLine, SessionLine,
 };
 use nexus_contract::tool::Tool;
 use nexus_contract::{ReadMarks, catalog, validate};
@@ -260,7 +260,7 @@ fn coding_agents(tried: &mut Tried) {
             action: Action::Runs,
             machines: vec![machine],
             sessions: vec![session],
-            transcript: vec![Said { role: "user".into(), text: "why".into() }],
+            transcript: vec![MessageLine { role: "user".into(), text: "why".into() }],
             runs: vec![run],
             stopped: Some(true),
             note: Some("said elsewhere".into()),

@@ -9,7 +9,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
-use nexus_contract::agents::Freedom;
+use nexus_contract::agents::PermissionMode;
 use serde_json::{Value, json};
 
 use crate::driver::Confinement;
@@ -38,7 +38,7 @@ const INSTRUCTIONS: &str = "If the working directory has a CLAUDE.md, read it fi
 #[derive(Debug)]
 pub(super) struct Policy {
     pub(super) confinement: Arc<Confinement>,
-    pub(super) freedom: Freedom,
+    pub(super) freedom: PermissionMode,
 }
 
 impl Policy {
@@ -141,8 +141,10 @@ impl Policy {
             || NEXUS_TOOLS.iter().any(|prefix| tool.starts_with(prefix))
             || (["Agent", "Task"].contains(&tool) && field("isolation").is_none())
             || (reads && path.is_some())
-            || (writes && self.freedom == Freedom::Edit && is_in(folder))
-            || (writes && self.freedom == Freedom::ReadOnly && plans.as_deref().is_some_and(is_in));
+            || (writes && self.freedom == PermissionMode::Edit && is_in(folder))
+            || (writes
+                && self.freedom == PermissionMode::ReadOnly
+                && plans.as_deref().is_some_and(is_in));
         (!is_safe).then_some(("ask", "this run needs approval for this tool"))
     }
 }

@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use nexus_contract::agents::Freedom;
+use nexus_contract::agents::PermissionMode;
 use serde_json::{Map, Value, json};
 
 use crate::driver::Confinement;
@@ -14,19 +14,25 @@ use crate::driver::Confinement;
 pub(super) const PROFILE: &str = "nexus-run";
 
 /// Returns the configuration overrides of a thread; `current` is the result of `config/read`.
-pub(super) fn overrides(confinement: &Confinement, freedom: Freedom, current: &Value) -> Value {
+pub(super) fn overrides(
+    confinement: &Confinement,
+    freedom: PermissionMode,
+    current: &Value,
+) -> Value {
     let key = |path: &Path| path.to_string_lossy().into_owned();
     let (folder, temporary) = (&confinement.folder, confinement.temporary.path());
-    let is_full = freedom == Freedom::Full;
+    let is_full = freedom == PermissionMode::Full;
     let mut files = Map::new();
     files.insert(":root".into(), json!(if is_full { "write" } else { "read" }));
     match freedom {
-        Freedom::ReadOnly => drop(files.insert(key(folder), json!("read"))),
-        Freedom::Edit => files.extend([folder, temporary].map(|it| (key(it), json!("write")))),
-        Freedom::Full if confinement.enclosing_data().is_some() => {
+        PermissionMode::ReadOnly => drop(files.insert(key(folder), json!("read"))),
+        PermissionMode::Edit => {
+            files.extend([folder, temporary].map(|it| (key(it), json!("write"))))
+        }
+        PermissionMode::Full if confinement.enclosing_data().is_some() => {
             files.insert(key(folder), json!("write"));
         }
-        Freedom::Full => {}
+        PermissionMode::Full => {}
     }
     // A profile replaces the owner's settings for the usual sandbox.
     let owners = current.pointer("/config/sandbox_workspace_write");

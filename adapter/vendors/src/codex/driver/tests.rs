@@ -11,7 +11,7 @@ fn begun(session: Option<&str>) -> (Box<dyn Protocol>, Vec<Value>) {
     let mut protocol = CodexDriver.protocol(&Turn {
         session,
         folder,
-        freedom: Freedom::Edit,
+        freedom: PermissionMode::Edit,
         text: "fix it",
         is_shared: false,
         confinement: None,
@@ -77,7 +77,7 @@ fn a_thread_starts_in_its_folder_and_resumes_by_id() {
 #[test]
 fn a_shared_thread_keeps_its_own_permissions() {
     let folder = Path::new("/w");
-    let freedom = Freedom::Full;
+    let freedom = PermissionMode::Full;
     let turn = Turn {
         session: Some("t-1"),
         folder,
@@ -191,7 +191,7 @@ fn a_turn_can_be_interrupted_also_before_it_has_an_id() {
     let mut early = CodexDriver.protocol(&Turn {
         session: None,
         folder,
-        freedom: Freedom::Full,
+        freedom: PermissionMode::Full,
         text: "x",
         is_shared: false,
         confinement: None,
@@ -288,10 +288,10 @@ proptest::proptest! {
 fn a_thread_with_a_wider_sandbox_gets_no_prompt() {
     let (folder, kinds) = (Path::new("/w"), ["readOnly", "workspaceWrite", "dangerFullAccess"]);
     for (freedom, is_shared, widest) in [
-        (Freedom::ReadOnly, false, 0),
-        (Freedom::Edit, false, 1),
-        (Freedom::Full, false, 2),
-        (Freedom::Edit, true, 2),
+        (PermissionMode::ReadOnly, false, 0),
+        (PermissionMode::Edit, false, 1),
+        (PermissionMode::Full, false, 2),
+        (PermissionMode::Edit, true, 2),
     ] {
         for (width, kind) in kinds.into_iter().enumerate() {
             let mut protocol = CodexDriver.protocol(&Turn {
