@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use crate::tool::ToolSpec;
 use crate::{
-    board, chat, conversations, decisions, documents, events, mail, maintenance, meetings,
-    principles, projects, receipts, reminders, rooms, steering, tasks,
+    board, chat, coding_tool, conversations, decisions, documents, events, mail, maintenance,
+    meetings, principles, projects, receipts, reminders, rooms, tasks,
 };
 
 /// The functions that make the tools of a family.
@@ -28,7 +28,7 @@ const FAMILIES: [(Kind, Makers); 16] = [
     (Kind::Work, events::TOOLS),
     (Kind::Work, maintenance::TOOLS),
     (Kind::Talk, receipts::TOOLS),
-    (Kind::Work, steering::TOOLS),
+    (Kind::Work, coding_tool::TOOLS),
     (Kind::Talk, board::TOOLS),
     (Kind::Talk, rooms::TOOLS),
     (Kind::Talk, decisions::TOOLS),

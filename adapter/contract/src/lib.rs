@@ -49,6 +49,7 @@ pub mod browsers;
 pub mod catalog;
 pub mod chat;
 pub mod coding;
+pub mod coding_tool;
 pub mod conversations;
 mod conversion;
 pub mod decisions;
@@ -77,7 +78,6 @@ pub mod rights;
 pub mod rooms;
 mod schema;
 pub mod spelling;
-pub mod steering;
 pub mod stop;
 pub mod tasks;
 #[cfg(feature = "testing")]
@@ -87,7 +87,7 @@ pub mod tool;
 pub mod upgrade;
 pub mod usage;
 pub mod validate;
-pub mod workshops;
+pub mod workers;
 
 pub use error::{ApiError, ErrorCode, Hint, Listing, Reason};
 pub use marks::ReadMarks;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use actions::Actions;
 use confirmation::Confirmations;
 use nexus_contract::ReadMarks;
-use nexus_contract::steering::CodingAgentsInput;
+use nexus_contract::coding_tool::CodingAgentsInput;
 use nexus_node_config::AgentRules;
 use nexus_node_core::{Call, ToolResult};
 

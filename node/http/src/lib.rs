@@ -51,7 +51,7 @@ use nexus_contract::http::{
 use nexus_contract::inbox::PATH_INBOX;
 use nexus_contract::limits::CALL_BYTES_MAX;
 use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, PATH_RESTART};
-use nexus_contract::workshops::PATH_WORKSHOPS;
+use nexus_contract::workers::PATH_WORKERS;
 use nexus_rt::Jobs;
 use node::Node;
 pub use spool::Spool;
@@ -109,7 +109,7 @@ pub fn routes<S: Clone + Send + Sync + 'static>(shared: Arc<Shared>) -> Router<S
             get(assets::get).put(assets::put).delete(assets::delete),
         )
         .route(PATH_QUOTA, get(quota::view).put(quota::set))
-        .route(PATH_WORKSHOPS, get(workers::list).post(workers::set))
+        .route(PATH_WORKERS, get(workers::list).post(workers::set))
         .route(PATH_BACKUP, get(backup::get))
         .route(PATH_LAN, delete(invites::close_lan))
         .route(PATH_STOP, post(health::stop))

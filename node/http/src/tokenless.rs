@@ -7,8 +7,8 @@ use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
 use nexus_contract::board::{Action, Board};
 use nexus_contract::browsers::PERSON;
+use nexus_contract::coding_tool::CodingAgents;
 use nexus_contract::http::ToolCall;
-use nexus_contract::steering::CodingAgents;
 use nexus_contract::{ApiError, ErrorCode, Tool as _, validate};
 
 /// Returns whether a request that has passed the guard carried the token. The guard refuses every

@@ -6,7 +6,7 @@ use axum::Json;
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::extract::rejection::BytesRejection;
-use nexus_contract::workshops::WorkshopList;
+use nexus_contract::workers::WorkerList;
 
 use crate::Shared;
 use crate::respond::{ErrorResponse, parse_body};
@@ -14,7 +14,7 @@ use crate::respond::{ErrorResponse, parse_body};
 /// `GET /api/workshops`.
 pub(super) async fn list(
     State(shared): State<Arc<Shared>>,
-) -> Result<Json<WorkshopList>, ErrorResponse> {
+) -> Result<Json<WorkerList>, ErrorResponse> {
     Ok(Json(shared.node.agents.worker.settings.list().await?))
 }
 
@@ -22,6 +22,6 @@ pub(super) async fn list(
 pub(super) async fn set(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
-) -> Result<Json<WorkshopList>, ErrorResponse> {
+) -> Result<Json<WorkerList>, ErrorResponse> {
     Ok(Json(shared.node.agents.worker.settings.update(parse_body(body)?).await?))
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use nexus_contract::board::Board;
 use nexus_contract::chat::{ReadMessages, SendMessage};
+use nexus_contract::coding_tool::CodingAgents;
 use nexus_contract::conversations::{Listen, Peers, SetProfile};
 use nexus_contract::decisions::Decide;
 use nexus_contract::documents::{
@@ -25,7 +26,6 @@ use nexus_contract::projects::{
 use nexus_contract::receipts::Receipts;
 use nexus_contract::reminders::Remind;
 use nexus_contract::rooms::Rooms;
-use nexus_contract::steering::CodingAgents;
 use nexus_contract::tasks::{CancelTask, CreateTask, GetTask, ListTasks, UpdateTask};
 use nexus_contract::tool::Tool;
 use nexus_contract::validate::{self, Checked};

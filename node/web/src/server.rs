@@ -24,7 +24,7 @@ use nexus_contract::http::{
 use nexus_contract::inbox::PATH_INBOX;
 use nexus_contract::limits::BODY_BYTES_MAX;
 use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, PATH_RESTART};
-use nexus_contract::workshops::PATH_WORKSHOPS;
+use nexus_contract::workers::PATH_WORKERS;
 use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_node_http::respond::{ErrorResponse, panicked};
 use nexus_node_http::socket::ClientConnection;
@@ -162,7 +162,7 @@ fn known_path(uri: &Uri) -> &'static str {
         PATH_BROWSERS,
         PATH_CODING,
         PATH_SOCKET,
-        PATH_WORKSHOPS,
+        PATH_WORKERS,
     ]
     .into_iter()
     .find(|known| path == *known || path.strip_prefix(known).is_some_and(|r| r.starts_with('/')))

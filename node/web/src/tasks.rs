@@ -8,7 +8,7 @@ use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::board::{Board, BoardInput, Stage};
 use nexus_contract::tasks::{ListTasks, ListTasksInput, TaskStatus};
-use nexus_contract::workshops::WorkshopList;
+use nexus_contract::workers::WorkerList;
 
 use crate::address::{filtered, link};
 use crate::frame::View;
@@ -124,7 +124,7 @@ async fn with_status(
     })
 }
 
-fn machines(workshops: &WorkshopList) -> Markup {
+fn machines(workshops: &WorkerList) -> Markup {
     html! {
         @for workshop in &workshops.machines {
             p.quiet {
@@ -134,7 +134,7 @@ fn machines(workshops: &WorkshopList) -> Markup {
                     (offer.most) " at a time"
                 }
                 @if let Some(most) = workshop.tokens_a_day { " · " (most) " tokens a day" }
-                @if workshop.rests { " " (parts::mark("bad", "used up")) }
+                @if workshop.is_over_budget { " " (parts::mark("bad", "used up")) }
             }
         }
         @if workshops.machines.iter().all(|workshop| workshop.offers.is_empty()) {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::Context as _;
-use nexus_contract::workshops::{Offer, PATH_WORKSHOPS, WorkshopList, WorkshopRequest};
+use nexus_contract::workers::{Offer, PATH_WORKERS, WorkerList, WorkerRequest};
 
 use crate::out::Out;
 use crate::person::Voice;
@@ -36,9 +36,8 @@ pub(super) async fn change(
         let folder = std::path::absolute(folder).context("the folder cannot be found")?;
         anyhow::Ok(Offer { folder: folder.display().to_string(), agent, most, free: full })
     });
-    let request =
-        WorkshopRequest { by: voice.person.id(), offer: offer.transpose()?, tokens_a_day };
-    let list: WorkshopList = voice.local.node()?.post(PATH_WORKSHOPS, &request).await?;
+    let request = WorkerRequest { by: voice.person.id(), offer: offer.transpose()?, tokens_a_day };
+    let list: WorkerList = voice.local.node()?.post(PATH_WORKERS, &request).await?;
     if out.is_json() {
         out.value(&list);
         return Ok(Exit::Done);
@@ -53,7 +52,7 @@ pub(super) async fn change(
             out.line(&format!("{machine} starts {agent} in {folder}, {most} at a time{asks}"));
         }
         if let Some(most) = workshop.tokens_a_day {
-            let today = if workshop.rests { "; today's are used up" } else { "" };
+            let today = if workshop.is_over_budget { "; today's are used up" } else { "" };
             out.line(&format!("{machine} gets tasks until it has used {most} tokens a day{today}"));
         }
     }

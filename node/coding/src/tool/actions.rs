@@ -5,7 +5,7 @@ use std::sync::Arc;
 use nexus_contract::ApiError;
 use nexus_contract::agents::{Hit, Run, Session, SessionMessage, SessionStatus, Transcript};
 use nexus_contract::coding::{AgentMachine, SendRequest, SessionList, Stopped};
-use nexus_contract::steering::{
+use nexus_contract::coding_tool::{
     Action, CodingAgentsInput, CodingAgentsOutput, MachineLine, MessageLine, RunLine, SessionLine,
 };
 use nexus_node_format::time;

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nexus_agents::runs::{Answers as _, Asked, Decision};
-use nexus_contract::steering::{Action, CodingAgents, CodingAgentsInput, CodingAgentsOutput};
+use nexus_contract::coding_tool::{Action, CodingAgents, CodingAgentsInput, CodingAgentsOutput};
 use nexus_contract::tool::Tool as _;
 use nexus_contract::{ApiError, Reason};
 use nexus_rt::Jobs;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_contract::workshops::{Offer, Workshop, WorkshopList, WorkshopRequest};
+use nexus_contract::workers::{Offer, WorkerList, WorkerRequest, WorkerView};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::{BoardCommand, board as command};
 use nexus_domain::{Command, Event, people, tasks};
@@ -43,7 +43,7 @@ impl WorkerSettings {
     ///
     /// # Errors
     /// If the local state cannot be read.
-    pub async fn list(&self) -> Result<WorkshopList, ApiError> {
+    pub async fn list(&self) -> Result<WorkerList, ApiError> {
         let (all, machines) = self
             .context
             .read(|view| Ok((tasks::workshops(view)?, Machines::load(view)?)))
@@ -55,20 +55,20 @@ impl WorkerSettings {
             most: it.most,
             free: it.is_free,
         };
-        let shown = all.into_iter().map(|(node, row)| Workshop {
+        let shown = all.into_iter().map(|(node, row)| WorkerView {
             machine: machines.name(node),
             offers: row.offers.into_iter().map(offer).collect(),
             tokens_a_day: row.tokens_a_day,
-            rests: row.rests,
+            is_over_budget: row.rests,
         });
-        Ok(WorkshopList { machines: shown.collect() })
+        Ok(WorkerList { machines: shown.collect() })
     }
 
     /// Changes this machine's worker settings.
     ///
     /// # Errors
     /// If the settings are invalid, or the log refuses them.
-    pub async fn update(&self, request: WorkshopRequest) -> Result<WorkshopList, ApiError> {
+    pub async fn update(&self, request: WorkerRequest) -> Result<WorkerList, ApiError> {
         if !people::is_person(&request.by) {
             return Err(ApiError::of_field(
                 ErrorCode::InvalidArguments,

@@ -13,6 +13,9 @@ use nexus_contract::chat::{
     Category, Identity, Message, ReadMessages, ReadMessagesOutput, ReadMode, Room, SendMessage,
     SendMessageOutput,
 };
+use nexus_contract::coding_tool::{
+    Action, CodingAgents, CodingAgentsOutput, MachineLine, MessageLine, RunLine, SessionLine,
+};
 use nexus_contract::conversations::{
     Listen, ListenOutput, Peers, PeersOutput, Profile, Program, SetProfile, SetProfileOutput,
     Status,
@@ -24,9 +27,6 @@ use nexus_contract::mail::{
 };
 use nexus_contract::maintenance::{HostMaintenance, HostMaintenanceOutput};
 use nexus_contract::receipts::Receipts;
-use nexus_contract::steering::{
-    Action, CodingAgents, CodingAgentsOutput, MachineLine, MessageLine, RunLine, SessionLine,
-};
 use nexus_contract::tool::Tool;
 use nexus_contract::{ReadMarks, catalog, validate};
 use serde_json::{Map, Value};

@@ -10,9 +10,9 @@ use crate::http::Body;
 use crate::marks::is_false;
 use crate::schema;
 
-/// `GET` the [`WorkshopList`]. `POST` a [`WorkshopRequest`] about this machine; returns the new
+/// `GET` the [`WorkerList`]. `POST` a [`WorkerRequest`] about this machine; returns the new
 /// list.
-pub const PATH_WORKSHOPS: &str = "/api/workshops";
+pub const PATH_WORKERS: &str = "/api/workshops";
 
 /// A repository in which a machine starts agents.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -30,7 +30,7 @@ pub struct Offer {
 
 /// Changes what this machine does.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct WorkshopRequest {
+pub struct WorkerRequest {
     /// Who says it, as `person:NAME`.
     pub by: String,
     /// Where to start agents.
@@ -41,19 +41,18 @@ pub struct WorkshopRequest {
     pub tokens_a_day: Option<u64>,
 }
 
-impl Body for WorkshopRequest {
+impl Body for WorkerRequest {
     const EXAMPLE: &'static str = "{\"by\": \"person:anna\", \"tokens_a_day\": 2000000}";
 
     fn schema() -> &'static Map<String, Value> {
-        static SCHEMA: LazyLock<Map<String, Value>> =
-            LazyLock::new(schema::input::<WorkshopRequest>);
+        static SCHEMA: LazyLock<Map<String, Value>> = LazyLock::new(schema::input::<WorkerRequest>);
         &SCHEMA
     }
 }
 
 /// What a machine does for the board.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Workshop {
+pub struct WorkerView {
     /// Its name.
     pub machine: String,
     /// Where it starts agents.
@@ -63,12 +62,13 @@ pub struct Workshop {
     pub tokens_a_day: Option<u64>,
     /// Whether it gets none for that reason.
     #[serde(default, skip_serializing_if = "is_false")]
-    pub rests: bool,
+    #[serde(rename = "rests")]
+    pub is_over_budget: bool,
 }
 
 /// The machines that do anything for the board.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct WorkshopList {
+pub struct WorkerList {
     /// The machines.
-    pub machines: Vec<Workshop>,
+    pub machines: Vec<WorkerView>,
 }
