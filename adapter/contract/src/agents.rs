@@ -183,7 +183,7 @@ pub struct SessionMessage {
 impl SessionMessage {
     /// Returns the message's text without the tool markers.
     #[must_use]
-    pub fn words(&self) -> String {
+    pub fn plain_text(&self) -> String {
         let is_mark = |line: &&str| line.starts_with("[tool: ") && line.ends_with(']');
         let lines = self.text.lines().filter(|line| self.steps.is_empty() || !is_mark(line));
         lines.collect::<Vec<_>>().join("\n")
@@ -353,7 +353,7 @@ pub enum RunStatus {
 impl RunStatus {
     /// Returns the name used in JSON.
     #[must_use]
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Queued => "queued",
             Self::Running => "running",
@@ -483,7 +483,7 @@ mod tests {
     fn words_are_what_is_left_without_tools() {
         let of = |text: &str, steps: &[&str]| {
             let steps = steps.iter().map(|step| (*step).to_owned()).collect();
-            SessionMessage { role: Role::Assistant, text: text.to_owned(), steps }.words()
+            SessionMessage { role: Role::Assistant, text: text.to_owned(), steps }.plain_text()
         };
         assert_eq!(of("Looking.\n[tool: Bash]\nDone.", &["Bash: make"]), "Looking.\nDone.");
         assert_eq!(of("[tool: Bash]", &["Bash"]), "");

@@ -41,7 +41,7 @@ pub enum Stage {
 impl Stage {
     /// Returns the display name.
     #[must_use]
-    pub fn words(self) -> &'static str {
+    pub fn label(self) -> &'static str {
         match self {
             Self::PendingApproval => "to be confirmed",
             Self::Waiting => "waiting",

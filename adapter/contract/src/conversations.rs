@@ -47,7 +47,7 @@ impl Program {
     }
 
     /// Returns its name, as ids and answers have it.
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Claude => "claude",
             Self::Codex => "codex",

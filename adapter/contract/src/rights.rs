@@ -48,7 +48,7 @@ impl Access {
 
     /// Returns the permission's name.
     #[must_use]
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Read => "read",
             Self::Send => "send",
@@ -70,7 +70,7 @@ impl FromStr for Access {
     type Err = String;
 
     fn from_str(word: &str) -> Result<Self, String> {
-        let is_it = |access: &Self| access.word().eq_ignore_ascii_case(word.trim());
+        let is_it = |access: &Self| access.as_str().eq_ignore_ascii_case(word.trim());
         let found = Self::ALL.into_iter().find(is_it);
         found.ok_or_else(|| "give read or steer, or some of read,send,stop,full,approve".to_owned())
     }
@@ -142,7 +142,7 @@ impl Terms {
 
 impl fmt::Display for Terms {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let rights: Vec<_> = self.rights.iter().map(|right| right.word()).collect();
+        let rights: Vec<_> = self.rights.iter().map(|right| right.as_str()).collect();
         let agents: Vec<_> = self.agents.iter().map(|agent| agent.name()).collect();
         formatter.write_str(&rights.join(", "))?;
         if !agents.is_empty() {
@@ -277,9 +277,9 @@ impl Grant {
 
     /// Describes the permitted actions. An older node sends one permission and no terms.
     #[must_use]
-    pub fn words(&self) -> String {
+    pub fn describe(&self) -> String {
         if self.terms.rights.is_empty() {
-            self.access.word().into()
+            self.access.as_str().into()
         } else {
             self.terms.to_string()
         }
@@ -306,7 +306,7 @@ mod tests {
     #[test]
     fn only_steer_includes_other_rights_and_never_approve() {
         for one in Access::ALL {
-            assert_eq!(format!(" {} ", one.word().to_uppercase()).parse(), Ok(one));
+            assert_eq!(format!(" {} ", one.as_str().to_uppercase()).parse(), Ok(one));
             let included = Access::ALL.into_iter().filter(|other| one.includes(*other)).count();
             assert_eq!(included, if one == Access::Steer { 5 } else { 1 }, "{one:?}");
         }

@@ -39,7 +39,7 @@ impl Grouping {
 
     /// Returns the grouping's name.
     #[must_use]
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Conversation => "conversation",
             Self::Machine => "machine",
@@ -53,7 +53,7 @@ impl FromStr for Grouping {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let found = Self::ALL.into_iter().find(|per| per.word().eq_ignore_ascii_case(text));
+        let found = Self::ALL.into_iter().find(|per| per.as_str().eq_ignore_ascii_case(text));
         found.ok_or("give conversation, task, machine or day")
     }
 }

@@ -78,8 +78,8 @@ fn show_pending(pending: &Pending, out: &mut Out) {
         agents::show_wish(approval, out);
     }
     for AccessRequestView { machine, by, access } in &pending.access_requests {
-        out.line(&format!("{by} on {machine} requests the permission {}", access.word()));
-        out.hint(&format!("nexus agents allow {machine} {}", access.word()));
+        out.line(&format!("{by} on {machine} requests the permission {}", access.as_str()));
+        out.hint(&format!("nexus agents allow {machine} {}", access.as_str()));
     }
     for meeting in &pending.drafts {
         out.line(&format!("Meeting {} has a draft to approve: {}", meeting.id, meeting.topic));
@@ -98,7 +98,7 @@ fn show_pending(pending: &Pending, out: &mut Out) {
 
 fn show_task(task: &Task, out: &mut Out) {
     let (id, stage) = (&task.id, task.stage());
-    out.line(&format!("Task {id} ({}): {}", stage.words(), task.display_title()));
+    out.line(&format!("Task {id} ({}): {}", stage.label(), task.display_title()));
     let next = if task.allows(Action::Accept) {
         format!(", then nexus task accept {id} or nexus task return {id}")
     } else if task.allows(Action::Claim) {

@@ -88,7 +88,7 @@ fn row(peer: &Profile) -> Vec<String> {
     vec![
         peer.name.clone(),
         status.to_owned(),
-        peer.client.word().to_owned(),
+        peer.client.as_str().to_owned(),
         peer.node.clone(),
         local_text(&peer.last_active_at),
         peer.title.clone(),

@@ -126,7 +126,7 @@ async fn list(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
         let at = local_time(nexus_node_format::time::from_seconds(run.started_at));
         let text: String = run.text.chars().take(60).collect();
         let agent = run.endpoint.unwrap_or_else(|| run.agent.id().to_owned());
-        let status = run.status.word().to_owned();
+        let status = run.status.as_str().to_owned();
         vec![run.id, agent, machine, status, at, text.replace('\n', " ")]
     };
     if runs.is_empty() {
@@ -258,10 +258,10 @@ async fn follow(
         said.finish(out);
         if out.is_json() {
             out.value(&found.run);
-        } else if found.run.error == found.run.status.word() {
+        } else if found.run.error == found.run.status.as_str() {
             out.note(&found.run.error);
         } else if found.run.status != RunStatus::Done {
-            out.note(&format!("{}: {}", found.run.status.word(), found.run.error));
+            out.note(&format!("{}: {}", found.run.status.as_str(), found.run.error));
         } else if let Some(usage) = found.run.usage {
             out.note(&usage.to_string());
         }

@@ -163,7 +163,7 @@ pub(super) fn show(message: &SessionMessage, session: &Session, out: &mut Out) {
         Role::User => out.line("You:"),
         Role::Assistant => out.line(&format!("{}:", session.agent)),
     }
-    for line in message.words().lines() {
+    for line in message.plain_text().lines() {
         out.line(&format!("  {line}"));
     }
     for step in &message.steps {

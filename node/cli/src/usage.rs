@@ -44,7 +44,7 @@ pub struct UsageArgs {
 /// If the node is unreachable or refuses the request.
 pub async fn run(args: UsageArgs, out: &mut Out) -> Result<Exit, Failure> {
     let (days, device) = (args.days.to_string(), args.machine.on.as_deref().unwrap_or_default());
-    let query = [("per", args.by.word()), ("days", &days), ("device", device)];
+    let query = [("per", args.by.as_str()), ("days", &days), ("device", device)];
     let node = args.machine.local.node()?.with_limit(REQUEST_TIMEOUT);
     let report: UsageReport = node.get(&args.machine.path(PATH_USAGE, &query)).await?;
     if out.is_json() {
@@ -60,7 +60,7 @@ pub async fn run(args: UsageArgs, out: &mut Out) -> Result<Exit, Failure> {
         out.line("no work of agents is written down for these days");
     } else {
         let head = line(
-            &args.by.word().to_uppercase(),
+            &args.by.as_str().to_uppercase(),
             Cost::headings(args.by).iter().map(|name| name.to_uppercase()).collect(),
             "TITLE",
         );

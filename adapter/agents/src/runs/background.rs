@@ -195,7 +195,7 @@ impl Position {
         if place > self.place {
             *self = Self { place, words: String::new(), steps: 0 };
         }
-        let words = message.words();
+        let words = message.plain_text();
         let new = words.strip_prefix(&self.words).unwrap_or(&words).trim();
         let text = (!new.is_empty()).then(|| Event::Message(new.to_owned()));
         let steps = message.steps.iter().skip(self.steps).cloned();

@@ -96,8 +96,8 @@ pub(super) fn show(list: &GrantList, place: &str, out: &mut Out) {
             None => String::new(),
         };
         out.line(&match grant.terms.is_limited() {
-            true => format!("{} may {place}: {}{end}", grant.who, grant.words()),
-            false => format!("{} may {} {place}{end}", grant.who, grant.words()),
+            true => format!("{} may {place}: {}{end}", grant.who, grant.describe()),
+            false => format!("{} may {} {place}{end}", grant.who, grant.describe()),
         });
     }
     for Grant { who, .. } in list.grants.iter().filter(|grant| grant.any_machine) {
@@ -107,7 +107,7 @@ pub(super) fn show(list: &GrantList, place: &str, out: &mut Out) {
         ));
     }
     for question in list.requests.iter().filter(|_| place == "here") {
-        let (by, machine, word) = (&question.by, &question.machine, question.access.word());
+        let (by, machine, word) = (&question.by, &question.machine, question.access.as_str());
         out.hint(&format!(
             "{by} at {machine} wants to {word} the agents of this machine: \
              nexus agents allow {machine} {word}"
@@ -138,7 +138,7 @@ pub(super) fn show_elsewhere(machines: &[AgentMachine], out: &mut Out) {
             out.line(&format!("on {name} you may {terms}"));
         }
         for question in &there.requests {
-            let (by, machine, word) = (&question.by, &question.machine, question.access.word());
+            let (by, machine, word) = (&question.by, &question.machine, question.access.as_str());
             out.hint(&format!(
                 "{by} at {machine} wants to {word} the agents of {name}: \
                  nexus agents allow {machine} {word} --on {name}"

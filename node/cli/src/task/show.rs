@@ -42,7 +42,7 @@ fn row(task: &Task) -> Vec<String> {
     let started = work.started_on.map(|machine| format!("an agent on {machine}"));
     let owner = started.or(task.owner_name().map(str::to_owned));
     let tokens = work.tokens.map(|tokens| tokens.to_string());
-    [task.id.clone(), stage.words().to_owned(), task.display_title()]
+    [task.id.clone(), stage.label().to_owned(), task.display_title()]
         .into_iter()
         .chain([owner, tokens, note].map(Option::unwrap_or_default))
         .collect()

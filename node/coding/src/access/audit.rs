@@ -266,7 +266,7 @@ pub(crate) fn run_end_entry(run: &Run) -> AuditEntry {
         session: truncated(&run.session_id, SESSION_CHARS_MAX),
         workspace: run.workspace.clone(),
         run: run.id.clone(),
-        outcome: run.status.word().to_owned(),
+        outcome: run.status.as_str().to_owned(),
         ..AuditEntry::default()
     }
 }

@@ -170,7 +170,7 @@ impl AccessControl {
             false => format!(
                 "{here} has not let you {verb} its coding agents. Its pages ask for that now: \
                  answer there, or type there: nexus agents allow {there} {}{narrower}",
-                access.word()
+                access.as_str()
             ),
         };
         Err(ApiError::because(Reason::NotAllowed, text))
@@ -225,7 +225,7 @@ impl AccessControl {
         let text = format!(
             "this needs the right {}{further}, and your rights on {here} are: {has}. Each machine \
              decides for itself",
-            needed.word()
+            needed.as_str()
         );
         ApiError::because(Reason::NotAllowed, text).with_hint(Hint::ChangeGrant { to: there })
     }

@@ -86,7 +86,7 @@ impl RemoteApproval {
             return Err(ApiError::because(Reason::NotAllowed, text));
         };
         if !request.rights.iter().all(|right| requested.includes(*right)) {
-            let text = format!("{who} has asked {here} for {}: give no more", requested.word());
+            let text = format!("{who} has asked {here} for {}: give no more", requested.as_str());
             return Err(ApiError::because(Reason::NotAllowed, text));
         }
         let request = Some(request).filter(|request| !request.rights.is_empty());

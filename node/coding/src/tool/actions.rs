@@ -201,7 +201,7 @@ fn run_line(run: &Run, device: Option<&str>) -> RunLine {
         agent: run.agent,
         session_id: run.session_id.clone(),
         device: device.map(str::to_owned),
-        status: run.status.word().to_owned(),
+        status: run.status.as_str().to_owned(),
         output: run.output.clone(),
         error: Some(run.error.clone()).filter(|error| !error.is_empty()),
     }

@@ -197,7 +197,7 @@ pub(crate) async fn let_in(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
         return approval::answer(visit, form).await;
     }
     let access =
-        if form.get("access") == Access::Steer.word() { Access::Steer } else { Access::Read };
+        if form.get("access") == Access::Steer.as_str() { Access::Steer } else { Access::Read };
     let (machine, by) = (form.get("machine").to_owned(), form.get("by").to_owned());
     let (node, device) = (visit.node(), form.given("on"));
     let (rights, seconds) = match form.get("do") {

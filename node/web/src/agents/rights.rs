@@ -72,7 +72,7 @@ pub(crate) fn guest(guest: &AccessRequestView, on: Option<&str>) -> Markup {
             input type="hidden" name="stays" value="yes";
             input type="hidden" name="machine" value=(guest.machine);
             input type="hidden" name="by" value=(guest.by);
-            input type="hidden" name="access" value=(guest.access.word());
+            input type="hidden" name="access" value=(guest.access.as_str());
             @if let Some(on) = on { input type="hidden" name="on" value=(on); }
             div.row {
                 button name="do" value="once" { "For an hour" }
@@ -88,7 +88,7 @@ pub(super) fn request(form: &Form) -> Result<Option<RightsRequest>, ApiError> {
     let invalid = |text: String| ApiError::new(ErrorCode::InvalidArguments, text);
     let mut request = RightsRequest { who: form.get("who").to_owned(), ..RightsRequest::default() };
     let chosen =
-        PERMISSIONS.iter().map(|(right, _)| *right).filter(|right| form.is_on(right.word()));
+        PERMISSIONS.iter().map(|(right, _)| *right).filter(|right| form.is_on(right.as_str()));
     request.rights = match form.get("do") {
         "deny" => return Ok(Some(request)),
         "read" => vec![Access::Read],
@@ -115,7 +115,7 @@ pub(super) fn request(form: &Form) -> Result<Option<RightsRequest>, ApiError> {
 fn granted(grant: &Grant) -> Markup {
     html! {
         li id=[(!grant.in_settings).then(|| format!("grant-{}", grant.who))] {
-            b { bdi { (grant.who) } } " may " bdi { (grant.words()) }
+            b { bdi { (grant.who) } } " may " bdi { (grant.describe()) }
             @if let Some(until) = &grant.until { ", until " (parts::moment(until)) }
             @if grant.any_machine { " (any machine can claim this name: use person:NAME@MACHINE)" }
             " "
@@ -136,7 +136,7 @@ fn single() -> Markup {
         fieldset {
             legend { "They may" }
             @for (right, words) in PERMISSIONS {
-                label { input type="checkbox" name=(right.word()); " " (words) }
+                label { input type="checkbox" name=(right.as_str()); " " (words) }
             }
         }
         fieldset {

@@ -242,7 +242,7 @@ fn alone(run: &Run, machine: &str, place: &str) -> View {
 }
 
 fn said(message: &SessionMessage, place: u32, agent: AgentKind) -> Markup {
-    let (is_user, words) = (message.role == Role::User, message.words());
+    let (is_user, words) = (message.role == Role::User, message.plain_text());
     html! {
         @if is_user {
             article.letter.own id=(format!("m{place}")) { (parts::said(&message.text)) }

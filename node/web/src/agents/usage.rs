@@ -22,14 +22,14 @@ pub(crate) async fn usage(visit: &Visit<'_>) -> Result<View, ApiError> {
     let report = visit.node().agents.usage_reports.collect(visit.person, None, per, days).await?;
     let days = days.to_string();
     let to = |per: Grouping, days: &str| {
-        filtered(&["agents", "usage"], &[("per", per.word()), ("days", days)])
+        filtered(&["agents", "usage"], &[("per", per.as_str()), ("days", days)])
     };
-    let rows = Grouping::ALL.map(|per| (per.word(), to(per, &days), heading(per)));
+    let rows = Grouping::ALL.map(|per| (per.as_str(), to(per, &days), heading(per)));
     let spans = SPANS.map(|(days, label)| (days, to(per, days), label));
     let body = html! {
         div.head {
             h1 { "Usage" }
-            (parts::choices("A row for each", per.word(), &rows))
+            (parts::choices("A row for each", per.as_str(), &rows))
             (parts::choices("Which days", &days, &spans))
         }
         p.quiet { "Tokens and time, as Claude Code and Codex write them down." }

@@ -44,7 +44,7 @@ pub(super) fn summary(task: &Task) -> Markup {
         Stage::Waiting | Stage::Cancelled => "away",
     };
     html! {
-        "#" (task.id) " " (parts::mark(class, stage.words()))
+        "#" (task.id) " " (parts::mark(class, stage.label()))
         @if stage == Stage::Waiting { " for #" (work.depends_on.join(", #")) }
         @if let Some(owner) = &work.owner {
             " · "

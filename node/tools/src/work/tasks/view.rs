@@ -69,7 +69,7 @@ pub fn sentence(task: &Task) -> String {
         }
         Stage::Review => format!("waits for {approver} to accept it"),
         Stage::Escalated => "waits for a person to assign or cancel it".to_owned(),
-        Stage::Done | Stage::Cancelled => format!("is {}", stage.words()),
+        Stage::Done | Stage::Cancelled => format!("is {}", stage.label()),
         Stage::Failed => "has failed".to_owned(),
     };
     let trouble = work.trouble.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
