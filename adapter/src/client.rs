@@ -177,7 +177,7 @@ impl LocalNode {
 
     /// Returns the client for work that takes longer than a call.
     #[must_use]
-    pub fn with_limit(self, limit: Duration) -> Self {
+    pub fn with_timeout(self, limit: Duration) -> Self {
         Self { limit, ..self }
     }
 

@@ -18,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Grade {
+pub enum Severity {
     /// No problem.
     Good,
     /// It works, and could be better.
@@ -31,27 +31,27 @@ pub enum Grade {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     /// The severity.
-    pub grade: Grade,
+    pub severity: Severity,
     /// The description.
     pub text: String,
     /// The command or action that fixes the problem.
-    pub cure: Option<String>,
+    pub fix: Option<String>,
 }
 
 impl Finding {
     /// Returns a finding without a problem.
     pub fn good(text: impl Into<String>) -> Self {
-        Self { grade: Grade::Good, text: text.into(), cure: None }
+        Self { severity: Severity::Good, text: text.into(), fix: None }
     }
 
     /// Returns a warning.
-    pub fn warning(text: impl Into<String>, cure: impl Into<String>) -> Self {
-        Self { grade: Grade::Warning, text: text.into(), cure: Some(cure.into()) }
+    pub fn warning(text: impl Into<String>, fix: impl Into<String>) -> Self {
+        Self { severity: Severity::Warning, text: text.into(), fix: Some(fix.into()) }
     }
 
     /// Returns a failure.
-    pub fn bad(text: impl Into<String>, cure: impl Into<String>) -> Self {
-        Self { grade: Grade::Bad, text: text.into(), cure: Some(cure.into()) }
+    pub fn bad(text: impl Into<String>, fix: impl Into<String>) -> Self {
+        Self { severity: Severity::Bad, text: text.into(), fix: Some(fix.into()) }
     }
 }
 
@@ -63,8 +63,8 @@ pub fn client(client: VendorRef, folder: &Path, setup: &Setup) -> Vec<Finding> {
         Ok(plan) => plan,
         Err(error) => {
             let text = format!("{title}: {}", nexus_rt::error_chain(&error));
-            let cure = format!("see to that, then nexus install {}", client.id());
-            return vec![Finding::bad(text, cure)];
+            let fix = format!("see to that, then nexus install {}", client.id());
+            return vec![Finding::bad(text, fix)];
         }
     };
     let mut found = Vec::new();
@@ -156,8 +156,8 @@ mod tests {
         std::fs::create_dir_all(desktop.parent().unwrap()).unwrap();
         std::fs::write(&desktop, r#"{"mcpServers": {"n2n-nexus": {}}}"#).unwrap();
         let found = client(claude, &folder, &setup);
-        let grades: Vec<Grade> = found.iter().map(|finding| finding.grade).collect();
-        assert_eq!(grades, [Grade::Good, Grade::Bad, Grade::Bad], "{found:?}");
+        let grades: Vec<Severity> = found.iter().map(|finding| finding.severity).collect();
+        assert_eq!(grades, [Severity::Good, Severity::Bad, Severity::Bad], "{found:?}");
         assert!(found[1].text.contains("does not answer"), "{found:?}");
 
         let folder = home.path().join(".codex");

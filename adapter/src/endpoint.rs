@@ -126,7 +126,7 @@ impl EndpointSource {
     /// This is how a node is recognised that is too old to prove itself ([`crate::proof`]): nobody
     /// else has its port while it runs. Only the node of this data folder can be recognised so.
     #[must_use]
-    pub fn is_served_by_its_writer(&self, url: &str) -> bool {
+    pub fn is_served_by_lock_holder(&self, url: &str) -> bool {
         let Ok(file) = read_endpoint(&self.data.join(ENDPOINT_FILE)) else { return false };
         let is_there = normalize(&file.address).is_ok_and(|address| address == url);
         let is_writer = |holder: Holder| (holder.pid, holder.since) == (file.pid, file.started_at);

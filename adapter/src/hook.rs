@@ -23,8 +23,8 @@ use nexus_vendors::hooks::{Environment, Hooks};
 
 use crate::endpoint::EndpointSource;
 use http::Connection;
-pub use output::{context, deny_tool, end_turn, hold, with_remark};
-pub use program::{Start, main};
+pub use output::{block, context, deny_tool, end_turn, with_system_message};
+pub use program::{Invocation, main};
 
 /// Prefix of every text that nexus gives a model, which identifies such prompts.
 pub const NOTICE: &str = "[nexus]";

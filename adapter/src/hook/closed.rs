@@ -21,5 +21,5 @@ pub(super) fn answer(data: &Path, event: &HookInput) -> Option<HookAnswer> {
     }
     let why = std::fs::read_to_string(file(data, &event.session_id)).ok()?;
     let text = format!("{why} (start the node first: nexus up)");
-    Some(HookAnswer { output: Some(super::hold(&text)), wait: None })
+    Some(HookAnswer { output: Some(super::block(&text)), wait: None })
 }

@@ -14,7 +14,7 @@ pub fn context(event: &str, text: &str) -> Option<Value> {
 }
 
 /// Returns the output that keeps a turn from ending and gives the model a text.
-pub fn hold(text: &str) -> Value {
+pub fn block(text: &str) -> Value {
     json!({"decision": "block", "reason": text})
 }
 
@@ -36,7 +36,7 @@ pub fn end_turn(why: &str) -> Value {
 
 /// Adds a line for the client's user, which its model does not get.
 #[must_use]
-pub fn with_remark(output: Option<Value>, line: String) -> Value {
+pub fn with_system_message(output: Option<Value>, line: String) -> Value {
     let mut fields = output.as_ref().and_then(Value::as_object).cloned().unwrap_or_default();
     fields.insert("systemMessage".to_owned(), line.into());
     fields.into()

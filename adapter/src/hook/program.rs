@@ -16,7 +16,7 @@ const WAKE: u8 = 2;
 
 /// A command line of `nexus hook`.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Start {
+pub struct Invocation {
     /// The agent that runs the hook.
     pub client: AgentKind,
     /// The task.
@@ -27,7 +27,7 @@ pub struct Start {
     pub endpoint: Option<String>,
 }
 
-impl Start {
+impl Invocation {
     /// Reads what `nexus install` writes after the command, without the parser for all verbs, which
     /// would take a good part of the time that a client waits. `None` leaves it to that parser.
     pub fn parse(mut words: impl Iterator<Item = OsString>) -> Option<Self> {
@@ -68,7 +68,7 @@ impl Start {
 #[must_use]
 pub fn main() -> ExitCode {
     let words = || std::env::args_os().skip(1);
-    if let Some(start) = Start::parse(words()) {
+    if let Some(start) = Invocation::parse(words()) {
         return start.run();
     }
     if words().any(|word| word == "-h" || word == "--help") {
@@ -94,9 +94,9 @@ mod tests {
 
     #[test]
     fn only_what_install_writes_is_read() {
-        let parse = |line: &str| Start::parse(line.split_whitespace().map(OsString::from));
+        let parse = |line: &str| Invocation::parse(line.split_whitespace().map(OsString::from));
         let start = |client, mode, data: Option<&str>| {
-            Some(Start { client, mode, data: data.map(PathBuf::from), endpoint: None })
+            Some(Invocation { client, mode, data: data.map(PathBuf::from), endpoint: None })
         };
         use AgentKind::{Claude, Codex};
         for (line, read) in [

@@ -135,7 +135,7 @@ impl Hook {
         let (session, process) = (&event.session_id, event.process.as_deref());
         let mut wait = Wait::new(self, WaitKind::Listen, session, process, LISTEN_MILLIS);
         if let Some((text, number)) = wait.next()
-            && writeln!(output, "{}", output::hold(&text)).and_then(|()| output.flush()).is_ok()
+            && writeln!(output, "{}", output::block(&text)).and_then(|()| output.flush()).is_ok()
         {
             wait.finish(number);
         }

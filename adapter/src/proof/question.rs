@@ -60,7 +60,7 @@ impl<'a> Question<'a> {
         let Some(reply) = Reply::parse(bytes)? else { return Ok(false) };
         let Some(answer) = reply.proof()? else {
             // Older versions do not know the question.
-            let is_node = self.source.is_served_by_its_writer(&self.endpoint.url);
+            let is_node = self.source.is_served_by_lock_holder(&self.endpoint.url);
             return if is_node { Ok(true) } else { Err(Unproved::NoProof) };
         };
         // A person may give any address that leads to the node. What is proved then is that a node

@@ -3,7 +3,7 @@
 mod clients;
 mod clocks;
 
-use nexus_adapter::doctor::{Finding, Grade};
+use nexus_adapter::doctor::{Finding, Severity};
 use nexus_adapter::{ClientError, LocalNode};
 use nexus_contract::agents::AgentKind;
 use nexus_contract::hook::HookStatus;
@@ -63,7 +63,7 @@ pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
     let status: Option<HookStatus> = node.get(PATH_HOOK).await.ok();
     found.extend(status.iter().flat_map(|status| clients::conversations(status, &setup)));
     show(&found, out);
-    let is_bad = found.iter().any(|finding| finding.grade == Grade::Bad);
+    let is_bad = found.iter().any(|finding| finding.severity == Severity::Bad);
     Ok(if is_bad { Exit::Failed } else { Exit::Done })
 }
 
@@ -93,7 +93,7 @@ async fn cluster(node: &LocalNode, local: &Local) -> Vec<Finding> {
     if view.members.iter().all(|member| member.name != view.node) && !view.members.is_empty() {
         // The other members are irrelevant to this node now.
         let why = view.warnings.into_iter();
-        found.extend(why.map(|text| Finding { grade: Grade::Bad, text, cure: None }));
+        found.extend(why.map(|text| Finding { severity: Severity::Bad, text, fix: None }));
         return found;
     }
     // An isolated leader may not know yet that it has no followers.
@@ -110,7 +110,7 @@ async fn cluster(node: &LocalNode, local: &Local) -> Vec<Finding> {
     let down = view.members.iter().filter(|member| member.state == MemberState::Down);
     for member in down.filter(|member| !is_gone(&member.name)) {
         let text = format!("the member {} does not answer", member.name);
-        let cure = if is_blocked && !view.moved_on.is_empty() {
+        let fix = if is_blocked && !view.moved_on.is_empty() {
             "nexus up there".to_owned()
         } else if is_blocked {
             "nexus up there; if so many are gone for good that nobody can decide: nexus down here, \
@@ -119,11 +119,11 @@ async fn cluster(node: &LocalNode, local: &Local) -> Vec<Finding> {
         } else {
             format!("nexus up there; if it is gone for good: nexus node remove {}", member.name)
         };
-        found.push(Finding::warning(text, cure));
+        found.push(Finding::warning(text, fix));
     }
     found.extend(clocks::look(&view));
     let warnings = view.warnings.into_iter();
-    found.extend(warnings.map(|text| Finding { grade: Grade::Warning, text, cure: None }));
+    found.extend(warnings.map(|text| Finding { severity: Severity::Warning, text, fix: None }));
     found
 }
 
@@ -140,25 +140,25 @@ fn show(found: &[Finding], out: &mut Out) {
         let all: Vec<Value> = found
             .iter()
             .map(|finding| {
-                json!({"grade": word(finding.grade), "text": finding.text, "cure": finding.cure})
+                json!({"grade": word(finding.severity), "text": finding.text, "cure": finding.fix})
             })
             .collect();
-        let ok = found.iter().all(|finding| finding.grade != Grade::Bad);
+        let ok = found.iter().all(|finding| finding.severity != Severity::Bad);
         out.value(&json!({"ok": ok, "findings": all}));
         return;
     }
     for finding in found {
-        out.line(&format!("{:<8} {}", word(finding.grade), finding.text));
-        if let Some(cure) = &finding.cure {
-            out.line(&format!("{:<8} -> {cure}", ""));
+        out.line(&format!("{:<8} {}", word(finding.severity), finding.text));
+        if let Some(fix) = &finding.fix {
+            out.line(&format!("{:<8} -> {fix}", ""));
         }
     }
 }
 
-fn word(grade: Grade) -> &'static str {
-    match grade {
-        Grade::Good => "ok",
-        Grade::Warning => "warning",
-        Grade::Bad => "wrong",
+fn word(severity: Severity) -> &'static str {
+    match severity {
+        Severity::Good => "ok",
+        Severity::Warning => "warning",
+        Severity::Bad => "wrong",
     }
 }

@@ -1,7 +1,7 @@
 //! `nexus hook`: the command that clients run at each step of a turn. It needs no async runtime and
 //! no logging, and never reports a failure to the client.
 
-use nexus_adapter::hook::{Mode, Start};
+use nexus_adapter::hook::{Invocation, Mode};
 use nexus_contract::agents::AgentKind;
 
 use crate::Local;
@@ -28,7 +28,7 @@ pub struct HookArgs {
 
 impl HookArgs {
     /// Converts the arguments to the hook's options.
-    pub fn start(self) -> Start {
+    pub fn start(self) -> Invocation {
         let mode = match (self.wait, self.monitor, self.ask) {
             (true, _, _) => Mode::Wait,
             (_, true, _) => Mode::Monitor,
@@ -36,6 +36,6 @@ impl HookArgs {
             _ => Mode::Event,
         };
         let endpoint = self.local.given_endpoint();
-        Start { client: self.client, mode, data: self.local.data, endpoint }
+        Invocation { client: self.client, mode, data: self.local.data, endpoint }
     }
 }

@@ -58,7 +58,7 @@ pub struct MoveArgs {
 /// # Errors
 /// If the node is unreachable or refuses the request.
 pub async fn run(args: MoveArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let (machine, node) = (&args.machine, args.machine.local.node()?.with_limit(MOVE_TIMEOUT));
+    let (machine, node) = (&args.machine, args.machine.local.node()?.with_timeout(MOVE_TIMEOUT));
     let Some(name) = &args.session else {
         let device = machine.on.as_deref().unwrap_or_default();
         let copies: CopyList = node.get(&machine.path(PATH_COPIES, &[("device", device)])).await?;

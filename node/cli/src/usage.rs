@@ -45,7 +45,7 @@ pub struct UsageArgs {
 pub async fn run(args: UsageArgs, out: &mut Out) -> Result<Exit, Failure> {
     let (days, device) = (args.days.to_string(), args.machine.on.as_deref().unwrap_or_default());
     let query = [("per", args.by.as_str()), ("days", &days), ("device", device)];
-    let node = args.machine.local.node()?.with_limit(REQUEST_TIMEOUT);
+    let node = args.machine.local.node()?.with_timeout(REQUEST_TIMEOUT);
     let report: UsageReport = node.get(&args.machine.path(PATH_USAGE, &query)).await?;
     if out.is_json() {
         out.value(&report);

@@ -42,7 +42,7 @@ pub(super) async fn receive(
     };
     // A listening hook prints later, and may print only once.
     if let Some(line) = remark.filter(|_| answer.wait != Some(WaitKind::Listen)) {
-        answer.output = Some(nexus_adapter::hook::with_remark(answer.output, line));
+        answer.output = Some(nexus_adapter::hook::with_system_message(answer.output, line));
     }
     metrics::histogram!("nexus_hook_seconds", "event" => name).record(since.elapsed());
     Ok(Json(answer))

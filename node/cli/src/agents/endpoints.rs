@@ -68,7 +68,7 @@ pub(super) async fn add(args: AddArgs, out: &mut Out) -> Result<Exit, Failure> {
         patience_seconds: args.patience,
     };
     // The node may try both APIs.
-    let node = args.local.node()?.with_limit(PROBE_LIMIT * 3);
+    let node = args.local.node()?.with_timeout(PROBE_LIMIT * 3);
     let added: EndpointView = node.post(PATH_ENDPOINTS, &request).await?;
     if let Some(tokens) = args.context.filter(|tokens| *tokens < CONTEXT_TOKENS_MIN) {
         out.warning(&format!(

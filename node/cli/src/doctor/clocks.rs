@@ -76,8 +76,8 @@ fn behind(view: &ClusterView) -> Option<Finding> {
              go back: it is wrong now, or a clock was wrong before",
             span(ahead)
         );
-        let cure = format!("{CURE}; if it is right, the times come closer by 6 minutes an hour");
-        Finding::warning(text, cure)
+        let fix = format!("{CURE}; if it is right, the times come closer by 6 minutes an hour");
+        Finding::warning(text, fix)
     })
 }
 
@@ -92,7 +92,7 @@ fn span(millis: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use nexus_adapter::doctor::Grade;
+    use nexus_adapter::doctor::Severity;
     use nexus_contract::http::Role;
 
     use super::*;
@@ -140,36 +140,36 @@ mod tests {
     #[test]
     fn the_clock_that_differs_from_most_is_named() {
         let (all, minute) = ([("desk", Some(0)), ("box", Some(900)), ("lap", None)], 60_000);
-        for (clocks, behind, grade, words) in [
-            (&all[..], 0, Grade::Good, "agrees with the cluster"),
-            (&all[..1], minute, Grade::Good, "agrees with the cluster"),
+        for (clocks, behind, severity, words) in [
+            (&all[..], 0, Severity::Good, "agrees with the cluster"),
+            (&all[..1], minute, Severity::Good, "agrees with the cluster"),
             (
                 &[("desk", Some(0)), ("box", Some(-2 * HOUR)), ("lap", Some(-2 * HOUR - 9))],
                 0,
-                Grade::Bad,
+                Severity::Bad,
                 "this machine is 2 hours ahead of those of the others",
             ),
             (
                 &[("desk", Some(0)), ("box", Some(-61_000)), ("lap", Some(-9))],
                 0,
-                Grade::Warning,
+                Severity::Warning,
                 "box is 61 seconds behind those of the others",
             ),
             (
                 &[("desk", Some(0)), ("box", Some(-72 * HOUR))],
                 0,
-                Grade::Bad,
+                Severity::Bad,
                 "the clock of desk is 3 days ahead of that of box, and one of them is wrong",
             ),
-            (&[("desk", Some(0)), ("down", Some(HOUR))], 0, Grade::Good, "agrees"),
-            (&all[..1], 59 * minute, Grade::Warning, "59 minutes behind the times"),
+            (&[("desk", Some(0)), ("down", Some(HOUR))], 0, Severity::Good, "agrees"),
+            (&all[..1], 59 * minute, Severity::Warning, "59 minutes behind the times"),
         ] {
             let found = found(clocks, behind);
             let [only] = found.as_slice() else { panic!("{words}: {found:?}") };
-            assert_eq!(only.grade, grade, "{only:?}");
+            assert_eq!(only.severity, severity, "{only:?}");
             assert!(only.text.contains(words), "{words}: {only:?}");
-            let cure = only.cure.as_deref().unwrap_or(CURE);
-            assert!(cure.starts_with(CURE), "{only:?}");
+            let fix = only.fix.as_deref().unwrap_or(CURE);
+            assert!(fix.starts_with(CURE), "{only:?}");
         }
         assert_eq!(found(&[("desk", None), ("box", None)], 0), [], "nothing is known");
     }

@@ -129,7 +129,7 @@ impl Terminals {
         let (agent, session) = (event.agent(), event.session());
         let why = self.block_reason(agent, session)?;
         let output = match event.kind() {
-            Kind::Prompt => Some(client::hold(&why)),
+            Kind::Prompt => Some(client::block(&why)),
             Kind::BeforeTool => Some(client::deny_tool(&why)),
             // After a failed tool the answer is ignored; another hook follows after the batch.
             Kind::AfterTool if event.name() == POST_TOOL_USE_FAILURE => None,

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use nexus_adapter::caller::claim;
-use nexus_adapter::hook::Start;
+use nexus_adapter::hook::Invocation;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::catalog;
 use nexus_contract::hook::HookCall;
@@ -59,7 +59,7 @@ fn a_new_vendor_is_in_the_schemas_and_errors() {
 
 #[test]
 fn hooks_of_a_new_vendor_need_no_new_client_in_the_log() {
-    let start = Start::parse(["example", "--wait"].into_iter().map(OsString::from));
+    let start = Invocation::parse(["example", "--wait"].into_iter().map(OsString::from));
     assert_eq!(start.unwrap().client, AgentKind::Example);
 
     let input = json!({"hook_event_name": "Stop", "session_id": "chat-1"});

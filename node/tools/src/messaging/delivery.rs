@@ -190,7 +190,7 @@ impl Delivery {
             && !event.is_unattended()
             && let Some(text) = self.hold(id)
         {
-            let answer = HookAnswer { output: Some(client::hold(&text)), wait: None };
+            let answer = HookAnswer { output: Some(client::block(&text)), wait: None };
             return Reaction { answer, status: Some(Status::Working) };
         }
         self.remember(id, |memory| memory.set_working(false));
