@@ -14,7 +14,7 @@ use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::NodeId;
 use nexus_node_config::VERSION;
 use nexus_node_core::Context;
-use nexus_node_core::peer::put;
+use nexus_node_core::peer;
 use nexus_node_format::{join_names, to_u64, versions};
 use nexus_raft::{Cluster, MemberState, MemberStatus};
 use nexus_rt::Jobs;
@@ -170,7 +170,7 @@ pub async fn archive(
     let begin = (context.cluster.clone(), offer.hash, 0_usize);
     let parts = stream::try_unfold(begin, move |(cluster, hash, from)| async move {
         let part = UpgradeRequest::Part { hash: hash.clone(), from };
-        let part = put(&cluster, node, &part, REQUEST_TIMEOUT).await;
+        let part = peer::request(&cluster, node, &part, REQUEST_TIMEOUT).await;
         let part = part.map_err(io::Error::other)?;
         let next = from.saturating_add(part.len());
         Ok((!part.is_empty()).then_some((part, (cluster, hash, next))))
@@ -251,7 +251,7 @@ fn candidates<'a>(
 }
 
 async fn described(cluster: &Cluster, node: NodeId) -> Result<Description, String> {
-    let text = put(cluster, node, &UpgradeRequest::Program, REQUEST_TIMEOUT).await;
+    let text = peer::request(cluster, node, &UpgradeRequest::Program, REQUEST_TIMEOUT).await;
     let text = text.map_err(|error| error.to_string())?;
     serde_json::from_slice(&text).map_err(|error| format!("its answer cannot be read: {error}"))
 }

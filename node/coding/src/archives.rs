@@ -80,7 +80,7 @@ impl SessionArchives {
         id: String,
         known_commits: Vec<String>,
     ) -> Result<SessionArchive, ApiError> {
-        let conversation = self.context.presence.speaks_for(&session_key(agent, &id));
+        let conversation = self.context.presence.conversation_of_session(&session_key(agent, &id));
         let archive = self
             .files
             .pack(Arc::clone(&self.sessions), (agent, id), conversation, known_commits)

@@ -72,7 +72,7 @@ impl Peers {
         let is_long = matches!(envelope.request, AgentRequest::Transfer(_));
         let timeout = if is_long { MOVE_TIMEOUT } else { REQUEST_TIMEOUT };
         let envelope = PeerRequest::Agents(envelope);
-        let attempt = || peer::put(&self.context.cluster, member.id, &envelope, timeout);
+        let attempt = || peer::request(&self.context.cluster, member.id, &envelope, timeout);
         let mut answer = attempt().await;
         if is_send && answer.is_err() {
             // The first attempt may have arrived; the request id deduplicates the retry.

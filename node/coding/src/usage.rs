@@ -53,7 +53,7 @@ impl Usage {
         let spent =
             self.store.read(move |all, _| all.spent(from_millis, &Abroad::new())).await.ok()?;
         let own = spent.iter().flat_map(|((agent, id), answers)| {
-            let agent_ids = self.context.presence.spoken_for(&session_key(*agent, id));
+            let agent_ids = self.context.presence.session_history(&session_key(*agent, id));
             answers.iter().filter(move |answer| agent_ids.at(answer.at) == conversation)
         });
         let cost = total_cost(own.map(|answer| answer.cost));
@@ -109,7 +109,7 @@ impl Usage {
                 let spent = all.spent(from, &remote_periods);
                 let (here, zone) = (&here, &zone);
                 let rows = spent.iter().flat_map(|((agent, id), answers)| {
-                    let agent_ids = presence.spoken_for(&session_key(*agent, id));
+                    let agent_ids = presence.session_history(&session_key(*agent, id));
                     answers.iter().map(move |answer| {
                         let name = match per {
                             Grouping::Conversation => agent_ids.at(answer.at).to_owned(),

@@ -65,7 +65,7 @@ pub enum CallerState {
 
 impl CallerState {
     /// Accepts a lost session as its instance, for tools that behave the same for every caller.
-    pub fn for_work(self) -> Self {
+    pub fn or_instance(self) -> Self {
         match self {
             Self::LostSession(instance) => Self::Known(instance),
             other @ (Self::Known(_) | Self::Anonymous) => other,
@@ -74,7 +74,7 @@ impl CallerState {
 }
 
 /// Gives a call without an instance id one that is derived from its address.
-pub fn sign(call: &mut ToolCall, from: IpAddr) {
+pub fn assign_instance_id(call: &mut ToolCall, from: IpAddr) {
     if call.instance_id.is_none() {
         let id = nexus_adapter::caller::http_instance_id(from, call.client_name.as_deref());
         (call.instance_id, call.instance_given) = (Some(id), false);
@@ -103,7 +103,9 @@ pub fn resolve(
         }
         None => match &call.conversation {
             // An agent with hooks is never mistaken for its instance: permission checks rely on it.
-            Some(named) if conversations.has_other_programs() || is_other_with_hooks(named) => {
+            Some(named)
+                if conversations.supports_hookless_clients() || is_other_with_hooks(named) =>
+            {
                 Some(other_conversation(named)?)
             }
             Some(_) | None => None,
@@ -144,11 +146,14 @@ fn is_other_with_hooks(id: &str) -> bool {
 /// Hook reports about the process take precedence, because an MCP server's session id is from its
 /// start.
 fn named_by_client(call: &ToolCall, conversations: &impl KnownConversations) -> Option<String> {
-    let told = call.client_process.as_deref().and_then(|process| conversations.run_by(process));
+    let told = call
+        .client_process
+        .as_deref()
+        .and_then(|process| conversations.conversation_of_process(process));
     told.or_else(|| {
         let session = call.client_session.as_deref()?;
         let id = conversation_id("clientSession", http::Caller::CLIENT_SESSION_AGENT, session);
-        Some(conversations.speaks_for(&id.ok()?))
+        Some(conversations.conversation_of_session(&id.ok()?))
     })
 }
 
@@ -193,9 +198,9 @@ pub trait KnownConversations {
     /// Returns the conversation that a tool use belongs to.
     fn conversation_of(&self, tool_use: &str, process: Option<&str>) -> Option<String>;
     /// Returns the conversation that a client process is running.
-    fn run_by(&self, process: &str) -> Option<String>;
+    fn conversation_of_process(&self, process: &str) -> Option<String>;
     /// Returns the conversation that a client session is mapped to.
-    fn speaks_for(&self, session: &str) -> String;
+    fn conversation_of_session(&self, session: &str) -> String;
     /// Records that an instance made a call from a conversation.
     fn note_identified(&self, instance: &str);
     /// Returns whether an instance had a conversation within the last 30 minutes.
@@ -203,7 +208,7 @@ pub trait KnownConversations {
     /// Returns the id of a conversation's current run, if a hook reported its start.
     fn run_id(&self, id: &str) -> Option<u64>;
     /// Returns whether the state version supports conversations of clients without hooks.
-    fn has_other_programs(&self) -> bool;
+    fn supports_hookless_clients(&self) -> bool;
 }
 
 impl KnownConversations for Presence {
@@ -211,12 +216,12 @@ impl KnownConversations for Presence {
         Presence::conversation_of(self, tool_use, process)
     }
 
-    fn run_by(&self, process: &str) -> Option<String> {
-        Presence::run_by(self, process)
+    fn conversation_of_process(&self, process: &str) -> Option<String> {
+        Presence::conversation_of_process(self, process)
     }
 
-    fn speaks_for(&self, session: &str) -> String {
-        Presence::speaks_for(self, session)
+    fn conversation_of_session(&self, session: &str) -> String {
+        Presence::conversation_of_session(self, session)
     }
 
     fn note_identified(&self, instance: &str) {
@@ -231,8 +236,8 @@ impl KnownConversations for Presence {
         Presence::run_id(self, id)
     }
 
-    fn has_other_programs(&self) -> bool {
-        Presence::has_other_programs(self)
+    fn supports_hookless_clients(&self) -> bool {
+        Presence::supports_hookless_clients(self)
     }
 }
 
@@ -298,7 +303,7 @@ pub fn person_caller(person: &str) -> Caller {
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub fn somebody(state: &impl Read, id: &str) -> Result<Participant, Fault> {
+pub fn participant(state: &impl Read, id: &str) -> Result<Participant, Fault> {
     Ok(Participant { id: id.to_owned(), name: name_of(state, id)? })
 }
 
@@ -320,11 +325,11 @@ mod tests {
             (tool_use == "toolu_1").then(|| "claude:c-1".to_owned())
         }
 
-        fn run_by(&self, process: &str) -> Option<String> {
+        fn conversation_of_process(&self, process: &str) -> Option<String> {
             (process == "p/1/1").then(|| "claude:after-clear".to_owned())
         }
 
-        fn speaks_for(&self, session: &str) -> String {
+        fn conversation_of_session(&self, session: &str) -> String {
             session.to_owned()
         }
 
@@ -340,7 +345,7 @@ mod tests {
             (id == "claude:c-1").then_some(3)
         }
 
-        fn has_other_programs(&self) -> bool {
+        fn supports_hookless_clients(&self) -> bool {
             true
         }
     }
@@ -418,7 +423,7 @@ mod tests {
         for unnamed in [with(None), with(claude("toolu_2"))] {
             let state = resolve(&unnamed, 7, &FakeConversations::default()).unwrap();
             assert!(matches!(state, CallerState::LostSession(_)), "{state:?}");
-            let CallerState::Known(signer) = state.for_work() else { panic!("{unnamed:?}") };
+            let CallerState::Known(signer) = state.or_instance() else { panic!("{unnamed:?}") };
             assert_eq!(signer.id, "mcp-lost-n7");
         }
         assert_eq!(known(&with(claude("toolu_1"))).0, "claude:c-1");
@@ -441,7 +446,7 @@ mod tests {
     #[test]
     fn anonymous_call_gets_an_instance_from_its_address() {
         let signed = |mut call: ToolCall, from: &str| {
-            sign(&mut call, from.parse().unwrap());
+            assign_instance_id(&mut call, from.parse().unwrap());
             known(&call).0
         };
         assert_eq!(signed(call(None, true, None), "127.0.0.1"), "mcp-http-client-n7");

@@ -213,7 +213,7 @@ impl Context {
 
     /// Waits briefly for a conversation to be registered. Its hook returns before the log has it,
     /// so a message may be addressed to it that early.
-    pub async fn await_newcomer(&self, id: &str) {
+    pub async fn wait_for_registration(&self, id: &str) {
         let is_known = || self.cluster.read_local(|view| Ok(caller_row(view, id)?.is_some()));
         let arrival = async {
             while matches!(is_known(), Ok(false)) {

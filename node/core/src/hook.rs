@@ -152,12 +152,12 @@ impl ParsedHook {
 
     /// Returns whether the event comes from a subagent, which says nothing about the status of the
     /// conversation itself.
-    pub fn is_of_inner_agent(&self) -> bool {
+    pub fn is_from_subagent(&self) -> bool {
         self.input.agent_id.is_some()
     }
 
     /// Returns whether the conversation was resumed or forked with its history.
-    pub fn continues(&self) -> bool {
+    pub fn is_resumed(&self) -> bool {
         self.input.source.as_deref().is_some_and(|source| RESUME_SOURCES.contains(&source))
     }
 
@@ -166,8 +166,8 @@ impl ParsedHook {
         match self.kind {
             // An unknown event may arrive after the end, so it does not count as activity.
             Kind::Other => None,
-            Kind::End if !self.is_of_inner_agent() => Some(Activity::Ended),
-            _ if self.is_of_inner_agent() => Some(Activity::Seen),
+            Kind::End if !self.is_from_subagent() => Some(Activity::Ended),
+            _ if self.is_from_subagent() => Some(Activity::Seen),
             Kind::Start if self.starts_run() => Some(Activity::Status(Status::Idle)),
             // The conversation was compacted, perhaps in the middle of a turn.
             Kind::Start | Kind::End => Some(Activity::Seen),
@@ -256,9 +256,9 @@ pub fn handle(
     react: impl FnOnce(&ParsedHook) -> (HookAnswer, Option<Status>),
 ) -> HookAnswer {
     if let Some(earlier) = event.continued_conversation() {
-        presence.go_on(&event.id, &earlier);
+        presence.continue_session(&event.id, &earlier);
     }
-    event.id = presence.speaks_for(&event.id);
+    event.id = presence.conversation_of_session(&event.id);
     let Some(activity) = event.activity() else {
         tracing::debug!("hook for an unknown event");
         return HookAnswer::default();

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 pub use message::Address;
 pub use message::End;
-pub use message::OwnId;
+pub use message::GeneratedId;
 pub use message::Post;
 pub use message::QueuedMessage;
 pub use message::Sender;
@@ -29,11 +29,11 @@ const WAITING_MAX: usize = 1_000;
 /// The maximum total size of the queued texts.
 const WAITING_BYTES_MAX: usize = 16 << 20;
 /// The time after which a queued message expires.
-pub const WAIT_MILLIS_MAX: u64 = 24 * 3600 * 1000;
+pub const QUEUE_TTL_MILLIS: u64 = 24 * 3600 * 1000;
 /// The retention of a sent message: as long as its request id may be retried.
-const SENT_KEPT_MILLIS: u64 = WAIT_MILLIS_MAX;
+const SENT_KEPT_MILLIS: u64 = QUEUE_TTL_MILLIS;
 /// The retention of an unsent message: its sender may be away over a weekend.
-const UNSENT_KEPT_MILLIS: u64 = 7 * WAIT_MILLIS_MAX;
+const UNSENT_KEPT_MILLIS: u64 = 7 * QUEUE_TTL_MILLIS;
 
 /// The maximum number of finished messages to keep, enough for several long outages.
 const ENDED_MAX: usize = if cfg!(test) { 4 } else { 10_000 };
@@ -134,8 +134,8 @@ impl Outbox {
     ///
     /// # Errors
     /// If the file cannot be written. The message must not be sent then.
-    pub async fn set_own_id(&self, number: u64, id: OwnId) -> Result<(), OutboxError> {
-        self.change(number, |message| message.own_id = Some(id)).await
+    pub async fn set_generated_id(&self, number: u64, id: GeneratedId) -> Result<(), OutboxError> {
+        self.change(number, |message| message.generated_id = Some(id)).await
     }
 
     /// Records the outcome of a message. If that cannot be saved, the message is sent again after a
@@ -158,16 +158,16 @@ impl Outbox {
 
     /// Returns the messages that wait, oldest first.
     pub fn waiting(&self) -> Vec<QueuedMessage> {
-        self.lock().values().filter(|message| message.waits()).cloned().collect()
+        self.lock().values().filter(|message| message.is_queued()).cloned().collect()
     }
 
     /// Returns the numbers of messages that expired without being tried, by this machine's clock or
     /// by the cluster's.
-    pub fn untried_and_late(&self, now: u64, tick: u64) -> Vec<u64> {
+    pub fn expired_untried(&self, now: u64, tick: u64) -> Vec<u64> {
         let messages = self.lock();
-        let untried = messages.values().filter(|message| message.waits() && !message.was_tried);
+        let untried = messages.values().filter(|message| message.is_queued() && !message.was_tried);
         let late = untried.filter(|message| {
-            tick > message.last_tick || now > message.queued_at.saturating_add(WAIT_MILLIS_MAX)
+            tick > message.last_tick || now > message.queued_at.saturating_add(QUEUE_TTL_MILLIS)
         });
         late.map(|message| message.number).collect()
     }
@@ -175,14 +175,14 @@ impl Outbox {
     /// Returns the number of queued messages, and the time the oldest was queued.
     pub fn waiting_since(&self) -> Option<(usize, u64)> {
         let messages = self.lock();
-        let mut waiting = messages.values().filter(|message| message.waits());
+        let mut waiting = messages.values().filter(|message| message.is_queued());
         let first = waiting.next()?.queued_at;
         Some((waiting.count().saturating_add(1), first))
     }
 
     /// Returns whether a sender has queued messages.
     pub fn has_waiting(&self, sender: &str) -> bool {
-        self.lock().values().any(|message| message.waits() && message.from.id == sender)
+        self.lock().values().any(|message| message.is_queued() && message.from.id == sender)
     }
 
     /// Returns the messages of a sender, newest first.
@@ -192,7 +192,7 @@ impl Outbox {
     }
 
     /// Returns the message that a sender queued under a request id.
-    pub fn repeated(&self, sender: &str, request_id: &str) -> Option<QueuedMessage> {
+    pub fn find_by_request_id(&self, sender: &str, request_id: &str) -> Option<QueuedMessage> {
         let is_it = |message: &&QueuedMessage| {
             message.from.id == sender && message.request_id == request_id
         };
@@ -201,11 +201,11 @@ impl Outbox {
 
     /// Returns a sender's failed messages that it has not been notified of, and marks them as
     /// notified.
-    pub fn take_untold(&self, sender: &str) -> Vec<QueuedMessage> {
+    pub fn take_unnotified(&self, sender: &str) -> Vec<QueuedMessage> {
         let mut untold = Vec::new();
         for message in self.lock().values_mut() {
-            if message.from.id == sender && message.is_untold() {
-                message.was_told = true;
+            if message.from.id == sender && message.needs_notification() {
+                message.was_notified = true;
                 untold.push(message.clone());
             }
         }
@@ -213,7 +213,7 @@ impl Outbox {
             let (shared, number) = (Arc::clone(&self.shared), message.number);
             // The write is not awaited. If it fails, the sender is notified again after a restart.
             drop(self.jobs.blocking("told of queued message", move || {
-                shared.change(number, |message| message.was_told = true)
+                shared.change(number, |message| message.was_notified = true)
             }));
         }
         untold
@@ -230,7 +230,7 @@ impl Shared {
         self.forget(message.queued_at);
         message.number = {
             let messages = lock(&self.messages);
-            let waiting = || messages.values().filter(|message| message.waits());
+            let waiting = || messages.values().filter(|message| message.is_queued());
             let bytes: usize = waiting().map(|message| message.post.text.len()).sum();
             if waiting().count() >= WAITING_MAX || bytes >= WAITING_BYTES_MAX {
                 return Err(OutboxError::Full);
@@ -270,7 +270,7 @@ impl Shared {
     fn forget(&self, now: u64) {
         let mut gone = Vec::new();
         let mut messages = lock(&self.messages);
-        let mut ended = messages.values().filter(|message| !message.waits()).count();
+        let mut ended = messages.values().filter(|message| !message.is_queued()).count();
         messages.retain(|number, message| {
             let kept = match message.end {
                 None => return true,
@@ -304,7 +304,7 @@ pub fn folder(data: &Path) -> PathBuf {
 }
 
 /// Reads the outbox of a data folder that no node is using.
-pub fn left_in(data: &Path) -> Vec<QueuedMessage> {
+pub fn read_messages(data: &Path) -> Vec<QueuedMessage> {
     read_all(&folder(data)).into_values().collect()
 }
 

@@ -11,13 +11,12 @@ use serde::Serialize;
 ///
 /// # Errors
 /// If the member does not answer, or does not know the request.
-pub async fn put(
+pub async fn request(
     cluster: &Cluster,
     node: NodeId,
-    question: &(impl Serialize + Sync),
-    limit: Duration,
+    body: &(impl Serialize + Sync),
+    timeout: Duration,
 ) -> Result<Bytes, AskError> {
-    let question =
-        serde_json::to_vec(question).map_err(|error| AskError::Failed(error.to_string()))?;
-    cluster.ask(node, question, limit).await
+    let body = serde_json::to_vec(body).map_err(|error| AskError::Failed(error.to_string()))?;
+    cluster.ask(node, body, timeout).await
 }

@@ -31,7 +31,7 @@ pub use previews::Position;
 use previews::Previews;
 pub use queue::Activity;
 use queue::{PendingReport, Queue};
-use sessions::{Past, Sessions, Spoken};
+use sessions::{Past, SessionHistory, Sessions};
 use tokio::sync::Notify;
 pub use told::Marks;
 use told::ToldQueue;
@@ -78,9 +78,9 @@ impl Inner {
         }
     }
 
-    fn go_on(&mut self, session: &str, earlier: &str, now: u64) {
+    fn continue_session(&mut self, session: &str, earlier: &str, now: u64) {
         self.past.leave(&self.sessions, earlier, now);
-        self.sessions.go_on(session, earlier);
+        self.sessions.continue_session(session, earlier);
     }
 }
 
@@ -220,12 +220,12 @@ impl Presence {
     }
 
     /// Records how far messages have been announced to a conversation.
-    pub fn record_told(&self, id: &str, marks: Marks) {
+    pub fn record_announced(&self, id: &str, marks: Marks) {
         let Marks { mail, notices, meetings } = marks;
         let report = PendingReport {
             announced: mail,
             noticed: notices,
-            ..PendingReport::new(Activity::Told)
+            ..PendingReport::new(Activity::Announced)
         };
         let mut inner = self.lock();
         inner.queue.add(id, report);
@@ -264,12 +264,12 @@ impl Presence {
 
     /// Returns the conversation that a client session is mapped to. `session` has the form of a
     /// conversation id.
-    pub fn speaks_for(&self, session: &str) -> String {
+    pub fn conversation_of_session(&self, session: &str) -> String {
         self.lock().sessions.conversation(session).to_owned()
     }
 
     /// Returns the conversations that a session has been mapped to over time.
-    pub fn spoken_for(&self, session: &str) -> Spoken {
+    pub fn session_history(&self, session: &str) -> SessionHistory {
         let inner = self.lock();
         inner.past.of(&inner.sessions, session)
     }
@@ -283,26 +283,26 @@ impl Presence {
     pub fn assign(&self, session: &str, conversation: &str) {
         let earlier = self.session_of(conversation);
         if earlier != session {
-            self.lock().go_on(session, &earlier, self.clock.wall_millis());
+            self.lock().continue_session(session, &earlier, self.clock.wall_millis());
             self.unsaved.notify_one();
         }
     }
 
     /// Lets a new session continue the conversation of an earlier one, whose end event may arrive
     /// later.
-    pub fn go_on(&self, session: &str, earlier: &str) {
+    pub fn continue_session(&self, session: &str, earlier: &str) {
         let known = self.cluster.read_local(|view| caller_row(view, session));
         let mut inner = self.lock();
         let is_new = matches!(known, Ok(None)) && inner.sessions.conversation(session) == session;
         if is_new {
-            inner.go_on(session, earlier, self.clock.wall_millis());
+            inner.continue_session(session, earlier, self.clock.wall_millis());
             drop(inner);
             self.unsaved.notify_one();
         }
     }
 
     /// Returns the current conversation of a client process, if a hook reported it.
-    pub fn run_by(&self, process: &str) -> Option<String> {
+    pub fn conversation_of_process(&self, process: &str) -> Option<String> {
         self.lock().processes.get(process).cloned()
     }
 
@@ -327,7 +327,7 @@ impl Presence {
     }
 
     /// Returns whether the state version supports conversations of clients without hooks.
-    pub(crate) fn has_other_programs(&self) -> bool {
+    pub(crate) fn supports_hookless_clients(&self) -> bool {
         let version = self.cluster.read_local(|view| system::state_version(view));
         version.is_ok_and(|version| version >= VERSION_REVISIONS)
     }

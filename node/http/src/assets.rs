@@ -226,7 +226,7 @@ fn asset_request(
     let mut call = tool_call(what, query)?;
     let key = caller::rate_limit_key(&call, peer.ip(), &*shared.node.presence);
     shared.limiter.take(&key, peer.ip())?;
-    caller::sign(&mut call, peer.ip());
+    caller::assign_instance_id(&mut call, peer.ip());
     let invalid = |violation| ApiError::invalid_arguments(what, violation);
     let caller = caller::instance(&call, shared.node.cluster.node()).map_err(invalid)?;
     let caller = caller.ok_or_else(|| ApiError::internal("the call was not signed"))?;

@@ -50,7 +50,7 @@ impl Shared {
         let key = caller::rate_limit_key(&call, from, &*self.node.presence);
         self.limiter.take(&key, from)?;
         if !catalog::depends_on_caller(&call.tool) {
-            caller::sign(&mut call, from);
+            caller::assign_instance_id(&mut call, from);
         }
         let tool = catalog::find(&call.tool).map_or("unknown", |spec| spec.name);
         let started = Instant::now();

@@ -22,11 +22,11 @@ pub(super) async fn take_along(
     data: &Path,
     out: &mut Out,
 ) {
-    let left = outbox::left_in(aside);
+    let left = outbox::read_messages(aside);
     if left.is_empty() {
         return;
     }
-    let count = left.iter().filter(|message| message.waits()).count();
+    let count = left.iter().filter(|message| message.is_queued()).count();
     if goes_on_from(cluster, before).await {
         // Finished messages are copied too: their senders may not have been notified yet.
         match outbox::copy(aside, data) {

@@ -72,7 +72,8 @@ impl Tools {
         }
         let (node, presence) = (self.context.cluster.node(), &*self.context.presence);
         let caller = caller::resolve(&request, node, presence).map_err(invalid)?;
-        let caller = if catalog::depends_on_caller(spec.name) { caller } else { caller.for_work() };
+        let caller =
+            if catalog::depends_on_caller(spec.name) { caller } else { caller.or_instance() };
         let request_id = request.request_id.as_deref();
         let id_is_optional = request.request_id_is_optional;
         let bytes_max = request.result_bytes_max.and_then(|max| usize::try_from(max).ok());

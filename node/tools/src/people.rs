@@ -137,7 +137,7 @@ pub(crate) async fn waits_for(
 pub fn unsent_in(context: &Context, person: &str, meeting: Option<&str>) -> Vec<String> {
     let room = meeting.map_or(Address::Global, |id| Address::Meeting(id.to_owned()));
     let waiting = context.outbox.of(person).into_iter();
-    let of_room = waiting.filter(|message| message.waits() && message.to == room);
+    let of_room = waiting.filter(|message| message.is_queued() && message.to == room);
     of_room.map(|message| message.post.text).collect()
 }
 

@@ -136,7 +136,7 @@ pub(crate) async fn fetch(
     let mut offset = 0;
     while offset < archive.bytes {
         let part = PeerRequest::ArchivePart { ticket: archive.ticket.clone(), offset };
-        let part = peer::put(cluster, node, &part, PART_TIMEOUT).await;
+        let part = peer::request(cluster, node, &part, PART_TIMEOUT).await;
         let part = part.map_err(|text| ApiError::because(Reason::DeviceOffline, text))?;
         if part.is_empty() {
             return Err(ApiError::internal("the session archive is incomplete: try again"));

@@ -31,7 +31,7 @@ impl Progress {
     /// Records an agent's tool use from a hook event.
     pub fn on_hook(&self, event: &ParsedHook) {
         if matches!(event.kind(), Kind::BeforeTool | Kind::AfterTool | Kind::AfterTools) {
-            let id = self.presence.speaks_for(&event.id);
+            let id = self.presence.conversation_of_session(&event.id);
             let own = (id.clone(), 0, 0)..=(id, u64::MAX, u64::MAX);
             nexus_rt::lock(&self.used_tools).range_mut(own).for_each(|(_, used)| *used = true);
         }

@@ -29,8 +29,8 @@ pub struct QueuedMessage {
     #[serde(default)]
     pub was_tried: bool,
     /// Set while it is sent under a generated id, because the sender reached its request id limit.
-    #[serde(default)]
-    pub own_id: Option<OwnId>,
+    #[serde(default, rename = "ownId")]
+    pub generated_id: Option<GeneratedId>,
     /// The outcome; `None` while it is queued.
     #[serde(default)]
     pub end: Option<End>,
@@ -38,14 +38,14 @@ pub struct QueuedMessage {
     #[serde(default)]
     pub ended_at: u64,
     /// Set once the sender was notified of the failure.
-    #[serde(default)]
-    pub was_told: bool,
+    #[serde(default, rename = "wasTold")]
+    pub was_notified: bool,
 }
 
 /// A request id that a node generated, valid until that node restarts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct OwnId {
+pub struct GeneratedId {
     /// The node's random value for this start. A boot count would repeat in a recovered folder.
     pub nonce: u64,
     /// The id of an attempt whose outcome is unknown.
@@ -128,13 +128,13 @@ impl QueuedMessage {
     }
 
     /// Returns whether the message is still queued.
-    pub fn waits(&self) -> bool {
+    pub fn is_queued(&self) -> bool {
         self.end.is_none()
     }
 
     /// Returns whether the message failed and its sender has not been notified.
-    pub(super) fn is_untold(&self) -> bool {
-        !self.was_told && matches!(self.end, Some(End::Expired | End::Refused { .. }))
+    pub(super) fn needs_notification(&self) -> bool {
+        !self.was_notified && matches!(self.end, Some(End::Expired | End::Refused { .. }))
     }
 
     /// Records the final outcome.

@@ -1,7 +1,7 @@
 use super::*;
 
 /// A day and an hour, in milliseconds.
-const LATER: u64 = WAIT_MILLIS_MAX + 3_600_000;
+const LATER: u64 = QUEUE_TTL_MILLIS + 3_600_000;
 
 fn message(from: &str, request_id: &str, queued_at: u64) -> QueuedMessage {
     QueuedMessage {
@@ -13,10 +13,10 @@ fn message(from: &str, request_id: &str, queued_at: u64) -> QueuedMessage {
         queued_at,
         last_tick: 9,
         was_tried: false,
-        own_id: None,
+        generated_id: None,
         end: None,
         ended_at: 0,
-        was_told: false,
+        was_notified: false,
     }
 }
 
@@ -38,8 +38,8 @@ async fn queued_messages_survive_a_restart_in_order() {
     let first = QueuedMessage { was_tried: true, ..first };
     assert_eq!(again.waiting(), [first.clone(), second.clone()]);
     assert_eq!(again.waiting_since(), Some((2, 100)));
-    assert_eq!(again.repeated("codex:a", "r-1"), Some(first));
-    assert_eq!(again.repeated("codex:b", "r-1"), None, "ids belong to their sender");
+    assert_eq!(again.find_by_request_id("codex:a", "r-1"), Some(first));
+    assert_eq!(again.find_by_request_id("codex:b", "r-1"), None, "ids belong to their sender");
     assert!(again.has_waiting("codex:a") && !again.has_waiting("codex:b"));
 }
 
@@ -54,9 +54,9 @@ async fn outcome_is_reported_once_and_retained() {
     outbox.end(expired, End::Expired, 200).await;
     outbox.end(refused, End::Refused { why: "no".to_owned() }, 200).await;
     assert_eq!(outbox.waiting(), []);
-    let untold = outbox.take_untold("codex:a");
+    let untold = outbox.take_unnotified("codex:a");
     assert_eq!(untold.iter().map(|it| it.number).collect::<Vec<_>>(), [expired, refused]);
-    assert_eq!(outbox.take_untold("codex:a"), []);
+    assert_eq!(outbox.take_unnotified("codex:a"), []);
     let known = outbox.of("codex:a");
     assert_eq!(known.iter().map(|it| it.number).collect::<Vec<_>>(), [refused, expired, sent]);
     assert!(known.last().unwrap().post.text.is_empty(), "the log has it now");
@@ -73,11 +73,11 @@ async fn tried_message_does_not_expire_locally() {
     let outbox = open(data.path());
     let first = outbox.add(message("codex:a", "r-1", 100)).await.unwrap().number;
     let second = outbox.add(message("codex:a", "r-2", 100)).await.unwrap().number;
-    assert_eq!(outbox.untried_and_late(200, 9), Vec::<u64>::new());
-    assert_eq!(outbox.untried_and_late(200, 10), [first, second], "the cluster's clock");
-    assert_eq!(outbox.untried_and_late(LATER, 0), [first, second], "this machine's");
+    assert_eq!(outbox.expired_untried(200, 9), Vec::<u64>::new());
+    assert_eq!(outbox.expired_untried(200, 10), [first, second], "the cluster's clock");
+    assert_eq!(outbox.expired_untried(LATER, 0), [first, second], "this machine's");
     outbox.set_tried(first).await.unwrap();
-    assert_eq!(outbox.untried_and_late(LATER, 10), [second]);
+    assert_eq!(outbox.expired_untried(LATER, 10), [second]);
 }
 
 #[tokio::test]
@@ -129,9 +129,12 @@ async fn outbox_is_copied_to_a_recovered_folder() {
 fn reads_the_first_file_format() {
     let text = include_str!("../../golden/outbox-1.json");
     let message = QueuedMessage { number: 7, ..serde_json::from_str(text).unwrap() };
-    assert_eq!((message.id(), message.waits()), ("queued-7".to_owned(), true));
+    assert_eq!((message.id(), message.is_queued()), ("queued-7".to_owned(), true));
     assert_eq!(message.to, Address::Conversation("claude:b".to_owned()));
     assert_eq!(message.post.text, "two\nlines, \"ü\"");
-    assert_eq!(message.own_id, Some(OwnId { nonce: u64::MAX, open: Some("n9.3.17".to_owned()) }));
+    assert_eq!(
+        message.generated_id,
+        Some(GeneratedId { nonce: u64::MAX, open: Some("n9.3.17".to_owned()) })
+    );
     assert_eq!(message.to_json().unwrap(), text.trim_end());
 }

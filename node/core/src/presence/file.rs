@@ -80,7 +80,7 @@ impl SavedReport {
     /// restart.
     pub(super) fn new(id: &str, pending: &PendingReport) -> Option<Self> {
         let activity = match pending.activity {
-            Activity::Seen | Activity::Told => SavedActivity::Active,
+            Activity::Seen | Activity::Announced => SavedActivity::Active,
             Activity::Status(Status::Working) => SavedActivity::Working,
             Activity::Status(Status::Idle) => SavedActivity::Idle,
             Activity::Status(Status::Listening) => SavedActivity::Listening,

@@ -17,7 +17,7 @@ pub(super) const REPORTS_PER_CONVERSATION_MAX: usize = 3;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Activity {
     /// Messages were announced to it, which implies no status.
-    Told,
+    Announced,
     /// It is active, with an unknown status.
     Seen,
     /// It has this status.
@@ -36,7 +36,7 @@ impl Activity {
     fn after(self, before: Self) -> Self {
         match (before, self) {
             (Self::Status(status), Self::Seen) => Self::Status(status),
-            (before, Self::Told) => before,
+            (before, Self::Announced) => before,
             (_, later) => later,
         }
     }
@@ -118,7 +118,7 @@ impl PendingReport {
             Activity::Seen | Activity::Status(_) => {
                 self.client.map(|client| (client, self.cwd.as_str()))
             }
-            Activity::Told | Activity::Ended | Activity::Silent { .. } => None,
+            Activity::Announced | Activity::Ended | Activity::Silent { .. } => None,
         }
     }
 
@@ -135,7 +135,7 @@ impl PendingReport {
             }
             Activity::Status(_)
             | Activity::Ended
-            | Activity::Told
+            | Activity::Announced
             | Activity::Seen
             | Activity::Silent { .. } => &[],
         }
@@ -169,7 +169,7 @@ impl PendingReport {
         let (status, ended, silent_since) = match self.activity {
             // Any activity brings it back online. Its status is unknown, so it counts as working.
             Activity::Seen if row.status == Status::Offline => (Status::Working, false, 0),
-            Activity::Seen | Activity::Told => (row.status, false, 0),
+            Activity::Seen | Activity::Announced => (row.status, false, 0),
             Activity::Status(status) => (status, false, 0),
             Activity::Ended => (Status::Offline, true, 0),
             Activity::Silent { since } => (Status::Offline, false, since),
@@ -307,8 +307,8 @@ mod tests {
             (IDLE, Activity::Seen, IDLE),
             (Activity::Seen, Activity::Seen, Activity::Seen),
             (WORKING, Activity::Ended, Activity::Ended),
-            (Activity::Ended, Activity::Told, Activity::Ended),
-            (Activity::Told, IDLE, IDLE),
+            (Activity::Ended, Activity::Announced, Activity::Ended),
+            (Activity::Announced, IDLE, IDLE),
             (WORKING, SILENT, SILENT),
             (Activity::Ended, Activity::Seen, Activity::Seen),
             (SILENT, Activity::Seen, Activity::Seen),
@@ -377,7 +377,7 @@ mod tests {
         let report = PendingReport::new;
         let titled = |title: &str| PendingReport { title: title.into(), ..report(IDLE) };
         let arrived = PendingReport { arrived: 3, ..report(IDLE) };
-        let announced = PendingReport { announced: 3, ..report(Activity::Told) };
+        let announced = PendingReport { announced: 3, ..report(Activity::Announced) };
         let (idle, offline) = (row(Status::Idle), row(Status::Offline));
         let listens = CallerRow { listens: Some(true), ..offline.clone() };
         for (what, pending, row, stale, has_unconfirmed_mail, expected) in [
@@ -468,7 +468,7 @@ mod tests {
             let reports = pending.to_reports(&row(logged), false, false);
             let statuses: Vec<Status> = reports.iter().map(|report| report.status).collect();
             assert_eq!(statuses, expected, "{logged:?}, then {events:?}");
-            queue.add("a", PendingReport::new(Activity::Told));
+            queue.add("a", PendingReport::new(Activity::Announced));
             queue.mark_written("a", revision);
             assert_eq!(queue.pending().remove(0).2.awaited_end, None);
         }

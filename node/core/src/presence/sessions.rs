@@ -32,13 +32,13 @@ impl Sessions {
 
     /// Returns the session that is mapped to a conversation.
     pub(super) fn session<'a>(&'a self, conversation: &'a str) -> &'a str {
-        let found = self.0.iter().find(|(_, spoken_for)| *spoken_for == conversation);
+        let found = self.0.iter().find(|(_, mapped)| *mapped == conversation);
         found.map_or(conversation, |(session, _)| session)
     }
 
     /// Swaps the conversations of a new session and an earlier one. The earlier session may be
     /// resumed, and two sessions must never share a conversation.
-    pub(super) fn go_on(&mut self, session: &str, earlier: &str) {
+    pub(super) fn continue_session(&mut self, session: &str, earlier: &str) {
         if self.0.len() >= MOVED_MAX {
             self.give_back_first();
         }
@@ -71,7 +71,7 @@ struct PastMapping {
 
 /// The conversations that one session has been mapped to.
 #[derive(Debug)]
-pub struct Spoken {
+pub struct SessionHistory {
     before: Vec<PastMapping>,
     now: String,
 }
@@ -87,13 +87,13 @@ impl Past {
     }
 
     /// Returns the history of a session's mappings.
-    pub(super) fn of(&self, sessions: &Sessions, session: &str) -> Spoken {
+    pub(super) fn of(&self, sessions: &Sessions, session: &str) -> SessionHistory {
         let before = self.0.iter().filter(|left| left.session == session).cloned().collect();
-        Spoken { before, now: sessions.conversation(session).to_owned() }
+        SessionHistory { before, now: sessions.conversation(session).to_owned() }
     }
 }
 
-impl Spoken {
+impl SessionHistory {
     /// Returns the conversation that the session was mapped to at a time.
     pub fn at(&self, millis: u64) -> &str {
         let then = self.before.iter().find(|left| millis <= left.at);
@@ -109,9 +109,9 @@ mod tests {
     fn sessions_swap_conversations_without_sharing() {
         let mut sessions = Sessions::default();
         assert_eq!(sessions.conversation("a"), "a");
-        sessions.go_on("b", "a");
+        sessions.continue_session("b", "a");
         assert_eq!((sessions.conversation("b"), sessions.conversation("a")), ("a", "b"));
-        sessions.go_on("c", "b");
+        sessions.continue_session("c", "b");
         let all = ["a", "b", "c"].map(|session| sessions.conversation(session).to_owned());
         assert_eq!(all, ["b", "c", "a"]);
         assert_eq!((sessions.session("a"), sessions.session("d")), ("c", "d"));
@@ -124,7 +124,7 @@ mod tests {
         let (mut sessions, mut past) = (Sessions::default(), Past::default());
         for (session, earlier, at) in [("b", "a", 10), ("c", "b", 20)] {
             past.leave(&sessions, earlier, at);
-            sessions.go_on(session, earlier);
+            sessions.continue_session(session, earlier);
         }
         for (session, at, of) in [("a", 5, "a"), ("b", 15, "a"), ("c", 25, "a"), ("a", 25, "b")] {
             assert_eq!(past.of(&sessions, session).at(at), of, "{session} at {at}");
@@ -135,10 +135,10 @@ mod tests {
     fn eviction_never_shares_a_conversation() {
         let mut sessions = Sessions::default();
         for number in 0..MOVED_MAX {
-            sessions.go_on(&format!("new-{number}"), &format!("old-{number}"));
+            sessions.continue_session(&format!("new-{number}"), &format!("old-{number}"));
             assert!(sessions.0.len() <= MOVED_MAX);
         }
-        let spoken_for: std::collections::BTreeSet<_> = sessions.0.values().collect();
-        assert_eq!(spoken_for, sessions.0.keys().collect());
+        let mapped: std::collections::BTreeSet<_> = sessions.0.values().collect();
+        assert_eq!(mapped, sessions.0.keys().collect());
     }
 }

@@ -22,7 +22,7 @@ pub struct Marks {
 
 impl Marks {
     /// Advances the marks to those in `later`.
-    pub fn raise(&mut self, later: &Self) {
+    pub fn advance(&mut self, later: &Self) {
         self.mail = self.mail.max(later.mail);
         self.notices = self.notices.max(later.notices);
         for told in &later.meetings {
@@ -52,7 +52,7 @@ impl ToldQueue {
         }
         let waiting = self.0.entry(id.to_owned()).or_default();
         let mut marks = Marks { meetings: std::mem::take(waiting), ..Marks::default() };
-        marks.raise(&Marks { meetings: told, ..Marks::default() });
+        marks.advance(&Marks { meetings: told, ..Marks::default() });
         *waiting = marks.meetings;
     }
 

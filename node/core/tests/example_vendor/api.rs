@@ -23,11 +23,11 @@ impl KnownConversations for BoundToolUses {
         Some(CONVERSATION.to_owned())
     }
 
-    fn run_by(&self, _process: &str) -> Option<String> {
+    fn conversation_of_process(&self, _process: &str) -> Option<String> {
         None
     }
 
-    fn speaks_for(&self, session: &str) -> String {
+    fn conversation_of_session(&self, session: &str) -> String {
         session.to_owned()
     }
 
@@ -41,7 +41,7 @@ impl KnownConversations for BoundToolUses {
         None
     }
 
-    fn has_other_programs(&self) -> bool {
+    fn supports_hookless_clients(&self) -> bool {
         false
     }
 }

@@ -115,7 +115,7 @@ impl Delivery {
     /// Handles a hook event. Events of subagents are ignored, since news is for the conversation's
     /// own model.
     pub(crate) fn react(&self, event: &ParsedHook) -> Reaction {
-        if event.is_of_inner_agent() {
+        if event.is_from_subagent() {
             return Reaction::default();
         }
         let (id, now) = (event.id.as_str(), self.clock.boot_millis());
@@ -142,7 +142,7 @@ impl Delivery {
                     (memory.note_prompt(automatic, now), woke)
                 });
                 if let Some(marks) = woke {
-                    self.presence.record_told(id, marks);
+                    self.presence.record_announced(id, marks);
                 }
                 self.wake(id);
                 let frame = Frame { counts_earlier: is_users, turn: None };
@@ -222,7 +222,7 @@ impl Delivery {
                 told
             });
             if told {
-                self.presence.record_told(id, marks);
+                self.presence.record_announced(id, marks);
                 return Some(text::news(&news, self.frame(turns, counts)));
             }
         }
@@ -244,7 +244,7 @@ impl Delivery {
 
     /// Returns the announcement to attach to an event that reaches the model anyway.
     fn tell(&self, id: &str, frame: Frame) -> Option<String> {
-        let unsent = text::unsent(&self.outbox.take_untold(id));
+        let unsent = text::unsent(&self.outbox.take_unnotified(id));
         let news = self.tell_news(id, frame);
         let texts: Vec<String> = unsent.into_iter().chain(news).collect();
         (!texts.is_empty()).then(|| texts.join("\n"))
@@ -265,7 +265,7 @@ impl Delivery {
             }
             let marks = news.marks(false);
             if self.remember(id, |memory| memory.tell(&marks, revision)) {
-                self.presence.record_told(id, marks);
+                self.presence.record_announced(id, marks);
                 return Some(text::news(&news, frame)).filter(|text| !text.is_empty());
             }
         }
@@ -323,7 +323,7 @@ impl Delivery {
             client: event.client(),
             cwd: event.cwd().unwrap_or_default(),
             node: self.cluster.node(),
-            is_known: event.continues(),
+            is_known: event.is_resumed(),
         };
         self.cluster.read_local(|view| introduction::text(view, &own)).ok()
     }

@@ -44,7 +44,7 @@ pub(crate) async fn send(context: &Context, call: &Call<'_>, input: SendInput) -
     require_conversation(call)?;
     let SendInput { to, text, notify_when_idle, expects_reply, wake } = input;
     if to.contains(':') {
-        context.await_newcomer(&to).await;
+        context.wait_for_registration(&to).await;
     }
     let meant = context.cluster.read_local(|view| meant(view, &to)).ok().flatten();
     let to = meant.unwrap_or(to);

@@ -13,7 +13,9 @@ use nexus_domain::command::{self, ChatCommand};
 use nexus_domain::{Command, Fault, MeetingCommand, Rejection, Reply, cluster, mail, meetings};
 use nexus_node_core::caller::{Caller, CallerState};
 use nexus_node_core::errors::WriteError;
-use nexus_node_core::outbox::{Address, End, OwnId, Post, QueuedMessage, Sender, WAIT_MILLIS_MAX};
+use nexus_node_core::outbox::{
+    Address, End, GeneratedId, Post, QUEUE_TTL_MILLIS, QueuedMessage, Sender,
+};
 use nexus_node_core::{Call, Context, clients};
 use nexus_node_format::time;
 use nexus_raft::{Committed, ProposeError, View};
@@ -46,7 +48,7 @@ enum Tried {
     /// It may have been sent under the request id that its sender gave.
     AsGiven,
     /// It may have been sent under an id that this node made.
-    UnderOwnId(OwnId),
+    UnderOwnId(GeneratedId),
 }
 
 /// Returns the number of messages that are queued on this machine.
@@ -61,13 +63,13 @@ pub(crate) async fn post(
     post: Post,
 ) -> Result<Posted, WriteError> {
     let caller = call.require_caller()?;
-    let earlier = call.request_id.and_then(|id| context.outbox.repeated(&caller.id, id));
+    let earlier = call.request_id.and_then(|id| context.outbox.find_by_request_id(&caller.id, id));
     if let Some(queued) = earlier {
-        if queued.waits() && queued.post != post {
+        if queued.is_queued() && queued.post != post {
             let reused = ProposeError::Rejected(Rejection::RequestReused);
             return Err(WriteError::new(call.tool, reused));
         }
-        if queued.waits() && !is_next(context, &caller.id).await {
+        if queued.is_queued() && !is_next(context, &caller.id).await {
             return Ok(Posted::Queued(queued));
         }
         let sent = propose_post(context, call, &post, [&post.to, &queued.to]).await?;
@@ -102,7 +104,7 @@ fn tried(context: &Context, call: &Call<'_>, error: &WriteError) -> Option<Tried
             Some(Tried::AsGiven)
         }
         (ErrorCode::UnknownOutcome, Some(id)) => {
-            let id = OwnId { nonce: context.cluster.nonce(), open: Some(id.clone()) };
+            let id = GeneratedId { nonce: context.cluster.nonce(), open: Some(id.clone()) };
             Some(Tried::UnderOwnId(id))
         }
         (_, _) => None,
@@ -167,7 +169,7 @@ async fn queue(
         let unique: [u8; 8] = nexus_rt::unique_bytes();
         format!("outbox-{:016x}", u64::from_le_bytes(unique))
     };
-    let (was_tried, own_id) = match tried {
+    let (was_tried, generated_id) = match tried {
         Tried::Not => (false, None),
         Tried::AsGiven => (true, None),
         Tried::UnderOwnId(id) => (true, Some(id)),
@@ -180,12 +182,12 @@ async fn queue(
         to: if was_tried { post.to.clone() } else { known },
         post: post.clone(),
         queued_at,
-        last_tick: context.cluster.tick().saturating_add(WAIT_MILLIS_MAX),
+        last_tick: context.cluster.tick().saturating_add(QUEUE_TTL_MILLIS),
         was_tried,
-        own_id,
+        generated_id,
         end: None,
         ended_at: 0,
-        was_told: false,
+        was_notified: false,
     };
     match context.outbox.add(message).await {
         Ok(queued) => Ok(Some(queued)),
@@ -223,7 +225,7 @@ pub async fn send_queued(context: Context, token: CancellationToken) {
 /// Expires the messages that are too old and were never tried. The log decides about the others.
 async fn expire(context: &Context) {
     let now = context.clock.wall_millis();
-    for number in context.outbox.untried_and_late(now, context.cluster.tick()) {
+    for number in context.outbox.expired_untried(now, context.cluster.tick()) {
         context.outbox.end(number, End::Expired, now).await;
     }
 }
@@ -275,7 +277,7 @@ async fn send_one(context: &Context, message: &QueuedMessage) -> Option<End> {
         last_tick: message.last_tick,
         ..Call::new("send", CallerState::Known(caller))
     };
-    let outcome = match &message.own_id {
+    let outcome = match &message.generated_id {
         Some(id) => send_under_own_id(context, &call, message, id.clone()).await,
         None => send_as_given(context, &call, message).await,
     };
@@ -306,8 +308,8 @@ async fn send_as_given(
     let outcome = propose_post(context, call, &message.post, addresses).await?;
     match outcome {
         Err(ProposeError::Rejected(Rejection::TooManyRequests { .. })) => {
-            let own_id = OwnId { nonce: context.cluster.nonce(), open: None };
-            send_under_own_id(context, call, message, own_id).await
+            let generated_id = GeneratedId { nonce: context.cluster.nonce(), open: None };
+            send_under_own_id(context, call, message, generated_id).await
         }
         outcome => Ok(outcome),
     }
@@ -319,7 +321,7 @@ async fn send_under_own_id(
     context: &Context,
     call: &Call<'_>,
     message: &QueuedMessage,
-    id: OwnId,
+    id: GeneratedId,
 ) -> Result<Result<Committed, ProposeError>, ApiError> {
     if id.nonce != context.cluster.nonce() {
         let what = "this machine went down while the message was sent: look whether it arrived";
@@ -329,13 +331,14 @@ async fn send_under_own_id(
     let command = command(&message.post, &message.to);
     let outcome = context.try_propose(call, id.open.clone(), &command).await?;
     if let Err(ProposeError::Unknown { request, .. }) = &outcome {
-        note_own_id(context, message.number, OwnId { open: Some(request.clone()), ..id }).await?;
+        note_own_id(context, message.number, GeneratedId { open: Some(request.clone()), ..id })
+            .await?;
     }
     Ok(outcome)
 }
 
-async fn note_own_id(context: &Context, number: u64, id: OwnId) -> Result<(), ApiError> {
-    context.outbox.set_own_id(number, id).await.map_err(|error| {
+async fn note_own_id(context: &Context, number: u64, id: GeneratedId) -> Result<(), ApiError> {
+    context.outbox.set_generated_id(number, id).await.map_err(|error| {
         tracing::warn!("outbox: {}", nexus_rt::error_chain(&error));
         ApiError::new(ErrorCode::Busy, "the outbox cannot be written")
     })
@@ -423,7 +426,7 @@ fn recipient(view: &View<'_>, sender: &str, to: &Address) -> Result<Option<Addre
 
 /// Describes when a queued message will be sent.
 pub(crate) fn when_sent(queued: &QueuedMessage) -> String {
-    let last = time::text(queued.queued_at.saturating_add(WAIT_MILLIS_MAX));
+    let last = time::text(queued.queued_at.saturating_add(QUEUE_TTL_MILLIS));
     format!(
         "as soon as a majority of the voters answers; until then it waits on this machine. If that \
          takes until {last}, it is dropped, and you are told"

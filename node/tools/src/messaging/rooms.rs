@@ -5,7 +5,7 @@ use nexus_domain::command::meetings::Mode;
 use nexus_domain::command::{Room, RoomCommand};
 use nexus_domain::rooms::{self, gates, mentions};
 use nexus_domain::{Command, Fault, MeetingCommand, Read, chat};
-use nexus_node_core::caller::somebody;
+use nexus_node_core::caller::participant;
 use nexus_node_core::{Call, Context, ToolResult};
 use nexus_raft::Committed;
 
@@ -64,7 +64,7 @@ fn list(state: &impl Read) -> Result<Vec<RoomView>, Fault> {
     let view = |room: Room| {
         let name = rooms::id_of(&room).to_owned();
         let ids = rooms::members(state, &name)?;
-        let members = ids.iter().map(|id| somebody(state, id)).collect::<Result<_, _>>()?;
+        let members = ids.iter().map(|id| participant(state, id)).collect::<Result<_, _>>()?;
         Ok(RoomView {
             name,
             members,

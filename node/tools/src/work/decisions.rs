@@ -9,7 +9,7 @@ use nexus_domain::decisions::{self, Phase};
 use nexus_domain::people::name_of;
 use nexus_domain::rejection::Thing;
 use nexus_domain::{Command, Fault, Read, Reply, rooms};
-use nexus_node_core::caller::somebody;
+use nexus_node_core::caller::participant;
 use nexus_node_core::names::composed;
 use nexus_node_core::{Call, Context, ToolResult, errors};
 use nexus_node_format::{time, to_u64};
@@ -117,7 +117,7 @@ pub fn shown(state: &impl Read, row: &decisions::Decision) -> Result<Decision, F
         }
     };
     let vote = |it: &decisions::Vote| {
-        Ok(Vote { by: somebody(state, &it.by)?, option: it.option.clone(), why: it.why.clone() })
+        Ok(Vote { by: participant(state, &it.by)?, option: it.option.clone(), why: it.why.clone() })
     };
     let reopening = |it: &decisions::Reopening| {
         Ok(format!("{}, against {}: {}", name_of(state, &it.by)?, it.was, it.evidence))
@@ -134,7 +134,7 @@ pub fn shown(state: &impl Read, row: &decisions::Decision) -> Result<Decision, F
         round: row.round,
         needed: to_u64(row.needed()),
         votes: row.votes.iter().map(vote).collect::<Result<_, Fault>>()?,
-        missing: missing.map(|id| somebody(state, id)).collect::<Result<_, _>>()?,
+        missing: missing.map(|id| participant(state, id)).collect::<Result<_, _>>()?,
         until: decided.is_none().then(|| time::text(row.at.saturating_add(ticks))),
         decided,
         decided_by,

@@ -3,7 +3,7 @@
 use nexus_contract::reminders::{RemindInput, RemindOutput, Reminder};
 use nexus_domain::command::ReminderCommand;
 use nexus_domain::{Command, Fault, Read, Reply, reminders};
-use nexus_node_core::caller::somebody;
+use nexus_node_core::caller::participant;
 use nexus_node_core::{Call, Context, ToolResult};
 use nexus_node_format::time;
 
@@ -49,7 +49,7 @@ pub fn list(state: &impl Read, of: Option<&String>) -> Result<Vec<Reminder>, Fau
         Ok(Reminder {
             id: row.id,
             at: time::text(row.at),
-            to: somebody(state, &row.to)?,
+            to: participant(state, &row.to)?,
             text: row.text,
         })
     })

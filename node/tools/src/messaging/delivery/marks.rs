@@ -61,7 +61,7 @@ impl Memory {
         self.drop_old_offer(now);
         let mut told = self.told.clone();
         if let Some(offer) = &self.offer {
-            told.raise(&offer.marks);
+            told.advance(&offer.marks);
         }
         (told, self.revision)
     }
@@ -87,7 +87,7 @@ impl Memory {
             return false;
         }
         self.revision = self.revision.saturating_add(1);
-        self.told.raise(marks);
+        self.told.advance(marks);
         true
     }
 
@@ -105,8 +105,8 @@ impl Memory {
         }
         self.revision = self.revision.saturating_add(1);
         if let Some(earlier) = self.offer.take() {
-            self.told.raise(&earlier.marks);
-            marks.raise(&earlier.marks);
+            self.told.advance(&earlier.marks);
+            marks.advance(&earlier.marks);
         }
         let waiter = self.waiter.as_ref().map(|waiter| waiter.id.clone());
         self.offer = Some(Offer { number, waiter, marks, at: now, counts, shown_at: None });
@@ -124,7 +124,7 @@ impl Memory {
     pub(super) fn confirm(&mut self, number: Option<u64>) -> Option<Marks> {
         let is_it = |offer: &mut Offer| number.is_none_or(|number| offer.number == number);
         let offer = self.offer.take_if(is_it)?;
-        self.told.raise(&offer.marks);
+        self.told.advance(&offer.marks);
         Some(offer.marks)
     }
 

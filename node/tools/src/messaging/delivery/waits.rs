@@ -53,7 +53,7 @@ impl Delivery {
                 ApiError::new(ErrorCode::BadRequest, format!("body is invalid: {what}"))
             })?;
         let until = Instant::now() + Duration::from_secs(WAIT_SECONDS);
-        let given = self.presence.speaks_for(&given);
+        let given = self.presence.conversation_of_session(&given);
         let mut id = self.conversation_of(&call, &given);
         self.settle(&id, &call);
         // A waiter that failed to deliver backs off before its next attempt.
@@ -104,7 +104,7 @@ impl Delivery {
     /// Returns the conversation that a waiter currently serves.
     fn conversation_of(&self, call: &WaitCall, given: &str) -> String {
         let process = call.process.as_ref().filter(|_| call.kind == WaitKind::Monitor);
-        let current = process.and_then(|process| self.presence.run_by(process));
+        let current = process.and_then(|process| self.presence.conversation_of_process(process));
         current.unwrap_or_else(|| given.to_owned())
     }
 
@@ -123,7 +123,7 @@ impl Delivery {
             memory.confirm(Some(shown))
         });
         if let Some(marks) = told {
-            self.presence.record_told(id, marks);
+            self.presence.record_announced(id, marks);
         }
     }
 
@@ -246,7 +246,7 @@ impl Delivery {
             }
         }
         for (id, marks) in told {
-            self.presence.record_told(&id, marks);
+            self.presence.record_announced(&id, marks);
         }
         for id in idle {
             self.presence.record_status(&id, Status::Idle);

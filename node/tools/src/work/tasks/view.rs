@@ -6,7 +6,7 @@ use nexus_domain::command::Room;
 use nexus_domain::reply::IdRange;
 use nexus_domain::tasks::{self, Did, Standing};
 use nexus_domain::{Fault, Read, chat, clock, cluster, meetings, rooms};
-use nexus_node_core::caller::somebody;
+use nexus_node_core::caller::participant;
 use nexus_node_format::{time, to_u64};
 
 use crate::messaging::gates::{QUOTED_MAX, quote};
@@ -16,7 +16,7 @@ const DIGEST_CHARS_MAX: usize = 200;
 
 /// Converts the criteria, assignment and review of a task.
 pub(crate) fn work(state: &impl Read, row: &tasks::Work) -> Result<Work, Fault> {
-    let named = |id: &Option<String>| id.as_ref().map(|id| somebody(state, id)).transpose();
+    let named = |id: &Option<String>| id.as_ref().map(|id| participant(state, id)).transpose();
     let machine = row.started.as_ref().map(|started| cluster::member(state, started.node));
     let moment = |tick: u64| {
         let now = clock::clock(state)?;
@@ -105,7 +105,7 @@ pub fn history(state: &impl Read, task: u64) -> Result<(Vec<Step>, Option<Eviden
         last = last.or(evidence);
         steps.push(Step {
             at: time::text(at),
-            by: somebody(state, &by)?,
+            by: participant(state, &by)?,
             did: words(did).into(),
             text,
         });
@@ -150,7 +150,7 @@ fn promise(state: &impl Read, row: &tasks::Promise) -> Result<Promise, Fault> {
         Standing::Broken => "broken",
         Standing::Void => "void",
     };
-    Ok(Promise { by: somebody(state, &row.by)?, at: time::text(row.at), state: word.to_owned() })
+    Ok(Promise { by: participant(state, &row.by)?, at: time::text(row.at), state: word.to_owned() })
 }
 
 /// Converts a stage.
