@@ -33,10 +33,10 @@ use std::time::Duration;
 use metrics_exporter_prometheus::PrometheusHandle;
 use nexus_contract::http::EndpointFile;
 use nexus_discovery::Discovery;
-use nexus_node_admin::daily_backups::Daily;
+use nexus_node_admin::daily_backups::DailyBackups;
 use nexus_node_admin::lan::{self, Lan};
-use nexus_node_admin::peer_requests::Questions;
-use nexus_node_admin::upgrade::Programs;
+use nexus_node_admin::peer_requests::PeerRequestHandler;
+use nexus_node_admin::upgrade::BinaryServer;
 use nexus_node_cli::out::Out;
 use nexus_node_config::folder::Lock;
 use nexus_node_config::{Config, FolderError, SettingsError, VERSION};
@@ -44,7 +44,7 @@ use nexus_node_core::Context;
 use nexus_node_http::compat::bus::BusPort;
 use nexus_node_http::node::{self, Node};
 use nexus_node_http::socket::{ClientConnection, HttpListener};
-use nexus_node_http::{Bodies, BootstrapServer, Guard, Limiter, Shared, Spool};
+use nexus_node_http::{BodyLimits, BootstrapServer, Guard, Limiter, Shared, Spool};
 use nexus_node_tools::messaging::posting;
 use nexus_node_web::{WebUi, server};
 use nexus_rt::{Clock, Jobs};
@@ -155,12 +155,12 @@ impl Bound {
     ) -> Result<App, StartError> {
         let Self { listener, bus, url, token, config, jobs, clock, started_at } = self;
         let data = config.folder.path();
-        let name = node::first_name(&cluster, data).await.map_err(StartError::Read)?;
+        let name = node::initial_name(&cluster, data).await.map_err(StartError::Read)?;
         let lan = Arc::new(Lan::new(&config, cluster.clone(), discovery));
         let name = lan.rename(name).await;
         let context = Context::new(cluster, Arc::clone(&clock), jobs.clone(), &config);
         let node = Node::new(context, &config, (name, lan), metrics, stop);
-        let questions = Questions::new(Programs::new(jobs.clone()), &node.agents);
+        let questions = PeerRequestHandler::new(BinaryServer::new(jobs.clone()), &node.agents);
         node.cluster.answer_with(Arc::new(questions));
         let shared = share(node, &config, (token.clone(), &url), &jobs);
         let web = WebUi::open(Arc::clone(&shared), &token, config.http.port());
@@ -218,9 +218,9 @@ impl App {
         let data = config.folder.path().to_owned();
         jobs.spawn("board", Arc::clone(&node.agents.worker).run(data, node.stopping.clone()));
         jobs.spawn("seeds", lan::check_seeds(config.seeds.clone(), jobs.token()));
-        jobs.spawn("name", Arc::clone(&node).follow_name(jobs.token()));
+        jobs.spawn("name", Arc::clone(&node).sync_name(jobs.token()));
         jobs.spawn("first read", Arc::clone(&node).first_read(jobs.token()));
-        let daily = Daily {
+        let daily = DailyBackups {
             cluster: node.cluster.clone(),
             clock: Arc::clone(&clock),
             jobs: jobs.clone(),
@@ -279,7 +279,7 @@ fn share(node: Node, config: &Config, (token, url): (String, &str), jobs: &Jobs)
         guard: Guard::new(token, url, &config.allowed_hosts, config.local_trust),
         limiter: Limiter::new(config.rate_limit, config.rate_burst),
         hook_limiter: Limiter::new(config.rate_limit, config.rate_burst),
-        bodies: Bodies::new(jobs.clone()),
+        bodies: BodyLimits::new(jobs.clone()),
         spool: Spool::new(data),
         set: config.tools,
     })
@@ -357,7 +357,7 @@ impl Running {
         let mut fatal = self.node.cluster.fatal();
         let ended = tokio::select! {
             () = self.node.stop.cancelled() => {
-                let again = self.node.again.load(Ordering::Acquire);
+                let again = self.node.restart_requested.load(Ordering::Acquire);
                 if again { Ended::Again } else { Ended::Asked }
             }
             () = signals.next() => Ended::Asked,
@@ -395,7 +395,7 @@ impl Running {
             tracing::warn!("some calls did not end in time and are cut off");
         }
         node.agents.shutdown().await;
-        node.lan.goodbye(GOODBYE_TIMEOUT).await;
+        node.lan.withdraw_announcement(GOODBYE_TIMEOUT).await;
         if tokio::time::timeout(CLUSTER_TIMEOUT, node.cluster.shutdown()).await.is_err() {
             tracing::warn!("the log was not closed in time; the next start repairs it");
         }

@@ -15,7 +15,7 @@ const PARTS_MAX: usize = 4;
 
 /// A backup that is being streamed.
 #[derive(Debug)]
-pub struct Outgoing {
+pub struct BackupStream {
     /// Its size.
     pub bytes: u64,
     /// Its contents, which may end with an error.
@@ -28,7 +28,7 @@ pub struct Outgoing {
 ///
 /// # Errors
 /// If no snapshot can be made.
-pub async fn backup(context: &Context) -> Result<Outgoing, ApiError> {
+pub async fn backup(context: &Context) -> Result<BackupStream, ApiError> {
     let Fresh { value: backup, stale, .. } = context.cluster.backup().await.map_err(failed)?;
     let (sender, parts) = mpsc::channel(PARTS_MAX);
     let bytes = backup.bytes();
@@ -39,7 +39,7 @@ pub async fn backup(context: &Context) -> Result<Outgoing, ApiError> {
         as_of: stale.map(|stale| time::as_of(stale.as_of, None)),
         ..ReadMarks::default()
     };
-    Ok(Outgoing { bytes, parts, marks })
+    Ok(BackupStream { bytes, parts, marks })
 }
 
 fn failed(error: BackupError) -> ApiError {

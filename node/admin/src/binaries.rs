@@ -48,7 +48,7 @@ pub struct Packed {
 ///
 /// # Errors
 /// If the operating system cannot report the path.
-pub fn own() -> io::Result<&'static Path> {
+pub fn own_path() -> io::Result<&'static Path> {
     static OWN: OnceLock<PathBuf> = OnceLock::new();
     if let Some(own) = OWN.get() {
         return Ok(own);

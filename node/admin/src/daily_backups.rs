@@ -33,7 +33,7 @@ fn parse(name: &str) -> Option<(u64, u64)> {
 
 /// Makes the daily backups.
 #[derive(Debug)]
-pub struct Daily {
+pub struct DailyBackups {
     /// The log and the state.
     pub cluster: Cluster,
     /// The clock.
@@ -46,7 +46,7 @@ pub struct Daily {
     pub keep: u32,
 }
 
-impl Daily {
+impl DailyBackups {
     /// Makes a backup whenever one is due, until the node stops.
     pub async fn run(self, token: CancellationToken) {
         let work = async {

@@ -54,7 +54,7 @@ pub enum ExportError {
 /// The number of exported items of each kind.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Exported {
+pub struct ExportCounts {
     /// The number of chat messages.
     pub messages: u64,
     /// The number of direct messages.
@@ -92,8 +92,8 @@ All times are in UTC.
 ///
 /// # Errors
 /// If the state cannot be read, or a file cannot be written.
-pub fn write(state: &impl Read, folder: &Path) -> Result<Exported, ExportError> {
-    let mut done = Exported::default();
+pub fn write(state: &impl Read, folder: &Path) -> Result<ExportCounts, ExportError> {
+    let mut done = ExportCounts::default();
     let mut root = Folder::new(folder)?;
     root.text("README.md", README)?;
     let said = messages(state, &Room::Global)?;
@@ -199,7 +199,7 @@ fn messages(state: &impl Read, room: &Room) -> Result<Vec<ExportedMessage>, Faul
 fn write_meetings(
     state: &impl Read,
     root: &mut Folder,
-    done: &mut Exported,
+    done: &mut ExportCounts,
 ) -> Result<(), ExportError> {
     let mut folder = root.folder("meetings")?;
     let machines = Machines::load(state)?;
@@ -230,7 +230,7 @@ fn write_meetings(
 fn write_mail(
     state: &impl Read,
     root: &mut Folder,
-    done: &mut Exported,
+    done: &mut ExportCounts,
 ) -> Result<(), ExportError> {
     let mut said = Vec::new();
     for row in mail::all(state) {
@@ -255,7 +255,7 @@ fn write_mail(
 fn write_projects(
     state: &impl Read,
     root: &mut Folder,
-    done: &mut Exported,
+    done: &mut ExportCounts,
 ) -> Result<(), ExportError> {
     let mut folder = root.folder("projects")?;
     for id in projects::ids(state) {
@@ -289,7 +289,7 @@ fn write_projects(
 fn write_documents(
     state: &impl Read,
     root: &mut Folder,
-    done: &mut Exported,
+    done: &mut ExportCounts,
 ) -> Result<(), ExportError> {
     let mut folder = root.folder("documents")?;
     let mut list = Vec::new();
@@ -315,7 +315,7 @@ fn write_documents(
 fn write_tasks(
     state: &impl Read,
     root: &mut Folder,
-    done: &mut Exported,
+    done: &mut ExportCounts,
 ) -> Result<(), ExportError> {
     let (mut list, mut text) = (Vec::new(), "# Tasks\n\n".to_owned());
     let (mut before, mut histories) = (None, Vec::new());

@@ -24,7 +24,7 @@ const HOW_TO_CHECK: Hint = Hint::CheckList { of: Listing::Invites };
 ///
 /// # Errors
 /// If the cluster's port cannot be opened, or the log refuses the invite.
-pub async fn make(
+pub async fn create(
     handle: &Cluster,
     lan: &Lan,
     request: &InviteRequest,

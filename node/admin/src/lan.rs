@@ -292,7 +292,7 @@ impl Lan {
     }
 
     /// Withdraws this node's announcement from the LAN.
-    pub async fn goodbye(&self, limit: Duration) {
+    pub async fn withdraw_announcement(&self, limit: Duration) {
         if !self.discovery.withdraw(limit).await {
             tracing::debug!("the goodbye on the LAN could not be sent in time");
         }

@@ -11,25 +11,25 @@ use nexus_node_coding::{Agents, PeerRequest};
 use nexus_node_config::VERSION;
 use nexus_raft::{Answers, AskError};
 
-use crate::upgrade::{Programs, UpgradeRequest};
+use crate::upgrade::{BinaryServer, UpgradeRequest};
 
 /// Answers the requests of other members.
 #[derive(Debug)]
-pub struct Questions {
-    programs: Programs,
+pub struct PeerRequestHandler {
+    programs: BinaryServer,
     /// Weak, because `Agents` holds the cluster, which holds this. A cycle would keep the databases
     /// open.
     agents: Weak<Agents>,
 }
 
-impl Questions {
+impl PeerRequestHandler {
     /// Creates the dispatcher.
-    pub fn new(programs: Programs, agents: &Arc<Agents>) -> Self {
+    pub fn new(programs: BinaryServer, agents: &Arc<Agents>) -> Self {
         Self { programs, agents: Arc::downgrade(agents) }
     }
 }
 
-impl Answers for Questions {
+impl Answers for PeerRequestHandler {
     fn answer(&self, from: NodeId, question: Bytes) -> BoxFuture<'static, Result<Bytes, AskError>> {
         let (programs, agents) = (self.programs.clone(), self.agents.upgrade());
         Box::pin(async move {

@@ -52,7 +52,7 @@ struct CachedArchive {
 
 /// Serves this node's binaries to other members.
 #[derive(Debug, Clone)]
-pub struct Programs {
+pub struct BinaryServer {
     jobs: Jobs,
     kept: Arc<Mutex<Option<CachedArchive>>>,
 }
@@ -72,7 +72,7 @@ pub(crate) enum UpgradeRequest {
     },
 }
 
-impl Programs {
+impl BinaryServer {
     /// Creates the server. The binaries are packed on the first request.
     pub fn new(jobs: Jobs) -> Self {
         Self { jobs, kept: Arc::default() }
@@ -147,7 +147,7 @@ fn system() -> String {
 /// # Errors
 /// If there is no such machine, or its binary cannot be fetched.
 pub async fn program(context: &Context, from: Option<&str>) -> Result<BinaryView, ApiError> {
-    let path = binaries::own().map_err(|error| ApiError::internal(error.to_string()))?;
+    let path = binaries::own_path().map_err(|error| ApiError::internal(error.to_string()))?;
     Ok(BinaryView {
         version: VERSION.to_owned(),
         path: path.display().to_string(),
@@ -300,7 +300,7 @@ mod tests {
 
     #[tokio::test]
     async fn binary_is_transferred_in_parts() {
-        let programs = Programs::new(Jobs::new());
+        let programs = BinaryServer::new(Jobs::new());
         let described = programs.describe().await.unwrap();
         let Description { hash, bytes, system: for_system, version } =
             serde_json::from_slice(&described).unwrap();

@@ -104,7 +104,7 @@ pub(super) async fn put(
     };
     let stored = tokio::select! {
         biased;
-        () = node.stops() => Err(stopping()),
+        () = node.wait_for_stop() => Err(stopping()),
         stored = work => stored,
     };
     conditions::respond(stored, &headers)

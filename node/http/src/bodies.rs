@@ -40,7 +40,7 @@ const DRAINS_MAX: usize = 64;
 
 /// The bounds on the bodies of all requests.
 #[derive(Debug)]
-pub struct Bodies {
+pub struct BodyLimits {
     jobs: Jobs,
     room: Arc<Semaphore>,
     drains: Arc<Semaphore>,
@@ -50,7 +50,7 @@ pub struct Bodies {
 #[derive(Debug)]
 pub struct Unread(oneshot::Receiver<Body>);
 
-impl Bodies {
+impl BodyLimits {
     /// Creates the bounds. Bodies are drained by jobs of `jobs`.
     pub fn new(jobs: Jobs) -> Self {
         let room = Arc::new(Semaphore::new(BUDGET_BYTES / BUDGET_UNIT_BYTES));
@@ -162,7 +162,7 @@ mod tests {
 
     #[tokio::test]
     async fn unread_body_is_returned_for_draining() {
-        let bodies = Bodies::new(Jobs::new());
+        let bodies = BodyLimits::new(Jobs::new());
         let (watched, unread) = bodies.watch(&HeaderMap::new(), body());
         drop(watched);
         let rest = unread.unwrap().0.try_recv().unwrap();
@@ -171,7 +171,7 @@ mod tests {
 
     #[tokio::test]
     async fn read_or_unsent_body_is_not_returned() {
-        let bodies = Bodies::new(Jobs::new());
+        let bodies = BodyLimits::new(Jobs::new());
         let (watched, unread) = bodies.watch(&HeaderMap::new(), body());
         assert_eq!(drain(watched).await, 10);
         assert!(unread.unwrap().0.try_recv().is_err());
@@ -183,7 +183,7 @@ mod tests {
 
     #[test]
     fn large_bodies_are_limited_and_small_ones_pass() {
-        let bodies = Bodies::new(Jobs::new());
+        let bodies = BodyLimits::new(Jobs::new());
         let long = Body::from(vec![b'x'; CALL_BYTES_MAX]);
         let mut held = Vec::new();
         while let Ok(room) = bodies.admit(&long) {

@@ -138,7 +138,7 @@ impl BootstrapServer {
 
     /// Starts the server, and returns the command that downloads the binary and joins. Returns
     /// `None` on failure, in which case the invite still works.
-    pub async fn line(&self, node: &str, invite: &NewInvite) -> Option<String> {
+    pub async fn join_command(&self, node: &str, invite: &NewInvite) -> Option<String> {
         let addresses = invite.addresses.iter().filter_map(|address| address.parse().ok());
         let addresses: Vec<SocketAddr> = addresses.collect();
         let near = addresses.iter().find(|address| address.is_ipv4()).or(addresses.first())?;

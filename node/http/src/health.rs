@@ -30,13 +30,13 @@ pub(super) async fn health(State(shared): State<Arc<Shared>>) -> Json<Health> {
         contract_version: CONTRACT_VERSION,
         node: node.name(),
         cluster: node.cluster.cluster_id(),
-        ready: node.unready().is_none(),
+        ready: node.readiness_error().is_none(),
     })
 }
 
 /// `GET /ready`.
 pub(super) async fn ready(State(shared): State<Arc<Shared>>) -> Result<Json<Done>, ErrorResponse> {
-    match shared.node.unready() {
+    match shared.node.readiness_error() {
         None => Ok(Json(Done::new("a linearizable read has succeeded, and a leader is at work"))),
         Some(error) => Err(ErrorResponse(error)),
     }
@@ -81,6 +81,6 @@ pub(super) async fn metrics(State(shared): State<Arc<Shared>>) -> impl IntoRespo
 /// `POST /api/node/stop`.
 pub(super) async fn stop(State(shared): State<Arc<Shared>>) -> Json<StopAnswer> {
     tracing::info!("asked to stop");
-    shared.node.ask_to_stop();
+    shared.node.request_stop();
     Json(StopAnswer::new(posting::waiting(&shared.node.context)))
 }

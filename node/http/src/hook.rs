@@ -61,7 +61,7 @@ pub(super) async fn ask(
     let call: AskCall = parse_body(body)?;
     tokio::select! {
         answer = shared.node.agents.approvals.wait_for_answer(call) => Ok(Json(answer)),
-        () = shared.node.stops() => Ok(Json(AskAnswer::default())),
+        () = shared.node.wait_for_stop() => Ok(Json(AskAnswer::default())),
     }
 }
 
@@ -74,6 +74,6 @@ pub(super) async fn wait(
     // A long poll must not delay the node's shutdown.
     tokio::select! {
         answer = shared.node.delivery.wait(call) => Ok(Json(answer?)),
-        () = shared.node.stops() => Ok(Json(WaitAnswer::default())),
+        () = shared.node.wait_for_stop() => Ok(Json(WaitAnswer::default())),
     }
 }

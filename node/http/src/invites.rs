@@ -14,7 +14,7 @@ use crate::Shared;
 use crate::respond::{ErrorResponse, parse_body, path_segment};
 
 /// `POST /api/invites`.
-pub(super) async fn make(
+pub(super) async fn create(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<NewInvite>, ErrorResponse> {
@@ -28,8 +28,8 @@ impl Shared {
     /// # Errors
     /// If the cluster's port cannot be opened, or the log refuses the invite.
     pub async fn invite(&self, request: &InviteRequest) -> Result<NewInvite, ApiError> {
-        let made = invites::make(&self.node.cluster, &self.node.lan, request).await?;
-        let line = self.bootstrap_server.line(&self.node.name(), &made).await;
+        let made = invites::create(&self.node.cluster, &self.node.lan, request).await?;
+        let line = self.bootstrap_server.join_command(&self.node.name(), &made).await;
         Ok(NewInvite { line, ..made })
     }
 }

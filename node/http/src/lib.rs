@@ -35,7 +35,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::DefaultBodyLimit;
 use axum::routing::{delete, get, post};
-pub use bodies::Bodies;
+pub use bodies::BodyLimits;
 pub use bootstrap::BootstrapServer;
 use compat::coding;
 pub use guard::Guard;
@@ -68,7 +68,7 @@ pub struct Shared {
     /// Limits hooks, which have a budget of their own, since a turn has many.
     pub hook_limiter: Limiter,
     /// Bounds the bodies of requests.
-    pub bodies: Bodies,
+    pub bodies: BodyLimits,
     /// Keeps files until they are complete.
     pub spool: Spool,
     /// Serves the binary to invited machines.
@@ -102,7 +102,7 @@ pub fn routes<S: Clone + Send + Sync + 'static>(shared: Arc<Shared>) -> Router<S
         .route(PATH_CLUSTER, get(cluster::view))
         .route(PATH_DIGEST, get(cluster::digest))
         .route(&format!("{PATH_MEMBERS}/{{name}}"), delete(cluster::remove))
-        .route(PATH_INVITES, get(invites::list).post(invites::make))
+        .route(PATH_INVITES, get(invites::list).post(invites::create))
         .route(&format!("{PATH_INVITES}/{{id}}"), delete(invites::withdraw))
         .route(
             &format!("{PATH_PROJECTS}/{{id}}/assets/{{name}}"),

@@ -59,7 +59,7 @@ pub struct Node {
     /// Cancelled to request a stop.
     pub stop: CancellationToken,
     /// Set if the node should restart after stopping.
-    pub again: AtomicBool,
+    pub restart_requested: AtomicBool,
     /// Cancelled once the stop has begun.
     pub stopping: CancellationToken,
 }
@@ -100,7 +100,7 @@ impl Node {
             ready: AtomicBool::new(false),
             looked: Mutex::default(),
             stop,
-            again: AtomicBool::new(false),
+            restart_requested: AtomicBool::new(false),
             stopping: CancellationToken::new(),
         }
     }
@@ -111,7 +111,7 @@ impl Node {
     }
 
     /// Returns the error for `/ready`, or `None` if this node can read and write.
-    pub fn unready(&self) -> Option<ApiError> {
+    pub fn readiness_error(&self) -> Option<ApiError> {
         if !self.ready.load(Ordering::Acquire) {
             let text = "no linearizable read has succeeded since the start: still waiting for a \
                         leader; reads answer from what this node knows";
@@ -142,18 +142,18 @@ impl Node {
     }
 
     /// Waits until the stop begins.
-    pub async fn stops(&self) {
+    pub async fn wait_for_stop(&self) {
         self.stopping.cancelled().await;
     }
 
     /// Asks the node to stop.
-    pub(crate) fn ask_to_stop(&self) {
+    pub(crate) fn request_stop(&self) {
         self.stop.cancel();
     }
 
     /// Requests a restart of the node.
-    pub(crate) fn ask_to_restart(&self) {
-        self.again.store(true, Ordering::Release);
+    pub(crate) fn request_restart(&self) {
+        self.restart_requested.store(true, Ordering::Release);
         self.stop.cancel();
     }
 
@@ -186,7 +186,7 @@ impl Node {
     }
 
     /// Keeps this node's name the same as in the cluster.
-    pub async fn follow_name(self: Arc<Self>, token: CancellationToken) {
+    pub async fn sync_name(self: Arc<Self>, token: CancellationToken) {
         let mut members = self.cluster.members_changed();
         let work = async {
             loop {
@@ -214,7 +214,7 @@ impl Node {
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub async fn first_name(handle: &Cluster, data: &Path) -> Result<String, ReadError> {
+pub async fn initial_name(handle: &Cluster, data: &Path) -> Result<String, ReadError> {
     let mut members = handle.members_changed();
     let from_state = async {
         loop {

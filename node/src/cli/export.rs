@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use nexus_node_admin::export::{self, Exported};
+use nexus_node_admin::export::{self, ExportCounts};
 use nexus_node_cli::out::Out;
 use nexus_node_cli::{Exit, Failure, Local, backup, progress};
 use nexus_rt::Jobs;
@@ -41,7 +41,7 @@ pub(crate) struct ExportArgs {
 struct Written {
     folder: PathBuf,
     #[serde(flatten)]
-    exported: Exported,
+    exported: ExportCounts,
     #[serde(skip_serializing_if = "Option::is_none")]
     stale: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]

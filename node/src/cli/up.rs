@@ -52,7 +52,7 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
         return detach::run(&folder, out).await;
     }
     // Caches the binary's path before an upgrade can replace the file.
-    binaries::own().map_err(anyhow::Error::new)?;
+    binaries::own_path().map_err(anyhow::Error::new)?;
     let config = Config::load(folder, args.flags).map_err(|error| {
         if error.is_usage() {
             Failure::Usage(nexus_rt::error_chain(&error))
@@ -112,7 +112,7 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
 /// Replaces this process with the installed binary, keeping the process id for supervisors such as
 /// systemd. Returns only on failure.
 fn start_again() -> Result<anyhow::Error, Failure> {
-    let program = binaries::own().map_err(anyhow::Error::new)?;
+    let program = binaries::own_path().map_err(anyhow::Error::new)?;
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
     let mut command = Command::new(program);
     command.args(without_entry(arguments));

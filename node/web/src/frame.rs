@@ -107,7 +107,7 @@ pub(crate) async fn content(visit: &Visit<'_>, view: &View) -> String {
 
 /// Renders warnings about a missing quorum or stale data.
 fn trouble(visit: &Visit<'_>) -> Markup {
-    let reason = visit.node().unready();
+    let reason = visit.node().readiness_error();
     let stale = visit.stale();
     html! {
         @if let Some(reason) = reason {

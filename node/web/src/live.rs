@@ -167,7 +167,7 @@ impl Live {
         };
         let changed = tokio::select! {
             biased;
-            () = node.stops() => None,
+            () = node.wait_for_stop() => None,
             changed = changed => changed,
         };
         // One render covers all changes so far.
@@ -180,7 +180,7 @@ impl LocalStatus {
     fn of(node: &Node) -> Self {
         let status = node.cluster.local_status();
         Self {
-            is_ready: node.unready().is_none(),
+            is_ready: node.readiness_error().is_none(),
             leader: status.leader,
             members: status.members.iter().map(|member| (member.id, member.state)).collect(),
             waiting: posting::waiting(&node.context),

@@ -69,7 +69,7 @@ fn messages(node: Arc<Node>) -> impl Stream<Item = Value> + Send + 'static {
     stream::unfold((node, messages), |(node, mut messages)| async move {
         let message = tokio::select! {
             message = messages.recv() => message?,
-            () = node.stops() => return None,
+            () = node.wait_for_stop() => return None,
         };
         Some((message, (node, messages)))
     })
