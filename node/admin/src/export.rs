@@ -105,8 +105,8 @@ pub fn write(state: &impl Read, folder: &Path) -> Result<ExportCounts, ExportErr
     write_projects(state, &mut root, &mut done)?;
     write_documents(state, &mut root, &mut done)?;
     write_tasks(state, &mut root, &mut done)?;
-    let made =
-        decisions::newest(state).map(|row| nexus_node_tools::work::decisions::shown(state, &row?));
+    let made = decisions::newest(state)
+        .map(|row| nexus_node_tools::work::decisions::to_decision(state, &row?));
     root.json("decisions.json", &made.collect::<Result<Vec<_>, _>>()?)?;
     root.json("principles.json", &nexus_node_tools::work::principles::list(state)?)?;
     root.json("reminders.json", &nexus_node_tools::work::reminders::list(state, None)?)?;
@@ -331,7 +331,7 @@ fn write_tasks(
                 write!(text, "{what}\n\n").ok();
             }
             if let Some(work) = &task.board {
-                write!(text, "{}\n\n", nexus_node_tools::work::tasks::view::sentence(&task)).ok();
+                write!(text, "{}\n\n", nexus_node_tools::work::tasks::view::describe(&task)).ok();
                 write!(text, "Accepted when:\n\n- {}\n\n", work.criteria.join("\n- ")).ok();
                 text.extend(work.reason.iter().map(|reason| format!("{reason}\n\n")));
                 let (steps, evidence) =

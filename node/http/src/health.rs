@@ -82,5 +82,5 @@ pub(super) async fn metrics(State(shared): State<Arc<Shared>>) -> impl IntoRespo
 pub(super) async fn stop(State(shared): State<Arc<Shared>>) -> Json<StopAnswer> {
     tracing::info!("asked to stop");
     shared.node.request_stop();
-    Json(StopAnswer::new(posting::waiting(&shared.node.context)))
+    Json(StopAnswer::new(posting::queued_count(&shared.node.context)))
 }

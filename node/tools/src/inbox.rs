@@ -19,7 +19,7 @@ pub async fn pending(
     approver: &Approver,
     person: &str,
 ) -> Result<Pending, ApiError> {
-    let (drafts, tasks) = people::waits_for(context, person).await?;
+    let (drafts, tasks) = people::pending_items(context, person).await?;
     Ok(Pending {
         approvals: approver.pending_approvals(person)?,
         access_requests: approver.access_requests(),

@@ -34,7 +34,7 @@ const MESSAGES_MAX: usize = 200;
 
 /// A direct message that a person has sent or received.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Letter {
+pub struct DirectMessageView {
     /// The id. A queued message has another kind of id.
     pub id: String,
     /// The id of the other side, as far as it is known.
@@ -50,12 +50,12 @@ pub struct Letter {
     /// Set if the sender is still waiting for a reply.
     pub is_open: bool,
     /// The direction and status.
-    pub way: Way,
+    pub direction: Direction,
 }
 
 /// The direction and status of a direct message.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Way {
+pub enum Direction {
     /// To the person.
     Received {
         /// Set while it is unread.
@@ -70,10 +70,10 @@ pub enum Way {
     },
 }
 
-impl Letter {
+impl DirectMessageView {
     /// Returns whether it is for the person.
     pub fn is_received(&self) -> bool {
-        matches!(self.way, Way::Received { .. })
+        matches!(self.direction, Direction::Received { .. })
     }
 
     /// Returns whether the web UI shows an action card instead of this message.
@@ -83,7 +83,7 @@ impl Letter {
 
     /// Returns whether it is for the person, who has not read it yet.
     pub fn is_unread(&self) -> bool {
-        self.way == Way::Received { is_unread: true }
+        self.direction == Direction::Received { is_unread: true }
     }
 }
 
@@ -91,26 +91,26 @@ impl Letter {
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub async fn letters(
+pub async fn direct_messages(
     context: &Context,
     person: &str,
-) -> Result<(Vec<Letter>, ReadMarks), ApiError> {
+) -> Result<(Vec<DirectMessageView>, ReadMarks), ApiError> {
     let call = Call::new("read", CallerState::Anonymous);
     let fresh = context.read(|view| load(view, person)).await?;
     let marks = context.marks(&call, &fresh);
-    let mut letters = fresh.value;
+    let mut messages = fresh.value;
     let waiting = context.outbox.of(person);
     let unsent = waiting.iter().filter(|it| !matches!(it.end, Some(End::Sent { .. })));
-    letters.extend(unsent.filter_map(|message| queued_letter(context, message)));
-    letters.sort_by(|one, other| (&one.at, &one.id).cmp(&(&other.at, &other.id)));
-    Ok((letters, marks))
+    messages.extend(unsent.filter_map(|message| queued_message(context, message)));
+    messages.sort_by(|one, other| (&one.at, &one.id).cmp(&(&other.at, &other.id)));
+    Ok((messages, marks))
 }
 
 /// Returns the active meetings whose draft waits for a person, and the tasks that do.
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub(crate) async fn waits_for(
+pub(crate) async fn pending_items(
     context: &Context,
     person: &str,
 ) -> Result<(Vec<Meeting>, Vec<Task>), ApiError> {
@@ -142,14 +142,14 @@ pub fn unsent_in(context: &Context, person: &str, meeting: Option<&str>) -> Vec<
 }
 
 /// Converts a queued direct message; `None` if it is addressed to a room.
-fn queued_letter(context: &Context, message: &QueuedMessage) -> Option<Letter> {
+fn queued_message(context: &Context, message: &QueuedMessage) -> Option<DirectMessageView> {
     let receipt = queued_view(message);
     let to = recipient_of(message);
     let find = |view: &View<'_>| {
         Ok(caller_row(view, &to)?.or(by_name(view, &to)?).map(|row| (row.id, row.name)))
     };
     let (with, name) = context.cluster.read_local(find).map_err(errors::read_failed).ok()??;
-    Some(Letter {
+    Some(DirectMessageView {
         id: receipt.message_id,
         with,
         name,
@@ -157,7 +157,7 @@ fn queued_letter(context: &Context, message: &QueuedMessage) -> Option<Letter> {
         text: Some(message.post.text.clone()),
         is_answered: false,
         is_open: message.post.expects_reply,
-        way: Way::Sent { state: receipt.state, note: receipt.note },
+        direction: Direction::Sent { state: receipt.state, note: receipt.note },
     })
 }
 
@@ -172,44 +172,44 @@ fn is_for(task: &tasks::Task, person: &str) -> bool {
     named.is_some_and(|named| named == person || named.eq_ignore_ascii_case(name))
 }
 
-fn load(view: &View<'_>, person: &str) -> Result<Vec<Letter>, Fault> {
-    let mut letters = received(view, person)?;
+fn load(view: &View<'_>, person: &str) -> Result<Vec<DirectMessageView>, Fault> {
+    let mut messages = received(view, person)?;
     for receipt in mail::sent(view, person, None, MESSAGES_MAX)? {
         let kept = mail::message(view, &receipt.to, receipt.id)?;
         let expects_reply = kept.as_ref().is_some_and(|kept| kept.envelope.expects_reply);
-        letters.push(Letter {
+        messages.push(DirectMessageView {
             id: message_id(receipt.id),
             name: name_of(view, &receipt.to)?,
             at: time::text(receipt.at),
             text: kept.map(|kept| kept.text),
             is_answered: receipt.answered_by.is_some(),
             is_open: expects_reply && receipt.answered_by.is_none(),
-            way: Way::Sent { state: from_state(receipt.state), note: None },
+            direction: Direction::Sent { state: from_state(receipt.state), note: None },
             with: receipt.to,
         });
     }
-    Ok(letters)
+    Ok(messages)
 }
 
 /// Loads the newest direct messages that a person received and whose texts are still kept.
-fn received(view: &View<'_>, person: &str) -> Result<Vec<Letter>, Fault> {
+fn received(view: &View<'_>, person: &str) -> Result<Vec<DirectMessageView>, Fault> {
     let read_upto = mail::next(view, person, 1)?.again.after;
     let mut upto = mail::waiting(view, person, u64::MAX, 0)?.last;
-    let mut letters = Vec::new();
-    while upto > 0 && letters.len() < MESSAGES_MAX {
+    let mut messages = Vec::new();
+    while upto > 0 && messages.len() < MESSAGES_MAX {
         let after = upto.saturating_sub(u64::from(limits::MAIL_READ_MAX));
         let page = mail::load(view, person, IdRange { after, upto }, usize::MAX)?;
         if page.is_empty() {
             break;
         }
-        letters.extend(page.into_iter().map(|message| {
+        messages.extend(page.into_iter().map(|message| {
             let envelope = message.envelope;
             // These requests are answered on a card, which disappears by itself.
             let is_card = matches!(
                 envelope.subject,
                 Some(Subject::Work(..) | Subject::Review(_) | Subject::Vote(..))
             );
-            Letter {
+            DirectMessageView {
                 id: message_id(envelope.id),
                 with: envelope.from,
                 name: envelope.from_name,
@@ -217,10 +217,10 @@ fn received(view: &View<'_>, person: &str) -> Result<Vec<Letter>, Fault> {
                 text: Some(message.text),
                 is_answered: envelope.answered_by.is_some() || is_card,
                 is_open: envelope.expects_reply && envelope.answered_by.is_none(),
-                way: Way::Received { is_unread: message.number > read_upto },
+                direction: Direction::Received { is_unread: message.number > read_upto },
             }
         }));
         upto = after;
     }
-    Ok(letters)
+    Ok(messages)
 }

@@ -55,30 +55,30 @@ impl Visitors {
             let (visitors, person) = (self.clone(), person.to_owned());
             let token = self.context.jobs.token();
             self.context.jobs.spawn("opened page", async move {
-                token.run_until_cancelled(visitors.arrive(&person)).await;
+                token.run_until_cancelled(visitors.mark_online(&person)).await;
             });
         }
         OpenPage { visitors: self.clone(), person: person.to_owned() }
     }
 
     /// Registers a person in the background, so that they can receive messages.
-    pub fn introduce(&self, person: &str) {
+    pub fn register_in_background(&self, person: &str) {
         let (visitors, person) = (self.clone(), person.to_owned());
         let token = self.context.jobs.token();
         self.context.jobs.spawn("new person", async move {
-            token.run_until_cancelled(visitors.greet(&person)).await;
+            token.run_until_cancelled(visitors.register(&person)).await;
         });
     }
 
-    async fn arrive(&self, person: &str) {
-        if self.greet(person).await {
+    async fn mark_online(&self, person: &str) {
+        if self.register(person).await {
             self.context.presence.record_status(person, Status::Listening);
             self.context.presence.record_wait(person, true);
         }
     }
 
     /// Registers a person if needed. Returns whether they are registered now.
-    async fn greet(&self, person: &str) -> bool {
+    async fn register(&self, person: &str) -> bool {
         let caller = person_caller(person);
         let call = Call::new("open", CallerState::Known(caller.clone()));
         if let Err(error) = self.context.ensure_registered(&call, &caller).await {

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use nexus_contract::conversations::{PeersOutput, Profile, Program, Status};
 use nexus_contract::mail::Receipt;
 use nexus_contract::{ApiError, ErrorCode};
-use nexus_node_tools::people::{self, Letter, Way};
+use nexus_node_tools::people::{self, DirectMessageView, Direction};
 use serde_json::Value;
 
 use crate::address::{filtered, link};
@@ -35,8 +35,8 @@ async fn everybody(visit: &Visit<'_>, offline_too: bool) -> Result<Vec<Profile>,
 }
 
 /// Returns the person's direct messages.
-pub(crate) async fn letters(visit: &Visit<'_>) -> Result<Vec<Letter>, ApiError> {
-    let (letters, marks) = people::letters(&visit.node().context, visit.person).await?;
+pub(crate) async fn letters(visit: &Visit<'_>) -> Result<Vec<DirectMessageView>, ApiError> {
+    let (letters, marks) = people::direct_messages(&visit.node().context, visit.person).await?;
     visit.note_stale(marks.as_of.filter(|_| marks.stale == Some(true)));
     Ok(letters)
 }
@@ -149,7 +149,7 @@ fn profile(peer: &Profile) -> Markup {
 
 /// Renders a direct message. `answers` opens the reply field, and `stays` returns to the Inbox
 /// after replying.
-pub(crate) fn letter(letter: &Letter, answers: bool, stays: bool) -> Markup {
+pub(crate) fn letter(letter: &DirectMessageView, answers: bool, stays: bool) -> Markup {
     let class = if letter.is_received() { "letter" } else { "letter own" };
     html! {
         article id=(letter.id) class=(class) {
@@ -179,12 +179,12 @@ pub(crate) fn letter(letter: &Letter, answers: bool, stays: bool) -> Markup {
 }
 
 /// Renders the delivery status of a direct message.
-fn state(letter: &Letter) -> Markup {
-    match &letter.way {
-        Way::Received { is_unread: true } => parts::mark("fair", "new"),
-        Way::Received { .. } if letter.is_open => parts::mark("fair", "wants an answer"),
-        Way::Received { .. } => html! {},
-        Way::Sent { state, note } => {
+fn state(letter: &DirectMessageView) -> Markup {
+    match &letter.direction {
+        Direction::Received { is_unread: true } => parts::mark("fair", "new"),
+        Direction::Received { .. } if letter.is_open => parts::mark("fair", "wants an answer"),
+        Direction::Received { .. } => html! {},
+        Direction::Sent { state, note } => {
             let (class, word) = match state {
                 Receipt::Queued => ("fair", "waits on this machine"),
                 Receipt::Expired => ("bad", "was not sent in time"),

@@ -5,7 +5,7 @@ use nexus_contract::ApiError;
 use nexus_contract::conversations::{Profile, Program, Status};
 use nexus_contract::inbox::Pending;
 use nexus_node_tools::inbox;
-use nexus_node_tools::people::Letter;
+use nexus_node_tools::people::DirectMessageView;
 
 use crate::address::link;
 use crate::frame::View;
@@ -21,7 +21,7 @@ const NAMES_MAX: usize = 12;
 /// The items in a person's Inbox.
 #[derive(Debug, Default)]
 pub(crate) struct Needs {
-    letters: Vec<Letter>,
+    letters: Vec<DirectMessageView>,
     pending: Pending,
 }
 

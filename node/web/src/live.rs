@@ -183,7 +183,7 @@ impl LocalStatus {
             is_ready: node.readiness_error().is_none(),
             leader: status.leader,
             members: status.members.iter().map(|member| (member.id, member.state)).collect(),
-            waiting: posting::waiting(&node.context),
+            waiting: posting::queued_count(&node.context),
             asking: node.agents.approver.access_requests().len(),
         }
     }

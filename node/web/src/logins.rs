@@ -51,7 +51,7 @@ impl WebUi {
         } else {
             (self.api.guard.url().to_owned(), None)
         };
-        self.node.visitors.introduce(person);
+        self.node.visitors.register_in_background(person);
         let url = format!("{url}/enter/{key}");
         Ok(BrowserLink { url, expires_at: time::text(ends), certificate })
     }

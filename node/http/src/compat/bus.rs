@@ -213,13 +213,13 @@ impl Server {
     }
 
     async fn poll(self: &Arc<Self>, client: &Client, asked: &Value) -> Answer {
-        let (messages, handed) = self.registry.poll(asked).await?;
+        let (messages, in_flight) = self.registry.poll(asked).await?;
         let body = json!({"messages": messages});
-        let Some(handed) = handed else { return Ok(body) };
+        let Some(in_flight) = in_flight else { return Ok(body) };
         let (server, arrival) = (Arc::clone(self), client.arrival());
         self.jobs.spawn("bus poll", async move {
             if arrival.await {
-                server.registry.acknowledge(handed).await;
+                server.registry.acknowledge(in_flight).await;
             }
         });
         Ok(body)

@@ -244,7 +244,7 @@ impl Registry {
 
     /// Records activity. Returns the agent, and whether the state has it listening on this node.
     async fn look_up(&self, id: &str) -> Result<(Option<Agent>, bool), ApiError> {
-        self.hear(id);
+        self.record_activity(id);
         let (agent, row) =
             self.read(|view| Ok((bus::agent(view, id)?, caller_row(view, id)?))).await?;
         let node = self.context.cluster.node();

@@ -52,7 +52,7 @@ enum Tried {
 }
 
 /// Returns the number of messages that are queued on this machine.
-pub fn waiting(context: &Context) -> usize {
+pub fn queued_count(context: &Context) -> usize {
     context.outbox.waiting_since().map_or(0, |(count, _)| count)
 }
 

@@ -34,8 +34,8 @@ pub(crate) async fn decide(context: &Context, call: &Call<'_>, input: DecideInpu
             let Some(found) = decisions::decision(view, id)? else {
                 return Ok(Err(errors::missing(Thing::Decision, id)));
             };
-            let shown = shown(view, &found)?;
-            Ok(Ok(DecideOutput { message: sentence(&shown), decisions: vec![shown] }))
+            let shown = to_decision(view, &found)?;
+            Ok(Ok(DecideOutput { message: describe(&shown), decisions: vec![shown] }))
         })
         .await
 }
@@ -44,7 +44,7 @@ pub(crate) async fn decide(context: &Context, call: &Call<'_>, input: DecideInpu
 pub(crate) fn decisions_for(context: &Context, person: &str) -> Vec<Decision> {
     let open = context
         .cluster
-        .read_local(|view| decisions::open(view).map(|found| shown(view, &found?)).collect());
+        .read_local(|view| decisions::open(view).map(|found| to_decision(view, &found?)).collect());
     let mut open: Vec<Decision> = open.unwrap_or_default();
     open.retain(|it| it.state == State::Escalated || it.missing.iter().any(|who| who.id == person));
     open
@@ -80,10 +80,10 @@ fn list(state: &impl Read, room: Option<&Room>) -> Result<Vec<Decision>, Fault> 
         !it.as_ref().is_ok_and(|it| matches!(it.phase, Phase::Voting | Phase::Escalated))
     };
     let made = decisions::newest(state).filter(is_there).filter(is_made).take(DECIDED_MAX);
-    decisions::open(state).filter(is_there).chain(made).map(|it| shown(state, &it?)).collect()
+    decisions::open(state).filter(is_there).chain(made).map(|it| to_decision(state, &it?)).collect()
 }
 
-fn sentence(decision: &Decision) -> String {
+fn describe(decision: &Decision) -> String {
     let Decision { id, needed, default, .. } = decision;
     if let Some(option) = &decision.decided {
         return format!("Decision {id} is made: {option}.");
@@ -107,7 +107,7 @@ fn sentence(decision: &Decision) -> String {
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub fn shown(state: &impl Read, row: &decisions::Decision) -> Result<Decision, Fault> {
+pub fn to_decision(state: &impl Read, row: &decisions::Decision) -> Result<Decision, Fault> {
     let Motion { room, question, options, default, ticks, criterion, .. } = row.motion.clone();
     let (standing, decided, decided_by) = match &row.phase {
         Phase::Voting => (State::Voting, None, None),

@@ -37,14 +37,14 @@ pub(crate) async fn principles(
             let mut message = "A lesson of two accepted tasks becomes a principle.".to_owned();
             if let Reply::Numbered { id } = reply {
                 lessons.retain(|lesson| lesson.id == *id);
-                message = lessons.iter().map(sentence).collect();
+                message = lessons.iter().map(describe).collect();
             }
             Ok(Ok(PrinciplesOutput { message, lessons }))
         })
         .await
 }
 
-fn sentence(lesson: &Lesson) -> String {
+fn describe(lesson: &Lesson) -> String {
     let standing = match lesson.rank {
         Rank::Principle => "is a principle: new conversations are shown it",
         Rank::Retired => "is retired, until a person pins it",

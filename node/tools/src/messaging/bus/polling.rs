@@ -42,7 +42,7 @@ type Turn = OwnedMutexGuard<Option<Marks>>;
 
 /// Messages in flight. If this is dropped, the next poll returns them again.
 #[derive(Debug)]
-pub struct Handed {
+pub struct InFlight {
     id: String,
     marks: Marks,
     turn: Turn,
@@ -53,19 +53,19 @@ impl Registry {
     ///
     /// # Errors
     /// If the id is invalid, an earlier poll is still running, or no majority answers.
-    pub async fn poll(&self, given: &Value) -> Result<(Vec<Value>, Option<Handed>), ApiError> {
+    pub async fn poll(&self, given: &Value) -> Result<(Vec<Value>, Option<InFlight>), ApiError> {
         let id = names::conversation(text(given, "agentId"))?;
         if !self.attend(&id).await? {
             return Ok((Vec::new(), None));
         }
         let turn = self.turn(&id).await?;
         let (messages, marks) = self.read(|view| envelopes::waiting(view, &id)).await?;
-        Ok((messages, (marks != Marks::default()).then_some(Handed { id, marks, turn })))
+        Ok((messages, (marks != Marks::default()).then_some(InFlight { id, marks, turn })))
     }
 
     /// Notes that messages have arrived.
-    pub async fn acknowledge(&self, handed: Handed) {
-        let Handed { id, marks, mut turn } = handed;
+    pub async fn acknowledge(&self, in_flight: InFlight) {
+        let InFlight { id, marks, mut turn } = in_flight;
         *turn = Some(marks);
         if let Err(error) = self.write_owed(&id, &mut turn).await {
             tracing::debug!(id, "bus: acknowledged later: {error}");
@@ -90,7 +90,7 @@ impl Registry {
     }
 
     /// Records an agent's activity. Needs no quorum.
-    pub fn hear(&self, id: &str) {
+    pub fn record_activity(&self, id: &str) {
         if let Ok(Some(_)) = self.context.cluster.read_local(|view| bus::agent(view, id)) {
             let now = (Instant::now(), self.context.clock.wall_millis());
             *nexus_rt::lock(&self.seat(id).heard) = now;

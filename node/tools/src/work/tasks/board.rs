@@ -62,7 +62,7 @@ pub(crate) async fn create(
                 return Ok(Err(errors::missing(Thing::Task, id)));
             };
             let task = to_task(view, &row)?;
-            let mut message = view::sentence(&task) + &view::resting(view, [&task])?;
+            let mut message = view::describe(&task) + &view::resting(view, [&task])?;
             message.extend(same_target.map(same_work));
             Ok(Ok(CreateTaskOutput { task_id: id.to_string(), status: task.status, message, task }))
         })
@@ -120,7 +120,7 @@ async fn show(context: &Context, call: &Call<'_>, id: u64) -> ToolResult {
 /// Returns a task with its text, its history and its latest submission.
 fn details(state: &impl Read, id: u64) -> Result<Option<BoardOutput>, Fault> {
     let Some(task) = whole(state, id)? else { return Ok(None) };
-    let message = view::sentence(&task) + &view::resting(state, [&task])?;
+    let message = view::describe(&task) + &view::resting(state, [&task])?;
     let (steps, evidence) = view::history(state, id)?;
     Ok(Some(BoardOutput { message, task: Some(task), steps, evidence, ..BoardOutput::default() }))
 }

@@ -48,7 +48,7 @@ pub(crate) fn work(state: &impl Read, row: &tasks::Work) -> Result<Work, Fault> 
 }
 
 /// Describes a task's stage, and what it waits for.
-pub fn sentence(task: &Task) -> String {
+pub fn describe(task: &Task) -> String {
     let (id, stage) = (&task.id, task.stage());
     let no_work = Work::default();
     let work = task.board.as_ref().unwrap_or(&no_work);
