@@ -82,9 +82,9 @@ pub async fn list(handle: &Cluster) -> Result<InviteList, ApiError> {
         .await
         .map_err(errors::read_failed)?;
     let (mut invites, members, now) = fresh.value;
-    invites.sort_by(|a, b| b.made_at.cmp(&a.made_at).then_with(|| a.id.cmp(&b.id)));
+    invites.sort_by(|a, b| b.created_at.cmp(&a.created_at).then_with(|| a.id.cmp(&b.id)));
     let joined = |invite: &Invite| {
-        let node = invite.burned_by?;
+        let node = invite.used_by?;
         let member = members.iter().find(|member| member.id == node);
         Some(member.map_or_else(|| format!("node {node} (removed)"), |member| member.name.clone()))
     };
@@ -96,7 +96,7 @@ pub async fn list(handle: &Cluster) -> Result<InviteList, ApiError> {
             command::Role::Auto => None,
         },
         state: state(invite, now),
-        created_at: time::text(invite.made_at),
+        created_at: time::text(invite.created_at),
         expires_at: time::text(invite.expires_at),
         joined: joined(invite),
     };

@@ -22,7 +22,7 @@ pub async fn view(handle: &Cluster) -> Result<QuotaView, ApiError> {
     Ok(QuotaView {
         bytes: fresh.value.quota,
         used: fresh.value.asset_bytes,
-        coming: fresh.value.asset_bytes_coming,
+        coming: fresh.value.asset_bytes_reserved,
         stale: fresh.stale.is_some().then_some(true),
         as_of: fresh.stale.and_then(|stale| stale.as_of).map(time::text),
     })

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::{Grant, GrantList, RightsRequest, Terms};
 use nexus_contract::{ApiError, ErrorCode};
-use nexus_domain::command::agents::Who;
+use nexus_domain::command::agents::Grantee;
 use nexus_domain::conversations;
 use nexus_node_core::{Context, errors};
 use nexus_node_format::time;
@@ -61,13 +61,13 @@ impl Grants {
     /// If the local state cannot be read.
     pub fn list(&self) -> Result<GrantList, ApiError> {
         let (control, peers) = (&self.control, &self.peers);
-        let named = |(who, (terms, deadline)): (Who, (Terms, Option<u64>))| {
-            let (is_unbound, until) = (matches!(who, Who::Person(_)), deadline.map(time::text));
+        let named = |(who, (terms, deadline)): (Grantee, (Terms, Option<u64>))| {
+            let (is_unbound, until) = (matches!(who, Grantee::Person(_)), deadline.map(time::text));
             let who = match who {
-                Who::Everybody => EVERYBODY.to_owned(),
-                Who::Member(node) => peers.name_of(node),
-                Who::Person(person) => person,
-                Who::PersonAt(person, node) => format!("{person}@{}", peers.name_of(node)),
+                Grantee::Everybody => EVERYBODY.to_owned(),
+                Grantee::Member(node) => peers.name_of(node),
+                Grantee::Person(person) => person,
+                Grantee::PersonAt(person, node) => format!("{person}@{}", peers.name_of(node)),
             };
             Some(Grant { until, any_machine: is_unbound, ..Grant::new(who, terms)? })
         };
@@ -118,10 +118,10 @@ impl Grants {
         self.writer.set_permissions(by, &who, &terms, request.seconds, request_id).await?;
         // Revoking a person includes their bound grants; binding replaces a grant spelled the same.
         let id = request.who.trim().to_lowercase();
-        let is_replaced = |other: &Who| match other {
-            Who::Person(person) => *other != who && *person == id,
-            Who::PersonAt(person, _) => terms.rights.is_empty() && *person == id,
-            Who::Everybody | Who::Member(_) => false,
+        let is_replaced = |other: &Grantee| match other {
+            Grantee::Person(person) => *other != who && *person == id,
+            Grantee::PersonAt(person, _) => terms.rights.is_empty() && *person == id,
+            Grantee::Everybody | Grantee::Member(_) => false,
         };
         let active_grants = self.control.active_grants().map_err(errors::read_failed)?;
         for other in active_grants.into_keys().filter(is_replaced) {
@@ -138,10 +138,10 @@ impl Grants {
     }
 
     /// Parses a grantee: everybody, a person, or a machine.
-    fn parse_grantee(&self, word: &str) -> Result<Who, ApiError> {
+    fn parse_grantee(&self, word: &str) -> Result<Grantee, ApiError> {
         let lower = word.trim().to_lowercase();
         if lower == EVERYBODY {
-            return Ok(Who::Everybody);
+            return Ok(Grantee::Everybody);
         }
         if lower.starts_with(PERSON) {
             // Beside older members, a known person such as `person:root@desk` stays unbound.
@@ -149,10 +149,10 @@ impl Grants {
                 self.context.cluster.read_local(|view| conversations::caller_row(view, &lower));
             let is_name = !self.writer.has_logged_expiry()? && known.is_ok_and(|row| row.is_some());
             let bound = self.control.parse_bound_person(&lower).filter(|_| !is_name);
-            return Ok(bound.unwrap_or(Who::Person(lower)));
+            return Ok(bound.unwrap_or(Grantee::Person(lower)));
         }
         match self.peers.find_remote(Some(word.trim())) {
-            Ok(Some(member)) => Ok(Who::Member(member.id)),
+            Ok(Some(member)) => Ok(Grantee::Member(member.id)),
             Ok(None) => {
                 let text = format!("{word} is this machine: its own people may do everything here");
                 Err(ApiError::new(ErrorCode::InvalidArguments, text))

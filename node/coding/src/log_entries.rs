@@ -18,9 +18,12 @@ pub(crate) async fn record_run(cluster: Cluster, runs: Runs, run: Run) {
     let Run { id, agent, .. } = run;
     let agent = agent.id().to_owned();
     let (session, by) = (run.asked_session_id, run.by);
-    propose(&cluster, AgentCommand::Began { run: id.clone(), agent: agent.clone(), session, by })
-        .await
-        .ok();
+    propose(
+        &cluster,
+        AgentCommand::RunStarted { run: id.clone(), agent: agent.clone(), session, by },
+    )
+    .await
+    .ok();
     let mut changes = runs.changes();
     loop {
         let outcome = match runs.get(&id).map(|run| run.status) {
@@ -32,7 +35,7 @@ pub(crate) async fn record_run(cluster: Cluster, runs: Runs, run: Run) {
             Some(RunStatus::Stopped) => Outcome::Stopped,
             Some(RunStatus::Failed) | None => Outcome::Failed,
         };
-        propose(&cluster, AgentCommand::Ended { run: id, agent, outcome }).await.ok();
+        propose(&cluster, AgentCommand::RunEnded { run: id, agent, outcome }).await.ok();
         return;
     }
 }

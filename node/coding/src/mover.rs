@@ -192,7 +192,7 @@ impl Move<'_> {
     fn check_task(&self) -> Result<bool, ApiError> {
         let (agent, id) = self.session();
         let read = self.mover.context.cluster.read_local(|view| {
-            Ok((tasks::started_for(view, agent.id(), &id)?, tasks::workshops(view)?))
+            Ok((tasks::started_for(view, agent.id(), &id)?, tasks::worker_configs(view)?))
         });
         let (task, workshops) = read.map_err(ApiError::internal)?;
         let Some(started) = task.and_then(|task| task.work?.started) else { return Ok(false) };
@@ -329,7 +329,7 @@ impl Move<'_> {
     async fn transfer_ownership(&self, from: NodeId, to: NodeId) -> Result<(), ApiError> {
         let (agent, session) = self.session();
         let agent = agent.id().to_owned();
-        let command = Command::Agents(AgentCommand::HandOver { agent, session, from, to });
+        let command = Command::Agents(AgentCommand::MoveSession { agent, session, from, to });
         let caller = CallerState::Known(person_caller(self.by));
         let call = Call { id_is_optional: true, ..Call::new("nexus move", caller) };
         let done = self.mover.context.propose(&call, command).await;

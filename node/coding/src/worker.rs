@@ -14,7 +14,7 @@ use agent_runs::TaskRunner;
 use assignments::{Assignments, POLL_INTERVAL, wait_for_event};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use nexus_domain::command::board::Sighting;
+use nexus_domain::command::board::Observation;
 use nexus_domain::tasks::{self, Stage};
 use nexus_domain::{Event, limits};
 use nexus_raft::Cluster;
@@ -81,7 +81,7 @@ impl Worker {
             .await;
         // If this write fails, the caller's next write fails too and reports the error.
         if tokens > assignment.work.latest_tokens {
-            self.assignments.report(&assignment, tokens, Sighting::Cost).await.ok();
+            self.assignments.report(&assignment, tokens, Observation::Cost).await.ok();
         }
         self.settings.check_daily_limit().await;
     }

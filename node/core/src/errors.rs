@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing, ReadMarks};
 use nexus_domain::Rejection;
-use nexus_domain::rejection::Thing;
+use nexus_domain::rejection::EntityKind;
 use nexus_raft::{ProposeError, ReadError};
 
 /// A failed write: the error for the caller, and the state machine's rejection, which lets a tool
@@ -41,14 +41,14 @@ impl WriteError {
     }
 
     /// Returns the kind of object that was not found, if that is the error.
-    pub fn missing(&self) -> Option<Thing> {
+    pub fn missing(&self) -> Option<EntityKind> {
         let Some(Rejection::NotFound { thing, .. }) = &self.rejection else { return None };
         *thing
     }
 
     /// Sets the field if the log refused the write because of the state of `thing`.
     #[must_use]
-    pub fn with_field_if_about(mut self, thing: Thing, field: &str) -> Self {
+    pub fn with_field_if_about(mut self, thing: EntityKind, field: &str) -> Self {
         if self.rejection.as_ref().is_some_and(|it| it.parts().subject == Some(thing)) {
             self.error = self.error.with_field(field);
         }
@@ -189,16 +189,16 @@ pub fn explain_not_found(
 
 /// Returns the `not_found` error for a kind of object, with its usual field and remedy.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the tools of a team name nothing else")]
-pub fn missing(thing: Thing, id: impl std::fmt::Display) -> ApiError {
+pub fn missing(thing: EntityKind, id: impl std::fmt::Display) -> ApiError {
     let (field, kind, listing) = match thing {
-        Thing::Task => ("taskId", "task", Listing::Tasks),
-        Thing::Dependency => ("depends_on", "board task", Listing::BoardTasks),
-        Thing::Owner => ("owner", "peer", Listing::Peers),
-        Thing::Approver => ("approver", "peer", Listing::Peers),
-        Thing::Conversation => ("to", "peer", Listing::Peers),
-        Thing::Decision => ("id", "decision", Listing::Decisions),
-        Thing::Reminder => ("cancel", "reminder", Listing::Reminders),
-        Thing::Lesson => ("id", "lesson", Listing::Lessons),
+        EntityKind::Task => ("taskId", "task", Listing::Tasks),
+        EntityKind::Dependency => ("depends_on", "board task", Listing::BoardTasks),
+        EntityKind::Owner => ("owner", "peer", Listing::Peers),
+        EntityKind::Approver => ("approver", "peer", Listing::Peers),
+        EntityKind::Conversation => ("to", "peer", Listing::Peers),
+        EntityKind::Decision => ("id", "decision", Listing::Decisions),
+        EntityKind::Reminder => ("cancel", "reminder", Listing::Reminders),
+        EntityKind::Lesson => ("id", "lesson", Listing::Lessons),
         _ => return not_found("room", &id.to_string(), Listing::Rooms),
     };
     not_found(field, &format!("{kind} {id}"), listing)
@@ -309,7 +309,10 @@ mod tests {
             (Rejection::RequestReused, ErrorCode::Conflict),
             (Rejection::TooManyRequests { limit: 1 }, ErrorCode::RateLimited),
             (Rejection::NotHere { home: 2 }, ErrorCode::Busy),
-            (Rejection::NotFound { thing: Some(Thing::Task), id: "7".into() }, ErrorCode::NotFound),
+            (
+                Rejection::NotFound { thing: Some(EntityKind::Task), id: "7".into() },
+                ErrorCode::NotFound,
+            ),
             (Rejection::Conflict { what: "x".into() }, ErrorCode::Conflict),
             (Rejection::Forbidden { what: "x".into() }, ErrorCode::Conflict),
             (Rejection::TooLate, ErrorCode::Conflict),

@@ -137,7 +137,7 @@ impl Presence {
         let now = self.clock.boot_millis();
         // A read error is ignored here; other readers of the state report it.
         let look =
-            |view: &View<'_>| Ok((mail::handed(view, &id)?, caller_row(view, &id)?.is_some()));
+            |view: &View<'_>| Ok((mail::unconfirmed(view, &id)?, caller_row(view, &id)?.is_some()));
         let (unconfirmed, is_known) = self.cluster.read_local(look).unwrap_or((None, true));
         let awaited = self.awaited_status(&id);
         let mut inner = self.lock();

@@ -3,7 +3,7 @@
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::TimeZone;
 use jiff::{Span, SpanRelativeTo, Timestamp};
-use nexus_domain::command::board::When;
+use nexus_domain::command::board::TimeSpec;
 
 /// Prepositions that are ignored in a time.
 pub const FILLERS: [&str; 3] = ["in", "at", "on"];
@@ -21,17 +21,17 @@ pub fn millis(text: &str) -> Option<u64> {
 }
 
 /// Parses a time, or a duration from `now`.
-pub fn moment(given: &str, now: u64, zone: TimeZone) -> Option<When> {
+pub fn moment(given: &str, now: u64, zone: TimeZone) -> Option<TimeSpec> {
     let lower = given.to_lowercase();
     let words = lower.split_whitespace().filter(|word| !FILLERS.contains(word));
     let text = words.collect::<Vec<_>>().join(" ");
     if let Some(millis) = millis(&text) {
-        return Some(When { millis, is_from_now: true });
+        return Some(TimeSpec { millis, is_from_now: true });
     }
     let now = zone.to_datetime(Timestamp::from_millisecond(now.try_into().ok()?).ok()?);
     let local = || zone.to_timestamp(text.parse().ok().or_else(|| next(&text, now))?).ok();
     let at: Timestamp = text.parse().ok().or_else(local)?;
-    Some(When { millis: at.as_millisecond().try_into().ok()?, is_from_now: false })
+    Some(TimeSpec { millis: at.as_millisecond().try_into().ok()?, is_from_now: false })
 }
 
 /// Returns the next occurrence of a time of day, which a day may precede or follow.

@@ -16,8 +16,10 @@ mod terms;
 pub(crate) use crate::agents::approvals::timer;
 pub use crate::agents::approvals::{Answer, Approval, approval, approvals, waiting};
 pub(crate) use crate::agents::approvals::{close_all, expire};
-pub use crate::agents::permissions::{Grant, grants, level, level_at, permissions, permits};
-pub use crate::agents::session_owners::{Holder, holder};
+pub use crate::agents::permissions::{
+    Grant, access_levels, grants, level, level_at, permanent_grants,
+};
+pub use crate::agents::session_owners::{SessionOwner, session_owner};
 pub(crate) use crate::agents::temporary::expire_grant;
 #[cfg(feature = "testing")]
 pub(crate) use crate::agents::temporary::first_expiry;
@@ -50,12 +52,12 @@ pub(crate) fn run(
             approvals::answer(context, *node, id, *verdict)
         }
         AgentCommand::Close { id, end } => approvals::close(context, id, *end),
-        AgentCommand::Began { run, agent, session, by } => {
+        AgentCommand::RunStarted { run, agent, session, by } => {
             runs::begin(context, run, agent, session, by)
         }
-        AgentCommand::Ended { run, agent, outcome } => runs::end(context, run, agent, *outcome),
-        AgentCommand::HandOver { agent, session, from, to } => {
-            session_owners::hand_over(context, (agent, session), *from, *to)
+        AgentCommand::RunEnded { run, agent, outcome } => runs::end(context, run, agent, *outcome),
+        AgentCommand::MoveSession { agent, session, from, to } => {
+            session_owners::move_session(context, (agent, session), *from, *to)
         }
     }
 }

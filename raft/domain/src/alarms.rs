@@ -4,7 +4,7 @@
 
 use crate::clock::Clock;
 use crate::command::DueKind;
-use crate::command::board::When;
+use crate::command::board::TimeSpec;
 use crate::context::{Context, Stop};
 use crate::due::{self, Due};
 use crate::limits::team;
@@ -37,7 +37,7 @@ impl Alarm {
 }
 
 /// Returns a moment in milliseconds since 1970, or the refusal if it is too far ahead.
-pub(crate) fn moment(now: Clock, when: When) -> Result<u64, Rejection> {
+pub(crate) fn moment(now: Clock, when: TimeSpec) -> Result<u64, Rejection> {
     let at = if when.is_from_now { now.at.saturating_add(when.millis) } else { when.millis };
     if at.saturating_sub(now.at) > team::AHEAD_MILLIS_MAX {
         return Err(Rejection::invalid("at", "must be within ten years"));

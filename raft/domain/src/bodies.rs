@@ -78,13 +78,13 @@ pub struct Storage {
     pub asset_bytes: u64,
     /// Bytes reserved for open uploads of assets.
     #[n(4)]
-    pub asset_bytes_coming: u64,
+    pub asset_bytes_reserved: u64,
     /// Bytes of all texts.
     #[n(5)]
     pub text_bytes: u64,
     /// Bytes reserved for open uploads of texts.
     #[n(6)]
-    pub text_bytes_coming: u64,
+    pub text_bytes_reserved: u64,
 }
 
 impl Default for Storage {
@@ -94,9 +94,9 @@ impl Default for Storage {
             quota: limits::ASSETS_QUOTA,
             assets: 0,
             asset_bytes: 0,
-            asset_bytes_coming: 0,
+            asset_bytes_reserved: 0,
             text_bytes: 0,
-            text_bytes_coming: 0,
+            text_bytes_reserved: 0,
         }
     }
 }
@@ -105,13 +105,13 @@ impl Storage {
     /// Returns how many more bytes assets may use.
     #[must_use]
     pub fn asset_room(&self) -> u64 {
-        self.quota.saturating_sub(self.asset_bytes).saturating_sub(self.asset_bytes_coming)
+        self.quota.saturating_sub(self.asset_bytes).saturating_sub(self.asset_bytes_reserved)
     }
 
     /// Returns how many more bytes texts may use.
     #[must_use]
     pub fn text_room(&self) -> u64 {
-        limits::TEXTS_QUOTA.saturating_sub(self.text_bytes).saturating_sub(self.text_bytes_coming)
+        limits::TEXTS_QUOTA.saturating_sub(self.text_bytes).saturating_sub(self.text_bytes_reserved)
     }
 
     /// Returns the number for a new body.
@@ -230,7 +230,7 @@ pub(crate) fn store_text(
         Text::Inline(text) => put(context.state, &mut storage, text.as_bytes())?,
         Text::Uploaded(body, upload) => {
             close(context.state, body.number, &upload)?;
-            storage.text_bytes_coming = storage.text_bytes_coming.saturating_sub(body.size);
+            storage.text_bytes_reserved = storage.text_bytes_reserved.saturating_sub(body.size);
             body
         }
     };

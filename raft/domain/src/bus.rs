@@ -15,7 +15,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::command::board::Move;
-use crate::command::bus::{Deed, Marks};
+use crate::command::bus::{BusAction, ReadPositions};
 use crate::command::meetings::Mode;
 use crate::command::{
     BoardCommand, BusCommand, Category, Change, ConversationCommand, MailCommand, MeetingCommand,
@@ -139,11 +139,11 @@ pub(crate) fn run(
     command: &BusCommand,
 ) -> Result<Reply, Stop> {
     match command {
-        BusCommand::Arrive { name, url, card } => arrive(context, name, url, card.as_deref()),
-        BusCommand::Depart { is_evicted } => depart(context, *is_evicted),
+        BusCommand::Register { name, url, card } => arrive(context, name, url, card.as_deref()),
+        BusCommand::Unregister { is_evicted } => depart(context, *is_evicted),
         BusCommand::Open { room, channel } => open(context, room, channel),
         BusCommand::Close(room) => close(context, room),
-        BusCommand::Send { id, hash, deed } => send(context, id, *hash, deed),
+        BusCommand::Send { id, hash, action } => send(context, id, *hash, action),
         BusCommand::Acknowledge(marks) => acknowledge(context, marks),
     }
 }
@@ -237,20 +237,22 @@ fn send(
     context: &mut Context<'_, impl Store>,
     id: &str,
     hash: u64,
-    deed: &Deed,
+    action: &BusAction,
 ) -> Result<Reply, Stop> {
     let (mut agent, caller) = (own(context)?, &context.caller()?.id);
     texts::check_length("id", id, LINE_CHARS_MAX)?;
     if let Some((.., reply)) = agent.sent.iter().find(|it| it.0 == id && it.1 == hash) {
         return Ok(reply.clone());
     }
-    let reply = match deed {
-        Deed::Say { room, text, envelope } => say(context, room, text, envelope.as_deref())?,
-        Deed::Mail(command) => mail::run(context, command)?,
-        Deed::Move { task, epoch, text, what } => move_task(context, *task, *epoch, text, what)?,
-        Deed::Decide(command) => decisions::run(context, command)?,
-        Deed::Remind(command) => reminders::run(context, command)?,
-        Deed::Answer(envelope) => {
+    let reply = match action {
+        BusAction::Say { room, text, envelope } => say(context, room, text, envelope.as_deref())?,
+        BusAction::Mail(command) => mail::run(context, command)?,
+        BusAction::Move { task, epoch, text, what } => {
+            move_task(context, *task, *epoch, text, what)?
+        }
+        BusAction::Decide(command) => decisions::run(context, command)?,
+        BusAction::Remind(command) => reminders::run(context, command)?,
+        BusAction::Answer(envelope) => {
             mail::tell(context, caller, &Subject::Envelope, envelope, true)?;
             Reply::Done
         }
@@ -258,7 +260,7 @@ fn send(
     if matches!(reply, Reply::Held { .. }) {
         return Ok(reply);
     }
-    if !matches!(deed, Deed::Say { envelope: Some(_), .. }) {
+    if !matches!(action, BusAction::Say { envelope: Some(_), .. }) {
         tally::count(context.state, "bus_relays")?;
     }
     if !id.is_empty() {
@@ -302,7 +304,7 @@ fn move_task(
 ) -> Result<Reply, Stop> {
     let command = BoardCommand::Move { task, epoch, text: text.into(), what: what.clone() };
     let reply = tasks::run_board(context, &command)?;
-    if let (Move::HandIn(_), Reply::Moved { stage: Stage::InProgress, epoch }) = (what, &reply) {
+    if let (Move::Submit(_), Reply::Moved { stage: Stage::InProgress, epoch }) = (what, &reply) {
         // An agent reads no answer to a response, and works only when it is asked.
         let (to, text) = (&context.caller()?.id, format!("Task {task} needs evidence."));
         mail::tell(context, to, &Subject::Work(task, *epoch), &text, true)?;
@@ -311,7 +313,10 @@ fn move_task(
 }
 
 /// Moves cursors forward only, so a repetition changes nothing.
-fn acknowledge(context: &mut Context<'_, impl Store>, marks: &Marks) -> Result<Reply, Stop> {
+fn acknowledge(
+    context: &mut Context<'_, impl Store>,
+    marks: &ReadPositions,
+) -> Result<Reply, Stop> {
     own(context)?;
     let reader = context.caller()?;
     let count = marks.mail.saturating_sub(mail::next(context.state, &reader.id, 1)?.again.after);

@@ -387,7 +387,7 @@ pub(crate) fn read_up_to(state: &impl Read, room: &Room, reader: &str) -> Result
 
 /// A summary of what others said in a room after a number.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Gist {
+pub struct MessageSummary {
     /// The number of messages by others that were found.
     pub count: u64,
     /// True if some messages were not scanned.
@@ -410,9 +410,9 @@ pub(crate) fn news(
     room: &Room,
     after: u64,
     reader: &str,
-) -> Result<Gist, Fault> {
+) -> Result<MessageSummary, Fault> {
     let after = after.max(pruned(state, room)?);
-    let mut gist = Gist { upto: after, ..Gist::default() };
+    let mut gist = MessageSummary { upto: after, ..MessageSummary::default() };
     let mut scan = Scan::default();
     for row in state.scan(ids(room, after, None), Direction::Forward) {
         let (key, value) = row?;

@@ -31,7 +31,7 @@ use crate::command::{ClusterCommand, Role, Timing};
 use crate::context::{Context, Stop};
 use crate::entry::NodeId;
 use crate::event::Event;
-use crate::rejection::{Rejection, Thing};
+use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::{events, limits, names, requests, system, tables};
@@ -159,7 +159,7 @@ pub fn member(state: &impl Read, node: NodeId) -> Result<Option<Member>, Fault> 
 pub(crate) fn existing(state: &impl Read, node: NodeId) -> Result<Member, Stop> {
     match member(state, node)? {
         Some(member) => Ok(member),
-        None => Err(Rejection::not_found(Thing::Node, node).into()),
+        None => Err(Rejection::not_found(EntityKind::Node, node).into()),
     }
 }
 
@@ -290,7 +290,7 @@ fn admit(
     machine.check()?;
     let mut invite = invites::usable(context, invite)?;
     let members = members(context.state)?;
-    if let Some(node) = invite.burned_by {
+    if let Some(node) = invite.used_by {
         let same = members
             .iter()
             .find(|member| member.id == node && member.public_key == machine.public_key);

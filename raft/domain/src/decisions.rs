@@ -19,7 +19,7 @@ pub(crate) use crate::decisions::rounds::expire;
 use crate::due::{self, Due};
 use crate::event::Event;
 use crate::limits::team;
-use crate::rejection::{Rejection, Thing};
+use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{DECISIONS, OPEN_DECISIONS};
@@ -281,7 +281,7 @@ fn chosen(options: &[String], field: &str, given: &str) -> Result<String, Reject
 }
 
 fn existing(state: &impl Read, id: u64) -> Result<Decision, Stop> {
-    Ok(decision(state, id)?.ok_or_else(|| Rejection::not_found(Thing::Decision, id))?)
+    Ok(decision(state, id)?.ok_or_else(|| Rejection::not_found(EntityKind::Decision, id))?)
 }
 
 fn undecided(state: &impl Read, id: u64) -> Result<Decision, Stop> {

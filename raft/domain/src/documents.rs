@@ -14,7 +14,7 @@ use crate::command::projects::Content;
 use crate::context::{Context, Stop};
 use crate::event::Event;
 use crate::projects::check_id;
-use crate::rejection::{Rejection, Thing};
+use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::revisions::{self, Written};
 use crate::store::{Direction, Fault, Read, Store};
@@ -189,7 +189,7 @@ fn sync(
 
 fn delete(context: &mut Context<'_, impl Store>, id: &str) -> Result<Reply, Stop> {
     let Some(before) = document(context.state, id)? else {
-        return Err(Rejection::not_found(Thing::Document, id).into());
+        return Err(Rejection::not_found(EntityKind::Document, id).into());
     };
     conversations::mark_active(context)?;
     let left = count(context.state)?.saturating_sub(1);

@@ -244,14 +244,14 @@ fn is_leaving(state: &impl Read, node: u64) -> Result<bool, Fault> {
 
 /// Returns whether a meeting has expired, and its rows are still being deleted.
 fn is_past(state: &impl Read, meeting: &str) -> Result<bool, Fault> {
-    is_due(state, DueKind::MeetingRest, meeting)
+    is_due(state, DueKind::MeetingCleanup, meeting)
 }
 
 fn invites(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     for invite in cluster::invites(state)? {
         let id = &invite.id;
-        if (invite.state == InviteState::Used) != invite.burned_by.is_some() {
-            found.push(format!("invite {id}: {:?} by {:?}", invite.state, invite.burned_by));
+        if (invite.state == InviteState::Used) != invite.used_by.is_some() {
+            found.push(format!("invite {id}: {:?} by {:?}", invite.state, invite.used_by));
         }
         let mut standing = 0_usize;
         for timer in cluster::timers(&invite) {

@@ -402,7 +402,7 @@ pub const MEETING_SHOWN_MAX: usize = 200;
 /// Meetings that one call lists (n2n-nexus `list_meetings`).
 pub const MEETINGS_LIST_MAX: usize = 200;
 
-/// Conversations in one `Told`; each changes its membership, the meeting and the row that says that
+/// Conversations in one `MarkDelivered`; each changes its membership, the meeting and the row that says that
 /// the meeting may have news.
 pub const TOLD_MAX: usize = 240;
 
@@ -525,7 +525,7 @@ pub const APPROVAL_TICKS: u64 = DAY_TICKS;
 
 /// Moved sessions whose owner is recorded. A session that was moved before this many others is
 /// assumed to be finished.
-pub const HOLDERS_MAX: usize = 10_000;
+pub const SESSION_OWNERS_MAX: usize = 10_000;
 
 /// Characters of what a machine calls an agent, a session, a tool, a run or an approval: as long as
 /// a conversation's id.

@@ -198,7 +198,7 @@ pub struct Waiting {
 
 /// The messages that a reader gets next, as ranges of inbox numbers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Offer {
+pub struct NextMessages {
     /// Messages that were handed to an earlier process, which may never have received them.
     pub again: IdRange,
     /// Messages that have not been handed out yet. This range begins where `again` ends.
@@ -207,7 +207,7 @@ pub struct Offer {
 
 /// Messages that were handed out. The next sign of life of the reader shows that they arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Handed {
+pub struct Unconfirmed {
     /// The newest one's number; to be reported at a later hook event.
     pub upto: u64,
     /// The process that was given them; events of another one prove nothing.
@@ -262,18 +262,18 @@ pub fn unread(state: &impl Read, reader: &str) -> Result<u64, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn is_open(state: &impl Read, reader: &str) -> Result<bool, Fault> {
-    Ok(handed(state, reader)?.is_some())
+pub fn has_unconfirmed(state: &impl Read, reader: &str) -> Result<bool, Fault> {
+    Ok(unconfirmed(state, reader)?.is_some())
 }
 
 /// Returns the messages that were handed out and may not have arrived, if there are any.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn handed(state: &impl Read, reader: &str) -> Result<Option<Handed>, Fault> {
+pub fn unconfirmed(state: &impl Read, reader: &str) -> Result<Option<Unconfirmed>, Fault> {
     let Cursor { taken, seen, incarnation, .. } =
         tables::INBOXES.get(state, reader)?.unwrap_or_default().cursor;
-    Ok((seen < taken).then_some(Handed { upto: taken, incarnation }))
+    Ok((seen < taken).then_some(Unconfirmed { upto: taken, incarnation }))
 }
 
 /// Returns the messages that a `Take` with this limit would give the reader's current process, for
@@ -281,8 +281,10 @@ pub fn handed(state: &impl Read, reader: &str) -> Result<Option<Handed>, Fault> 
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn next(state: &impl Read, reader: &str, limit: u32) -> Result<Offer, Fault> {
-    let Some(inbox) = tables::INBOXES.get(state, reader)? else { return Ok(Offer::default()) };
+pub fn next(state: &impl Read, reader: &str, limit: u32) -> Result<NextMessages, Fault> {
+    let Some(inbox) = tables::INBOXES.get(state, reader)? else {
+        return Ok(NextMessages::default());
+    };
     let incarnation = conversations::caller_row(state, reader)?.map(|row| row.incarnation);
     let limit = limit.min(limits::MAIL_READ_MAX);
     commands::offer(state, reader, incarnation.unwrap_or_default(), &inbox, limit)

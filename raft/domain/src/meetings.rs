@@ -9,7 +9,7 @@
 //!
 //! A conversation's pending news (messages, ends, stances on its draft, reminders) follows from
 //! marks in its member row and in the draft ([`news()`]). Nothing is queued, so nothing is lost if
-//! a node misses a hint (decision 110). With `Told`, a node reports the news that it delivered, and
+//! a node misses a hint (decision 110). With `MarkDelivered`, a node reports the news that it delivered, and
 //! the conversations that it woke.
 
 mod approvals;
@@ -40,7 +40,7 @@ pub use crate::meetings::news::{News, news};
 pub(crate) use crate::meetings::retention::{expire, sweep};
 pub use crate::meetings::view::{MemberView, View, approvals, list, members, newest, view};
 use crate::rejection::parts::MeetingConflict;
-use crate::rejection::{Rejection, Thing};
+use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::{VERSION_REVISIONS, limits, rooms, tables};
@@ -297,7 +297,7 @@ pub(crate) fn run(
             let said = drafts::NewStance { proposal: *proposal, opinion: *opinion, note };
             drafts::stance(context, meeting, &said)
         }
-        MeetingCommand::Told { told: marks } => members::told(context, marks),
+        MeetingCommand::MarkDelivered { told: marks } => members::told(context, marks),
     }
 }
 
@@ -350,7 +350,7 @@ pub(crate) fn existing(state: &impl Read, id: &str) -> Result<Meeting, Stop> {
     if id.is_empty() {
         return Err(Rejection::invalid("meetingId", "must name a meeting").into());
     }
-    let missing = || Rejection::not_found(Thing::Meeting, ids::shown(id));
+    let missing = || Rejection::not_found(EntityKind::Meeting, ids::shown(id));
     Ok(meeting(state, id)?.ok_or_else(missing)?)
 }
 

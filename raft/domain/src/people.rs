@@ -7,7 +7,7 @@ use alloc::string::String;
 use crate::context::{Context, Stop};
 use crate::conversations::{CallerRow, by_name, caller_row};
 use crate::entry::Actor;
-use crate::rejection::{Rejection, Thing};
+use crate::rejection::{EntityKind, Rejection};
 use crate::store::{Fault, Read, Store};
 
 /// The prefix of a person's id.
@@ -44,7 +44,7 @@ pub(crate) fn called(state: &impl Read, name: &str) -> Result<Option<CallerRow>,
 }
 
 /// Resolves the name given for a role to an id, or returns a refusal if it is unknown.
-pub(crate) fn named_as(state: &impl Read, part: Thing, name: &str) -> Result<String, Stop> {
+pub(crate) fn named_as(state: &impl Read, part: EntityKind, name: &str) -> Result<String, Stop> {
     let name = name.trim().trim_start_matches('@');
     Ok(called(state, name)?.ok_or_else(|| Rejection::not_found(part, name))?.id)
 }

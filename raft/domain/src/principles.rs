@@ -12,7 +12,7 @@ use crate::command::tasks::TaskStatus;
 use crate::context::{Context, Stop};
 use crate::event::Event;
 use crate::limits::team;
-use crate::rejection::{Rejection, Thing};
+use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::LESSONS;
@@ -105,7 +105,7 @@ fn learn(
 ) -> Result<Lesson, Stop> {
     let text = texts::said("text", text, team::LESSON_CHARS_MAX)?;
     let found = tasks::task(context.state, task)?;
-    let found = found.ok_or_else(|| Rejection::not_found(Thing::Task, task))?;
+    let found = found.ok_or_else(|| Rejection::not_found(EntityKind::Task, task))?;
     // Any caller can complete a task without criteria, and could thereby write to all later
     // conversations.
     let Some(work) = found.work.filter(|_| found.status == TaskStatus::Completed) else {
@@ -154,7 +154,7 @@ fn ranked(
 ) -> Result<Lesson, Stop> {
     people::check_person(context)?;
     let found = all.iter().find(|lesson| lesson.id == id);
-    let lesson = found.ok_or_else(|| Rejection::not_found(Thing::Lesson, id))?;
+    let lesson = found.ok_or_else(|| Rejection::not_found(EntityKind::Lesson, id))?;
     if rank == Rank::Principle && !has_room(all, lesson) {
         return Err(Rejection::full("principles: this project has 20; retire one first").into());
     }

@@ -23,7 +23,7 @@ pub(crate) use crate::projects::commands::{run, run_unconditional, written};
 pub use crate::projects::queries::{Found, Project, ids, internal_docs, project, search};
 pub(crate) use crate::projects::references::{Label, References};
 pub use crate::projects::topology::{
-    Edge, Summary, Surroundings, Topology, surroundings, topology,
+    Edge, ProjectGraph, Summary, Topology, project_graph, topology,
 };
 
 use crate::bodies::Body;

@@ -85,7 +85,7 @@ pub enum Rejection {
         id: String,
         /// Its kind; `None` in records of programs that did not write it down.
         #[n(1)]
-        thing: Option<Thing>,
+        thing: Option<EntityKind>,
     },
     /// An item already exists, or is in the wrong state.
     #[n(8)]
@@ -176,7 +176,7 @@ pub enum Rejection {
 /// a new state version, like a new [`Rejection`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
-pub enum Thing {
+pub enum EntityKind {
     /// A member of the cluster, by its number.
     #[n(0)]
     Node,
@@ -234,7 +234,7 @@ pub enum Thing {
     Dependency,
 }
 
-impl fmt::Display for Thing {
+impl fmt::Display for EntityKind {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(match self {
             Self::Node => "node",
@@ -266,7 +266,7 @@ impl Rejection {
     }
 
     /// Returns the refusal for an item that does not exist.
-    pub(crate) fn not_found(thing: Thing, id: impl ToString) -> Self {
+    pub(crate) fn not_found(thing: EntityKind, id: impl ToString) -> Self {
         Self::NotFound { id: id.to_string(), thing: Some(thing) }
     }
 
@@ -345,7 +345,7 @@ impl Rejection {
 }
 
 /// Returns how the id of a thing is introduced.
-fn kind(thing: Option<Thing>) -> String {
+fn kind(thing: Option<EntityKind>) -> String {
     thing.map(|thing| alloc::format!("{thing} ")).unwrap_or_default()
 }
 

@@ -9,12 +9,12 @@ use minicbor::{Decode, Encode};
 
 use crate::alarms::{self, Alarm};
 use crate::command::ReminderCommand;
-use crate::command::board::When;
+use crate::command::board::TimeSpec;
 use crate::context::{Context, Stop};
 use crate::event::Event;
 use crate::limits::team;
 use crate::mail::{self, Subject};
-use crate::rejection::{Rejection, Thing};
+use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::REMINDERS;
@@ -68,7 +68,7 @@ fn set(
     context: &mut Context<'_, impl Store>,
     to: Option<&str>,
     text: &str,
-    when: When,
+    when: TimeSpec,
 ) -> Result<u64, Stop> {
     let (by, text) = (context.caller()?.id.clone(), text.trim_matches(texts::is_blank));
     if text.is_empty() {
@@ -77,7 +77,7 @@ fn set(
     texts::check_length("text", text, team::NOTE_CHARS_MAX)?;
     let at = alarms::moment(context.now, when)?;
     let to = to.map_or(Ok(by.clone()), |name| {
-        people::named_as(context.state, Thing::Conversation, name)
+        people::named_as(context.state, EntityKind::Conversation, name)
     })?;
     if !to.contains(':') {
         let rule = "is missing, and an instance has no inbox; name a conversation or person";
@@ -98,7 +98,7 @@ fn set(
 fn cancel(context: &mut Context<'_, impl Store>, id: u64) -> Result<u64, Stop> {
     let caller = &context.caller()?.id;
     let own = REMINDERS.get(context.state, id)?.filter(|it| it.by == *caller || it.to == *caller);
-    let reminder = own.ok_or_else(|| Rejection::not_found(Thing::Reminder, id))?;
+    let reminder = own.ok_or_else(|| Rejection::not_found(EntityKind::Reminder, id))?;
     REMINDERS.delete(context.state, id)?;
     alarms::set(context, Alarm::Reminder, id, Some(reminder.at), None)?;
     Ok(id)

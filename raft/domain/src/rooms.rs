@@ -82,7 +82,7 @@ fn enter(
     mode: Mode,
 ) -> Result<Reply, Stop> {
     open(context, name, topic)?;
-    let (approver, since) = (Approver::Optional, Since::Unsaid);
+    let (approver, since) = (Approver::Optional, Since::Unspecified);
     meetings::run(context, &MeetingCommand::Join { meeting: name.into(), mode, approver, since })
 }
 

@@ -204,7 +204,7 @@ fn fire(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop>
         DueKind::Sweep => bodies::sweep(context, due),
         DueKind::Reminder => meetings::remind(context, due),
         DueKind::Meeting => meetings::expire(context, due),
-        DueKind::MeetingRest => meetings::sweep(context, due),
+        DueKind::MeetingCleanup => meetings::sweep(context, due),
         DueKind::Task => tasks::expire(context, due),
         DueKind::Unread => mail::report_unread(context, due),
         DueKind::Mail => mail::sweep_inbox(context, due),
@@ -215,7 +215,7 @@ fn fire(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, Stop>
         DueKind::Events => events::prune(context, due),
         DueKind::NodeDown => conversations::turns::end_turns_of_node(context, due),
         DueKind::Approval => agents::expire(context, due),
-        DueKind::HandOut => tasks::assign_ready(context, due),
+        DueKind::AssignTasks => tasks::assign_ready(context, due),
         DueKind::Decision => decisions::expire(context, due),
         DueKind::Alarm => alarms::ring(context),
     }

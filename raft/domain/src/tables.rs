@@ -13,14 +13,14 @@ use core::marker::PhantomData;
 
 use minicbor::{Decode, Encode};
 
-use crate::agents::{Approval, Holder, TemporaryGrant};
+use crate::agents::{Approval, SessionOwner, TemporaryGrant};
 use crate::bodies::{Chunk, Storage, Upload};
 use crate::bus::Agent;
 use crate::chat::{Cursor, Message, Pruning, RoomState};
 use crate::clock::Clock;
 use crate::cluster::{ClusterRow, Invite, Member, Signers, Voters};
 use crate::codec;
-use crate::command::agents::{Level, Terms, Who};
+use crate::command::agents::{Grantee, Level, Terms};
 use crate::conversations::nodes::NodeRow;
 use crate::conversations::turns::{Ended, Watch};
 use crate::conversations::{CallerRow, Totals};
@@ -37,7 +37,7 @@ use crate::reminders::Reminder;
 use crate::requests::{Floor, Record};
 use crate::rooms::gates::{Round, Voice};
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
-use crate::tasks::{History, Step, Task, TaskTotals, Workshop};
+use crate::tasks::{History, Step, Task, TaskTotals, WorkerConfig};
 
 /// The cluster clock, one row.
 pub(crate) const CLOCK: Table<(), Clock> = Table::new(0x01);
@@ -193,15 +193,15 @@ pub(crate) const UNREAD: Table<(u64, u64, String), ()> = Table::new(0x5c);
 
 /// The access levels granted for a machine's agents, by its node. A machine without such grants has
 /// no row.
-pub(crate) const PERMISSIONS: Table<u64, BTreeMap<Who, Level>> = Table::new(0x60);
+pub(crate) const PERMISSIONS: Table<u64, BTreeMap<Grantee, Level>> = Table::new(0x60);
 /// Approvals: the node of the agent's machine, the approval's id.
 pub(crate) const APPROVALS: Table<(u64, String), Approval> = Table::new(0x61);
 /// The owners of moved sessions: the agent, the session.
-pub(crate) const HOLDERS: Table<(String, String), Holder> = Table::new(0x62);
+pub(crate) const SESSION_OWNERS: Table<(String, String), SessionOwner> = Table::new(0x62);
 /// The same as [`PERMISSIONS`] for fine-grained permissions. No grantee is in both.
-pub(crate) const PERMITS: Table<u64, BTreeMap<Who, Terms>> = Table::new(0x63);
+pub(crate) const PERMITS: Table<u64, BTreeMap<Grantee, Terms>> = Table::new(0x63);
 /// Temporary grants by the granting machine; each hides the permanent grant of its grantee.
-pub(crate) const TEMPORARY_GRANTS: Table<u64, BTreeMap<Who, TemporaryGrant>> = Table::new(0x64);
+pub(crate) const TEMPORARY_GRANTS: Table<u64, BTreeMap<Grantee, TemporaryGrant>> = Table::new(0x64);
 
 /// Counters by name.
 pub(crate) const TALLY: Table<String, u64> = Table::new(0x68);
@@ -230,7 +230,7 @@ pub(crate) const STEPS: Table<(u64, u64), Step> = Table::new(0x73);
 /// The outcomes of each conversation's past tasks.
 pub(crate) const HISTORIES: Table<String, History> = Table::new(0x74);
 /// The configuration of worker machines, by node.
-pub(crate) const WORKSHOPS: Table<u64, Workshop> = Table::new(0x75);
+pub(crate) const WORKER_CONFIGS: Table<u64, WorkerConfig> = Table::new(0x75);
 /// Alarms: wall-clock time, kind, number.
 pub(crate) const ALARMS: Table<(u64, u8, u64), ()> = Table::new(0x76);
 /// The tick of the timer for the first of those, one row.

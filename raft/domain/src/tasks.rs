@@ -62,12 +62,12 @@ pub use crate::tasks::migration::{moved_to, started_for};
 pub use crate::tasks::notifications::brief;
 pub(crate) use crate::tasks::promises::fire_promise_alarm;
 pub(crate) use crate::tasks::rows::History;
-pub use crate::tasks::rows::{Did, Promise, Standing, Started, Step, Work};
+pub use crate::tasks::rows::{Promise, PromiseStatus, Started, Step, StepKind, Work};
 pub use crate::tasks::scheduler::{WORKTREES, is_in_project};
 pub(crate) use crate::tasks::scheduler::{assign_ready, note_status, schedule_assignment};
 pub use crate::tasks::stages::{Action, Stage};
 pub(crate) use crate::tasks::workers::forget_member;
-pub use crate::tasks::workers::{Workshop, workshops};
+pub use crate::tasks::workers::{WorkerConfig, worker_configs};
 
 /// A task.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -253,12 +253,12 @@ pub(crate) fn run_board(
         BoardCommand::Move { task, epoch, text, what } => {
             transitions::run(context, *task, *epoch, text, what)
         }
-        BoardCommand::Saw { task, epoch, tokens, what } => {
+        BoardCommand::Observe { task, epoch, tokens, what } => {
             leases::saw(context, *task, *epoch, *tokens, what)
         }
         BoardCommand::Offer(offer) => workers::offer(context, offer),
-        BoardCommand::Limit(tokens) => workers::limit(context, *tokens),
-        BoardCommand::Rest(rests) => workers::rest(context, *rests),
+        BoardCommand::SetTokenLimit(tokens) => workers::limit(context, *tokens),
+        BoardCommand::SetOverBudget(is_over_budget) => workers::rest(context, *is_over_budget),
     }
 }
 
@@ -310,9 +310,9 @@ pub fn steps(state: &impl Read, task: u64) -> impl Iterator<Item = Result<Step, 
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn delivery(state: &impl Read, task: u64) -> Result<Option<Step>, Fault> {
+pub fn last_submission(state: &impl Read, task: u64) -> Result<Option<Step>, Fault> {
     steps(state, task)
-        .find(|step| !step.as_ref().is_ok_and(|it| it.did != Did::HandedIn))
+        .find(|step| !step.as_ref().is_ok_and(|it| it.kind != StepKind::Submitted))
         .transpose()
 }
 
@@ -320,7 +320,7 @@ pub fn delivery(state: &impl Read, task: u64) -> Result<Option<Step>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn is_in_focus(state: &impl Read, conversation: &str) -> Result<bool, Fault> {
+pub fn has_task_in_progress(state: &impl Read, conversation: &str) -> Result<bool, Fault> {
     Ok(load(state, conversation)? > 0)
 }
 

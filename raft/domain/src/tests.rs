@@ -146,7 +146,7 @@ fn meeting_reader_count_is_limited() {
     let send = ChatCommand::Send { room: room.clone(), text, category: Category::None };
     run(&mut state, 6, "claude:a", Command::Chat(send)).unwrap();
     let take = Command::Chat(ChatCommand::Take { room, limit: 5 });
-    let (mode, approver, since) = (Mode::Active, Approver::Required, Since::Unsaid);
+    let (mode, approver, since) = (Mode::Active, Approver::Required, Since::Unspecified);
     let join =
         Command::Meeting(MeetingCommand::Join { meeting: id.clone(), mode, approver, since });
     tables::MEETING_READERS.put(&mut state, &id, &limits::MEETING_READERS_MAX).unwrap();

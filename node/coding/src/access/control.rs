@@ -11,7 +11,7 @@ use nexus_contract::agents::{AgentKind, Run};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::{Access, AccessRequestView, Terms};
 use nexus_contract::{ApiError, Hint, Reason};
-use nexus_domain::command::agents::Who;
+use nexus_domain::command::agents::Grantee;
 use nexus_domain::{agents, cluster};
 use nexus_node_core::Context;
 use nexus_raft::{Cluster, ReadError};
@@ -79,7 +79,8 @@ impl AccessControl {
         }
         let mut granted = self.active_grants().map_err(read_error)?;
         granted.retain(|who, _| {
-            who.includes(requester.node, person) && (includes_everybody || *who != Who::Everybody)
+            who.includes(requester.node, person)
+                && (includes_everybody || *who != Grantee::Everybody)
         });
         let mut all: Vec<Terms> = granted.into_values().map(|(terms, _)| terms).collect();
         if !self.configured.is_empty() {
@@ -87,7 +88,7 @@ impl AccessControl {
             let is_bound_here = |who: &str| {
                 let id = who.strip_suffix(&machine).and_then(|id| id.strip_suffix('@'));
                 id.is_some_and(|id| {
-                    Who::PersonAt(id.into(), requester.node).includes(requester.node, person)
+                    Grantee::PersonAt(id.into(), requester.node).includes(requester.node, person)
                 })
             };
             let applies = |who: &str| match self.parse_bound_person(who) {
@@ -107,12 +108,14 @@ impl AccessControl {
 
     /// Returns this machine's grants in the log that are in force, each with its expiry if it has
     /// one. The local clock decides, so a grant also expires without a quorum.
-    pub(crate) fn active_grants(&self) -> Result<BTreeMap<Who, (Terms, Option<u64>)>, ReadError> {
+    pub(crate) fn active_grants(
+        &self,
+    ) -> Result<BTreeMap<Grantee, (Terms, Option<u64>)>, ReadError> {
         let (own, now) = (self.cluster.node(), self.clock.wall_millis());
         // Read first: an entry is removed from the file only after the log has replaced it.
         let local = self.expiries.snapshot();
         let logged = self.cluster.read_local(|view| agents::grants(view, own, now))?;
-        let current = |(who, grant): (Who, agents::Grant)| {
+        let current = |(who, grant): (Grantee, agents::Grant)| {
             let current = match grant.deadline {
                 Some(_) => (terms_from_log(&grant.terms), grant.deadline),
                 None => local.apply(&who, terms_from_log(&grant.terms), now),
@@ -128,12 +131,12 @@ impl AccessControl {
     }
 
     /// Parses `person:NAME@MACHINE`; `None` unless MACHINE is a member. Names can contain `@`.
-    pub(crate) fn parse_bound_person(&self, word: &str) -> Option<Who> {
+    pub(crate) fn parse_bound_person(&self, word: &str) -> Option<Grantee> {
         let members = self.cluster.local_status().members;
         let bound = |(at, _): (usize, &str)| {
             let (person, machine) = (word.get(..at)?, word.get(at + 1..)?);
             let member = members.iter().find(|it| it.name.eq_ignore_ascii_case(machine))?;
-            Some(Who::PersonAt(person.to_owned(), member.id))
+            Some(Grantee::PersonAt(person.to_owned(), member.id))
         };
         word.match_indices('@').filter(|_| word.starts_with(PERSON)).find_map(bound)
     }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use nexus_contract::ApiError;
 use nexus_contract::rights::{Access, Terms};
-use nexus_domain::command::agents::Who;
+use nexus_domain::command::agents::Grantee;
 use nexus_rt::state_file::StateFile;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
@@ -49,7 +49,7 @@ impl LocalExpiries {
     }
 
     /// Stores or removes an expiry; nothing changes if the file cannot be written.
-    pub(crate) fn set(&self, who: &Who, expiry: Option<Expiry>) -> Result<(), ApiError> {
+    pub(crate) fn set(&self, who: &Grantee, expiry: Option<Expiry>) -> Result<(), ApiError> {
         if expiry.is_none() && self.get(who).is_none() {
             return Ok(());
         }
@@ -62,7 +62,7 @@ impl LocalExpiries {
         Ok(())
     }
 
-    pub(crate) fn get(&self, who: &Who) -> Option<Expiry> {
+    pub(crate) fn get(&self, who: &Grantee) -> Option<Expiry> {
         self.entries.read().get(&grantee_key(who)).cloned()
     }
 }
@@ -72,7 +72,7 @@ pub(crate) struct ExpirySnapshot(Option<BTreeMap<String, Expiry>>);
 
 impl ExpirySnapshot {
     /// Returns the current terms and the expiry of a grant that is permanent in the log.
-    pub(crate) fn apply(&self, who: &Who, logged: Terms, now: u64) -> (Terms, Option<u64>) {
+    pub(crate) fn apply(&self, who: &Grantee, logged: Terms, now: u64) -> (Terms, Option<u64>) {
         match self.0.as_ref().map(|entries| entries.get(&grantee_key(who))) {
             None => (Terms::default(), None),
             Some(None) => (logged, None),
@@ -113,12 +113,12 @@ pub(crate) enum PreviousTerms {
 }
 
 /// Returns a grantee's key in the file.
-pub(crate) fn grantee_key(who: &Who) -> String {
+pub(crate) fn grantee_key(who: &Grantee) -> String {
     match who {
-        Who::Everybody => EVERYBODY.to_owned(),
-        Who::Member(node) => node.to_string(),
-        Who::Person(person) => person.clone(),
-        Who::PersonAt(person, node) => format!("{person}/{node}"),
+        Grantee::Everybody => EVERYBODY.to_owned(),
+        Grantee::Member(node) => node.to_string(),
+        Grantee::Person(person) => person.clone(),
+        Grantee::PersonAt(person, node) => format!("{person}/{node}"),
     }
 }
 
@@ -157,7 +157,8 @@ mod tests {
             let previous = Some(PreviousTerms::Terms(previous.clone()));
             Some(Expiry { until, previous, by: "person:anna".to_owned() })
         };
-        let grantees = [Who::Member(1), Who::Person("person:ben".into()), Who::Everybody];
+        let grantees =
+            [Grantee::Member(1), Grantee::Person("person:ben".into()), Grantee::Everybody];
         let expiries = LocalExpiries::open(folder.path());
         for (who, until) in grantees.iter().zip([50, 55, 70]) {
             expiries.set(who, expiry(until)).unwrap();
@@ -200,7 +201,8 @@ mod tests {
             "9":{"until":5,"before":null,"by":"person:anna"}}"#;
         std::fs::write(folder.path().join("lent.json"), written).unwrap();
         let expiries = LocalExpiries::open(folder.path());
-        let after = |node| expiries.snapshot().apply(&Who::Member(node), Access::Steer.into(), 5).0;
+        let after =
+            |node| expiries.snapshot().apply(&Grantee::Member(node), Access::Steer.into(), 5).0;
         assert_eq!([after(7), after(9)], [Access::Read.into(), Terms::default()]);
     }
 }

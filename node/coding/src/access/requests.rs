@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nexus_contract::rights::Access;
 use nexus_domain::NodeId;
-use nexus_domain::command::agents::Who;
+use nexus_domain::command::agents::Grantee;
 use tokio::time::Instant;
 
 /// The time for which a request stays pending after its last repeat.
@@ -70,11 +70,13 @@ impl AccessRequests {
     }
 
     /// Removes the requests of a grantee whose permissions have changed.
-    pub(crate) fn remove_for(&self, who: &Who) {
+    pub(crate) fn remove_for(&self, who: &Grantee) {
         let concerns = |request: &AccessRequest| match who {
-            Who::Everybody => true,
-            Who::Member(node) => request.node == *node,
-            Who::Person(_) | Who::PersonAt(..) => who.includes(request.node, Some(&request.by)),
+            Grantee::Everybody => true,
+            Grantee::Member(node) => request.node == *node,
+            Grantee::Person(_) | Grantee::PersonAt(..) => {
+                who.includes(request.node, Some(&request.by))
+            }
         };
         nexus_rt::lock(&self.0).retain(|request, _| !concerns(request));
     }

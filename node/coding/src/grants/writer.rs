@@ -7,7 +7,7 @@ use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::{Access, Terms};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::agents as logged;
-use nexus_domain::command::agents::{AgentCommand, Level, Who};
+use nexus_domain::command::agents::{AgentCommand, Grantee, Level};
 use nexus_domain::{Command, VERSION_TEMPORARY_GRANTS, agents, limits, system};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context, errors};
@@ -40,7 +40,7 @@ impl GrantWriter {
     pub(crate) async fn set_permissions(
         &self,
         by: &str,
-        who: &Who,
+        who: &Grantee,
         terms: &Terms,
         seconds: Option<u32>,
         request_id: Option<&str>,
@@ -65,7 +65,7 @@ impl GrantWriter {
             };
             return self.write_grant(by, who, grant, request_id).await;
         }
-        let allowed = self.context.cluster.read_local(|view| agents::permits(view, own));
+        let allowed = self.context.cluster.read_local(|view| agents::permanent_grants(view, own));
         let permanent = allowed.map_err(errors::read_failed)?.get(who).map(terms_from_log);
         let earlier = expiries.get(who);
         let (during, afterwards) =
@@ -104,7 +104,7 @@ impl GrantWriter {
         if is_lost || !due.is_empty() {
             self.peers.catch_up().await?;
             let read = self.context.cluster.read_local(|view| {
-                Ok((agents::permits(view, own)?, agents::temporary_grants(view, own)?))
+                Ok((agents::permanent_grants(view, own)?, agents::temporary_grants(view, own)?))
             });
             let (permanent, temporary) = read.map_err(errors::read_failed)?;
             for (who, terms) in permanent.into_iter().filter(|it| !temporary.contains_key(&it.0)) {
@@ -136,7 +136,7 @@ impl GrantWriter {
     }
 
     /// Returns the command that makes a local expiry unnecessary.
-    fn replacement_command(&self, who: &Who, terms: &Terms, expiry: &Expiry) -> AgentCommand {
+    fn replacement_command(&self, who: &Grantee, terms: &Terms, expiry: &Expiry) -> AgentCommand {
         let millis = expiry.until.saturating_sub(self.context.clock.wall_millis());
         if millis == 0 || terms.rights.is_empty() {
             return grant_command(who.clone(), &expiry.previous_terms());
@@ -154,7 +154,7 @@ impl GrantWriter {
     async fn write_grant(
         &self,
         by: &str,
-        who: &Who,
+        who: &Grantee,
         command: AgentCommand,
         request_id: Option<&str>,
     ) -> Result<(), ApiError> {
@@ -168,7 +168,7 @@ impl GrantWriter {
 }
 
 /// Returns the log command for terms, preferring one that older clusters support.
-fn grant_command(who: Who, terms: &Terms) -> AgentCommand {
+fn grant_command(who: Grantee, terms: &Terms) -> AgentCommand {
     if terms.rights.is_empty() {
         return AgentCommand::Deny { who };
     }

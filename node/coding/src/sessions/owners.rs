@@ -80,8 +80,10 @@ impl SessionOwners {
 
     /// Returns a session's owner in the log. Only sessions that have moved have one.
     pub(crate) fn owner(&self, agent: AgentKind, session: &str) -> Option<NodeId> {
-        let read =
-            self.context.cluster.read_local(|view| agents::holder(view, agent.id(), session));
+        let read = self
+            .context
+            .cluster
+            .read_local(|view| agents::session_owner(view, agent.id(), session));
         read.ok().flatten().map(|holder| holder.node)
     }
 
@@ -89,7 +91,7 @@ impl SessionOwners {
     pub(crate) fn remote_owner_name(&self, agent: AgentKind, session: &str) -> Option<String> {
         let own = self.context.cluster.node();
         let read = self.context.cluster.read_local(|view| {
-            let holder = agents::holder(view, agent.id(), session)?;
+            let holder = agents::session_owner(view, agent.id(), session)?;
             let other = holder.filter(|holder| holder.node != own);
             other.map(|holder| Ok(Machines::load(view)?.name(holder.node))).transpose()
         });
@@ -106,7 +108,7 @@ impl SessionOwners {
         let result = self.context.cluster.read_local(|view| {
             let mut machines = None;
             for session in sessions {
-                let holder = agents::holder(view, session.agent.id(), &session.id)?;
+                let holder = agents::session_owner(view, session.agent.id(), &session.id)?;
                 session.moved_to = match holder.filter(|holder| holder.node != machine) {
                     None => None,
                     Some(holder) => {

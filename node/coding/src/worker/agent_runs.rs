@@ -10,7 +10,7 @@ use nexus_agents::worktrees::{Left, Worktree};
 use nexus_contract::agents::{PermissionMode, Run, RunStatus};
 use nexus_contract::coding::{AgentsView, RunUpdate, SendRequest, Stopped};
 use nexus_contract::{ApiError, ErrorCode, Reason};
-use nexus_domain::command::board::{Evidence, Offer, Sighting};
+use nexus_domain::command::board::{Evidence, Observation, Offer};
 use nexus_domain::limits::team;
 use nexus_domain::tasks::{self, Started};
 use nexus_node_core::Context;
@@ -68,7 +68,7 @@ impl TaskRunner {
         let (mut end, tokens) = match self.attempt(assignment, started, root).await {
             Ok(Some(ended)) => ended,
             Ok(None) => return,
-            Err(why) => (Sighting::Failed { why, was_stopped: false }, None),
+            Err(why) => (Observation::Failed { why, was_stopped: false }, None),
         };
         self.settings.check_daily_limit().await;
         while self.assignments.is_current(assignment) {
@@ -76,7 +76,7 @@ impl TaskRunner {
                 Ok(()) | Err(ProposeError::Rejected(nexus_domain::Rejection::Conflict { .. })) => {}
                 Err(error @ (ProposeError::Rejected(_) | ProposeError::TooLarge { .. })) => {
                     let why = format!("its result cannot be handed in: {error}");
-                    end = Sighting::Failed { why, was_stopped: true };
+                    end = Observation::Failed { why, was_stopped: true };
                 }
                 Err(error) => tracing::debug!(%error, "the end of a task waits"),
             }
@@ -91,7 +91,7 @@ impl TaskRunner {
         assignment: &Assignment,
         started: &Started,
         root: &Path,
-    ) -> Result<Option<(Sighting, Option<u64>)>, String> {
+    ) -> Result<Option<(Observation, Option<u64>)>, String> {
         let settings = self.settings.own();
         let offer =
             settings.offer_for(&started.project).ok_or("its machine starts agents no more")?;
@@ -120,9 +120,9 @@ impl TaskRunner {
                     .await?;
             submission(&run, left, &tree, self.assignments.has_moved(assignment))
         } else if run.status == RunStatus::Stopped {
-            Sighting::Failed { why: "its agent was stopped".into(), was_stopped: true }
+            Observation::Failed { why: "its agent was stopped".into(), was_stopped: true }
         } else {
-            Sighting::Failed {
+            Observation::Failed {
                 why: format!("its agent has failed: {}", run.error),
                 was_stopped: false,
             }
@@ -164,7 +164,11 @@ impl TaskRunner {
             text,
             session_id: owner.map(|(_, session)| session.to_owned()),
             workspace: Some(tree.folder.display().to_string()),
-            freedom: if offer.is_free { PermissionMode::Full } else { PermissionMode::Edit },
+            freedom: if offer.skips_approvals {
+                PermissionMode::Full
+            } else {
+                PermissionMode::Edit
+            },
             ..SendRequest::default()
         })
     }
@@ -186,7 +190,7 @@ impl TaskRunner {
             if is_new {
                 owner = self
                     .assignments
-                    .report(assignment, None, Sighting::Began(id.clone()))
+                    .report(assignment, None, Observation::Began(id.clone()))
                     .await
                     .ok()
                     .map(|()| id);
@@ -195,7 +199,8 @@ impl TaskRunner {
             } else if run.seq != reported.0 && reported.1.elapsed() >= assignment.report_interval()
             {
                 let tokens = self.assignments.tokens_used(assignment, &id).await;
-                let written = self.assignments.report(assignment, tokens, Sighting::Progress).await;
+                let written =
+                    self.assignments.report(assignment, tokens, Observation::Progress).await;
                 reported = (written.map_or(reported.0, |()| run.seq), Instant::now());
             }
             sleep(POLL_INTERVAL).await;
@@ -249,7 +254,7 @@ fn agent_id(run: &Run) -> String {
 }
 
 /// Builds the submission, truncated to fit into a log entry.
-fn submission(run: &Run, left: Left, tree: &Worktree, has_moved: bool) -> Sighting {
+fn submission(run: &Run, left: Left, tree: &Worktree, has_moved: bool) -> Observation {
     let folder = tree.folder.display();
     let branch =
         if has_moved { format!("{} in {folder}", tree.branch) } else { tree.branch.clone() };
@@ -274,5 +279,5 @@ fn submission(run: &Run, left: Left, tree: &Worktree, has_moved: bool) -> Sighti
         diff: left.diff.unwrap_or_default(),
         output: run.output.chars().skip(before).collect(),
     };
-    Sighting::Ended { text, evidence }
+    Observation::Ended { text, evidence }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_domain::command::BoardCommand;
-use nexus_domain::command::board::Sighting;
+use nexus_domain::command::board::Observation;
 use nexus_domain::conversations::caller_row;
 use nexus_domain::tasks::{self, Stage, Task, Work};
 use nexus_domain::{Actor, Command, Event, Fault, Read, people};
@@ -100,10 +100,10 @@ impl Assignments {
         &self,
         assignment: &Assignment,
         tokens: Option<u64>,
-        what: Sighting,
+        what: Observation,
     ) -> Result<(), ProposeError> {
         let (task, epoch) = (assignment.task.id, assignment.work.epoch);
-        propose(&self.context.cluster, BoardCommand::Saw { task, epoch, tokens, what }).await
+        propose(&self.context.cluster, BoardCommand::Observe { task, epoch, tokens, what }).await
     }
 
     /// Returns the tokens that an agent has used since an assignment began.

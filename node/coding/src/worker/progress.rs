@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use nexus_domain::command::board::Sighting;
+use nexus_domain::command::board::Observation;
 use nexus_node_core::hook::{Kind, ParsedHook};
 use nexus_node_core::presence::Presence;
 
@@ -48,7 +48,7 @@ impl Progress {
             if is_unreported {
                 let tokens = self.assignments.tokens_used(assignment, &owner).await;
                 let reported =
-                    self.assignments.report(assignment, tokens, Sighting::Progress).await;
+                    self.assignments.report(assignment, tokens, Observation::Progress).await;
                 is_unreported = reported
                     .is_err_and(|error| !matches!(error, nexus_raft::ProposeError::Rejected(_)));
             }

@@ -46,20 +46,20 @@ impl WorkerSettings {
     pub async fn list(&self) -> Result<WorkerList, ApiError> {
         let (all, machines) = self
             .context
-            .read(|view| Ok((tasks::workshops(view)?, Machines::load(view)?)))
+            .read(|view| Ok((tasks::worker_configs(view)?, Machines::load(view)?)))
             .await?
             .value;
         let offer = |it: command::Offer| Offer {
             folder: it.folder,
             agent: it.agent,
-            most: it.most,
-            free: it.is_free,
+            most: it.max_agents,
+            free: it.skips_approvals,
         };
         let shown = all.into_iter().map(|(node, row)| WorkerView {
             machine: machines.name(node),
             offers: row.offers.into_iter().map(offer).collect(),
             tokens_a_day: row.tokens_a_day,
-            is_over_budget: row.rests,
+            is_over_budget: row.is_over_budget,
         });
         Ok(WorkerList { machines: shown.collect() })
     }
@@ -82,7 +82,7 @@ impl WorkerSettings {
             self.context.propose(&call, Command::Board(BoardCommand::Offer(offer))).await?;
         }
         if let Some(tokens) = request.tokens_a_day {
-            let limit = BoardCommand::Limit(Some(tokens).filter(|tokens| *tokens > 0));
+            let limit = BoardCommand::SetTokenLimit(Some(tokens).filter(|tokens| *tokens > 0));
             self.context.propose(&call, Command::Board(limit)).await?;
             self.check_daily_limit().await;
         }
@@ -94,19 +94,19 @@ impl WorkerSettings {
     /// # Errors
     /// If the log refuses the command, or no quorum answers.
     pub async fn withdraw_offers(&self, agent: &str) -> Result<(), ApiError> {
-        let tasks::Workshop { by, offers, .. } = self.own();
+        let tasks::WorkerConfig { by, offers, .. } = self.own();
         let call = Call::new("nexus agents", CallerState::Known(person_caller(&by)));
         for offer in offers.into_iter().filter(|offer| offer.agent.eq_ignore_ascii_case(agent)) {
-            let end = BoardCommand::Offer(command::Offer { most: 0, ..offer });
+            let end = BoardCommand::Offer(command::Offer { max_agents: 0, ..offer });
             self.context.propose(&call, Command::Board(end)).await?;
         }
         Ok(())
     }
 
     /// Returns this machine's worker settings.
-    pub(crate) fn own(&self) -> tasks::Workshop {
+    pub(crate) fn own(&self) -> tasks::WorkerConfig {
         let mut all =
-            self.context.cluster.read_local(|view| tasks::workshops(view)).unwrap_or_default();
+            self.context.cluster.read_local(|view| tasks::worker_configs(view)).unwrap_or_default();
         all.remove(&self.context.cluster.node()).unwrap_or_default()
     }
 
@@ -125,13 +125,14 @@ impl WorkerSettings {
 
     /// Records in the log whether the daily limit is reached, if that has changed.
     pub(crate) async fn check_daily_limit(&self) {
-        let tasks::Workshop { tokens_a_day: Some(most), rests, .. } = self.own() else {
+        let tasks::WorkerConfig { tokens_a_day: Some(most), is_over_budget, .. } = self.own()
+        else {
             return;
         };
         let is_used_up = self.usage.tokens_today().await >= most;
-        if is_used_up != rests {
+        if is_used_up != is_over_budget {
             // The next check retries a failed write.
-            propose(&self.context.cluster, BoardCommand::Rest(is_used_up)).await.ok();
+            propose(&self.context.cluster, BoardCommand::SetOverBudget(is_used_up)).await.ok();
         }
     }
 
@@ -167,8 +168,8 @@ impl WorkerSettings {
             project,
             folder: root.display().to_string(),
             agent,
-            most,
-            is_free: free,
+            max_agents: most,
+            skips_approvals: free,
         })
     }
 }

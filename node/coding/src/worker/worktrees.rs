@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use nexus_agents::GitError;
 use nexus_agents::worktrees::{Groundwork, Worktree};
-use nexus_domain::command::board::{Offer, Sighting};
+use nexus_domain::command::board::{Observation, Offer};
 use nexus_domain::tasks::{self, Task, Work};
 use nexus_domain::{Event, Fault, NodeId, Read};
 use nexus_node_core::Context;
@@ -59,7 +59,7 @@ impl Worktrees {
         let (missing, base) = run_git(&self.context.jobs, make).await?;
         if let Some(base) = base.filter(|base| assignment.work.base.as_ref() != Some(base)) {
             let report =
-                || self.assignments.report(assignment, None, Sighting::Prepared(base.clone()));
+                || self.assignments.report(assignment, None, Observation::Prepared(base.clone()));
             while report().await.is_err() && self.assignments.is_current(assignment) {
                 tokio::time::sleep(RETRY_DELAY).await;
             }
@@ -158,7 +158,8 @@ fn dependency_results(
         let Some(task) = tasks::task(state, id)?.filter(|_| seen.insert(id)) else { continue };
         let Some(earlier) = &task.work else { continue };
         next.splice(..0, earlier.needs.iter().copied());
-        let shown = tasks::delivery(state, id)?.and_then(|step| step.evidence).unwrap_or_default();
+        let shown =
+            tasks::last_submission(state, id)?.and_then(|step| step.evidence).unwrap_or_default();
         let has_changes = !shown.diff.is_empty() || !shown.files.is_empty();
         if has_changes && earlier.project == work.project {
             let is_here = earlier.started.as_ref().is_some_and(|it| it.node == here)

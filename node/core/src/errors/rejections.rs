@@ -1,7 +1,7 @@
 //! Converts the state machine's refusals into structured errors.
 
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing, Reason, Violation};
-use nexus_domain::rejection::Thing;
+use nexus_domain::rejection::EntityKind;
 use nexus_domain::rejection::parts::{MeetingConflict, Parts};
 use nexus_domain::{Rejection, limits};
 
@@ -15,7 +15,7 @@ pub(super) fn to_error(tool: &str, rejection: &Rejection) -> ApiError {
         Rejection::Invalid { field, rule } => {
             ApiError::invalid_arguments(tool, Violation::new(field, rule))
         }
-        Rejection::NotFound { thing: Some(Thing::Invite), .. } => {
+        Rejection::NotFound { thing: Some(EntityKind::Invite), .. } => {
             error(ErrorCode::NotFound).with_hint(Listing::Invites)
         }
         Rejection::NotFound { .. } => ApiError::new(ErrorCode::NotFound, rejection),

@@ -333,7 +333,7 @@ async fn a_later_event_of_the_same_run_shows_that_mail_arrived() {
         Command::Conversation(ConversationCommand::Register { client, cwd, incarnation })
     };
     let take = Command::Mail(MailCommand::Take { limit: 1 });
-    let handed = || desk.cluster.read_local(|view| mail::handed(view, "claude:b")).unwrap();
+    let handed = || desk.cluster.read_local(|view| mail::unconfirmed(view, "claude:b")).unwrap();
     for _ in 0..2 {
         desk.propose("claude:a", Command::Mail(send())).await;
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use nexus_domain::command::meetings::Told;
+use nexus_domain::command::meetings::DeliveredNews;
 use nexus_domain::limits;
 
 /// The maximum number of conversations with pending meeting marks. If marks are dropped, the
@@ -17,7 +17,7 @@ pub struct Marks {
     /// The number of the newest notice that was shown.
     pub notices: u64,
     /// The marks for each meeting.
-    pub meetings: Vec<Told>,
+    pub meetings: Vec<DeliveredNews>,
 }
 
 impl Marks {
@@ -42,11 +42,11 @@ impl Marks {
 
 /// The meeting marks that wait to be written, by conversation.
 #[derive(Debug, Default)]
-pub(super) struct ToldQueue(BTreeMap<String, Vec<Told>>);
+pub(super) struct ToldQueue(BTreeMap<String, Vec<DeliveredNews>>);
 
 impl ToldQueue {
     /// Adds a conversation's meeting marks.
-    pub(super) fn add(&mut self, id: &str, told: Vec<Told>) {
+    pub(super) fn add(&mut self, id: &str, told: Vec<DeliveredNews>) {
         if told.is_empty() || (self.0.len() >= PENDING_MAX && !self.0.contains_key(id)) {
             return;
         }
@@ -57,7 +57,7 @@ impl ToldQueue {
     }
 
     /// Takes as much as fits into one entry.
-    pub(super) fn take(&mut self) -> Vec<Told> {
+    pub(super) fn take(&mut self) -> Vec<DeliveredNews> {
         let mut taken = Vec::new();
         while let Some(first) = self.0.first_entry() {
             if taken.len().saturating_add(first.get().len()) > limits::TOLD_MAX && !taken.is_empty()
@@ -71,7 +71,7 @@ impl ToldQueue {
     }
 
     /// Requeues marks that could not be written.
-    pub(super) fn put_back(&mut self, told: Vec<Told>) {
+    pub(super) fn put_back(&mut self, told: Vec<DeliveredNews>) {
         for told in told {
             self.add(&told.conversation.clone(), vec![told]);
         }
@@ -82,8 +82,8 @@ impl ToldQueue {
 mod tests {
     use super::*;
 
-    fn told(conversation: &str, meeting: &str, messages: u64) -> Told {
-        Told {
+    fn told(conversation: &str, meeting: &str, messages: u64) -> DeliveredNews {
+        DeliveredNews {
             meeting: meeting.into(),
             conversation: conversation.into(),
             messages,

@@ -144,7 +144,7 @@ impl Presence {
         if told.is_empty() {
             return Ok(false);
         }
-        let command = Command::Meeting(MeetingCommand::Told { told: told.clone() });
+        let command = Command::Meeting(MeetingCommand::MarkDelivered { told: told.clone() });
         match self.cluster.propose(Request { actor: Actor::Node, id: None, command }).await {
             Ok(_) => Ok(true),
             // A retry would be rejected too, and a repeated announcement does little harm.
@@ -230,7 +230,7 @@ impl Presence {
             };
             let mut pending = pending.clone();
             pending.runs_anew &= is_uncalled && system::state_version(view)? >= VERSION_REVISIONS;
-            let has_unconfirmed_mail = mail::handed(view, id)?.is_some();
+            let has_unconfirmed_mail = mail::unconfirmed(view, id)?.is_some();
             let reports = pending.to_reports(&row, is_stale, has_unconfirmed_mail);
             Ok(if reports.is_empty() { Step::Nothing } else { Step::Report(reports) })
         };

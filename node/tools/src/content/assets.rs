@@ -13,7 +13,7 @@ use nexus_contract::{ApiError, ErrorCode, Listing, ReadMarks, Violation, ids};
 use nexus_domain::command::ProjectCommand;
 use nexus_domain::command::projects::UploadTarget;
 use nexus_domain::command::revisions::{Expected, Revision};
-use nexus_domain::rejection::Thing;
+use nexus_domain::rejection::EntityKind;
 use nexus_domain::{Fault, Reply, bodies, limits, projects};
 use nexus_node_core::caller::{Caller, CallerState};
 use nexus_node_core::{Call, Context, ToolResult, errors, names, write_marks};
@@ -254,7 +254,7 @@ pub async fn delete_asset(
     let delete = ProjectCommand::DeleteAsset { project, name };
     let command = revisions::command(request.expected.as_ref(), Revision::Project(delete));
     let committed = context.propose(&request.call(), command).await.map_err(|error| {
-        if error.missing() == Some(Thing::Project) {
+        if error.missing() == Some(EntityKind::Project) {
             return path.project_not_found(&ReadMarks::default());
         }
         let what = format!("asset {} of project {}", path.name, path.project);

@@ -89,7 +89,7 @@ impl Registry {
         let id = names::conversation(text(given, "agentId"))?;
         if self.look_up(&id).await?.0.is_some() {
             let _turn = self.turn(&id).await?;
-            self.write(&id, Command::Bus(BusCommand::Depart { is_evicted: false })).await?;
+            self.write(&id, Command::Bus(BusCommand::Unregister { is_evicted: false })).await?;
         }
         Ok(json!({"ok": true}))
     }
@@ -262,7 +262,7 @@ impl Registry {
 
     async fn arrive(&self, id: &str, url: String, card: Option<String>) -> Result<(), ApiError> {
         let name = nexus_domain::names::clean(&self.name_of(id));
-        self.write(id, Command::Bus(BusCommand::Arrive { name, url, card })).await.map(drop)
+        self.write(id, Command::Bus(BusCommand::Register { name, url, card })).await.map(drop)
     }
 
     /// Adds an agent to a channel. An unknown agent is registered first, so that it can be evicted.

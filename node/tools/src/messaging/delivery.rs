@@ -282,7 +282,7 @@ impl Delivery {
         let (agent, session) = session.split_once(':').unwrap_or_default();
         let news = self.cluster.read_local(|view| {
             // The copy that a moved session left behind must not consume its news.
-            let holder = agents::holder(view, agent, session)?;
+            let holder = agents::session_owner(view, agent, session)?;
             let is_here = holder.is_none_or(|holder| holder.node == self.cluster.node());
             is_here.then(|| News::load(view, id, &told)).transpose()
         });

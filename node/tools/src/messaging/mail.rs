@@ -15,7 +15,7 @@ use nexus_contract::mail::{
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing, ReadMarks};
 use nexus_domain::command::mail::MailCommand;
 use nexus_domain::conversations::{self, CallerRow, caller_row};
-use nexus_domain::rejection::Thing;
+use nexus_domain::rejection::EntityKind;
 use nexus_domain::{Command, Fault, Reply, command, mail};
 use nexus_node_core::caller::Caller;
 use nexus_node_core::machines::Machines;
@@ -69,7 +69,7 @@ pub(crate) async fn reply(context: &Context, call: &Call<'_>, input: ReplyInput)
     let post = Post { to, text, category: None, expects_reply, wake, notify_when_idle: false };
     let posted = posting::post(context, call, post).await.map_err(|error| {
         // The log uses this code for two things: the message, and its sender.
-        if error.missing() == Some(Thing::Sender) {
+        if error.missing() == Some(EntityKind::Sender) {
             let text = format!("the sender of {message_id} is gone for good");
             ApiError::new(ErrorCode::NotFound, text)
                 .with_field("messageId")
@@ -119,7 +119,7 @@ async fn take(
         }
         // Unconfirmed messages may have to be delivered again.
         let must_take =
-            mail::is_open(view, &caller.id)? || context.is_repeated(view, call, caller)?;
+            mail::has_unconfirmed(view, &caller.id)? || context.is_repeated(view, call, caller)?;
         if !must_take && mail::unread(view, &caller.id)? == 0 {
             return Ok(None);
         }
@@ -146,7 +146,7 @@ async fn take(
     if !is_here {
         return Err(messages_not_visible(call.request_id));
     }
-    let offer = mail::Offer { again, fresh };
+    let offer = mail::NextMessages { again, fresh };
     let output = context.cluster.read_local(|view| load_messages(view, &caller.id, offer));
     let output = output.map_err(errors::read_failed)?;
     let is_cut = call.bytes_max.is_some() && output.remaining > 0;
@@ -227,7 +227,11 @@ async fn peek(
 }
 
 /// Loads the messages of an offer, and counts those that are still unread after them.
-fn load_messages(view: &View<'_>, reader: &str, offer: mail::Offer) -> Result<ReadOutput, Fault> {
+fn load_messages(
+    view: &View<'_>,
+    reader: &str,
+    offer: mail::NextMessages,
+) -> Result<ReadOutput, Fault> {
     let now = caller_row(view, reader)?.map_or(0, |row| row.incarnation);
     let mut messages = Vec::new();
     for (range, again) in [(offer.again, true), (offer.fresh, false)] {

@@ -14,7 +14,7 @@ use nexus_contract::tool::Tool as _;
 use nexus_contract::{ApiError, Listing, ReadMarks};
 use nexus_domain::command::{Client, meetings as command};
 use nexus_domain::meetings::{self, Phase};
-use nexus_domain::rejection::Thing;
+use nexus_domain::rejection::EntityKind;
 use nexus_domain::{Command, Fault, MeetingCommand, Reply};
 use nexus_node_core::caller::CallerState;
 use nexus_node_core::errors::WriteError;
@@ -219,7 +219,7 @@ pub(crate) async fn join_meeting(
             Approver::Optional => command::Approver::Optional,
         },
         since: match since {
-            None => command::Since::Unsaid,
+            None => command::Since::Unspecified,
             Some(Since::Place(Place::Latest)) => command::Since::Latest,
             Some(Since::Place(Place::Beginning)) => command::Since::After(0),
             Some(Since::After(number)) => command::Since::After(number),
@@ -269,7 +269,7 @@ fn delivery(member: &str, mode: Mode) -> Delivery {
 /// Adds the field and the hint to an error about a meeting. With an empty id, the meeting is the
 /// default one, and the error itself names it.
 pub(crate) fn explain_error(error: WriteError, meeting: &str) -> ApiError {
-    let error = error.with_field_if_about(Thing::Meeting, "meetingId");
+    let error = error.with_field_if_about(EntityKind::Meeting, "meetingId");
     errors::explain_not_found(error, "meetingId", &format!("meeting {meeting}"), LISTING)
 }
 
@@ -308,7 +308,7 @@ mod tests {
             assert_eq!(refusal(Rejection::Conflict { what: text.to_owned() }), expected);
         }
         assert_eq!(
-            refusal(Rejection::NotFound { thing: Some(Thing::Meeting), id: "m-1".to_owned() }),
+            refusal(Rejection::NotFound { thing: Some(EntityKind::Meeting), id: "m-1".to_owned() }),
             "meetingId: meeting m-1 does not exist; list_meetings shows the existing meetings"
         );
     }

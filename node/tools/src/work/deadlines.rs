@@ -2,12 +2,16 @@
 
 use jiff::tz::TimeZone;
 use nexus_contract::{ApiError, Violation};
-use nexus_domain::command::board::When;
+use nexus_domain::command::board::TimeSpec;
 use nexus_node_core::{Call, Context};
 use nexus_node_format::when::{millis, moment};
 
 /// Reads the field `at`. A time without a zone is this machine's.
-pub(crate) fn parse_at(context: &Context, call: &Call<'_>, given: &str) -> Result<When, ApiError> {
+pub(crate) fn parse_at(
+    context: &Context,
+    call: &Call<'_>,
+    given: &str,
+) -> Result<TimeSpec, ApiError> {
     let now = context.clock.wall_millis();
     let fault = match moment(given, now, TimeZone::system()) {
         None => "is no time",

@@ -7,7 +7,7 @@ use nexus_domain::command::decisions::Motion;
 use nexus_domain::command::{DecisionCommand, Room};
 use nexus_domain::decisions::{self, Phase};
 use nexus_domain::people::name_of;
-use nexus_domain::rejection::Thing;
+use nexus_domain::rejection::EntityKind;
 use nexus_domain::{Command, Fault, Read, Reply, rooms};
 use nexus_node_core::caller::participant;
 use nexus_node_core::names::composed;
@@ -32,7 +32,7 @@ pub(crate) async fn decide(context: &Context, call: &Call<'_>, input: DecideInpu
                 return Ok(Ok(DecideOutput { message, decisions: list(view, room.as_ref())? }));
             };
             let Some(found) = decisions::decision(view, id)? else {
-                return Ok(Err(errors::missing(Thing::Decision, id)));
+                return Ok(Err(errors::missing(EntityKind::Decision, id)));
             };
             let shown = to_decision(view, &found)?;
             Ok(Ok(DecideOutput { message: describe(&shown), decisions: vec![shown] }))

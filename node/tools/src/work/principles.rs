@@ -2,7 +2,7 @@
 
 use nexus_contract::principles::{Action, Lesson, PrinciplesInput, PrinciplesOutput, Rank};
 use nexus_domain::command::PrincipleCommand;
-use nexus_domain::rejection::Thing;
+use nexus_domain::rejection::EntityKind;
 use nexus_domain::{Command, Fault, Read, Reply, principles};
 use nexus_node_core::{Call, Context, ToolResult, errors, names};
 
@@ -26,7 +26,7 @@ pub(crate) async fn principles(
             } else {
                 let all = context.read(|view| list(view)).await?.value;
                 let known = all.into_iter().find(|lesson| lesson.id == id);
-                known.ok_or_else(|| errors::missing(Thing::Lesson, id))?.text
+                known.ok_or_else(|| errors::missing(EntityKind::Lesson, id))?.text
             };
             Some(PrincipleCommand::Learn { task, text })
         }

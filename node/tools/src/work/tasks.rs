@@ -17,7 +17,7 @@ use nexus_contract::{ApiError, Hint, Listing, ReadMarks};
 use nexus_domain::command::tasks as command;
 use nexus_domain::command::tasks::{Expected, Metadata, TaskChange, TaskCommand};
 use nexus_domain::conversations::caller_row;
-use nexus_domain::rejection::Thing;
+use nexus_domain::rejection::EntityKind;
 use nexus_domain::{Command, Fault, Read, Rejection, Reply, tasks};
 use nexus_node_core::errors::{self, WriteError};
 use nexus_node_core::{Call, Context, ToolResult, names};
@@ -358,7 +358,7 @@ fn explain_error(
         }
         _ => "taskId",
     };
-    let error = error.with_field_if_about(Thing::Task, field);
+    let error = error.with_field_if_about(EntityKind::Task, field);
     errors::explain_not_found(error, "taskId", &format!("task {id}"), LISTING)
 }
 

@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::{check_person, is_person, temporary};
-use crate::command::agents::{Level, Terms, Who};
+use crate::command::agents::{Grantee, Level, Terms};
 use crate::context::{Context, Stop};
 use crate::entry::NodeId;
 use crate::event::Event;
@@ -35,7 +35,10 @@ pub struct Grant {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn permissions(state: &impl Read, machine: NodeId) -> Result<BTreeMap<Who, Level>, Fault> {
+pub fn access_levels(
+    state: &impl Read,
+    machine: NodeId,
+) -> Result<BTreeMap<Grantee, Level>, Fault> {
     Ok(tables::PERMISSIONS.get(state, machine)?.unwrap_or_default())
 }
 
@@ -43,9 +46,12 @@ pub fn permissions(state: &impl Read, machine: NodeId) -> Result<BTreeMap<Who, L
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn permits(state: &impl Read, machine: NodeId) -> Result<BTreeMap<Who, Terms>, Fault> {
+pub fn permanent_grants(
+    state: &impl Read,
+    machine: NodeId,
+) -> Result<BTreeMap<Grantee, Terms>, Fault> {
     let mut all = tables::PERMITS.get(state, machine)?.unwrap_or_default();
-    all.extend(permissions(state, machine)?.into_iter().map(|(who, level)| (who, level.into())));
+    all.extend(access_levels(state, machine)?.into_iter().map(|(who, level)| (who, level.into())));
     Ok(all)
 }
 
@@ -58,8 +64,8 @@ pub fn grants(
     state: &impl Read,
     machine: NodeId,
     wall_millis: u64,
-) -> Result<BTreeMap<Who, Grant>, Fault> {
-    let permanent = permits(state, machine)?.into_iter();
+) -> Result<BTreeMap<Grantee, Grant>, Fault> {
+    let permanent = permanent_grants(state, machine)?.into_iter();
     let mut all: BTreeMap<_, _> =
         permanent.map(|(who, terms)| (who, Grant { terms, deadline: None })).collect();
     let now = clock::clock(state)?.at;
@@ -106,11 +112,11 @@ pub fn level_at(
 
 pub(super) fn allow(
     context: &mut Context<'_, impl Store>,
-    who: &Who,
+    who: &Grantee,
     level: Level,
 ) -> Result<Reply, Stop> {
     check_guest(context, who)?;
-    let mut allowed = permissions(context.state, context.node)?;
+    let mut allowed = access_levels(context.state, context.node)?;
     let was_temporary = temporary::take(context, who)?.is_some();
     if allowed.insert(who.clone(), level) == Some(level) && !was_temporary {
         return Ok(Reply::Done);
@@ -126,7 +132,7 @@ pub(super) fn allow(
 
 pub(super) fn permit(
     context: &mut Context<'_, impl Store>,
-    who: &Who,
+    who: &Grantee,
     terms: &Terms,
 ) -> Result<Reply, Stop> {
     check_guest(context, who)?;
@@ -145,7 +151,7 @@ pub(super) fn permit(
     record(context, "agents.allow", who, format!("may {}", terms.words()))
 }
 
-pub(super) fn deny(context: &mut Context<'_, impl Store>, who: &Who) -> Result<Reply, Stop> {
+pub(super) fn deny(context: &mut Context<'_, impl Store>, who: &Grantee) -> Result<Reply, Stop> {
     check_person(context)?;
     check(who)?;
     let level = take(context, &tables::PERMISSIONS, who)?.map(Terms::from);
@@ -159,7 +165,7 @@ pub(super) fn deny(context: &mut Context<'_, impl Store>, who: &Who) -> Result<R
 /// Replaces a permanent grant, as a level where possible. Terms without rights revoke it.
 pub(super) fn replace(
     context: &mut Context<'_, impl Store>,
-    who: &Who,
+    who: &Grantee,
     terms: &Terms,
 ) -> Result<Reply, Stop> {
     match terms.level().filter(|level| Terms::from(*level) == *terms) {
@@ -176,7 +182,7 @@ pub(super) fn forget(context: &mut Context<'_, impl Store>, member: NodeId) -> R
 }
 
 /// A table with one row for each machine that has grants.
-type Allowed<T> = Table<u64, BTreeMap<Who, T>>;
+type Allowed<T> = Table<u64, BTreeMap<Grantee, T>>;
 
 fn forget_in<T: Encode<()> + for<'a> Decode<'a, ()>>(
     context: &mut Context<'_, impl Store>,
@@ -199,7 +205,7 @@ fn forget_in<T: Encode<()> + for<'a> Decode<'a, ()>>(
 fn take<T: Encode<()> + for<'a> Decode<'a, ()>>(
     context: &mut Context<'_, impl Store>,
     table: &Allowed<T>,
-    who: &Who,
+    who: &Grantee,
 ) -> Result<Option<T>, Fault> {
     let mut allowed = table.get(context.state, context.node)?.unwrap_or_default();
     let had = allowed.remove(who);
@@ -214,7 +220,7 @@ pub(super) fn put<T: Encode<()> + for<'a> Decode<'a, ()>>(
     state: &mut impl Store,
     table: &Allowed<T>,
     machine: NodeId,
-    allowed: &BTreeMap<Who, T>,
+    allowed: &BTreeMap<Grantee, T>,
 ) -> Result<(), Fault> {
     if allowed.is_empty() {
         table.delete(state, machine)
@@ -224,7 +230,7 @@ pub(super) fn put<T: Encode<()> + for<'a> Decode<'a, ()>>(
 }
 
 /// Checks that the caller is a person, and that the grantee is valid.
-pub(super) fn check_guest(context: &Context<'_, impl Store>, who: &Who) -> Result<(), Stop> {
+pub(super) fn check_guest(context: &Context<'_, impl Store>, who: &Grantee) -> Result<(), Stop> {
     check_person(context)?;
     check(who)?;
     if let Some(member) = who.member()
@@ -236,14 +242,16 @@ pub(super) fn check_guest(context: &Context<'_, impl Store>, who: &Who) -> Resul
     Ok(())
 }
 
-fn check(who: &Who) -> Result<(), Rejection> {
+fn check(who: &Grantee) -> Result<(), Rejection> {
     match who {
-        Who::Person(id) | Who::PersonAt(id, _)
+        Grantee::Person(id) | Grantee::PersonAt(id, _)
             if !is_person(id) || conversations::check_id(id).is_err() =>
         {
             Err(Rejection::invalid("who", "must be the id of a person, such as person:anna"))
         }
-        Who::Everybody | Who::Member(_) | Who::Person(_) | Who::PersonAt(..) => Ok(()),
+        Grantee::Everybody | Grantee::Member(_) | Grantee::Person(_) | Grantee::PersonAt(..) => {
+            Ok(())
+        }
     }
 }
 
@@ -251,7 +259,7 @@ fn check(who: &Who) -> Result<(), Rejection> {
 pub(super) fn record(
     context: &mut Context<'_, impl Store>,
     action: &str,
-    who: &Who,
+    who: &Grantee,
     detail: String,
 ) -> Result<Reply, Stop> {
     let who = grantee_name(context.state, who)?;
@@ -261,11 +269,13 @@ pub(super) fn record(
 }
 
 /// Returns a grantee's name for the list of events.
-pub(super) fn grantee_name(state: &impl Read, who: &Who) -> Result<String, Fault> {
+pub(super) fn grantee_name(state: &impl Read, who: &Grantee) -> Result<String, Fault> {
     Ok(match who {
-        Who::Everybody => "everybody".into(),
-        Who::Member(member) => format!("everybody on {}", cluster::display_name(state, *member)?),
-        Who::Person(id) => id.clone(),
-        Who::PersonAt(id, member) => format!("{id}@{}", cluster::display_name(state, *member)?),
+        Grantee::Everybody => "everybody".into(),
+        Grantee::Member(member) => {
+            format!("everybody on {}", cluster::display_name(state, *member)?)
+        }
+        Grantee::Person(id) => id.clone(),
+        Grantee::PersonAt(id, member) => format!("{id}@{}", cluster::display_name(state, *member)?),
     })
 }

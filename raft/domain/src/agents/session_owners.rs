@@ -20,7 +20,7 @@ use crate::{cluster, events, limits, tables, tasks};
 
 /// The machine that owns a moved session.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Holder {
+pub struct SessionOwner {
     /// The machine.
     #[n(0)]
     pub node: NodeId,
@@ -36,12 +36,16 @@ pub struct Holder {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn holder(state: &impl Read, agent: &str, session: &str) -> Result<Option<Holder>, Fault> {
-    let Some(holder) = tables::HOLDERS.get(state, (agent, session))? else { return Ok(None) };
-    Ok(tables::MEMBERS.has(state, holder.node)?.then_some(holder))
+pub fn session_owner(
+    state: &impl Read,
+    agent: &str,
+    session: &str,
+) -> Result<Option<SessionOwner>, Fault> {
+    let Some(owner) = tables::SESSION_OWNERS.get(state, (agent, session))? else { return Ok(None) };
+    Ok(tables::MEMBERS.has(state, owner.node)?.then_some(owner))
 }
 
-pub(super) fn hand_over(
+pub(super) fn move_session(
     context: &mut Context<'_, impl Store>,
     (agent, session): (&str, &str),
     from: NodeId,
@@ -54,11 +58,11 @@ pub(super) fn hand_over(
         return Err(Rejection::invalid("to", "must be another machine than from").into());
     }
     let target = cluster::existing(context.state, to)?.name;
-    let known = holder(context.state, agent, session)?;
-    if let Some(holder) = &known
-        && holder.node != from
+    let known = session_owner(context.state, agent, session)?;
+    if let Some(owner) = &known
+        && owner.node != from
     {
-        let machine = cluster::display_name(context.state, holder.node)?;
+        let machine = cluster::display_name(context.state, owner.node)?;
         let what = format!("from: the session goes on on {machine} now; move it from there");
         return Err(Rejection::conflict(what).into());
     }
@@ -76,8 +80,8 @@ pub(super) fn hand_over(
     if known.is_none() {
         make_room(context.state)?;
     }
-    let holder = Holder { node: to, by: by.into(), at: context.now.at };
-    tables::HOLDERS.put(context.state, (agent, session), &holder)?;
+    let owner = SessionOwner { node: to, by: by.into(), at: context.now.at };
+    tables::SESSION_OWNERS.put(context.state, (agent, session), &owner)?;
     tasks::follow_session(context, (agent, session), to)?;
     let detail = format!("{agent}, to {target}");
     events::record(context, "session.move", Some(session.into()), Some(detail))?;
@@ -89,19 +93,21 @@ pub(super) fn hand_over(
 
 /// Evicts the session that was moved longest ago, if there are too many.
 fn make_room(state: &mut impl Store) -> Result<(), Fault> {
-    let all = tables::HOLDERS.all();
-    if tables::HOLDERS.count(state, all.clone(), limits::HOLDERS_MAX)? < limits::HOLDERS_MAX {
+    let all = tables::SESSION_OWNERS.all();
+    if tables::SESSION_OWNERS.count(state, all.clone(), limits::SESSION_OWNERS_MAX)?
+        < limits::SESSION_OWNERS_MAX
+    {
         return Ok(());
     }
     let mut oldest: Option<(u64, (String, String))> = None;
-    for row in tables::HOLDERS.rows(state, all, Direction::Forward) {
-        let (key, holder) = row?;
-        if oldest.as_ref().is_none_or(|(at, _)| holder.at < *at) {
-            oldest = Some((holder.at, key));
+    for row in tables::SESSION_OWNERS.rows(state, all, Direction::Forward) {
+        let (key, owner) = row?;
+        if oldest.as_ref().is_none_or(|(at, _)| owner.at < *at) {
+            oldest = Some((owner.at, key));
         }
     }
     match oldest {
-        Some((_, (agent, session))) => tables::HOLDERS.delete(state, (&agent, &session)),
+        Some((_, (agent, session))) => tables::SESSION_OWNERS.delete(state, (&agent, &session)),
         None => Ok(()),
     }
 }

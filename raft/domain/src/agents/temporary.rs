@@ -12,7 +12,7 @@ use minicbor::{Decode, Encode};
 
 use super::permissions;
 use crate::alarms::{self, Alarm};
-use crate::command::agents::{Terms, Who};
+use crate::command::agents::{Grantee, Terms};
 use crate::context::{Context, Stop};
 use crate::entry::NodeId;
 use crate::event::Event;
@@ -35,7 +35,7 @@ pub struct TemporaryGrant {
     pub deadline: u64,
 }
 
-type Grants = BTreeMap<Who, TemporaryGrant>;
+type Grants = BTreeMap<Grantee, TemporaryGrant>;
 
 /// Returns the temporary grants of a machine, including expired ones that are not removed yet.
 ///
@@ -44,7 +44,7 @@ type Grants = BTreeMap<Who, TemporaryGrant>;
 pub fn temporary_grants(
     state: &impl Read,
     machine: NodeId,
-) -> Result<BTreeMap<Who, TemporaryGrant>, Fault> {
+) -> Result<BTreeMap<Grantee, TemporaryGrant>, Fault> {
     Ok(tables::TEMPORARY_GRANTS.get(state, machine)?.unwrap_or_default())
 }
 
@@ -55,7 +55,7 @@ pub(crate) fn first_expiry(grants: &Grants) -> Option<u64> {
 
 pub(super) fn grant(
     context: &mut Context<'_, impl Store>,
-    who: &Who,
+    who: &Grantee,
     terms: &Terms,
     (millis, deadline): (u64, u64),
     afterwards: Option<&Terms>,
@@ -83,7 +83,7 @@ pub(super) fn grant(
 /// Removes a grantee's temporary grant on the proposing machine, and returns its permissions.
 pub(super) fn take(
     context: &mut Context<'_, impl Store>,
-    who: &Who,
+    who: &Grantee,
 ) -> Result<Option<Terms>, Fault> {
     let taken = change(context, context.node, |grants| grants.remove(who))?;
     Ok(taken.map(|grant| grant.terms))
@@ -99,7 +99,7 @@ pub(crate) fn expire_grant(
         grants.remove_entry(&first)
     })?;
     let Some((who, grant)) = expired else { return Ok(()) };
-    let now = match permissions::permits(context.state, machine)?.get(&who) {
+    let now = match permissions::permanent_grants(context.state, machine)?.get(&who) {
         Some(terms) => format!("may {}", terms.words()),
         None => "no grant remains".into(),
     };

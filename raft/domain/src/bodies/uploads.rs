@@ -17,7 +17,7 @@ use crate::command::DueKind;
 use crate::context::{Context, Stop};
 use crate::due::{self, Due};
 use crate::entry::Actor;
-use crate::rejection::{Rejection, Thing};
+use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::{conversations, limits, tables};
@@ -162,7 +162,7 @@ pub(crate) fn begin(
     }
     let number = storage.next();
     let coming =
-        if text { &mut storage.text_bytes_coming } else { &mut storage.asset_bytes_coming };
+        if text { &mut storage.text_bytes_reserved } else { &mut storage.asset_bytes_reserved };
     *coming = coming.saturating_add(size);
     tables::STORAGE.put(context.state, (), &storage)?;
     let known = if size == 0 { hash::finish(hash::start(), &[], 0) } else { hash::start() };
@@ -221,7 +221,7 @@ fn check_moving(state: &impl Read, now: Clock, own: u64) -> Result<(), Stop> {
 /// Returns an upload that belongs to the actor.
 fn own_upload(context: &Context<'_, impl Store>, number: u64) -> Result<Upload, Stop> {
     let Some(found) = upload(context.state, number)? else {
-        return Err(Rejection::not_found(Thing::Upload, number).into());
+        return Err(Rejection::not_found(EntityKind::Upload, number).into());
     };
     match context.actor {
         Actor::Caller(id) if *id == found.owner => Ok(found),
@@ -347,8 +347,8 @@ fn drop_upload(
     close(context.state, number, upload)?;
     let mut storage = storage(context.state)?;
     let coming = match upload.target {
-        UploadFor::Text => &mut storage.text_bytes_coming,
-        UploadFor::Asset { .. } => &mut storage.asset_bytes_coming,
+        UploadFor::Text => &mut storage.text_bytes_reserved,
+        UploadFor::Asset { .. } => &mut storage.asset_bytes_reserved,
     };
     *coming = coming.saturating_sub(upload.size);
     tables::STORAGE.put(context.state, (), &storage)?;

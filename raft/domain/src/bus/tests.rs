@@ -55,15 +55,15 @@ impl Log {
         let register =
             ConversationCommand::Register { client: Client::Other, cwd: "".into(), incarnation: 0 };
         self.run(id, Command::Conversation(register))?;
-        self.bus(id, BusCommand::Arrive { name: "same".into(), url: "".into(), card: None })
+        self.bus(id, BusCommand::Register { name: "same".into(), url: "".into(), card: None })
     }
 
     fn open(&mut self, id: &str, room: &str) -> Result<Reply, &'static str> {
         self.bus(id, BusCommand::Open { room: room.into(), channel: room.into() })
     }
 
-    fn send(&mut self, id: u64, deed: Deed) -> Result<Reply, &'static str> {
-        self.bus("bus:a", BusCommand::Send { id: format!("{id}"), hash: 0, deed })
+    fn send(&mut self, id: u64, action: BusAction) -> Result<Reply, &'static str> {
+        self.bus("bus:a", BusCommand::Send { id: format!("{id}"), hash: 0, action })
     }
 
     fn check(&self) {
@@ -71,13 +71,13 @@ impl Log {
     }
 }
 
-fn line(room: Room) -> Deed {
-    Deed::Say { room, text: "t".into(), envelope: Some("e".into()) }
+fn line(room: Room) -> BusAction {
+    BusAction::Say { room, text: "t".into(), envelope: Some("e".into()) }
 }
 
-fn letter() -> Deed {
+fn letter() -> BusAction {
     let (to, text) = ("bus:b".into(), "t".into());
-    Deed::Mail(MailCommand::Send {
+    BusAction::Mail(MailCommand::Send {
         to,
         text,
         expects_reply: false,
@@ -100,7 +100,7 @@ fn agents_and_their_rooms_are_bounded_and_an_eviction_makes_room() {
     assert_eq!((log.arrive("bus:late"), log.open("bus:a", "more")), (Err("full"), Err("full")));
     log.bus("bus:b", BusCommand::Close("r1".into())).unwrap();
     log.open("bus:a", "more").unwrap();
-    log.bus("bus:a", BusCommand::Depart { is_evicted: true }).unwrap();
+    log.bus("bus:a", BusCommand::Unregister { is_evicted: true }).unwrap();
     assert_eq!(rooms_of(&log.state, "bus:a").unwrap(), [""; 0]);
     assert_eq!(tables::CALLERS.must(&log.state, "bus:a").unwrap().status, Status::Offline);
     assert_eq!(log.send(1, letter()), Err("forbidden"));
@@ -126,14 +126,14 @@ fn only_newest_envelopes_are_kept_and_deduplicated() {
 #[test]
 fn acknowledgement_is_monotonic_and_bounded() {
     let (mut log, room) = (Log::new(), Room::Meeting("team".into()));
-    for (id, deed) in (0..).zip([letter(), letter(), line(room.clone())]) {
-        log.send(id, deed).unwrap();
+    for (id, action) in (0..).zip([letter(), letter(), line(room.clone())]) {
+        log.send(id, action).unwrap();
     }
     for (upto, unread) in [(1, 1), (1, 1), (0, 1), (9, 0)] {
         let rooms = [("team".into(), upto), ("none".into(), upto)].into();
-        log.bus("bus:b", BusCommand::Acknowledge(Marks { mail: upto, rooms })).unwrap();
+        log.bus("bus:b", BusCommand::Acknowledge(ReadPositions { mail: upto, rooms })).unwrap();
         assert_eq!(mail::unread(&log.state, "bus:b").unwrap(), unread);
-        assert!(!mail::is_open(&log.state, "bus:b").unwrap());
+        assert!(!mail::has_unconfirmed(&log.state, "bus:b").unwrap());
         assert_eq!(chat::cursor(&log.state, &room, "bus:b").unwrap().unwrap().taken, 1);
         log.check();
     }

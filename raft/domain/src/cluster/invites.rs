@@ -14,7 +14,7 @@ use crate::context::{Context, Stop};
 use crate::due::{self, Due};
 use crate::entry::NodeId;
 use crate::event::Event;
-use crate::rejection::{Rejection, Thing};
+use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::{events, limits, tables};
@@ -51,7 +51,7 @@ pub struct Invite {
     pub role: Role,
     /// The creation time, in milliseconds since 1970.
     #[n(3)]
-    pub made_at: u64,
+    pub created_at: u64,
     /// The tick at which it expires.
     #[n(4)]
     pub expires_tick: u64,
@@ -66,14 +66,14 @@ pub struct Invite {
     pub state: InviteState,
     /// The node that joined with it.
     #[n(8)]
-    pub burned_by: Option<NodeId>,
+    pub used_by: Option<NodeId>,
 }
 
 impl Invite {
     /// Marks it as used by a node.
     pub(super) fn burn_for(&mut self, node: NodeId) {
         self.state = InviteState::Used;
-        self.burned_by = Some(node);
+        self.used_by = Some(node);
     }
 
     /// Returns whether it has expired, by either clock.
@@ -159,12 +159,12 @@ pub(super) fn open(
         id: id.into(),
         secret_hash: secret_hash.into(),
         role,
-        made_at: context.now.at,
+        created_at: context.now.at,
         expires_tick: context.now.tick.saturating_add(ttl),
         expires_at: context.now.at.saturating_add(ttl),
         by: context.node,
         state: InviteState::Open,
-        burned_by: None,
+        used_by: None,
     };
     tables::INVITES.put(context.state, id, &invite)?;
     context.arm(&invite.ends())?;
@@ -225,7 +225,7 @@ pub(super) fn usable(context: &Context<'_, impl Store>, id: &str) -> Result<Invi
 fn existing(state: &impl Read, id: &str) -> Result<Invite, Stop> {
     match invite(state, id)? {
         Some(invite) => Ok(invite),
-        None => Err(Rejection::not_found(Thing::Invite, id).into()),
+        None => Err(Rejection::not_found(EntityKind::Invite, id).into()),
     }
 }
 

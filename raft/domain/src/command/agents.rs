@@ -12,7 +12,7 @@ use crate::entry::NodeId;
 
 /// The grantee of a permission.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-pub enum Who {
+pub enum Grantee {
     /// Every caller in the cluster.
     #[n(0)]
     Everybody,
@@ -27,7 +27,7 @@ pub enum Who {
     PersonAt(#[n(0)] String, #[n(1)] NodeId),
 }
 
-impl Who {
+impl Grantee {
     /// Returns whether a grant to this grantee applies to a call that comes `through` a member,
     /// from a `person` if the caller is one.
     #[must_use]
@@ -155,7 +155,7 @@ pub enum AgentCommand {
     Allow {
         /// The grantee.
         #[n(0)]
-        who: Who,
+        who: Grantee,
         /// The new level, which replaces the previous grant.
         #[n(1)]
         level: Level,
@@ -165,7 +165,7 @@ pub enum AgentCommand {
     Deny {
         /// The grantee.
         #[n(0)]
-        who: Who,
+        who: Grantee,
     },
     /// Notes that an agent waits for permission, or for the answer to a question.
     #[n(2)]
@@ -208,7 +208,7 @@ pub enum AgentCommand {
     },
     /// Notes that an agent was given work.
     #[n(5)]
-    Began {
+    RunStarted {
         /// The run.
         #[n(0)]
         run: String,
@@ -224,7 +224,7 @@ pub enum AgentCommand {
     },
     /// Notes that it is done with that.
     #[n(6)]
-    Ended {
+    RunEnded {
         /// The run.
         #[n(0)]
         run: String,
@@ -237,7 +237,7 @@ pub enum AgentCommand {
     },
     /// Transfers a session to another machine.
     #[n(7)]
-    HandOver {
+    MoveSession {
         /// The agent.
         #[n(0)]
         agent: String,
@@ -256,7 +256,7 @@ pub enum AgentCommand {
     Permit {
         /// The grantee.
         #[n(0)]
-        who: Who,
+        who: Grantee,
         /// The new permissions, which replace the previous grant.
         #[n(1)]
         terms: Terms,
@@ -267,7 +267,7 @@ pub enum AgentCommand {
     AllowFor {
         /// The grantee.
         #[n(0)]
-        who: Who,
+        who: Grantee,
         /// The permissions; they replace an earlier temporary grant.
         #[n(1)]
         terms: Terms,
@@ -290,9 +290,9 @@ impl AgentCommand {
         matches!(
             self,
             Self::AllowFor { .. }
-                | Self::Allow { who: Who::PersonAt(..), .. }
-                | Self::Permit { who: Who::PersonAt(..), .. }
-                | Self::Deny { who: Who::PersonAt(..) }
+                | Self::Allow { who: Grantee::PersonAt(..), .. }
+                | Self::Permit { who: Grantee::PersonAt(..), .. }
+                | Self::Deny { who: Grantee::PersonAt(..) }
         )
     }
 
@@ -304,10 +304,11 @@ impl AgentCommand {
             | Self::AllowFor { .. }
             | Self::Deny { .. }
             | Self::Answer { .. }
-            | Self::HandOver { .. } => Origin::Caller,
-            Self::Ask { .. } | Self::Close { .. } | Self::Began { .. } | Self::Ended { .. } => {
-                Origin::Member
-            }
+            | Self::MoveSession { .. } => Origin::Caller,
+            Self::Ask { .. }
+            | Self::Close { .. }
+            | Self::RunStarted { .. }
+            | Self::RunEnded { .. } => Origin::Member,
         }
     }
 
@@ -321,9 +322,9 @@ impl AgentCommand {
             Self::Ask { .. } => "approval_ask",
             Self::Answer { .. } => "approval_answer",
             Self::Close { .. } => "approval_close",
-            Self::Began { .. } => "run_began",
-            Self::Ended { .. } => "run_ended",
-            Self::HandOver { .. } => "session_move",
+            Self::RunStarted { .. } => "run_began",
+            Self::RunEnded { .. } => "run_ended",
+            Self::MoveSession { .. } => "session_move",
         }
     }
 }

@@ -81,7 +81,7 @@ pub enum Move {
     Release,
     /// Asks for its acceptance.
     #[n(4)]
-    HandIn(#[n(0)] Evidence),
+    Submit(#[n(0)] Evidence),
     /// Accepts the submission.
     #[n(5)]
     Accept,
@@ -115,7 +115,7 @@ pub enum Move {
         by: Option<String>,
         /// The date. Without one, the caller confirms the requested date.
         #[n(1)]
-        at: Option<When>,
+        at: Option<TimeSpec>,
     },
     /// Declines a promise that was requested from the caller.
     #[n(12)]
@@ -125,7 +125,7 @@ pub enum Move {
 /// A point in time. A retried call must encode the same command, so relative times such as "in an
 /// hour" are resolved in the state machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct When {
+pub struct TimeSpec {
     /// Milliseconds.
     #[n(0)]
     pub millis: u64,
@@ -136,7 +136,7 @@ pub struct When {
 
 /// A node's observation of the work on a task.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Sighting {
+pub enum Observation {
     /// Its owner has used a tool.
     #[n(0)]
     Progress,
@@ -185,10 +185,10 @@ pub struct Offer {
     pub agent: String,
     /// None is started while so many work on that machine; 0 ends the offer.
     #[n(3)]
-    pub most: u32,
+    pub max_agents: u32,
     /// True if the agents run commands without asking for approval.
     #[n(4)]
-    pub is_free: bool,
+    pub skips_approvals: bool,
 }
 
 /// Commands of the board.
@@ -215,7 +215,7 @@ pub enum BoardCommand {
     },
     /// Reports an observation of a task; from the node on which the work is done.
     #[n(2)]
-    Saw {
+    Observe {
         /// Its number.
         #[n(0)]
         task: u64,
@@ -227,25 +227,27 @@ pub enum BoardCommand {
         tokens: Option<u64>,
         /// The observation.
         #[n(3)]
-        what: Sighting,
+        what: Observation,
     },
     /// Lets the calling person's node start agents in a folder.
     #[n(3)]
     Offer(#[n(0)] Offer),
     /// Sets that node's daily token budget.
     #[n(4)]
-    Limit(#[n(0)] Option<u64>),
+    SetTokenLimit(#[n(0)] Option<u64>),
     /// Reports whether the daily budget is used up; from the node itself.
     #[n(5)]
-    Rest(#[n(0)] bool),
+    SetOverBudget(#[n(0)] bool),
 }
 
 impl BoardCommand {
     /// Returns the kind of sender that may propose this command.
     pub(super) fn origin(&self) -> Origin {
         match self {
-            Self::Create(_) | Self::Move { .. } | Self::Offer(_) | Self::Limit(_) => Origin::Caller,
-            Self::Saw { .. } | Self::Rest(_) => Origin::Member,
+            Self::Create(_) | Self::Move { .. } | Self::Offer(_) | Self::SetTokenLimit(_) => {
+                Origin::Caller
+            }
+            Self::Observe { .. } | Self::SetOverBudget(_) => Origin::Member,
         }
     }
 
@@ -254,10 +256,10 @@ impl BoardCommand {
         match self {
             Self::Create(_) => "board_create",
             Self::Move { .. } => "board_move",
-            Self::Saw { .. } => "board_saw",
+            Self::Observe { .. } => "board_saw",
             Self::Offer(_) => "board_offer",
-            Self::Limit(_) => "board_limit",
-            Self::Rest(_) => "board_rest",
+            Self::SetTokenLimit(_) => "board_limit",
+            Self::SetOverBudget(_) => "board_rest",
         }
     }
 }

@@ -10,7 +10,7 @@ use super::{DecisionCommand, MailCommand, ReminderCommand, Room};
 
 /// An agent's acknowledged positions in its inbox and its rooms.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Marks {
+pub struct ReadPositions {
     /// The number in its inbox; 0 if it got no mail.
     #[n(0)]
     pub mail: u64,
@@ -21,7 +21,7 @@ pub struct Marks {
 
 /// The action that an envelope stands for.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Deed {
+pub enum BusAction {
     /// A message in a room, if the gates let it through.
     #[n(0)]
     Say {
@@ -70,7 +70,7 @@ pub enum Deed {
 pub enum BusCommand {
     /// Puts the caller into the directory, where it waits for messages.
     #[n(0)]
-    Arrive {
+    Register {
         /// The requested name. A taken name gets a numeric suffix.
         #[n(0)]
         name: String,
@@ -83,7 +83,7 @@ pub enum BusCommand {
     },
     /// Takes it out of the directory and its rooms.
     #[n(1)]
-    Depart {
+    Unregister {
         /// True if the agent was evicted for inactivity.
         #[n(0)]
         is_evicted: bool,
@@ -112,19 +112,19 @@ pub enum BusCommand {
         hash: u64,
         /// The action.
         #[n(2)]
-        deed: Deed,
+        action: BusAction,
     },
     /// Records the messages that have reached the agent.
     #[n(5)]
-    Acknowledge(#[n(0)] Marks),
+    Acknowledge(#[n(0)] ReadPositions),
 }
 
 impl BusCommand {
     /// Returns its name for logs, never its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {
-            Self::Arrive { .. } => "bus_arrive",
-            Self::Depart { .. } => "bus_depart",
+            Self::Register { .. } => "bus_arrive",
+            Self::Unregister { .. } => "bus_depart",
             Self::Open { .. } => "bus_open",
             Self::Close(_) => "bus_close",
             Self::Send { .. } => "bus_send",

@@ -36,7 +36,7 @@ pub enum Approver {
 pub enum Since {
     /// Not given: a new member starts after the newest message, an existing one stays where it is.
     #[n(0)]
-    Unsaid,
+    Unspecified,
     /// After the newest message.
     #[n(1)]
     Latest,
@@ -162,16 +162,16 @@ pub enum MeetingCommand {
     /// Records the meeting news that the node delivered to its conversations, and which of them it
     /// woke or held. The node itself proposes this.
     #[n(9)]
-    Told {
+    MarkDelivered {
         /// One for each conversation and meeting, at most 240.
         #[n(0)]
-        told: Vec<Told>,
+        told: Vec<DeliveredNews>,
     },
 }
 
 /// The meeting news delivered to a conversation. The marks only rise, so repeating it is harmless.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Told {
+pub struct DeliveredNews {
     /// The meeting.
     #[n(0)]
     pub meeting: String,
@@ -209,7 +209,7 @@ impl MeetingCommand {
             | Self::Post { .. }
             | Self::Draft { .. }
             | Self::Stance { .. } => Origin::Caller,
-            Self::Told { .. } => Origin::Member,
+            Self::MarkDelivered { .. } => Origin::Member,
         }
     }
 
@@ -225,7 +225,7 @@ impl MeetingCommand {
             Self::Post { .. } => "meeting_post",
             Self::Draft { .. } => "meeting_draft",
             Self::Stance { .. } => "meeting_stance",
-            Self::Told { .. } => "meeting_told",
+            Self::MarkDelivered { .. } => "meeting_told",
         }
     }
 }

@@ -262,13 +262,13 @@ impl Manifest {
         set_optional(&mut self.api_dependencies, &patch.api_dependencies);
         set_optional(&mut self.gateway_compatibility, &patch.gateway_compatibility);
         set_optional(&mut self.api_versions, &patch.api_versions);
-        if patch.feature_tier != FeatureTier::Unsaid {
+        if patch.feature_tier != FeatureTier::Unspecified {
             self.feature_tier = patch.feature_tier;
         }
     }
 }
 
-/// The fields of a manifest to change; `None` and `Unsaid` keep the present value.
+/// The fields of a manifest to change; `None` and `Unspecified` keep the present value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Patch {
     /// See [`Manifest::name`].
@@ -390,7 +390,7 @@ pub enum FeatureTier {
     /// Not specified.
     #[default]
     #[n(0)]
-    Unsaid,
+    Unspecified,
     /// All users.
     #[n(1)]
     Standard,

@@ -4,7 +4,7 @@ use alloc::string::String;
 
 use minicbor::{Decode, Encode};
 
-use super::board::When;
+use super::board::TimeSpec;
 
 /// Commands about reminders.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -20,7 +20,7 @@ pub enum ReminderCommand {
         text: String,
         /// The due time. A time in the past means immediately.
         #[n(2)]
-        at: When,
+        at: TimeSpec,
     },
     /// Cancels a pending reminder.
     #[n(1)]

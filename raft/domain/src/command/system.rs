@@ -84,7 +84,7 @@ pub enum DueKind {
     Meeting,
     /// Deletes the remaining rows of an expired meeting.
     #[n(7)]
-    MeetingRest,
+    MeetingCleanup,
     /// An open task's time to live is over, or a finished task has been kept for long enough.
     #[n(8)]
     Task,
@@ -117,7 +117,7 @@ pub enum DueKind {
     Approval,
     /// Assigns the tasks that are ready. State version 5, as are those below.
     #[n(18)]
-    HandOut,
+    AssignTasks,
     /// The time of a decision is up.
     #[n(19)]
     Decision,
@@ -142,8 +142,8 @@ impl SystemCommand {
 
     /// Returns whether it came with state version 5.
     pub(super) fn is_fifth(&self) -> bool {
-        use DueKind::{Alarm, Decision, HandOut};
-        matches!(self, Self::Fire { kind: HandOut | Decision | Alarm, .. })
+        use DueKind::{Alarm, AssignTasks, Decision};
+        matches!(self, Self::Fire { kind: AssignTasks | Decision | Alarm, .. })
     }
 
     /// Returns its name for logs, never its contents.

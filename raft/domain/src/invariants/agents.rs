@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use super::rows;
 use crate::agents;
 use crate::command::DueKind;
-use crate::command::agents::Who;
+use crate::command::agents::Grantee;
 use crate::store::{Direction, Fault, Read};
 use crate::{clock, due, limits, tables};
 
@@ -21,8 +21,8 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
 }
 
 fn holders(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    let number = rows!(tables::HOLDERS, state).count();
-    if number > limits::HOLDERS_MAX {
+    let number = rows!(tables::SESSION_OWNERS, state).count();
+    if number > limits::SESSION_OWNERS_MAX {
         found.push(format!("sessions: {number} were moved"));
     }
     Ok(())
@@ -55,7 +55,7 @@ fn permits(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
         if !tables::MEMBERS.has(state, machine)? || !(1..=limits::PERMITS_MAX).contains(&number) {
             found.push(format!("agents of node {machine}: {number} have rights, or no member"));
         }
-        let levels = agents::permissions(state, machine)?;
+        let levels = agents::access_levels(state, machine)?;
         for (who, terms) in &allowed {
             if is_gone(state, who)? || levels.contains_key(who) || terms.check().is_err() {
                 found.push(format!("agents of node {machine}: {who:?} cannot have {terms:?}"));
@@ -85,7 +85,7 @@ fn temporary_grants(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
 }
 
 /// Returns whether a grantee is bound to a machine that is not a member.
-fn is_gone(state: &impl Read, who: &Who) -> Result<bool, Fault> {
+fn is_gone(state: &impl Read, who: &Grantee) -> Result<bool, Fault> {
     who.member().map_or(Ok(false), |member| Ok(!tables::MEMBERS.has(state, member)?))
 }
 

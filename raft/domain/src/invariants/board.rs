@@ -9,7 +9,7 @@ use super::{rows, timers};
 use crate::command::DueKind;
 use crate::limits::team;
 use crate::store::{Direction, Fault, Read};
-use crate::tasks::{self, Stage, Standing, Work};
+use crate::tasks::{self, PromiseStatus, Stage, Work};
 use crate::{people, tables};
 
 pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
@@ -57,16 +57,16 @@ fn broken_rules(work: &Work) -> impl Iterator<Item = &'static str> {
         Stage::Review => {
             is_timed == work.reviewer.as_ref().is_some_and(|id| !people::is_person(id))
         }
-        Stage::Escalated => work.trouble.is_some() && !is_timed,
+        Stage::Escalated => work.attention_reason.is_some() && !is_timed,
         Stage::Waiting | Stage::Done | Stage::Cancelled => !is_timed,
         Stage::Failed => false,
     };
-    let promise_ends = work.promise.as_ref().is_none_or(|promise| match promise.standing {
-        Standing::Asked | Standing::Confirmed => {
+    let promise_ends = work.promise.as_ref().is_none_or(|promise| match promise.status {
+        PromiseStatus::Asked | PromiseStatus::Confirmed => {
             !is_finished && (promise.alarm_at.is_some() || work.stage == Stage::Review)
         }
-        Standing::Broken => promise.nags <= team::PROMISE_REMINDERS_MAX,
-        Standing::Kept | Standing::Void => promise.alarm_at.is_none(),
+        PromiseStatus::Broken => promise.reminders_sent <= team::PROMISE_REMINDERS_MAX,
+        PromiseStatus::Kept | PromiseStatus::Void => promise.alarm_at.is_none(),
     });
     let needs_person = work.started.is_some() || (work.is_risky && work.epoch > 0);
     let is_bounded = (1..=team::CRITERIA_MAX).contains(&work.criteria.len())
@@ -77,7 +77,7 @@ fn broken_rules(work: &Work) -> impl Iterator<Item = &'static str> {
         (fits_stage, "its timer or owner does not fit its stage"),
         (is_finished == work.reason.is_some(), "only a finished one has a reason"),
         (promise_ends, "its promise does not end"),
-        (work.is_vouched || !needs_person, "it began without a person"),
+        (work.is_confirmed || !needs_person, "it began without a person"),
         (is_bounded, "it is out of bounds"),
     ];
     rules.into_iter().filter(|(holds, _)| !holds).map(|(_, rule)| rule)
@@ -115,7 +115,7 @@ fn dependencies(all: &BTreeMap<u64, Work>, found: &mut Vec<String>) {
 }
 
 fn hands(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    if timers(state, DueKind::HandOut)?.len() > 1 {
+    if timers(state, DueKind::AssignTasks)?.len() > 1 {
         found.push("board: several timers hand out tasks".into());
     }
     for row in rows!(tables::HISTORIES, state) {
@@ -124,12 +124,12 @@ fn hands(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
             found.push(format!("history of {id}: there is no such conversation"));
         }
     }
-    for (node, workshop) in tasks::workshops(state)? {
+    for (node, config) in tasks::worker_configs(state)? {
         let has_cause =
-            workshop.tokens_a_day.is_some() || !(workshop.rests || workshop.offers.is_empty());
-        let is_bounded = workshop.offers.len() <= team::OFFERS_MAX;
+            config.tokens_a_day.is_some() || !(config.is_over_budget || config.offers.is_empty());
+        let is_bounded = config.offers.len() <= team::OFFERS_MAX;
         if !has_cause || !is_bounded || !tables::MEMBERS.has(state, node)? {
-            found.push(format!("node {node}: should not have {workshop:?}"));
+            found.push(format!("node {node}: should not have {config:?}"));
         }
     }
     Ok(())

@@ -143,11 +143,11 @@ fn members(state: &impl Read, meeting: &Meeting, found: &mut Vec<String>) -> Res
 
 /// Every timer of a meeting must belong to an existing one.
 fn check_timers(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    for kind in [DueKind::Reminder, DueKind::Meeting, DueKind::MeetingRest] {
+    for kind in [DueKind::Reminder, DueKind::Meeting, DueKind::MeetingCleanup] {
         for timer in timers(state, kind)? {
             let meeting = meetings::meeting(state, &timer.id)?;
             let stands = match (kind, meeting) {
-                (DueKind::MeetingRest, meeting) => meeting.is_none(),
+                (DueKind::MeetingCleanup, meeting) => meeting.is_none(),
                 (_, None) => false,
                 (DueKind::Meeting, Some(meeting)) => meeting.kept_until == timer.due,
                 (_, Some(meeting)) => {

@@ -221,8 +221,8 @@ fn uploads(state: &impl Read, bodies: &mut Bodies, found: &mut Vec<String>) -> R
         all = all.saturating_add(1);
         bodies.expect(number, upload.received, found);
         let coming = match upload.target {
-            UploadFor::Text => &mut bodies.storage.text_bytes_coming,
-            UploadFor::Asset { .. } => &mut bodies.storage.asset_bytes_coming,
+            UploadFor::Text => &mut bodies.storage.text_bytes_reserved,
+            UploadFor::Asset { .. } => &mut bodies.storage.asset_bytes_reserved,
         };
         *coming = coming.saturating_add(upload.size);
         let whole = upload.received.is_multiple_of(CHUNK_BYTES) || upload.is_complete();

@@ -5,14 +5,14 @@ use alloc::format;
 
 use super::expiry::sweep;
 use super::inbox::save;
-use super::{Envelope, Inbox, MailTotals, Offer, Place, Subject, Text, numbers};
+use super::{Envelope, Inbox, MailTotals, NextMessages, Place, Subject, Text, numbers};
 use crate::chat;
 use crate::command::Client;
 use crate::command::mail::MailCommand;
 use crate::context::{Context, Stop};
 use crate::conversations::{self, CallerRow, nodes, turns};
 use crate::event::Event;
-use crate::rejection::{Rejection, Thing};
+use crate::rejection::{EntityKind, Rejection};
 use crate::reply::{IdRange, Reply};
 use crate::store::{Direction, Fault, Read, Store};
 use crate::{limits, tables, texts};
@@ -117,7 +117,7 @@ fn addressed(state: &impl Read, to: &str) -> Result<CallerRow, Stop> {
     // Names have no colon, and the ids of all conversations have one.
     if to.contains(':') {
         let found = conversations::caller_row(state, to)?;
-        return found.ok_or_else(|| Rejection::not_found(Thing::Conversation, to).into());
+        return found.ok_or_else(|| Rejection::not_found(EntityKind::Conversation, to).into());
     }
     if let Some(holder) = conversations::by_name(state, to)? {
         return Ok(holder);
@@ -126,7 +126,7 @@ fn addressed(state: &impl Read, to: &str) -> Result<CallerRow, Stop> {
         let rule = "must be a conversation: an instance gets no direct messages";
         return Err(Rejection::invalid("to", rule).into());
     }
-    Err(Rejection::not_found(Thing::Conversation, to).into())
+    Err(Rejection::not_found(EntityKind::Conversation, to).into())
 }
 
 fn reply(
@@ -139,7 +139,7 @@ fn reply(
     // Another caller's message looks like a missing one, so that its existence is not revealed.
     let place = tables::MAIL_IDS.get(context.state, message)?.filter(|place| place.owner == *own);
     let Some(Place { owner, number }) = place else {
-        return Err(Rejection::not_found(Thing::Message, message).into());
+        return Err(Rejection::not_found(EntityKind::Message, message).into());
     };
     let mut answered = tables::ENVELOPES.must(context.state, (&owner, number))?;
     if answered.subject.is_some() {
@@ -147,7 +147,7 @@ fn reply(
         return Err(Rejection::invalid("messageId", rule).into());
     }
     let Some(recipient) = conversations::caller_row(context.state, &answered.from)? else {
-        return Err(Rejection::not_found(Thing::Sender, answered.from).into());
+        return Err(Rejection::not_found(EntityKind::Sender, answered.from).into());
     };
     let capacity = capacity(context.state, &recipient, letter)?;
     let caller = conversations::mark_active(context)?;
@@ -270,7 +270,7 @@ fn take(context: &mut Context<'_, impl Store>, limit: u32) -> Result<Reply, Stop
         return Ok(Reply::Taken { again: nothing, fresh: nothing, first: false });
     };
     let mut after = before;
-    let Offer { again, fresh } =
+    let NextMessages { again, fresh } =
         offer(context.state, &reader.id, reader.incarnation, &before, limit)?;
     after.cursor.taken = fresh.upto;
     after.cursor.incarnation = reader.incarnation;
@@ -288,11 +288,14 @@ pub(super) fn offer(
     incarnation: u64,
     inbox: &Inbox,
     limit: u32,
-) -> Result<Offer, Fault> {
+) -> Result<NextMessages, Fault> {
     let after = chat::resume_point(&inbox.cursor, incarnation);
     let upto = reach(state, reader, IdRange { after, upto: inbox.last }, limit)?;
     let middle = inbox.cursor.offered.clamp(after, upto);
-    Ok(Offer { again: IdRange { after, upto: middle }, fresh: IdRange { after: middle, upto } })
+    Ok(NextMessages {
+        again: IdRange { after, upto: middle },
+        fresh: IdRange { after: middle, upto },
+    })
 }
 
 /// Returns up to which number a reader gets messages, within the bounds of number and length;

@@ -37,7 +37,7 @@ use crate::context::{Context, Stop};
 use crate::conversations::{self, CallerRow};
 use crate::due::{self, Due};
 use crate::event::Event;
-use crate::rejection::{Rejection, Thing};
+use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
 use crate::{VERSION_REVISIONS, limits, rooms, tables, texts};
@@ -271,7 +271,7 @@ pub(super) fn approvers_changed(
 /// Returns a message of the meeting, or the refusal if it is not a proposal.
 fn proposal(state: &impl Read, meeting: &Meeting, number: u64) -> Result<Message, Stop> {
     let message = chat::message(state, &meeting.room(), number)?;
-    let message = message.ok_or_else(|| Rejection::not_found(Thing::Proposal, number))?;
+    let message = message.ok_or_else(|| Rejection::not_found(EntityKind::Proposal, number))?;
     if message.category == Category::Proposal {
         return Ok(message);
     }

@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use super::approvals::{is_asked, stances_on};
 use super::{Meeting, Member, Phase, active, check_reader, drafts, existing, lifecycle};
 use crate::command::Client;
-use crate::command::meetings::{Approver, Mode, Since, Told};
+use crate::command::meetings::{Approver, DeliveredNews, Mode, Since};
 use crate::context::{Context, Stop};
 use crate::conversations::{self, CallerRow};
 use crate::event::Event;
@@ -59,8 +59,8 @@ pub(super) fn join(
     };
     (member.mode, member.approver) = (part.mode, part.approver);
     let start = match (part.since, &before) {
-        (Since::Unsaid, Some(_)) => None,
-        (Since::Unsaid, None) | (Since::Latest, _) => Some(last),
+        (Since::Unspecified, Some(_)) => None,
+        (Since::Unspecified, None) | (Since::Latest, _) => Some(last),
         (Since::After(number), _) => Some(number),
     };
     if let Some(start) = start {
@@ -333,7 +333,10 @@ fn has_stance_news(
 }
 
 /// Records the news that the node delivered to its conversations.
-pub(super) fn told(context: &mut Context<'_, impl Store>, marks: &[Told]) -> Result<Reply, Stop> {
+pub(super) fn told(
+    context: &mut Context<'_, impl Store>,
+    marks: &[DeliveredNews],
+) -> Result<Reply, Stop> {
     if marks.len() > limits::TOLD_MAX {
         return Err(Rejection::invalid("told", "must be at most 240").into());
     }
@@ -349,7 +352,11 @@ pub(super) fn told(context: &mut Context<'_, impl Store>, marks: &[Told]) -> Res
     Ok(Reply::Done)
 }
 
-fn note(context: &mut Context<'_, impl Store>, before: &Meeting, mark: &Told) -> Result<(), Fault> {
+fn note(
+    context: &mut Context<'_, impl Store>,
+    before: &Meeting,
+    mark: &DeliveredNews,
+) -> Result<(), Fault> {
     let mut meeting = before.clone();
     let key = (meeting.id.as_str(), mark.conversation.as_str());
     let member = tables::MEETING_MEMBERS.get(context.state, key)?.filter(|member| !member.instance);

@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 
 use super::approvals::{self, Approvals, stances_on};
 use super::{Ending, Meeting, Member, Phase, Stance};
-use crate::chat::{self, Gist};
-use crate::command::meetings::{Mode, Told};
+use crate::chat::{self, MessageSummary};
+use crate::command::meetings::{DeliveredNews, Mode};
 use crate::store::{Direction, Fault, Read};
 use crate::{limits, tables, tasks};
 
@@ -22,7 +22,7 @@ pub struct News {
     /// Messages of others that the conversation has neither read nor been notified of. If the scan
     /// found only its own messages, there is nothing to deliver, but reporting it lets the next
     /// query continue after them.
-    pub messages: Gist,
+    pub messages: MessageSummary,
     /// True if the conversation is to be told that the meeting ended, by whom and how.
     pub ended: bool,
     /// Stances on the conversation's draft that it was not notified of, including withdrawn ones.
@@ -34,7 +34,7 @@ pub struct News {
     /// True if any of this news wakes the conversation or holds its turn.
     pub wakes: bool,
     /// The report to make once all of this news is delivered; `woke` is false.
-    pub told: Told,
+    pub told: DeliveredNews,
 }
 
 /// Returns a conversation's pending meeting news, ordered by meeting id. Its home node may know of
@@ -43,8 +43,12 @@ pub struct News {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn news(state: &impl Read, conversation: &str, shown: &[Told]) -> Result<Vec<News>, Fault> {
-    if tasks::is_in_focus(state, conversation)? {
+pub fn news(
+    state: &impl Read,
+    conversation: &str,
+    shown: &[DeliveredNews],
+) -> Result<Vec<News>, Fault> {
+    if tasks::has_task_in_progress(state, conversation)? {
         return Ok(Vec::new());
     }
     let range = tables::INVOLVED.beginning::<String>(conversation);
@@ -68,7 +72,7 @@ fn of_meeting(
     state: &impl Read,
     conversation: &str,
     mut meeting: Meeting,
-    shown: &[Told],
+    shown: &[DeliveredNews],
 ) -> Result<Option<News>, Fault> {
     let mut member = tables::MEETING_MEMBERS.get(state, (&meeting.id, conversation))?;
     if let Some(told) = shown.iter().find(|told| told.meeting == meeting.id) {
@@ -76,7 +80,7 @@ fn of_meeting(
     }
     let messages = match &member {
         Some(member) => messages(state, &meeting, member)?,
-        None => Gist::default(),
+        None => MessageSummary::default(),
     };
     let ended = meeting.phase != Phase::Active
         && meeting.ended_by.as_deref() != Some(conversation)
@@ -98,7 +102,7 @@ fn of_meeting(
         || !stances.is_empty()
         || !missing.is_empty();
     let number = meeting.draft_number();
-    let told = Told {
+    let told = DeliveredNews {
         meeting: meeting.id.clone(),
         conversation: conversation.into(),
         messages: if speaks { messages.upto } else { 0 },
@@ -111,8 +115,8 @@ fn of_meeting(
 }
 
 /// Raises the marks of a conversation to the delivered news, as
-/// [`crate::command::MeetingCommand::Told`] will do in the state.
-fn note_told(meeting: &mut Meeting, member: Option<&mut Member>, told: &Told) {
+/// [`crate::command::MeetingCommand::MarkDelivered`] will do in the state.
+fn note_told(meeting: &mut Meeting, member: Option<&mut Member>, told: &DeliveredNews) {
     if let Some(member) = member {
         member.told_messages = member.told_messages.max(told.messages);
         member.told_reminder = member.told_reminder.max(told.reminder);
@@ -126,7 +130,11 @@ fn note_told(meeting: &mut Meeting, member: Option<&mut Member>, told: &Told) {
 }
 
 /// Returns messages of others that a member was not told about and has not read.
-fn messages(state: &impl Read, meeting: &Meeting, member: &Member) -> Result<Gist, Fault> {
+fn messages(
+    state: &impl Read,
+    meeting: &Meeting,
+    member: &Member,
+) -> Result<MessageSummary, Fault> {
     let room = meeting.room();
     let read = chat::read_up_to(state, &room, &member.id)?;
     chat::news(state, &room, member.told_messages.max(read), &member.id)

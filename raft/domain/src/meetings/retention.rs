@@ -65,7 +65,7 @@ pub(super) fn remove(context: &mut Context<'_, impl Store>, meeting: Meeting) ->
     totals.kept = totals.kept.saturating_sub(1);
     tables::MEETING_TOTALS.put(context.state, (), &totals)?;
     let (due, id) = (context.now.tick, meeting.id.clone());
-    context.arm(&Due { due, kind: DueKind::MeetingRest, id, generation: 1 })?;
+    context.arm(&Due { due, kind: DueKind::MeetingCleanup, id, generation: 1 })?;
     let target = Some(meeting.id.clone());
     events::record(context, "meeting.remove", target, Some(meeting.topic))?;
     context.events.push(Event::Meeting { id: meeting.id });

@@ -11,7 +11,7 @@ use super::Head;
 use crate::bodies::{self, Body, Storage, UploadFor};
 use crate::context::{Context, Stop};
 use crate::event::Event;
-use crate::rejection::{Rejection, Thing};
+use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::revisions::{self, Written};
 use crate::store::{Direction, Fault, Read, Store};
@@ -142,7 +142,7 @@ fn check_name(name: &str) -> Result<String, Rejection> {
 /// Returns a project, or the refusal if there is no such one.
 fn existing(state: &impl Read, project: &str) -> Result<Head, Stop> {
     let head = tables::PROJECTS.get(state, project)?;
-    Ok(head.ok_or_else(|| Rejection::not_found(Thing::Project, project))?)
+    Ok(head.ok_or_else(|| Rejection::not_found(EntityKind::Project, project))?)
 }
 
 /// Returns the last write of the asset that a command would replace or delete, if there is one.
@@ -261,7 +261,7 @@ pub(super) fn commit(context: &mut Context<'_, impl Store>, number: u64) -> Resu
     };
     let Some(id) = tables::PROJECT_NUMBERS.get(context.state, *project)? else {
         let project = format!("of upload {number}");
-        return Err(Rejection::not_found(Thing::Project, project).into());
+        return Err(Rejection::not_found(EntityKind::Project, project).into());
     };
     let head = existing(context.state, &id)?;
     let names = Names { given: given.as_deref(), kept: name };
@@ -270,7 +270,7 @@ pub(super) fn commit(context: &mut Context<'_, impl Store>, number: u64) -> Resu
     let by = conversations::mark_active(context)?.id.clone();
     bodies::close(context.state, number, &upload)?;
     let mut storage = bodies::storage(context.state)?;
-    storage.asset_bytes_coming = storage.asset_bytes_coming.saturating_sub(upload.size);
+    storage.asset_bytes_reserved = storage.asset_bytes_reserved.saturating_sub(upload.size);
     let asset = Asset {
         name: name.clone(),
         body: Body { number, size: upload.size },
@@ -339,7 +339,7 @@ pub(super) fn delete(
     let found = tables::ASSETS.get(context.state, (head.number, name))?;
     let is_meant = |asset: &Asset| context.version < VERSION_REVISIONS || asset.is_called(given);
     let Some(asset) = found.filter(is_meant) else {
-        return Err(Rejection::not_found(Thing::Asset, name).into());
+        return Err(Rejection::not_found(EntityKind::Asset, name).into());
     };
     let by = conversations::mark_active(context)?.id.clone();
     let mut storage = bodies::storage(context.state)?;

@@ -10,7 +10,7 @@ use crate::command::projects::{Content, Manifest, Patch, UploadTarget};
 use crate::context::{Context, Stop};
 use crate::event::Event;
 use crate::projects::manifest::{Stored, stored};
-use crate::rejection::{Rejection, Thing};
+use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::revisions::{self, Written};
 use crate::store::{Fault, Read, Store};
@@ -98,7 +98,7 @@ fn totals(state: &impl Read) -> Result<ProjectTotals, Fault> {
 
 /// Returns a project, or the refusal if there is no such one.
 fn existing(state: &impl Read, id: &str) -> Result<Stored, Stop> {
-    Ok(stored(state, id)?.ok_or_else(|| Rejection::not_found(Thing::Project, id))?)
+    Ok(stored(state, id)?.ok_or_else(|| Rejection::not_found(EntityKind::Project, id))?)
 }
 
 fn sync(

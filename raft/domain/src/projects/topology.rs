@@ -51,7 +51,7 @@ pub struct Edge {
 
 /// A project's direct and indirect dependencies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Surroundings {
+pub struct ProjectGraph {
     /// The project and everything that its relations lead to, nearest first.
     pub projects: Vec<Summary>,
     /// The relations between them.
@@ -87,14 +87,14 @@ fn summary(id: String, shown: Shown<'_>) -> Summary {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn surroundings(state: &impl Read, id: &str) -> Result<Option<Surroundings>, Fault> {
+pub fn project_graph(state: &impl Read, id: &str) -> Result<Option<ProjectGraph>, Fault> {
     let Some((start, label)) = references::find(state, id)? else { return Ok(None) };
     if !label.project {
         return Ok(None);
     }
     let mut known = BTreeMap::from([(start, label)]);
     let mut waiting = VecDeque::from([start]);
-    let mut found = Surroundings::default();
+    let mut found = ProjectGraph::default();
     while let Some(source) = waiting.pop_front() {
         let from = take(state, &mut known, source)?.id;
         found.projects.push(head(state, &from)?);

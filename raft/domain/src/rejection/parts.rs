@@ -7,13 +7,13 @@
 use alloc::format;
 use alloc::string::{String, ToString};
 
-use super::{Rejection, Thing};
+use super::{EntityKind, Rejection};
 
 /// A refusal's text, taken apart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Parts {
     /// The kind of thing whose state caused the refusal, as in "task 7: is cancelled".
-    pub subject: Option<Thing>,
+    pub subject: Option<EntityKind>,
     /// The field that the refusal is about.
     pub field: Option<String>,
     /// True if the message continues the field's name, as in "name: is taken".
@@ -92,8 +92,8 @@ impl Rejection {
         };
         let subject = if field.is_none() { subject(message) } else { None };
         let is_conflict = matches!(self, Self::Conflict { .. });
-        let meeting =
-            MeetingConflict::of(message).filter(|_| is_conflict && subject == Some(Thing::Meeting));
+        let meeting = MeetingConflict::of(message)
+            .filter(|_| is_conflict && subject == Some(EntityKind::Meeting));
         Parts {
             subject,
             field: field.map(String::from),
@@ -113,11 +113,11 @@ fn split_field(text: &str) -> (Option<&str>, &str) {
     }
 }
 
-fn subject(text: &str) -> Option<Thing> {
+fn subject(text: &str) -> Option<EntityKind> {
     match text.split_once(' ')?.0 {
-        "task" => Some(Thing::Task),
-        "meeting" => Some(Thing::Meeting),
-        "message" => Some(Thing::Message),
+        "task" => Some(EntityKind::Task),
+        "meeting" => Some(EntityKind::Meeting),
+        "message" => Some(EntityKind::Message),
         _ => None,
     }
 }
@@ -131,8 +131,8 @@ mod tests {
         for (text, field, subject) in [
             ("name: is taken", Some("name"), None),
             ("after: task 7 is cancelled", Some("after"), None),
-            ("task 7: is cancelled", None, Some(Thing::Task)),
-            ("message 3: has 500 stances", None, Some(Thing::Message)),
+            ("task 7: is cancelled", None, Some(EntityKind::Task)),
+            ("message 3: has 500 stances", None, Some(EntityKind::Message)),
             ("no colon at all", None, None),
         ] {
             let parts = Rejection::conflict(text).parts();
@@ -144,7 +144,7 @@ mod tests {
     fn every_meeting_conflict_is_recovered_from_its_refusal() {
         for conflict in MeetingConflict::ALL {
             let parts = conflict.refusal("m-1").parts();
-            assert_eq!((parts.subject, parts.meeting), (Some(Thing::Meeting), Some(conflict)));
+            assert_eq!((parts.subject, parts.meeting), (Some(EntityKind::Meeting), Some(conflict)));
             assert_eq!(parts.message, format!("meeting m-1: {}", conflict.texts().0));
         }
     }

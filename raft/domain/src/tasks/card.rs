@@ -6,13 +6,13 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::workers::is_resting;
-use super::{Action, Did, Stage, Step, Work, dependents, notifications, promises, scheduler};
+use super::{Action, Stage, Step, StepKind, Work, dependents, notifications, promises, scheduler};
 use crate::command::board::Evidence;
 use crate::context::{Context, Stop};
 use crate::conversations::caller_row;
 use crate::event::Event;
 use crate::limits::{PROGRESS_MAX, team};
-use crate::rejection::{Rejection, Thing};
+use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tasks::{self, Task};
@@ -32,7 +32,7 @@ impl Card {
     /// Loads a task, or returns the refusal if it has no criteria.
     pub(super) fn load(context: &Context<'_, impl Store>, id: u64) -> Result<Self, Stop> {
         let task = tasks::task(context.state, id)?;
-        let task = task.ok_or_else(|| Rejection::not_found(Thing::Task, id))?;
+        let task = task.ok_or_else(|| Rejection::not_found(EntityKind::Task, id))?;
         let what =
             || format!("task {id}: has no criteria, so it is not on the board; use update_task");
         let work = task.work.clone().ok_or_else(|| Rejection::conflict(what()))?;
@@ -70,12 +70,12 @@ impl Card {
     pub(super) fn note(
         &mut self,
         context: &mut Context<'_, impl Store>,
-        did: Did,
+        kind: StepKind,
         text: &str,
         evidence: Option<&Evidence>,
     ) -> Result<(), Fault> {
         let (by, evidence) = (self.by.clone(), evidence.cloned());
-        let step = Step { at: context.now.at, by, did, text: text.into(), evidence };
+        let step = Step { at: context.now.at, by, kind, text: text.into(), evidence };
         self.work.steps = self.work.steps.saturating_add(1);
         if let Some(oldest) = self.work.steps.checked_sub(team::STEPS_MAX) {
             tables::STEPS.discard(context.state, (self.task.id, oldest))?;
@@ -90,8 +90,8 @@ impl Card {
             let took = tick.saturating_sub(work.began_tick);
             work.worked_ticks = work.worked_ticks.saturating_add(took);
         }
-        (work.stage, work.until_tick, work.has_respite) = (stage, None, false);
-        (work.reviewer, work.trouble, work.reason) = (None, None, None);
+        (work.stage, work.until_tick, work.is_deadline_extended) = (stage, None, false);
+        (work.reviewer, work.attention_reason, work.reason) = (None, None, None);
     }
 
     /// Gives it as much time as a lease has, from now.
@@ -122,7 +122,7 @@ impl Card {
     ) -> Result<(), Fault> {
         (self.work.owner, self.work.started, self.work.refusals) = (Some(to.into()), None, 0);
         let name = people::name_of(context.state, to)?;
-        self.note(context, Did::Assigned, &format!("to {name}"), None)?;
+        self.note(context, StepKind::Assigned, &format!("to {name}"), None)?;
         self.begin(context)
     }
 
@@ -168,9 +168,9 @@ impl Card {
     /// Does the same without a notification.
     fn set_aside(&mut self, context: &mut Context<'_, impl Store>, why: &str) -> Result<(), Fault> {
         self.enter(Stage::Escalated, context.now.tick);
-        self.work.trouble = Some(why.into());
+        self.work.attention_reason = Some(why.into());
         tally::count(context.state, "tasks_escalated")?;
-        self.note(context, Did::Escalated, why, None)
+        self.note(context, StepKind::Escalated, why, None)
     }
 
     /// Counts how it has ended for its owner.
@@ -202,7 +202,7 @@ impl Card {
             if matches!(other.work.stage, Stage::Waiting | Stage::Ready) {
                 other.enqueue(context)?;
                 other.write(context)?;
-                if let Some(why) = &other.work.trouble
+                if let Some(why) = &other.work.attention_reason
                     && letters_left.next().is_some()
                 {
                     notifications::notify_escalated(context, &other, why)?;

@@ -10,7 +10,7 @@ use crate::command::Client;
 use crate::command::tasks::{Expected, Metadata, TaskChange, TaskCommand};
 use crate::context::{Context, Stop};
 use crate::conversations::{self, CallerRow};
-use crate::rejection::{Rejection, Thing};
+use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
 use crate::{limits, meetings, tables, texts};
@@ -79,7 +79,7 @@ fn check_metadata(metadata: &Metadata) -> Result<(), Rejection> {
 fn check_meeting(state: &impl Read, meeting: Option<&str>) -> Result<(), Stop> {
     match meeting {
         Some(id) if !meetings::is_kept(state, id)? => {
-            Err(Rejection::not_found(Thing::Meeting, id).into())
+            Err(Rejection::not_found(EntityKind::Meeting, id).into())
         }
         Some(_) | None => Ok(()),
     }
@@ -220,7 +220,7 @@ fn cancel(
 /// Returns a task, or a refusal if it does not have the expected state.
 fn as_expected(state: &impl Read, id: u64, expected: &Expected) -> Result<Task, Stop> {
     let Some(task) = task(state, id)? else {
-        return Err(Rejection::not_found(Thing::Task, id).into());
+        return Err(Rejection::not_found(EntityKind::Task, id).into());
     };
     let status = expected.status.status().is_none_or(|status| status == task.status);
     let same = expected.updated_at.is_none_or(|at| at == task.updated_at);

@@ -4,8 +4,8 @@ use alloc::format;
 use alloc::string::String;
 
 use super::card::Card;
-use super::{Action, Did, Stage, Work, notifications, review};
-use crate::command::board::Sighting;
+use super::{Action, Stage, StepKind, Work, notifications, review};
+use crate::command::board::Observation;
 use crate::context::{Context, Stop};
 use crate::due::Due;
 use crate::limits::team;
@@ -29,7 +29,7 @@ pub(super) fn renew(card: &mut Card, tick: u64) {
     let last = work.began_tick.saturating_add(team::ASSIGNMENT_TICKS_MAX);
     let wanted = tick.saturating_add(work.lease_ticks).min(last);
     if work.until_tick.is_some_and(|until| until < wanted) {
-        (work.until_tick, work.has_respite) = (Some(wanted), false);
+        (work.until_tick, work.is_deadline_extended) = (Some(wanted), false);
     }
 }
 
@@ -40,7 +40,7 @@ pub(super) fn release(
     why: &str,
 ) -> Result<(), Fault> {
     let is_second = !card.work.former.is_empty();
-    card.note(context, Did::Released, why, None)?;
+    card.note(context, StepKind::Released, why, None)?;
     if is_second {
         let last = if why.is_empty() { "it was given back" } else { why };
         return card.escalate(context, &format!("two have not finished it: {last}"));
@@ -66,10 +66,10 @@ pub(super) fn expire(
     due: &Due,
 ) -> Result<Reply, Stop> {
     let (mut card, tick) = (Card::load(context, id)?, context.now.tick);
-    if tick.saturating_sub(due.due) > team::MINUTE_TICKS && !card.work.has_respite {
+    if tick.saturating_sub(due.due) > team::MINUTE_TICKS && !card.work.is_deadline_extended {
         // The cluster was stalled, so no lease could have been renewed.
         card.wait(tick);
-        card.work.has_respite = true;
+        card.work.is_deadline_extended = true;
     } else if card.work.stage == Stage::InProgress {
         let why = "the lease has ended without progress";
         tally::count(context.state, "leases_ended")?;
@@ -91,7 +91,7 @@ pub(super) fn saw(
     task: u64,
     epoch: u64,
     tokens: Option<u64>,
-    what: &Sighting,
+    what: &Observation,
 ) -> Result<Reply, Stop> {
     let mut card = Card::load(context, task)?;
     check_epoch(&card, epoch)?;
@@ -99,32 +99,32 @@ pub(super) fn saw(
     check_observer(context, &card, what)?;
     card.work.latest_tokens = card.work.latest_tokens.max(tokens);
     match what {
-        Sighting::Cost => {}
-        Sighting::Progress => match over_limit(&card.work) {
+        Observation::Cost => {}
+        Observation::Progress => match over_limit(&card.work) {
             Some(why) => {
                 notifications::notify_unassigned(context, &card, &why)?;
                 card.escalate(context, &why)?;
             }
             None => renew(&mut card, context.now.tick),
         },
-        Sighting::Prepared(commit) => {
+        Observation::Prepared(commit) => {
             let is_hex = commit.bytes().all(|byte| byte.is_ascii_hexdigit());
             if !is_hex || !matches!(commit.len(), 40 | 64) {
                 return Err(Rejection::invalid("base", "must be the id of a commit").into());
             }
             card.work.base = Some(commit.clone());
         }
-        Sighting::Began(conversation) => {
+        Observation::Began(conversation) => {
             conversations::check_id(conversation)?;
             super::plans::check_owner(&card.work, Some(conversation))?;
             card.work.owner = Some(conversation.clone());
         }
-        Sighting::Ended { text, evidence } => {
+        Observation::Ended { text, evidence } => {
             card.by = card.work.owner.clone().unwrap_or(card.by);
             let text = texts::beginning(text, team::NOTE_CHARS_MAX);
             review::hand_in(context, &mut card, &text, evidence)?;
         }
-        Sighting::Failed { why, was_stopped } => {
+        Observation::Failed { why, was_stopped } => {
             let why = texts::beginning(why, team::NOTE_CHARS_MAX);
             if *was_stopped {
                 card.escalate(context, &why)?;
@@ -140,11 +140,11 @@ pub(super) fn saw(
 fn check_observer(
     context: &Context<'_, impl Store>,
     card: &Card,
-    what: &Sighting,
+    what: &Observation,
 ) -> Result<(), Stop> {
     let node = match (&card.work.started, &card.work.owner, what) {
         (Some(started), _, _) => Some(started.node),
-        (None, Some(owner), Sighting::Progress | Sighting::Cost) => {
+        (None, Some(owner), Observation::Progress | Observation::Cost) => {
             conversations::caller_row(context.state, owner)?.map(|row| row.home)
         }
         (None, _, _) => None,

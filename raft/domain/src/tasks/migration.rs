@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::String;
 
 use super::card::Card;
-use super::{Did, Stage, Work, leases, scheduler};
+use super::{Stage, StepKind, Work, leases, scheduler};
 use crate::context::{Context, Stop};
 use crate::entry::NodeId;
 use crate::limits::team;
@@ -36,7 +36,7 @@ pub fn moved_to(state: &impl Read, work: &Work) -> Result<Option<NodeId>, Fault>
     let Some((agent, session)) = work.owner.as_ref().and_then(|owner| owner.split_once(':')) else {
         return Ok(None);
     };
-    Ok(agents::holder(state, agent, session)?.map(|holder| holder.node))
+    Ok(agents::session_owner(state, agent, session)?.map(|owner| owner.node))
 }
 
 /// Continues a session's task on the machine to which the session has just moved, or queues it
@@ -49,7 +49,12 @@ pub(crate) fn follow_session(
     let Some(task) = started_for(context.state, agent, session)? else { return Ok(()) };
     let mut card = Card::load(context, task.id)?;
     let place = cluster::display_name(context.state, to)?;
-    card.note(context, Did::Assigned, &format!("to {place}, where its agent has moved"), None)?;
+    card.note(
+        context,
+        StepKind::Assigned,
+        &format!("to {place}, where its agent has moved"),
+        None,
+    )?;
     if scheduler::find_room(context.state, &mut card.work)? == Some(true) {
         // Late reports from the old machine must not count, but tokens and time keep accumulating.
         card.work.epoch = card.work.epoch.saturating_add(1);

@@ -7,7 +7,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::card::Card;
-use super::{Did, Stage, Work, steps};
+use super::{Stage, StepKind, Work, steps};
 use crate::command::board::Evidence;
 use crate::context::Context;
 use crate::limits::team;
@@ -24,7 +24,7 @@ pub fn brief(state: &impl Read, task: &Task, work: &Work) -> Result<String, Faul
     let mut parts = Vec::new();
     for step in steps(state, task.id) {
         let step = step?;
-        if matches!(step.did, Did::Returned | Did::Reopened | Did::Refused) {
+        if matches!(step.kind, StepKind::Returned | StepKind::Reopened | StepKind::Refused) {
             parts.push(format!("It was not accepted: {}", step.text));
             break;
         }

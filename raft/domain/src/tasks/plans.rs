@@ -10,7 +10,7 @@ use super::{Action, Stage, Work, dependents};
 use crate::command::board::Plan;
 use crate::context::{Context, Stop};
 use crate::limits::{TASK_TITLE_CHARS_MAX, team};
-use crate::rejection::{Rejection, Thing};
+use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Read, Store};
 use crate::tasks::{self, NewTask};
@@ -25,10 +25,10 @@ pub(super) fn create(context: &mut Context<'_, impl Store>, plan: &Plan) -> Resu
     let work = Work {
         criteria: criteria(&plan.criteria)?,
         project: project(&plan.project)?,
-        owner: named(Thing::Owner, &plan.owner)?,
-        approver: named(Thing::Approver, &plan.approver)?,
+        owner: named(EntityKind::Owner, &plan.owner)?,
+        approver: named(EntityKind::Approver, &plan.approver)?,
         is_risky: plan.is_risky,
-        is_vouched: people::is_person(&by),
+        is_confirmed: people::is_person(&by),
         lease_ticks: plan.lease_ticks.unwrap_or(team::LEASE_TICKS),
         tokens_max: plan.tokens_max,
         ..Work::default()
@@ -110,7 +110,7 @@ fn needs(state: &impl Read, task: u64, given: &[u64]) -> Result<Vec<u64>, Stop> 
         if *needed == task {
             return refuse(format!("task {task} would wait for itself; leave it out"));
         }
-        let missing = || Rejection::not_found(Thing::Dependency, needed);
+        let missing = || Rejection::not_found(EntityKind::Dependency, needed);
         if stage_of(state, *needed)?.ok_or_else(missing)? == Stage::Cancelled {
             return refuse(format!("task {needed} is cancelled; leave it out"));
         }

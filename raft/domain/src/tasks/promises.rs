@@ -6,13 +6,13 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::card::{Card, stage_of};
-use super::{Action, Did, Promise, Stage, Standing, dependents, notifications};
+use super::{Action, Promise, PromiseStatus, Stage, StepKind, dependents, notifications};
 use crate::alarms::{self, Alarm};
-use crate::command::board::When;
+use crate::command::board::TimeSpec;
 use crate::context::{Context, Stop};
 use crate::limits::team;
 use crate::mail::{self, Subject};
-use crate::rejection::{Rejection, Thing};
+use crate::rejection::{EntityKind, Rejection};
 use crate::store::{Fault, Store};
 use crate::{calendar, people, tally};
 
@@ -21,16 +21,18 @@ pub(super) fn make(
     context: &mut Context<'_, impl Store>,
     card: &mut Card,
     by: Option<&str>,
-    at: Option<When>,
+    at: Option<TimeSpec>,
 ) -> Result<(), Stop> {
     card.check_stage(Action::Promise, "there is nothing to promise")?;
-    if let Some(given) = card.work.promise.as_ref().filter(|it| it.standing == Standing::Confirmed)
+    if let Some(given) =
+        card.work.promise.as_ref().filter(|it| it.status == PromiseStatus::Confirmed)
     {
         let why = format!("it is promised for {}, which stands", calendar::text(given.at));
         return Err(card.conflict(&why).into());
     }
-    let by =
-        by.map_or(Ok(card.by.clone()), |name| people::named_as(context.state, Thing::Owner, name))?;
+    let by = by.map_or(Ok(card.by.clone()), |name| {
+        people::named_as(context.state, EntityKind::Owner, name)
+    })?;
     let at = match at {
         Some(when) => alarms::moment(context.now, when)?,
         None => asked(card)?.at,
@@ -40,13 +42,13 @@ pub(super) fn make(
         return Err(Rejection::invalid("at", "is over; give a date that is still to come").into());
     }
     let date = calendar::text(at);
-    let (standing, alarm_at) = if by == card.by {
+    let (status, alarm_at) = if by == card.by {
         // A third party's date would block the owner's.
         if card.work.owner.as_ref().is_some_and(|owner| *owner != by) && asked(card).is_err() {
             card.check_in_charge()?;
         }
-        card.note(context, Did::Promised, &format!("for {date}"), None)?;
-        (Standing::Confirmed, at.saturating_sub(left / 4))
+        card.note(context, StepKind::Promised, &format!("for {date}"), None)?;
+        (PromiseStatus::Confirmed, at.saturating_sub(left / 4))
     } else {
         card.check_in_charge()?;
         let text = format!(
@@ -55,21 +57,23 @@ pub(super) fn make(
             notifications::for_models(&by, "board with action promise says yes, with decline no."),
         );
         mail::tell(context, &by, &Subject::Promise(card.task.id), &text, true)?;
-        (Standing::Asked, at)
+        (PromiseStatus::Asked, at)
     };
-    card.work.promise = Some(Promise { by, at, standing, alarm_at: Some(alarm_at), nags: 0 });
+    card.work.promise =
+        Some(Promise { by, at, status, alarm_at: Some(alarm_at), reminders_sent: 0 });
     Ok(())
 }
 
 pub(super) fn decline(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), Stop> {
-    card.work.promise = Some(Promise { standing: Standing::Void, alarm_at: None, ..asked(card)? });
-    Ok(card.note(context, Did::Promised, "declined", None)?)
+    card.work.promise =
+        Some(Promise { status: PromiseStatus::Void, alarm_at: None, ..asked(card)? });
+    Ok(card.note(context, StepKind::Promised, "declined", None)?)
 }
 
 /// Returns the promise for which the caller was asked.
 fn asked(card: &Card) -> Result<Promise, Rejection> {
     let promise = card.work.promise.clone();
-    let own = promise.filter(|it| it.standing == Standing::Asked && it.by == card.by);
+    let own = promise.filter(|it| it.status == PromiseStatus::Asked && it.by == card.by);
     own.ok_or_else(|| Rejection::invalid("at", "is missing, and nobody has asked you for a date"))
 }
 
@@ -78,22 +82,22 @@ pub(super) fn settle(context: &mut Context<'_, impl Store>, card: &mut Card) -> 
     let Some(mut promise) = card.work.promise.clone() else { return Ok(()) };
     let (is_over, stage) = (context.now.at >= promise.at, card.work.stage);
     let was_in_review = card.task.work.as_ref().is_some_and(|work| work.stage == Stage::Review);
-    let standing = match (promise.standing, stage) {
-        (Standing::Asked, _) if is_over || stage.status().is_finished() => Standing::Void,
-        (Standing::Confirmed, Stage::Cancelled) => Standing::Void,
-        (Standing::Confirmed, Stage::Done) => Standing::Kept,
+    let status = match (promise.status, stage) {
+        (PromiseStatus::Asked, _) if is_over || stage.status().is_finished() => PromiseStatus::Void,
+        (PromiseStatus::Confirmed, Stage::Cancelled) => PromiseStatus::Void,
+        (PromiseStatus::Confirmed, Stage::Done) => PromiseStatus::Kept,
         // The promiser has no control over how long a review takes.
-        (Standing::Confirmed, Stage::Review) if was_in_review => Standing::Confirmed,
-        (Standing::Confirmed, _) if is_over => Standing::Broken,
-        (standing, _) => standing,
+        (PromiseStatus::Confirmed, Stage::Review) if was_in_review => PromiseStatus::Confirmed,
+        (PromiseStatus::Confirmed, _) if is_over => PromiseStatus::Broken,
+        (status, _) => status,
     };
-    if standing != promise.standing {
-        (promise.standing, promise.alarm_at) = (standing, None);
-        if standing == Standing::Kept {
+    if status != promise.status {
+        (promise.status, promise.alarm_at) = (status, None);
+        if status == PromiseStatus::Kept {
             tally::count(context.state, "promises_kept")?;
-        } else if standing == Standing::Broken {
+        } else if status == PromiseStatus::Broken {
             tally::count(context.state, "promises_broken")?;
-            card.note(context, Did::Promised, "broken", None)?;
+            card.note(context, StepKind::Promised, "broken", None)?;
             nag(context, card, &mut promise)?;
         }
     }
@@ -120,7 +124,7 @@ pub(crate) fn fire_promise_alarm(
                 calendar::text(promise.at)
             );
             mail::tell(context, &promise.by, &Subject::Task(task), &text, true)?;
-        } else if promise.standing == Standing::Broken {
+        } else if promise.status == PromiseStatus::Broken {
             nag(context, &card, &mut promise)?;
         }
     }
@@ -140,12 +144,12 @@ fn nag(
             waiting.push(other.to_string());
         }
     }
-    promise.nags = promise.nags.saturating_add(1);
+    promise.reminders_sent = promise.reminders_sent.saturating_add(1);
     let mut others = String::new();
     if !waiting.is_empty() {
         others = format!(" Tasks that wait for it: {}.", waiting.join(", "));
         let next = context.now.at.saturating_add(team::PROMISE_REMINDER_MILLIS);
-        promise.alarm_at = (promise.nags < team::PROMISE_REMINDERS_MAX).then_some(next);
+        promise.alarm_at = (promise.reminders_sent < team::PROMISE_REMINDERS_MAX).then_some(next);
     }
     let text = format!(
         "{}: your promise for {} is broken.{others}",

@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::card::Card;
-use super::{Action, Did, Stage, delivery, evidence, leases, notifications, scheduler};
+use super::{Action, Stage, StepKind, evidence, last_submission, leases, notifications, scheduler};
 use crate::command::board::Evidence;
 use crate::context::{Context, Stop};
 use crate::limits::team;
@@ -26,7 +26,7 @@ pub(super) fn hand_in(
         card.work.refusals = card.work.refusals.saturating_add(1);
         tally::count(context.state, "evidence_refused")?;
         let why = "nothing shows that it is done: no file, no diff, no output";
-        card.note(context, Did::Refused, why, None)?;
+        card.note(context, StepKind::Refused, why, None)?;
         if card.work.started.is_some() {
             // Its turn is over, so it needs another one.
             match leases::over_limit(&card.work) {
@@ -37,8 +37,8 @@ pub(super) fn hand_in(
         return Ok(());
     }
     card.enter(Stage::Review, context.now.tick);
-    (card.work.refusals, card.work.deliveries) = (0, card.work.deliveries.saturating_add(1));
-    card.note(context, Did::HandedIn, text, Some(evidence))?;
+    (card.work.refusals, card.work.submissions) = (0, card.work.submissions.saturating_add(1));
+    card.note(context, StepKind::Submitted, text, Some(evidence))?;
     if !is_shown {
         return Ok(ask_people(context, card, "it was handed in three times without evidence")?);
     }
@@ -57,7 +57,7 @@ pub(super) fn ask_people(
     why: &str,
 ) -> Result<(), Fault> {
     card.enter(Stage::Review, context.now.tick);
-    card.work.trouble = Some(why.into());
+    card.work.attention_reason = Some(why.into());
     notifications::notify_escalated(context, card, why)
 }
 
@@ -90,13 +90,14 @@ pub(super) fn accept(
     card.work.reason = Some(reason(context.state, card, why)?);
     card.score(context.state, true)?;
     tally::count(context.state, "tasks_accepted")?;
-    card.note(context, Did::Accepted, why, None)?;
+    card.note(context, StepKind::Accepted, why, None)?;
     Ok(notifications::accepted(context, card)?)
 }
 
 /// Returns the paragraph that stays with accepted work.
 fn reason(state: &impl Read, card: &Card, why: &str) -> Result<String, Fault> {
-    let shown = delivery(state, card.task.id)?.and_then(|step| step.evidence).unwrap_or_default();
+    let shown =
+        last_submission(state, card.task.id)?.and_then(|step| step.evidence).unwrap_or_default();
     let kinds =
         [("files", shown.files.len()), ("diff", shown.diff.len()), ("output", shown.output.len())];
     let kinds: Vec<_> = kinds.iter().filter(|(_, size)| *size > 0).map(|(kind, _)| *kind).collect();
@@ -109,7 +110,7 @@ fn reason(state: &impl Read, card: &Card, why: &str) -> Result<String, Fault> {
         card.task.title.as_deref().unwrap_or_default(),
         card.work.criteria.len(),
         people::name_of(state, &card.by)?,
-        card.work.deliveries.saturating_sub(1),
+        card.work.submissions.saturating_sub(1),
     ))
 }
 
@@ -122,7 +123,7 @@ pub(super) fn send_back(
     if why.is_empty() {
         return Err(Rejection::invalid("text", "must say what is missing").into());
     }
-    card.note(context, Did::Returned, why, None)?;
+    card.note(context, StepKind::Returned, why, None)?;
     Ok(rework(context, card)?)
 }
 
@@ -136,7 +137,7 @@ pub(super) fn reopen(
     if why.is_empty() {
         return Err(Rejection::invalid("text", "must give the new evidence against it").into());
     }
-    card.note(context, Did::Reopened, why, None)?;
+    card.note(context, StepKind::Reopened, why, None)?;
     Ok(rework(context, card)?)
 }
 

@@ -33,7 +33,7 @@ pub struct Work {
     pub is_risky: bool,
     /// True if a person wrote or confirmed the task. Only then is an agent started for it.
     #[n(6)]
-    pub is_vouched: bool,
+    pub is_confirmed: bool,
     /// The name of the folder in which it is done; empty for any.
     #[n(7)]
     pub project: String,
@@ -48,7 +48,7 @@ pub struct Work {
     pub until_tick: Option<u64>,
     /// True if that deadline was extended because the cluster was stalled.
     #[n(11)]
-    pub has_respite: bool,
+    pub is_deadline_extended: bool,
     /// The start of the latest assignment.
     #[n(12)]
     pub began_tick: u64,
@@ -69,13 +69,13 @@ pub struct Work {
     pub returns: u32,
     /// The number of submissions that reached review.
     #[n(18)]
-    pub deliveries: u32,
+    pub submissions: u32,
     /// In review: the requested reviewer. If absent, any person may review.
     #[n(19)]
     pub reviewer: Option<String>,
     /// The reason why the task needs a person's attention.
     #[n(20)]
-    pub trouble: Option<String>,
+    pub attention_reason: Option<String>,
     /// The reason for accepting or cancelling the task.
     #[n(21)]
     pub reason: Option<String>,
@@ -111,18 +111,18 @@ impl Work {
 
     /// Returns whether a confirmation would change anything.
     pub(super) fn needs_confirmation(&self) -> bool {
-        self.stage == Stage::Unconfirmed || !self.is_vouched
+        self.stage == Stage::Unconfirmed || !self.is_confirmed
     }
 
     /// Returns whether the conditions of an action hold, other than the stage and the caller.
     pub(super) fn can_take(&self, action: Action) -> bool {
-        let standing = self.promise.as_ref().map(|promise| promise.standing);
+        let status = self.promise.as_ref().map(|promise| promise.status);
         match action {
             Action::Confirm => self.needs_confirmation(),
             // The worker submits for an agent that it started.
             Action::Submit => self.started.is_none(),
-            Action::Promise => standing != Some(Standing::Confirmed),
-            Action::Decline => standing == Some(Standing::Asked),
+            Action::Promise => status != Some(PromiseStatus::Confirmed),
+            Action::Decline => status == Some(PromiseStatus::Asked),
             Action::Claim
             | Action::Renew
             | Action::Release
@@ -172,7 +172,7 @@ pub struct Step {
     pub by: String,
     /// The action.
     #[n(2)]
-    pub did: Did,
+    pub kind: StepKind,
     /// The accompanying comment.
     #[n(3)]
     pub text: String,
@@ -184,7 +184,7 @@ pub struct Step {
 /// An action in a task's history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
-pub enum Did {
+pub enum StepKind {
     /// A person confirmed the task.
     #[n(0)]
     Confirmed,
@@ -199,7 +199,7 @@ pub enum Did {
     Refused,
     /// The task was submitted for review.
     #[n(4)]
-    HandedIn,
+    Submitted,
     /// Changes were requested.
     #[n(5)]
     Returned,
@@ -231,19 +231,19 @@ pub struct Promise {
     pub at: u64,
     /// The promise's status.
     #[n(2)]
-    pub standing: Standing,
+    pub status: PromiseStatus,
     /// The time of the next check.
     #[n(3)]
     pub alarm_at: Option<u64>,
     /// The number of reminders sent to the promiser since the promise was broken.
     #[n(4)]
-    pub nags: u32,
+    pub reminders_sent: u32,
 }
 
 /// The status of a promise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
-pub enum Standing {
+pub enum PromiseStatus {
     /// Requested, but not confirmed, so it does not count yet.
     #[n(0)]
     Asked,

@@ -12,7 +12,9 @@ use core::cmp::Reverse;
 use super::card::Card;
 use super::rows::machine;
 use super::workers::is_resting;
-use super::{Did, History, Stage, Started, Work, Workshop, load, moved_to, workshops};
+use super::{
+    History, Stage, Started, StepKind, Work, WorkerConfig, load, moved_to, worker_configs,
+};
 use crate::command::board::Offer;
 use crate::command::presence::NodeState;
 use crate::command::{DueKind, Status};
@@ -55,7 +57,7 @@ pub(super) fn schedule_assignment_from(
     {
         return Ok(());
     }
-    let range = tables::DUE.beginning::<(u64, u8)>((0, due::number(DueKind::HandOut)));
+    let range = tables::DUE.beginning::<(u64, u8)>((0, due::number(DueKind::AssignTasks)));
     let set = tables::DUE.keys(context.state, range, Direction::Forward).next().transpose()?;
     match set {
         Some((.., from)) if from <= first => return Ok(()),
@@ -92,9 +94,9 @@ pub(super) fn find_room(state: &impl Read, work: &mut Work) -> Result<Option<boo
     let moved = moved_to(state, work)?;
     let Some(Started { node, project }) = &mut work.started else { return Ok(Some(true)) };
     *node = moved.unwrap_or(*node);
-    let workshop = tables::WORKSHOPS.get(state, *node)?.unwrap_or_default();
+    let config = tables::WORKER_CONFIGS.get(state, *node)?.unwrap_or_default();
     let load = load(state, &machine(*node))?;
-    Ok(workshop.offer_for(project).map(|offer| !workshop.rests && has_room(offer, load)))
+    Ok(config.offer_for(project).map(|offer| !config.is_over_budget && has_room(offer, load)))
 }
 
 /// Schedules a run if a conversation has begun to wait for messages, or now waits in another place.
@@ -109,7 +111,7 @@ pub(crate) fn note_status(
 
 /// Returns the timer that assigns tasks from this one on. It is due immediately.
 fn timer(first: u64) -> Due {
-    Due { due: 0, kind: DueKind::HandOut, id: "board".into(), generation: first }
+    Due { due: 0, kind: DueKind::AssignTasks, id: "board".into(), generation: first }
 }
 
 /// Returns the oldest task under a number in the index of stages, from this one on.
@@ -120,7 +122,7 @@ fn next(state: &impl Read, stage: u8, first: u64) -> Result<Option<u64>, Fault> 
 }
 
 fn has_room(offer: &Offer, load: usize) -> bool {
-    u32::try_from(load).is_ok_and(|load| load < offer.most)
+    u32::try_from(load).is_ok_and(|load| load < offer.max_agents)
 }
 
 fn is_idle(row: &CallerRow) -> bool {
@@ -154,7 +156,7 @@ pub(crate) fn assign_ready(
         } else if let Some(started) = hands.machine_for(&card) {
             let place = cluster::display_name(context.state, started.node)?;
             (card.work.started, card.work.refusals) = (Some(started), 0);
-            card.note(context, Did::Assigned, &format!("to a new agent on {place}"), None)?;
+            card.note(context, StepKind::Assigned, &format!("to a new agent on {place}"), None)?;
             card.begin(context)?;
         } else {
             continue;
@@ -173,15 +175,16 @@ pub(crate) fn assign_ready(
 struct Candidates {
     /// The best first.
     conversations: Vec<(CallerRow, usize)>,
-    machines: Vec<(NodeId, Workshop, usize)>,
+    machines: Vec<(NodeId, WorkerConfig, usize)>,
 }
 
 impl Candidates {
     fn load(state: &impl Read) -> Result<Self, Fault> {
-        let workshops = workshops(state)?;
+        let worker_configs = worker_configs(state)?;
         let is_open = |node| {
-            let rests = workshops.get(&node).is_some_and(|workshop| workshop.rests);
-            Ok::<_, Fault>(!rests && node_state(state, node)? == NodeState::Up)
+            let is_over_budget =
+                worker_configs.get(&node).is_some_and(|config| config.is_over_budget);
+            Ok::<_, Fault>(!is_over_budget && node_state(state, node)? == NodeState::Up)
         };
         let (mut scored, mut machines) = (Vec::new(), Vec::new());
         for row in conversations::peers(state, None, usize::MAX)? {
@@ -192,9 +195,9 @@ impl Candidates {
             }
         }
         scored.sort_by(|one, other| (one.0, &one.1.id).cmp(&(other.0, &other.1.id)));
-        for (node, workshop) in &workshops {
+        for (node, config) in &worker_configs {
             if is_open(*node)? {
-                machines.push((*node, workshop.clone(), load(state, &machine(*node))?));
+                machines.push((*node, config.clone(), load(state, &machine(*node))?));
             }
         }
         let conversations = scored.into_iter().map(|(_, row, load)| (row, load)).collect();
@@ -202,8 +205,8 @@ impl Candidates {
     }
 
     fn is_any_free(&self) -> bool {
-        let starts = |(_, workshop, load): &(NodeId, Workshop, usize)| {
-            workshop.offers.iter().any(|offer| has_room(offer, *load))
+        let starts = |(_, config, load): &(NodeId, WorkerConfig, usize)| {
+            config.offers.iter().any(|offer| has_room(offer, *load))
         };
         self.conversations.iter().any(|(_, load)| *load == 0) || self.machines.iter().any(starts)
     }
@@ -240,9 +243,9 @@ impl Candidates {
         let fitting = self
             .machines
             .iter()
-            .filter(|_| work.is_vouched && work.owner.is_none())
-            .filter_map(|(node, workshop, load)| {
-                let offer = workshop.offer_for(&work.project)?;
+            .filter(|_| work.is_confirmed && work.owner.is_none())
+            .filter_map(|(node, config, load)| {
+                let offer = config.offer_for(&work.project)?;
                 has_room(offer, *load)
                     .then(|| (work.former.contains(&machine(*node)), *load, *node, &offer.project))
             });

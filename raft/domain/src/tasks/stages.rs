@@ -183,7 +183,7 @@ impl From<&Move> for Action {
             Move::Confirm => Self::Confirm,
             Move::Claim => Self::Claim,
             Move::Renew => Self::Renew,
-            Move::HandIn(_) => Self::Submit,
+            Move::Submit(_) => Self::Submit,
             Move::Release => Self::Release,
             Move::Accept => Self::Accept,
             Move::Return => Self::Return,

@@ -4,12 +4,14 @@ use alloc::format;
 
 use super::card::{Card, stage_of};
 use super::workers::is_resting;
-use super::{Action, Did, Stage, leases, load, notifications, plans, promises, review, scheduler};
+use super::{
+    Action, Stage, StepKind, leases, load, notifications, plans, promises, review, scheduler,
+};
 use crate::command::board::Move;
 use crate::command::tasks::{TaskChange, TaskStatus};
 use crate::context::{Context, Stop};
 use crate::limits::team;
-use crate::rejection::{Rejection, Thing};
+use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Read, Store};
 use crate::tasks::Task;
@@ -27,7 +29,7 @@ pub(super) fn run(
     let mut card = Card::load(context, task)?;
     epoch.map_or(Ok(()), |epoch| leases::check_epoch(&card, epoch))?;
     conversations::mark_active(context)?;
-    if matches!(what, Move::Renew | Move::Release | Move::HandIn(_)) {
+    if matches!(what, Move::Renew | Move::Release | Move::Submit(_)) {
         check_own(context.state, &card)?;
     }
     match what {
@@ -35,11 +37,11 @@ pub(super) fn run(
         Move::Claim => claim(context, &mut card)?,
         Move::Renew => leases::renew(&mut card, context.now.tick),
         Move::Release => leases::release(context, &mut card, text)?,
-        Move::HandIn(_) if card.work.started.is_some() => {
+        Move::Submit(_) if card.work.started.is_some() => {
             let why = "end your turn: your last answer is handed in, with what you have changed";
             return Err(card.conflict(why).into());
         }
-        Move::HandIn(evidence) => review::hand_in(context, &mut card, text, evidence)?,
+        Move::Submit(evidence) => review::hand_in(context, &mut card, text, evidence)?,
         Move::Accept => review::accept(context, &mut card, text)?,
         Move::Return => review::send_back(context, &mut card, text)?,
         Move::Reopen => review::reopen(context, &mut card, text)?,
@@ -65,7 +67,7 @@ pub(super) fn follow_update(
         return Ok(task);
     }
     let mut card = Card::load(context, task.id)?;
-    let is_author = card.by == task.created_by && !card.work.is_vouched;
+    let is_author = card.by == task.created_by && !card.work.is_confirmed;
     if (change.title.is_some() || change.text.is_some()) && !card.is_by_person() && !is_author {
         let what = "caller: only a person may change what this task asks for; write a new one";
         return Err(Rejection::forbidden(what).into());
@@ -104,8 +106,8 @@ fn confirm(context: &mut Context<'_, impl Store>, card: &mut Card, text: &str) -
     if !card.work.needs_confirmation() {
         return Err(card.conflict(why).into());
     }
-    card.work.is_vouched = true;
-    card.note(context, Did::Confirmed, text, None)?;
+    card.work.is_confirmed = true;
+    card.note(context, StepKind::Confirmed, text, None)?;
     if card.work.stage == Stage::Unconfirmed {
         card.launch(context)?;
     }
@@ -142,7 +144,7 @@ fn assign(
         people::check_person(context)?;
     }
     let owner =
-        owner.map(|name| people::named_as(context.state, Thing::Owner, name)).transpose()?;
+        owner.map(|name| people::named_as(context.state, EntityKind::Owner, name)).transpose()?;
     plans::check_owner(&card.work, owner.as_deref())?;
     card.work.tokens_max = tokens_max.or(card.work.tokens_max);
     if let Some(why) = leases::over_limit(&card.work) {
@@ -152,7 +154,7 @@ fn assign(
         notifications::notify_unassigned(context, card, "it was given to somebody else")?;
     }
     if card.is_by_person() {
-        (card.work.returns, card.work.is_vouched) = (0, true);
+        (card.work.returns, card.work.is_confirmed) = (0, true);
         card.work.former.clear();
     }
     for needed in core::mem::take(&mut card.work.needs) {
@@ -178,5 +180,5 @@ fn cancel(context: &mut Context<'_, impl Store>, card: &mut Card, why: &str) -> 
     }
     card.enter(Stage::Cancelled, context.now.tick);
     card.work.reason = Some(why.into());
-    Ok(card.note(context, Did::Cancelled, why, None)?)
+    Ok(card.note(context, StepKind::Cancelled, why, None)?)
 }

@@ -17,12 +17,12 @@ use crate::limits::{self, team};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::tables::WORKSHOPS;
+use crate::tables::WORKER_CONFIGS;
 use crate::{conversations, events, people, texts};
 
 /// The configuration of a worker machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Workshop {
+pub struct WorkerConfig {
     /// The repositories in which the machine starts agents.
     #[n(0)]
     pub offers: Vec<Offer>,
@@ -34,10 +34,10 @@ pub struct Workshop {
     pub tokens_a_day: Option<u64>,
     /// True if the daily budget is used up.
     #[n(3)]
-    pub rests: bool,
+    pub is_over_budget: bool,
 }
 
-impl Workshop {
+impl WorkerConfig {
     /// Returns the offer for a project. A task that names none is not done in one of several
     /// folders by chance.
     #[must_use]
@@ -53,30 +53,30 @@ impl Workshop {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn workshops(state: &impl Read) -> Result<BTreeMap<NodeId, Workshop>, Fault> {
-    WORKSHOPS.rows(state, WORKSHOPS.all(), Direction::Forward).collect()
+pub fn worker_configs(state: &impl Read) -> Result<BTreeMap<NodeId, WorkerConfig>, Fault> {
+    WORKER_CONFIGS.rows(state, WORKER_CONFIGS.all(), Direction::Forward).collect()
 }
 
 pub(super) fn offer(context: &mut Context<'_, impl Store>, offer: &Offer) -> Result<Reply, Stop> {
     let by = people::check_person(context)?;
     let project = plans::project(texts::said("project", &offer.project, team::LINE_CHARS_MAX)?)?;
-    let mut workshop = own(context)?;
-    workshop.offers.retain(|known| known.project != project);
-    if offer.most > 0 {
+    let mut config = own(context)?;
+    config.offers.retain(|known| known.project != project);
+    if offer.max_agents > 0 {
         texts::check_line("folder", &offer.folder, limits::CWD_BYTES_MAX)?;
         texts::check_line("agent", &offer.agent, limits::AGENT_NAME_CHARS_MAX)?;
-        if !usize::try_from(offer.most).is_ok_and(|most| most <= team::AT_WORK_MAX) {
+        if !usize::try_from(offer.max_agents).is_ok_and(|most| most <= team::AT_WORK_MAX) {
             return Err(Rejection::invalid("most", "must be 0 to 4").into());
         }
-        if workshop.offers.len() >= team::OFFERS_MAX {
+        if config.offers.len() >= team::OFFERS_MAX {
             return Err(Rejection::full("offers: this machine has 32; end one first").into());
         }
-        workshop.offers.push(Offer { project: project.clone(), ..offer.clone() });
+        config.offers.push(Offer { project: project.clone(), ..offer.clone() });
     }
-    workshop.by = by.into();
-    let detail = format!("at most {} at a time", offer.most);
+    config.by = by.into();
+    let detail = format!("at most {} at a time", offer.max_agents);
     events::record(context, "board.offer", Some(project), Some(detail))?;
-    save(context, &workshop)
+    save(context, &config)
 }
 
 pub(super) fn limit(
@@ -87,20 +87,27 @@ pub(super) fn limit(
     let detail = tokens_a_day.map_or_else(|| "none".into(), |most| format!("{most} tokens a day"));
     events::record(context, "board.limit", None, Some(detail))?;
     // Until the machine has counted, it gets nothing.
-    let workshop = Workshop { tokens_a_day, rests: tokens_a_day.is_some(), ..own(context)? };
-    save(context, &workshop)
+    let config =
+        WorkerConfig { tokens_a_day, is_over_budget: tokens_a_day.is_some(), ..own(context)? };
+    save(context, &config)
 }
 
 /// Returns whether the id belongs to a conversation whose machine has used up its daily tokens.
 pub(super) fn is_resting(state: &impl Read, id: &str) -> Result<bool, Fault> {
     let row = conversations::caller_row(state, id)?.filter(|_| !people::is_person(id));
-    let workshop = row.map(|row| WORKSHOPS.get(state, row.home)).transpose()?.flatten();
-    Ok(workshop.is_some_and(|workshop| workshop.rests))
+    let config = row.map(|row| WORKER_CONFIGS.get(state, row.home)).transpose()?.flatten();
+    Ok(config.is_some_and(|config| config.is_over_budget))
 }
 
-pub(super) fn rest(context: &mut Context<'_, impl Store>, rests: bool) -> Result<Reply, Stop> {
+pub(super) fn rest(
+    context: &mut Context<'_, impl Store>,
+    is_over_budget: bool,
+) -> Result<Reply, Stop> {
     let before = own(context)?;
-    save(context, &Workshop { rests: rests && before.tokens_a_day.is_some(), ..before })
+    save(
+        context,
+        &WorkerConfig { is_over_budget: is_over_budget && before.tokens_a_day.is_some(), ..before },
+    )
 }
 
 /// Deletes a removed member's configuration. The leases of its tasks expire by themselves.
@@ -108,19 +115,19 @@ pub(crate) fn forget_member(
     context: &mut Context<'_, impl Store>,
     node: NodeId,
 ) -> Result<(), Fault> {
-    WORKSHOPS.discard(context.state, node)?;
+    WORKER_CONFIGS.discard(context.state, node)?;
     scheduler::schedule_assignment(context)
 }
 
-fn own(context: &Context<'_, impl Store>) -> Result<Workshop, Fault> {
-    Ok(WORKSHOPS.get(context.state, context.node)?.unwrap_or_default())
+fn own(context: &Context<'_, impl Store>) -> Result<WorkerConfig, Fault> {
+    Ok(WORKER_CONFIGS.get(context.state, context.node)?.unwrap_or_default())
 }
 
-fn save(context: &mut Context<'_, impl Store>, workshop: &Workshop) -> Result<Reply, Stop> {
-    if workshop.offers.is_empty() && workshop.tokens_a_day.is_none() {
-        WORKSHOPS.discard(context.state, context.node)?;
+fn save(context: &mut Context<'_, impl Store>, config: &WorkerConfig) -> Result<Reply, Stop> {
+    if config.offers.is_empty() && config.tokens_a_day.is_none() {
+        WORKER_CONFIGS.discard(context.state, context.node)?;
     } else {
-        WORKSHOPS.put(context.state, context.node, workshop)?;
+        WORKER_CONFIGS.put(context.state, context.node, config)?;
     }
     context.events.push(Event::Team);
     scheduler::schedule_assignment(context)?;

@@ -144,7 +144,7 @@ fn ask(state: &impl Read) -> Result<(), Fault> {
     for found in projects::topology(state)?.projects {
         projects::project(state, &found.id)?;
         projects::internal_docs(state, &found.id)?;
-        projects::surroundings(state, &found.id)?;
+        projects::project_graph(state, &found.id)?;
         for asset in projects::assets(state, &found.id)?.unwrap_or_default() {
             bodies::read(state, asset.body, 0, u64::MAX)?;
         }

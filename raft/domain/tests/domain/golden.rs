@@ -15,7 +15,7 @@ use nexus_domain::command::{
     ChatCommand, ClusterCommand, Command, ConversationCommand, DocumentCommand, ProjectCommand,
     SystemCommand,
 };
-use nexus_domain::rejection::Thing;
+use nexus_domain::rejection::EntityKind;
 use nexus_domain::reply::IdRange;
 use nexus_domain::{
     KeyRange, MemoryStore, Read, Rejection, Reply, Store, codec, digest, invariants, testing,
@@ -254,18 +254,18 @@ fn refusals() -> Vec<Rejection> {
         Rejection::Full { what: text() },
     ];
     let things = [
-        Thing::Node,
-        Thing::Invite,
-        Thing::Conversation,
-        Thing::Message,
-        Thing::Sender,
-        Thing::Meeting,
-        Thing::Proposal,
-        Thing::Task,
-        Thing::Project,
-        Thing::Asset,
-        Thing::Upload,
-        Thing::Document,
+        EntityKind::Node,
+        EntityKind::Invite,
+        EntityKind::Conversation,
+        EntityKind::Message,
+        EntityKind::Sender,
+        EntityKind::Meeting,
+        EntityKind::Proposal,
+        EntityKind::Task,
+        EntityKind::Project,
+        EntityKind::Asset,
+        EntityKind::Upload,
+        EntityKind::Document,
     ];
     all.extend(things.map(|thing| Rejection::NotFound { id: text(), thing: Some(thing) }));
     all

@@ -130,7 +130,7 @@ const FIRED: [DueKind; 21] = [
     DueKind::Sweep,
     DueKind::Reminder,
     DueKind::Meeting,
-    DueKind::MeetingRest,
+    DueKind::MeetingCleanup,
     DueKind::Task,
     DueKind::Unread,
     DueKind::Mail,
@@ -141,7 +141,7 @@ const FIRED: [DueKind; 21] = [
     DueKind::Events,
     DueKind::NodeDown,
     DueKind::Approval,
-    DueKind::HandOut,
+    DueKind::AssignTasks,
     DueKind::Decision,
     DueKind::Alarm,
 ];
@@ -222,9 +222,16 @@ fn no_task_is_overlooked() {
             }
             // This changes nothing, but sets the timer.
             let node = cluster::members(&state).unwrap()[0].id;
-            let rests = tasks::workshops(&state).unwrap().get(&node).is_some_and(|it| it.rests);
-            let rest =
-                following(&last, node, Actor::Node, Command::Board(BoardCommand::Rest(rests)));
+            let is_over_budget = tasks::worker_configs(&state)
+                .unwrap()
+                .get(&node)
+                .is_some_and(|it| it.is_over_budget);
+            let rest = following(
+                &last,
+                node,
+                Actor::Node,
+                Command::Board(BoardCommand::SetOverBudget(is_over_budget)),
+            );
             apply(&mut state, &rest, &mut Vec::new()).unwrap().unwrap();
             let due::Due { due, kind, id, generation } = due::first(&state).unwrap().unwrap();
             let fire = Command::System(SystemCommand::Fire { due, kind, id, generation });

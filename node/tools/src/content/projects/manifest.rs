@@ -72,7 +72,7 @@ pub fn from_command(kept: domain::Manifest) -> contract::Manifest {
         gateway_compatibility: kept.gateway_compatibility,
         api_versions: kept.api_versions,
         feature_tier: match kept.feature_tier {
-            domain::FeatureTier::Unsaid => None,
+            domain::FeatureTier::Unspecified => None,
             domain::FeatureTier::Standard => Some(contract::FeatureTier::Standard),
             domain::FeatureTier::Advanced => Some(contract::FeatureTier::Advanced),
             domain::FeatureTier::Team => Some(contract::FeatureTier::Team),
@@ -121,7 +121,7 @@ fn into_billing(given: contract::Billing) -> domain::Billing {
 
 fn into_tier(given: Option<contract::FeatureTier>) -> domain::FeatureTier {
     match given {
-        None => domain::FeatureTier::Unsaid,
+        None => domain::FeatureTier::Unspecified,
         Some(contract::FeatureTier::Standard) => domain::FeatureTier::Standard,
         Some(contract::FeatureTier::Advanced) => domain::FeatureTier::Advanced,
         Some(contract::FeatureTier::Team) => domain::FeatureTier::Team,

@@ -8,7 +8,7 @@ use nexus_contract::projects::{
     GetGlobalTopologyInput, GetGlobalTopologyOutput, ProjectEdge, ProjectNode, TopologyMode,
     TopologySummary,
 };
-use nexus_domain::projects::{self, Edge, Summary, Surroundings, Topology};
+use nexus_domain::projects::{self, Edge, ProjectGraph, Summary, Topology};
 use nexus_node_core::{Call, Context, ToolResult, errors};
 use nexus_node_format::{time, to_u64};
 
@@ -30,7 +30,7 @@ pub(crate) async fn get_global_topology(
         let marks = context.marks(call, &fresh);
         return marks.stamp(&full_topology(fresh.value));
     };
-    let fresh = context.read(|view| projects::surroundings(view, id)).await?;
+    let fresh = context.read(|view| projects::project_graph(view, id)).await?;
     let marks = context.marks(call, &fresh);
     let Some(found) = fresh.value else {
         return Err(errors::not_found_as_of(
@@ -62,7 +62,7 @@ fn full_topology(topology: Topology) -> GetGlobalTopologyOutput {
     }
 }
 
-fn project_topology(found: Surroundings) -> GetGlobalTopologyOutput {
+fn project_topology(found: ProjectGraph) -> GetGlobalTopologyOutput {
     let mut notes = Vec::new();
     let nodes = nodes(found.projects, &mut notes);
     let total = found.edges.len().saturating_add(found.dangling.len());
@@ -218,7 +218,7 @@ mod tests {
             kind: RelationKind::Child,
         };
         let found = |edges: usize, dangling: usize, more: bool| {
-            project_topology(Surroundings {
+            project_topology(ProjectGraph {
                 projects: Vec::new(),
                 edges: (0..edges).map(edge).collect(),
                 dangling: (0..dangling).map(edge).collect(),

@@ -2,11 +2,11 @@
 //! as sent; all others come from the gateway, with stable ids.
 
 use nexus_domain::command::Room;
-use nexus_domain::command::bus::Marks;
+use nexus_domain::command::bus::ReadPositions;
 use nexus_domain::mail::{self, Subject};
 use nexus_domain::meetings::{self, Phase};
 use nexus_domain::reply::IdRange;
-use nexus_domain::tasks::{self, Did, Stage, Standing};
+use nexus_domain::tasks::{self, PromiseStatus, Stage, StepKind};
 use nexus_domain::{Fault, bus, chat, decisions, limits, people, rooms};
 use nexus_node_format::{time, to_u64};
 use nexus_raft::View;
@@ -25,23 +25,23 @@ const LINE_CHARS_MAX: usize = 500;
 const CONTEXT_CHARS_MAX: usize = 6_000;
 
 /// Returns an agent's pending envelopes, oldest first, and the marks that acknowledge them.
-pub(super) fn waiting(view: &View<'_>, id: &str) -> Result<(Vec<Value>, Marks), Fault> {
+pub(super) fn waiting(view: &View<'_>, id: &str) -> Result<(Vec<Value>, ReadPositions), Fault> {
     let mut open = Vec::new();
     for room in bus::rooms_of(view, id)? {
         open.extend(meetings::meeting(view, &room)?.filter(|it| it.phase == Phase::Active));
     }
     let home = open.iter().map(names::channel).find(|name| *name != DEFAULT).unwrap_or(DEFAULT);
     let reader = Reader { view, id, home };
-    let (mut found, mut marks) = (Vec::new(), Marks::default());
+    let (mut found, mut marks) = (Vec::new(), ReadPositions::default());
     let offer = mail::next(view, id, limits::MAIL_READ_MAX)?;
     let range = IdRange { after: offer.again.after, upto: offer.fresh.upto };
     for letter in mail::load(view, id, range, usize::MAX)? {
         marks.mail = letter.number;
         found.extend(reader.letter(&letter)?.map(|envelope| (letter.envelope.at, envelope)));
     }
-    let is_in_focus = tasks::is_in_focus(view, id)?;
+    let has_task_in_progress = tasks::has_task_in_progress(view, id)?;
     for meeting in &open {
-        if is_in_focus || found.len() >= ENVELOPES_ENOUGH {
+        if has_task_in_progress || found.len() >= ENVELOPES_ENOUGH {
             break;
         }
         let room = meeting.room();
@@ -192,7 +192,7 @@ impl Reader<'_> {
         });
         for step in tasks::steps(self.view, id) {
             let step = step?;
-            if matches!(step.did, Did::Returned | Did::Reopened | Did::Refused) {
+            if matches!(step.kind, StepKind::Returned | StepKind::Reopened | StepKind::Refused) {
                 let payload = with(payload, "action", "rework".into());
                 return Ok(Some(with(payload, "note", step.text.into())));
             }
@@ -220,7 +220,7 @@ impl Reader<'_> {
         Ok(tasks::task(self.view, id)?.and_then(|task| {
             let work = task.work?;
             let asked =
-                work.promise.filter(|it| it.standing == Standing::Asked && it.by == self.id)?;
+                work.promise.filter(|it| it.status == PromiseStatus::Asked && it.by == self.id)?;
             Some(json!({
                 "kind": "promise",
                 "action": "confirm",

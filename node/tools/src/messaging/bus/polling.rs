@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use nexus_contract::ApiError;
 use nexus_domain::command::BusCommand;
-use nexus_domain::command::bus::Marks;
+use nexus_domain::command::bus::ReadPositions;
 use nexus_domain::conversations::caller_row;
 use nexus_domain::{Actor, Command, bus};
 use nexus_raft::Request;
@@ -34,17 +34,17 @@ pub(super) struct Seat {
     /// The last activity on this node, as an instant and as wall time (0 if there was none).
     heard: Mutex<(Instant, u64)>,
     /// Delivered marks that are not in the log yet. The lock allows one poll at a time.
-    owed: Arc<tokio::sync::Mutex<Option<Marks>>>,
+    owed: Arc<tokio::sync::Mutex<Option<ReadPositions>>>,
 }
 
 /// Exclusive access to an agent's cursors.
-type Turn = OwnedMutexGuard<Option<Marks>>;
+type Turn = OwnedMutexGuard<Option<ReadPositions>>;
 
 /// Messages in flight. If this is dropped, the next poll returns them again.
 #[derive(Debug)]
 pub struct InFlight {
     id: String,
-    marks: Marks,
+    marks: ReadPositions,
     turn: Turn,
 }
 
@@ -60,7 +60,7 @@ impl Registry {
         }
         let turn = self.turn(&id).await?;
         let (messages, marks) = self.read(|view| envelopes::waiting(view, &id)).await?;
-        Ok((messages, (marks != Marks::default()).then_some(InFlight { id, marks, turn })))
+        Ok((messages, (marks != ReadPositions::default()).then_some(InFlight { id, marks, turn })))
     }
 
     /// Notes that messages have arrived.
@@ -145,7 +145,7 @@ impl Registry {
             let silence = nexus_rt::lock(&self.seat(&row.id).heard).0.elapsed();
             if silence > SILENCE_MAX {
                 // If it has turned to another node meanwhile, the log refuses this.
-                let command = Command::Bus(BusCommand::Depart { is_evicted: true });
+                let command = Command::Bus(BusCommand::Unregister { is_evicted: true });
                 let request = Request { actor: Actor::Caller(row.id), id: None, command };
                 cluster.propose(request).await.map_err(write_failed)?;
             }

@@ -5,8 +5,8 @@
 
 use nexus_contract::text::remove_terminal_codes;
 use nexus_contract::{ApiError, ErrorCode};
-use nexus_domain::command::board::{Evidence, Move, When};
-use nexus_domain::command::bus::Deed;
+use nexus_domain::command::board::{Evidence, Move, TimeSpec};
+use nexus_domain::command::bus::BusAction;
 use nexus_domain::command::{BusCommand, DecisionCommand, ReminderCommand, Room};
 use nexus_domain::limits::{self, team};
 use nexus_domain::mail::{self, Subject};
@@ -46,10 +46,10 @@ impl Registry {
             // Otherwise an agent's start-up greeting would use up its turn in the round.
             return Ok(Dispatch::Queued(json!({"queued": 0})));
         }
-        let deed =
-            Deed::Say { room: sent.room(), text: sent.words(), envelope: Some(sent.kept()?) };
+        let action =
+            BusAction::Say { room: sent.room(), text: sent.words(), envelope: Some(sent.kept()?) };
         drop(self.turn(&sent.from).await?);
-        let reply = self.act(&sent, deed).await?;
+        let reply = self.act(&sent, action).await?;
         Ok(match self.held(&sent, reply).await? {
             Some(held) => Dispatch::Held(held),
             None => Dispatch::Queued(json!({"queued": sent.members.len().saturating_sub(1)})),
@@ -99,7 +99,7 @@ impl Registry {
         let text = if to.starts_with(bus::PREFIX) { sent.kept()? } else { sent.words() };
         let send =
             MailCommand::Send { to, text, expects_reply, wake: true, notify_when_idle: false };
-        self.act(sent, Deed::Mail(send)).await.map(drop)
+        self.act(sent, BusAction::Mail(send)).await.map(drop)
     }
 
     async fn respond(&self, sent: &Sent<'_>) -> Result<Option<Held>, ApiError> {
@@ -108,7 +108,7 @@ impl Registry {
         let letter = self.read(|view| mail::message(view, &sent.from, message)).await?;
         let unknown = || not_found("Request not found");
         let (letter, payload) = (letter.ok_or_else(unknown)?.envelope, &sent.payload);
-        let deed = match letter.subject {
+        let action = match letter.subject {
             Some(Subject::Mention(room, _)) => return self.say(sent, room).await,
             Some(Subject::Reminder(_)) => return self.say(sent, sent.room()).await,
             Some(Subject::Work(task, epoch)) => delivery(task, epoch, payload)?,
@@ -116,14 +116,14 @@ impl Registry {
                 let yes = Move::Promise { by: None, at: None };
                 let what = if is_true(payload, "confirm") { yes } else { Move::Decline };
                 let text = cut(text(payload, "note"), team::NOTE_CHARS_MAX);
-                Deed::Move { task, epoch: None, text, what }
+                BusAction::Move { task, epoch: None, text, what }
             }
             // The agent abstains.
             Some(Subject::Vote(..)) if text(payload, "option").is_empty() => return Ok(None),
             Some(Subject::Vote(decision, round)) => {
                 let option = text(payload, "option").to_owned();
                 let why = cut(text(payload, "rationale"), team::LINE_CHARS_MAX);
-                Deed::Decide(DecisionCommand::Vote { decision, round, option, why })
+                BusAction::Decide(DecisionCommand::Vote { decision, round, option, why })
             }
             Some(
                 Subject::Review(_) | Subject::Task(_) | Subject::Decided(_) | Subject::Envelope,
@@ -133,7 +133,7 @@ impl Registry {
             None => {
                 // Bus agents reply to everything, even to thanks, so a plain reply wakes no one.
                 let wake = letter.expects_reply || letter.reply_to.is_none();
-                Deed::Mail(MailCommand::Reply {
+                BusAction::Mail(MailCommand::Reply {
                     message,
                     text: sent.words(),
                     expects_reply: false,
@@ -141,21 +141,21 @@ impl Registry {
                 })
             }
         };
-        self.act(sent, deed).await.map(|_reply| None)
+        self.act(sent, action).await.map(|_reply| None)
     }
 
     /// Posts a response. Agents never resend one, so it is retried if it is held for unread
     /// messages.
     async fn say(&self, sent: &Sent<'_>, room: Room) -> Result<Option<Held>, ApiError> {
-        let deed = Deed::Say { room, text: sent.words(), envelope: None };
+        let action = BusAction::Say { room, text: sent.words(), envelope: None };
         drop(self.turn(&sent.from).await?);
-        let mut reply = self.act(sent, deed.clone()).await?;
+        let mut reply = self.act(sent, action.clone()).await?;
         // Each hold means that another agent has posted, which is bounded within a round.
         for _ in 0..team::ROUND_MAX {
             if !matches!(reply, Reply::Held { gate: Gate::Unread, .. }) {
                 break;
             }
-            reply = self.act(sent, deed.clone()).await?;
+            reply = self.act(sent, action.clone()).await?;
         }
         self.held(sent, reply).await
     }
@@ -171,8 +171,11 @@ impl Registry {
         let answer = envelopes::event(&id, &sent.from, channel_in(sent.envelope), now, &payload);
         let answer =
             envelopes::correlated(answer, "response", text(sent.envelope, "correlationId"));
-        let send =
-            BusCommand::Send { id, hash: sent.hash(), deed: Deed::Answer(answer.to_string()) };
+        let send = BusCommand::Send {
+            id,
+            hash: sent.hash(),
+            action: BusAction::Answer(answer.to_string()),
+        };
         self.write(&sent.from, Command::Bus(send)).await.map(drop)
     }
 
@@ -181,9 +184,9 @@ impl Registry {
         let millis = sent.payload.get("at").and_then(Value::as_u64);
         let millis =
             millis.ok_or_else(|| ApiError::invalid("at: must be milliseconds since 1970"))?;
-        let (to, at) = (Some(names::conversation(agent)?), When { millis, is_from_now: false });
+        let (to, at) = (Some(names::conversation(agent)?), TimeSpec { millis, is_from_now: false });
         let set = ReminderCommand::Set { to, text: prompt.to_owned(), at };
-        let Reply::Numbered { id } = self.act(sent, Deed::Remind(set)).await? else {
+        let Reply::Numbered { id } = self.act(sent, BusAction::Remind(set)).await? else {
             return Err(ApiError::new(ErrorCode::Conflict, "id: was used for another envelope"));
         };
         Ok(json!({
@@ -197,9 +200,10 @@ impl Registry {
         }))
     }
 
-    async fn act(&self, sent: &Sent<'_>, deed: Deed) -> Result<Reply, ApiError> {
+    async fn act(&self, sent: &Sent<'_>, action: BusAction) -> Result<Reply, ApiError> {
         let id = text(sent.envelope, "id").to_owned();
-        self.write(&sent.from, Command::Bus(BusCommand::Send { id, hash: sent.hash(), deed })).await
+        self.write(&sent.from, Command::Bus(BusCommand::Send { id, hash: sent.hash(), action }))
+            .await
     }
 
     /// Returns the response for a message that the log held, or `None` if the log accepted it.
@@ -266,17 +270,17 @@ impl Sent<'_> {
 }
 
 /// Converts the response to a task into a board action.
-fn delivery(task: u64, epoch: u64, payload: &Value) -> Result<Deed, ApiError> {
+fn delivery(task: u64, epoch: u64, payload: &Value) -> Result<BusAction, ApiError> {
     let what = match text(payload, "action") {
         "submit" => {
             let output = cut(text(payload, "evidence"), team::OUTPUT_CHARS_MAX);
-            Move::HandIn(Evidence { output, ..Evidence::default() })
+            Move::Submit(Evidence { output, ..Evidence::default() })
         }
         "failed" => Move::Release,
         _ => return Err(ApiError::invalid("Invalid action: give submit or failed")),
     };
     let text = cut(text(payload, "error"), team::NOTE_CHARS_MAX);
-    Ok(Deed::Move { task, epoch: Some(epoch), text, what })
+    Ok(BusAction::Move { task, epoch: Some(epoch), text, what })
 }
 
 /// Returns the number of characters by which a text exceeds the limit of a message.

@@ -8,7 +8,7 @@ use nexus_contract::meetings::{Opinion, StanceInput, StanceOutput};
 use nexus_contract::{ApiError, Listing};
 use nexus_domain::command::meetings as command;
 use nexus_domain::meetings::{self, Approvals, StanceNote};
-use nexus_domain::rejection::Thing;
+use nexus_domain::rejection::EntityKind;
 use nexus_domain::{Command, MeetingCommand, Reply};
 use nexus_node_core::errors::{self, WriteError};
 use nexus_node_core::{AfterWrite, Call, Context, ToolResult};
@@ -73,11 +73,11 @@ pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInpu
 
 /// Adds the field to an error, which is either about the meeting or about the proposal in it.
 fn explain_stance_error(error: WriteError, meeting: &str, proposal: u64) -> ApiError {
-    if error.missing() == Some(Thing::Proposal) {
+    if error.missing() == Some(EntityKind::Proposal) {
         let what = format!("message {proposal} of meeting {meeting}");
         return errors::not_found("messageId", &what, Listing::Proposals);
     }
-    explain_error(error.with_field_if_about(Thing::Message, "messageId"), meeting)
+    explain_error(error.with_field_if_about(EntityKind::Message, "messageId"), meeting)
 }
 
 /// Applies a stance to the approvals that this node knew before.
@@ -178,11 +178,11 @@ mod tests {
         let conflict = |what: &str| Rejection::Conflict { what: what.into() };
         for (rejection, expected) in [
             (
-                missing(Thing::Meeting, "m"),
+                missing(EntityKind::Meeting, "m"),
                 "meetingId: meeting m does not exist; list_meetings shows the existing meetings",
             ),
             (
-                missing(Thing::Proposal, "7"),
+                missing(EntityKind::Proposal, "7"),
                 "messageId: message 7 of meeting m does not exist; read_messages shows the \
                  meeting's messages; a stance is taken on a PROPOSAL",
             ),

@@ -72,7 +72,7 @@ pub(super) fn explain_error(request: &Request, failed: WriteError) -> ApiError {
 
 /// Returns whether a request has a comment that its task cannot store.
 pub(super) fn drops_text(request: &Request) -> bool {
-    !request.text.trim().is_empty() && !matches!(request.what, Move::HandIn(_) | Move::Cancel)
+    !request.text.trim().is_empty() && !matches!(request.what, Move::Submit(_) | Move::Cancel)
 }
 
 fn board_command(request: &Request, is_person: bool) -> Command {
@@ -128,7 +128,7 @@ fn change(call: &Call<'_>, request: &Request, task: &Task) -> Result<Option<Task
     Ok(Some(match &request.what {
         Move::Claim => to(Stage::InProgress),
         Move::Release => to(Stage::Ready),
-        Move::HandIn(evidence) => TaskChange {
+        Move::Submit(evidence) => TaskChange {
             progress: Some(limits::PROGRESS_MAX),
             result_uri: result(call, text, evidence)?,
             ..to(Stage::Done)

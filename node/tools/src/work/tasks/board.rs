@@ -5,7 +5,7 @@ use nexus_contract::tasks::{CreateTaskInput, CreateTaskOutput, Task};
 use nexus_contract::{ApiError, ErrorCode, Violation};
 use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::{Evidence, Move, Plan};
-use nexus_domain::rejection::Thing;
+use nexus_domain::rejection::EntityKind;
 use nexus_domain::tasks::{self, Stage};
 use nexus_domain::{Command, Fault, Read, Reply};
 use nexus_node_coding::Worker;
@@ -59,7 +59,7 @@ pub(crate) async fn create(
                 return Ok(Err(errors::unexpected_reply(call.tool)));
             };
             let Some(row) = tasks::task(view, *id)? else {
-                return Ok(Err(errors::missing(Thing::Task, id)));
+                return Ok(Err(errors::missing(EntityKind::Task, id)));
             };
             let task = to_task(view, &row)?;
             let mut message = view::describe(&task) + &view::resting(view, [&task])?;
@@ -84,7 +84,7 @@ pub(crate) async fn board(
     let Some(what) = to_move(context, call, input)? else {
         return show(context, call, task).await;
     };
-    if matches!(what, Move::HandIn(_) | Move::Release) {
+    if matches!(what, Move::Submit(_) | Move::Release) {
         worker.report_cost(task).await;
     }
     let request = Request { task, epoch, text, what };
@@ -93,7 +93,7 @@ pub(crate) async fn board(
     };
     let committed = context.propose(call, command).await;
     let committed = committed.map_err(|failed| actions::explain_error(&request, failed))?;
-    if matches!(request.what, Move::HandIn(_))
+    if matches!(request.what, Move::Submit(_))
         && matches!(committed.reply, Reply::Moved { stage: Stage::InProgress, .. })
     {
         let what = "nothing shows that it is done, so it stays yours; do it, then give what you \
@@ -107,7 +107,7 @@ pub(crate) async fn board(
         let text = "it is done, but this node is too far behind to show it: look later";
         return Err(errors::done_but_not_visible(text, call.request_id));
     }
-    after.marks.stamp(&after.value.ok_or_else(|| errors::missing(Thing::Task, task))?)
+    after.marks.stamp(&after.value.ok_or_else(|| errors::missing(EntityKind::Task, task))?)
 }
 
 async fn show(context: &Context, call: &Call<'_>, id: u64) -> ToolResult {
@@ -141,7 +141,7 @@ fn outcome(
             output.message.push_str(" The text was not stored: it has no criteria and no history.");
         }
     } else if let Some(caller) = call.known_caller()
-        && matches!(request.what, Move::HandIn(_) | Move::Release)
+        && matches!(request.what, Move::Submit(_) | Move::Release)
     {
         output.digest = view::digest(state, &caller.id, request.task)?;
     }
@@ -209,7 +209,7 @@ fn to_move(
         Action::Claim => Move::Claim,
         Action::Renew => Move::Renew,
         Action::Release => Move::Release,
-        Action::HandIn => Move::HandIn(Evidence {
+        Action::HandIn => Move::Submit(Evidence {
             files: input.files,
             diff: input.diff.unwrap_or_default(),
             output: input.output.unwrap_or_default(),

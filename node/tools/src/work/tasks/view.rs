@@ -4,7 +4,7 @@ use nexus_contract::board::{Action, Evidence, Promise, Risk, Stage, Step, Work};
 use nexus_contract::tasks::Task;
 use nexus_domain::command::Room;
 use nexus_domain::reply::IdRange;
-use nexus_domain::tasks::{self, Did, Standing};
+use nexus_domain::tasks::{self, PromiseStatus, StepKind};
 use nexus_domain::{Fault, Read, chat, clock, cluster, meetings, rooms};
 use nexus_node_core::caller::participant;
 use nexus_node_format::{time, to_u64};
@@ -34,11 +34,11 @@ pub(crate) fn work(state: &impl Read, row: &tasks::Work) -> Result<Work, Fault> 
         })?,
         depends_on: row.needs.iter().map(u64::to_string).collect(),
         risk: if row.is_risky { Risk::High } else { Risk::Low },
-        confirmed: row.is_vouched && row.stage != tasks::Stage::Unconfirmed,
+        confirmed: row.is_confirmed && row.stage != tasks::Stage::Unconfirmed,
         project: Some(row.project.clone()).filter(|project| !project.is_empty()),
         epoch: row.epoch,
         until: row.until_tick.map(moment).transpose()?,
-        trouble: row.trouble.clone(),
+        trouble: row.attention_reason.clone(),
         reason: row.reason.clone(),
         promise: row.promise.as_ref().map(|row| promise(state, row)).transpose()?,
         tokens: row.tokens(),
@@ -86,7 +86,9 @@ pub(super) fn resting<'a>(
 ) -> Result<String, Fault> {
     let mut names = Vec::new();
     if tasks.into_iter().flat_map(|task| &task.board).any(|work| work.stage == Stage::Ready) {
-        for (node, _) in tasks::workshops(state)?.into_iter().filter(|(_, it)| it.rests) {
+        for (node, _) in
+            tasks::worker_configs(state)?.into_iter().filter(|(_, it)| it.is_over_budget)
+        {
             names.extend(cluster::member(state, node)?.map(|member| member.name));
         }
     }
@@ -101,12 +103,12 @@ pub(super) fn resting<'a>(
 pub fn history(state: &impl Read, task: u64) -> Result<(Vec<Step>, Option<Evidence>), Fault> {
     let (mut steps, mut last) = (Vec::new(), None);
     for step in tasks::steps(state, task) {
-        let tasks::Step { at, by, did, text, evidence } = step?;
+        let tasks::Step { at, by, kind, text, evidence } = step?;
         last = last.or(evidence);
         steps.push(Step {
             at: time::text(at),
             by: participant(state, &by)?,
-            did: words(did).into(),
+            did: words(kind).into(),
             text,
         });
     }
@@ -143,12 +145,12 @@ pub(super) fn digest(state: &impl Read, reader: &str, task: u64) -> Result<Vec<S
 }
 
 fn promise(state: &impl Read, row: &tasks::Promise) -> Result<Promise, Fault> {
-    let word = match row.standing {
-        Standing::Asked => "asked",
-        Standing::Confirmed => "confirmed",
-        Standing::Kept => "kept",
-        Standing::Broken => "broken",
-        Standing::Void => "void",
+    let word = match row.status {
+        PromiseStatus::Asked => "asked",
+        PromiseStatus::Confirmed => "confirmed",
+        PromiseStatus::Kept => "kept",
+        PromiseStatus::Broken => "broken",
+        PromiseStatus::Void => "void",
     };
     Ok(Promise { by: participant(state, &row.by)?, at: time::text(row.at), state: word.to_owned() })
 }
@@ -187,18 +189,18 @@ pub(super) fn action(action: tasks::Action) -> Action {
     }
 }
 
-fn words(did: Did) -> &'static str {
-    match did {
-        Did::Confirmed => "confirmed",
-        Did::Assigned => "assigned",
-        Did::Released => "released",
-        Did::Refused => "was refused",
-        Did::HandedIn => "handed in",
-        Did::Returned => "returned",
-        Did::Accepted => "accepted",
-        Did::Escalated => "escalated",
-        Did::Cancelled => "cancelled",
-        Did::Reopened => "reopened",
-        Did::Promised => "promise",
+fn words(kind: StepKind) -> &'static str {
+    match kind {
+        StepKind::Confirmed => "confirmed",
+        StepKind::Assigned => "assigned",
+        StepKind::Released => "released",
+        StepKind::Refused => "was refused",
+        StepKind::Submitted => "handed in",
+        StepKind::Returned => "returned",
+        StepKind::Accepted => "accepted",
+        StepKind::Escalated => "escalated",
+        StepKind::Cancelled => "cancelled",
+        StepKind::Reopened => "reopened",
+        StepKind::Promised => "promise",
     }
 }

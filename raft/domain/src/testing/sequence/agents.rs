@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec;
 
 use super::Sequence;
-use crate::command::agents::{AgentCommand, End, Level, Outcome, Right, Terms, Verdict, Who};
+use crate::command::agents::{AgentCommand, End, Grantee, Level, Outcome, Right, Terms, Verdict};
 use crate::command::{Command, SystemCommand};
 use crate::entry::NodeId;
 use crate::{SUPPORTED, agents, cluster, system};
@@ -38,8 +38,8 @@ impl Sequence {
             0..=5 => AgentCommand::Ask { id, agent, session, tool: "Bash".into() },
             6 => AgentCommand::Close { id, end: End::Keyboard },
             7 => AgentCommand::Close { id, end: End::Gone },
-            8 => AgentCommand::Began { run, agent, session, by: "person:1".into() },
-            _ => AgentCommand::Ended { run, agent, outcome: Outcome::Done },
+            8 => AgentCommand::RunStarted { run, agent, session, by: "person:1".into() },
+            _ => AgentCommand::RunEnded { run, agent, outcome: Outcome::Done },
         }
     }
 
@@ -48,11 +48,11 @@ impl Sequence {
         let place = self.some_member();
         let node = self.nodes.get(place).map_or(0, |node| node.id);
         let who = match self.random.below(4) {
-            0 => Who::Everybody,
-            1 => Who::Member(node),
-            2 if self.random.chance(70) => Who::Member(node),
-            2 => Who::PersonAt("person:1".into(), node),
-            _ => Who::Person(format!("person:{}", self.random.below(3))),
+            0 => Grantee::Everybody,
+            1 => Grantee::Member(node),
+            2 if self.random.chance(70) => Grantee::Member(node),
+            2 => Grantee::PersonAt("person:1".into(), node),
+            _ => Grantee::Person(format!("person:{}", self.random.below(3))),
         };
         match self.random.below(10) {
             0 => {
@@ -77,11 +77,11 @@ impl Sequence {
             3 => AgentCommand::Deny { who },
             4 | 5 => {
                 let (agent, session) = ("claude", format!("session{}", self.random.below(2)));
-                let known = agents::holder(&self.state, agent, &session).ok().flatten();
-                let from = known.map_or(node, |holder| holder.node);
+                let known = agents::session_owner(&self.state, agent, &session).ok().flatten();
+                let from = known.map_or(node, |owner| owner.node);
                 let other = self.some_member();
                 let to = self.nodes.get(other).map_or(0, |node| node.id);
-                AgentCommand::HandOver { agent: agent.into(), session, from, to }
+                AgentCommand::MoveSession { agent: agent.into(), session, from, to }
             }
             _ => {
                 let verdicts = [Verdict::Allow, Verdict::Deny, Verdict::Answered];

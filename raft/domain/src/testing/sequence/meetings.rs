@@ -4,7 +4,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::Sequence;
-use crate::command::meetings::{Approver, MeetingCommand, Mode, Opinion, Since, Told};
+use crate::command::meetings::{Approver, DeliveredNews, MeetingCommand, Mode, Opinion, Since};
 use crate::command::{Category, ChatCommand, Command, Room};
 use crate::store::Direction;
 use crate::{chat, meetings, tables};
@@ -56,10 +56,18 @@ impl Sequence {
             let (messages, stances, reminder, ended) = (most, most, most, most);
             let meeting = self.some_meeting();
             let woke = true;
-            told.push(Told { meeting, conversation, messages, stances, reminder, ended, woke });
+            told.push(DeliveredNews {
+                meeting,
+                conversation,
+                messages,
+                stances,
+                reminder,
+                ended,
+                woke,
+            });
         }
         told.truncate(crate::limits::TOLD_MAX);
-        Command::Meeting(MeetingCommand::Told { told })
+        Command::Meeting(MeetingCommand::MarkDelivered { told })
     }
 
     /// Makes a command that brings a draft closer to consensus: a missing endorsement, or the
@@ -104,7 +112,7 @@ impl Sequence {
         let required = self.random.chance(40);
         let approver = if required { Approver::Required } else { Approver::Optional };
         let since = match self.random.below(5) {
-            0..=2 => Since::Unsaid,
+            0..=2 => Since::Unspecified,
             3 => Since::Latest,
             _ => Since::After(self.random.below(12)),
         };

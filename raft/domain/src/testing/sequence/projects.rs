@@ -100,7 +100,7 @@ impl Sequence {
             feature_tier: if self.random.chance(50) {
                 FeatureTier::Team
             } else {
-                FeatureTier::Unsaid
+                FeatureTier::Unspecified
             },
             id,
             ..Manifest::default()

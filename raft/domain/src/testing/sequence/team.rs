@@ -7,8 +7,8 @@ use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use super::Sequence;
-use crate::command::board::{Evidence, Move, Offer, Plan, Sighting, When};
-use crate::command::bus::{Deed, Marks};
+use crate::command::board::{Evidence, Move, Observation, Offer, Plan, TimeSpec};
+use crate::command::bus::{BusAction, ReadPositions};
 use crate::command::decisions::Motion;
 use crate::command::meetings::Mode;
 use crate::command::{
@@ -32,7 +32,7 @@ impl Sequence {
             0..=2 => self.room_command(),
             3..=5 => Command::Decision(self.decision_command(&mut by)),
             6 => Command::Reminder(self.reminder_command()),
-            7 => Command::Board(self.workshop_command()),
+            7 => Command::Board(self.worker_command()),
             8..=9 => Command::Board(self.plan()),
             10..=12 => {
                 by = format!("person:{}", self.random.below(3));
@@ -58,7 +58,7 @@ impl Sequence {
                 }
             }
         };
-        if matches!(command, Command::Board(BoardCommand::Rest(_))) {
+        if matches!(command, Command::Board(BoardCommand::SetOverBudget(_))) {
             let place = self.some_member();
             return Some(self.make(place, Actor::Node, command));
         }
@@ -97,8 +97,8 @@ impl Sequence {
         if self.random.chance(40) { Room::Global } else { Room::Meeting("dev".into()) }
     }
 
-    fn soon(&mut self) -> When {
-        When { millis: self.random.below(9_000_000), is_from_now: self.random.chance(90) }
+    fn soon(&mut self) -> TimeSpec {
+        TimeSpec { millis: self.random.below(9_000_000), is_from_now: self.random.chance(90) }
     }
 
     fn room_command(&mut self) -> Command {
@@ -144,17 +144,18 @@ impl Sequence {
     fn bus_command(&mut self) -> BusCommand {
         let number = self.random.below(9);
         match self.random.below(12) {
-            0..=2 => BusCommand::Arrive { name: "guest".into(), url: String::new(), card: None },
-            3 => BusCommand::Depart { is_evicted: self.random.chance(50) },
+            0..=2 => BusCommand::Register { name: "guest".into(), url: String::new(), card: None },
+            3 => BusCommand::Unregister { is_evicted: self.random.chance(50) },
             4..=5 => BusCommand::Open { room: "dev".into(), channel: "Dev".into() },
             6 => BusCommand::Close("dev".into()),
-            7..=8 => {
-                BusCommand::Acknowledge(Marks { mail: number, rooms: vec![("dev".into(), number)] })
-            }
+            7..=8 => BusCommand::Acknowledge(ReadPositions {
+                mail: number,
+                rooms: vec![("dev".into(), number)],
+            }),
             _ => {
                 let (room, text) = (self.team_room(), format!("@guest word {number}"));
-                let deed = Deed::Say { room, text, envelope: Some("{}".into()) };
-                BusCommand::Send { id: format!("m{number}"), hash: self.random.below(2), deed }
+                let action = BusAction::Say { room, text, envelope: Some("{}".into()) };
+                BusCommand::Send { id: format!("m{number}"), hash: self.random.below(2), action }
             }
         }
     }
@@ -166,16 +167,16 @@ impl Sequence {
         ReminderCommand::Set { to: self.maybe_teammate(), text: "tea".into(), at: self.soon() }
     }
 
-    fn workshop_command(&mut self) -> BoardCommand {
+    fn worker_command(&mut self) -> BoardCommand {
         match self.random.below(6) {
-            0 => BoardCommand::Limit(self.random.chance(30).then_some(1_000)),
-            1 => BoardCommand::Rest(self.random.chance(30)),
+            0 => BoardCommand::SetTokenLimit(self.random.chance(30).then_some(1_000)),
+            1 => BoardCommand::SetOverBudget(self.random.chance(30)),
             number => BoardCommand::Offer(Offer {
                 project: "shop".into(),
                 folder: "/shop".into(),
                 agent: "codex".into(),
-                most: u32::try_from(number.saturating_sub(2)).unwrap_or_default(),
-                is_free: false,
+                max_agents: u32::try_from(number.saturating_sub(2)).unwrap_or_default(),
+                skips_approvals: false,
             }),
         }
     }
@@ -206,13 +207,15 @@ impl Sequence {
 
     fn sighting(&mut self, task: u64, epoch: u64) -> BoardCommand {
         let what = match self.random.below(8) {
-            0 => Sighting::Progress,
-            1 => Sighting::Cost,
-            2 => Sighting::Began(format!("claude:{}", self.random.below(6))),
-            3 => Sighting::Failed { why: "it broke".into(), was_stopped: self.random.chance(30) },
-            _ => Sighting::Ended { text: "Here.".into(), evidence: self.evidence() },
+            0 => Observation::Progress,
+            1 => Observation::Cost,
+            2 => Observation::Began(format!("claude:{}", self.random.below(6))),
+            3 => {
+                Observation::Failed { why: "it broke".into(), was_stopped: self.random.chance(30) }
+            }
+            _ => Observation::Ended { text: "Here.".into(), evidence: self.evidence() },
         };
-        BoardCommand::Saw { task, epoch, tokens: Some(self.random.below(150)), what }
+        BoardCommand::Observe { task, epoch, tokens: Some(self.random.below(150)), what }
     }
 
     fn task_command(&mut self, task: u64, work: &Work, by: &mut String) -> Command {
@@ -234,7 +237,7 @@ impl Sequence {
             }
             (8, _) | (_, Stage::Unconfirmed) => Move::Confirm,
             (_, Stage::Ready) => Move::Claim,
-            (_, Stage::InProgress) => Move::HandIn(self.evidence()),
+            (_, Stage::InProgress) => Move::Submit(self.evidence()),
             (9..=13, Stage::Review) => Move::Return,
             (_, Stage::Review) => Move::Accept,
             (9..=11, _) => Move::Reopen,

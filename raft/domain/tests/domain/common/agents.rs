@@ -1,7 +1,7 @@
 //! Generators of commands about coding agents.
 
 use nexus_domain::command::agents::{
-    AgentCommand, End, Level, Outcome, Right, Terms, Verdict, Who,
+    AgentCommand, End, Grantee, Level, Outcome, Right, Terms, Verdict,
 };
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -12,11 +12,11 @@ pub(super) fn agents() -> BoxedStrategy<AgentCommand> {
     let person = "person:[0-3]".boxed();
     let who = || {
         prop_oneof![
-            Just(Who::Everybody),
-            number().prop_map(Who::Member),
-            person.clone().prop_map(Who::Person),
-            text().prop_map(Who::Person),
-            (person.clone(), number()).prop_map(|(id, member)| Who::PersonAt(id, member)),
+            Just(Grantee::Everybody),
+            number().prop_map(Grantee::Member),
+            person.clone().prop_map(Grantee::Person),
+            text().prop_map(Grantee::Person),
+            (person.clone(), number()).prop_map(|(id, member)| Grantee::PersonAt(id, member)),
         ]
     };
     let level = prop_oneof![Just(Level::Read), Just(Level::Steer)];
@@ -43,12 +43,12 @@ pub(super) fn agents() -> BoxedStrategy<AgentCommand> {
             .prop_map(|(node, id, verdict)| { AgentCommand::Answer { node, id, verdict } }),
         (text(), end).prop_map(|(id, end)| AgentCommand::Close { id, end }),
         (text(), text(), text(), text()).prop_map(|(run, agent, session, by)| {
-            AgentCommand::Began { run, agent, session, by }
+            AgentCommand::RunStarted { run, agent, session, by }
         }),
         (text(), text(), outcome)
-            .prop_map(|(run, agent, outcome)| { AgentCommand::Ended { run, agent, outcome } }),
+            .prop_map(|(run, agent, outcome)| { AgentCommand::RunEnded { run, agent, outcome } }),
         (text(), text(), number(), number()).prop_map(|(agent, session, from, to)| {
-            AgentCommand::HandOver { agent, session, from, to }
+            AgentCommand::MoveSession { agent, session, from, to }
         }),
     ]
     .boxed()

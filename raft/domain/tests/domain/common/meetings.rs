@@ -2,7 +2,7 @@
 
 use nexus_domain::MeetingCommand;
 use nexus_domain::command::Category;
-use nexus_domain::command::meetings::{Approver, Mode, Opinion, Since, Told};
+use nexus_domain::command::meetings::{Approver, DeliveredNews, Mode, Opinion, Since};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
@@ -13,12 +13,12 @@ pub(crate) fn meeting() -> BoxedStrategy<MeetingCommand> {
     let mode = prop_oneof![Just(Mode::Active), Just(Mode::Async)];
     let approver = prop_oneof![Just(Approver::Required), Just(Approver::Optional)];
     let since =
-        prop_oneof![Just(Since::Unsaid), Just(Since::Latest), number().prop_map(Since::After)];
+        prop_oneof![Just(Since::Unspecified), Just(Since::Latest), number().prop_map(Since::After)];
     let opinions = [Opinion::Endorse, Opinion::Object, Opinion::Withdraw];
     let marks = (number(), number(), number(), number(), any::<bool>());
     let told = (text(), text(), marks).prop_map(|(meeting, conversation, marks)| {
         let (messages, stances, reminder, ended, woke) = marks;
-        Told { meeting, conversation, messages, stances, reminder, ended, woke }
+        DeliveredNews { meeting, conversation, messages, stances, reminder, ended, woke }
     });
     let some = prop_oneof![
         text().prop_map(|topic| MeetingCommand::Start { topic }),
@@ -41,7 +41,7 @@ pub(crate) fn meeting() -> BoxedStrategy<MeetingCommand> {
                 note
             }
         ),
-        vec(told, 0..250).prop_map(|told| MeetingCommand::Told { told }),
+        vec(told, 0..250).prop_map(|told| MeetingCommand::MarkDelivered { told }),
     ];
     some.boxed()
 }

@@ -47,7 +47,7 @@ fn system() -> BoxedStrategy<SystemCommand> {
         Just(DueKind::Sweep),
         Just(DueKind::Reminder),
         Just(DueKind::Meeting),
-        Just(DueKind::MeetingRest),
+        Just(DueKind::MeetingCleanup),
         Just(DueKind::Task),
         Just(DueKind::Unread),
         Just(DueKind::Mail),
@@ -58,7 +58,7 @@ fn system() -> BoxedStrategy<SystemCommand> {
         Just(DueKind::Events),
         Just(DueKind::NodeDown),
         Just(DueKind::Approval),
-        Just(DueKind::HandOut),
+        Just(DueKind::AssignTasks),
         Just(DueKind::Decision),
         Just(DueKind::Alarm),
     ];

@@ -33,7 +33,7 @@ fn map() -> BoxedStrategy<Option<BTreeMap<String, String>>> {
 }
 
 fn tier() -> BoxedStrategy<FeatureTier> {
-    prop_oneof![Just(FeatureTier::Unsaid), Just(FeatureTier::Advanced)].boxed()
+    prop_oneof![Just(FeatureTier::Unspecified), Just(FeatureTier::Advanced)].boxed()
 }
 
 /// Generates any set of fields; a manifest is made from one.

@@ -1,6 +1,6 @@
 //! Generators of commands about rooms, the board, decisions, reminders and principles.
 
-use nexus_domain::command::board::{Evidence, Move, Offer, Plan, Sighting, When};
+use nexus_domain::command::board::{Evidence, Move, Observation, Offer, Plan, TimeSpec};
 use nexus_domain::command::decisions::Motion;
 use nexus_domain::command::meetings::Mode;
 use nexus_domain::command::{
@@ -63,8 +63,10 @@ fn room() -> BoxedStrategy<Room> {
     prop_oneof![Just(Room::Global), text().prop_map(Room::Meeting)].boxed()
 }
 
-fn when() -> BoxedStrategy<When> {
-    (number(), any::<bool>()).prop_map(|(millis, is_from_now)| When { millis, is_from_now }).boxed()
+fn when() -> BoxedStrategy<TimeSpec> {
+    (number(), any::<bool>())
+        .prop_map(|(millis, is_from_now)| TimeSpec { millis, is_from_now })
+        .boxed()
 }
 
 fn evidence() -> BoxedStrategy<Evidence> {
@@ -105,7 +107,7 @@ fn step() -> BoxedStrategy<Move> {
         Just(Move::Claim),
         Just(Move::Renew),
         Just(Move::Release),
-        evidence().prop_map(Move::HandIn),
+        evidence().prop_map(Move::Submit),
         Just(Move::Accept),
         Just(Move::Return),
         (maybe(text()), maybe(number()))
@@ -121,28 +123,36 @@ fn step() -> BoxedStrategy<Move> {
 
 fn board() -> BoxedStrategy<BoardCommand> {
     let sighting = prop_oneof![
-        Just(Sighting::Progress),
-        Just(Sighting::Cost),
-        text().prop_map(Sighting::Began),
-        text().prop_map(Sighting::Prepared),
-        (text(), evidence()).prop_map(|(text, evidence)| Sighting::Ended { text, evidence }),
+        Just(Observation::Progress),
+        Just(Observation::Cost),
+        text().prop_map(Observation::Began),
+        text().prop_map(Observation::Prepared),
+        (text(), evidence()).prop_map(|(text, evidence)| Observation::Ended { text, evidence }),
         (text(), any::<bool>())
-            .prop_map(|(why, was_stopped)| Sighting::Failed { why, was_stopped }),
+            .prop_map(|(why, was_stopped)| Observation::Failed { why, was_stopped }),
     ];
     let moves = (number(), maybe(number()), text(), step())
         .prop_map(|(task, epoch, text, what)| BoardCommand::Move { task, epoch, text, what });
-    let saw = (number(), 0..3u64, maybe(number()), sighting)
-        .prop_map(|(task, epoch, tokens, what)| BoardCommand::Saw { task, epoch, tokens, what });
+    let saw =
+        (number(), 0..3u64, maybe(number()), sighting).prop_map(|(task, epoch, tokens, what)| {
+            BoardCommand::Observe { task, epoch, tokens, what }
+        });
     let offer = (text(), text(), text(), small(), any::<bool>()).prop_map(
-        |(project, folder, agent, most, is_free)| Offer { project, folder, agent, most, is_free },
+        |(project, folder, agent, max_agents, skips_approvals)| Offer {
+            project,
+            folder,
+            agent,
+            max_agents,
+            skips_approvals,
+        },
     );
     prop_oneof![
         3 => plan().prop_map(|plan| BoardCommand::Create(Box::new(plan))),
         8 => moves,
         2 => saw,
         1 => offer.prop_map(BoardCommand::Offer),
-        1 => maybe(number()).prop_map(BoardCommand::Limit),
-        1 => any::<bool>().prop_map(BoardCommand::Rest),
+        1 => maybe(number()).prop_map(BoardCommand::SetTokenLimit),
+        1 => any::<bool>().prop_map(BoardCommand::SetOverBudget),
     ]
     .boxed()
 }

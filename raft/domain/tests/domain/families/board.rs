@@ -1,6 +1,6 @@
 //! The cost of the board with many tasks.
 
-use nexus_domain::command::board::{Evidence, Move, Plan, When};
+use nexus_domain::command::board::{Evidence, Move, Plan, TimeSpec};
 use nexus_domain::command::{
     BoardCommand, Change, Client, Command, ConversationCommand, DueKind, Status,
 };
@@ -31,7 +31,7 @@ fn listen() -> Command {
 /// Returns the cost of a command, and of each entry that hands out tasks after it.
 fn with_handing(cluster: &mut Cluster, actor: &str, command: Command) -> Vec<Cost> {
     let mut costs = vec![cluster.cost(actor, command)];
-    while due::first(&cluster.store).unwrap().is_some_and(|due| due.kind == DueKind::HandOut) {
+    while due::first(&cluster.store).unwrap().is_some_and(|due| due.kind == DueKind::AssignTasks) {
         let fire = cluster.first_due().unwrap();
         costs.push(cluster.cost("", fire));
     }
@@ -51,14 +51,14 @@ fn filled(count: usize, project: &str) -> Cluster {
 fn board_cost(count: usize) -> Vec<Cost> {
     let mut cluster = filled(count, "");
     let evidence = Evidence { files: vec!["a.rs".into()], ..Evidence::default() };
-    let at = Some(When { millis: 60_000, is_from_now: true });
+    let at = Some(TimeSpec { millis: 60_000, is_from_now: true });
     let commands = [
         (PIA, plan("", &[])),
         (PIA, plan("", &[1])),
         ("", listen()),
         (ADA, step(1, Move::Renew)),
         (ADA, step(1, Move::Promise { by: None, at })),
-        (ADA, step(1, Move::HandIn(evidence))),
+        (ADA, step(1, Move::Submit(evidence))),
         (PIA, step(1, Move::Accept)),
         (ADA, step(9, Move::Claim)),
         (ADA, step(9, Move::Release)),
@@ -76,8 +76,8 @@ fn board_cost(count: usize) -> Vec<Cost> {
         column(Stage::Ready),
         column(Stage::InProgress),
         column(Stage::Done),
-        cluster.look(|state| tasks::delivery(state, 1)),
-        cluster.look(|state| tasks::is_in_focus(state, ADA)),
+        cluster.look(|state| tasks::last_submission(state, 1)),
+        cluster.look(|state| tasks::has_task_in_progress(state, ADA)),
     ];
     costs.extend(looks.map(|read| Cost { read, changed: 0 }));
     costs
@@ -98,7 +98,7 @@ fn unassignable_tasks_are_scanned_in_steps_and_not_per_new_task() {
     assert!(costs.iter().all(|cost| cost.read < 2 * limits::team::WALK_MAX + 80), "{costs:?}");
     let costs = with_handing(&mut cluster, PIA, plan("", &[]));
     assert!(costs.iter().all(|cost| cost.read < 80), "{costs:?}");
-    assert!(tasks::is_in_focus(&cluster.store, ADA).unwrap());
+    assert!(tasks::has_task_in_progress(&cluster.store, ADA).unwrap());
 }
 
 #[test]

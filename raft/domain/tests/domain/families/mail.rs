@@ -65,7 +65,7 @@ impl Desk {
         let Reply::Taken { again, fresh, .. } = self.cluster.run(READER, take) else {
             panic!("not taken");
         };
-        assert_eq!(offer, mail::Offer { again, fresh }, "a look and a take differ");
+        assert_eq!(offer, mail::NextMessages { again, fresh }, "a look and a take differ");
         assert_eq!(again.upto, fresh.after);
         let range = IdRange { after: again.after, upto: fresh.upto };
         let got = mail::load(&self.cluster.store, READER, range, usize::MAX).unwrap();

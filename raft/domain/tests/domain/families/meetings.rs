@@ -1,7 +1,7 @@
 //! The cost of meetings: the same among a thousand as among a few, and no entry changes too many
 //! rows.
 
-use nexus_domain::command::meetings::{Approver, Mode, Opinion, Since, Told};
+use nexus_domain::command::meetings::{Approver, DeliveredNews, Mode, Opinion, Since};
 use nexus_domain::command::{Category, ChatCommand, Client, DueKind, Room};
 use nexus_domain::meetings::{self, Phase};
 use nexus_domain::{
@@ -22,7 +22,7 @@ fn join(meeting: &str) -> Command {
         meeting: meeting.into(),
         mode: Mode::Active,
         approver: Approver::Required,
-        since: Since::Unsaid,
+        since: Since::Unspecified,
     })
 }
 
@@ -128,10 +128,10 @@ fn the_fullest_meeting_changes_few_rows_at_once() {
     for id in &members {
         let news = meetings::news(&cluster.store, id, &[]).unwrap();
         assert!(news[0].reminded, "{id}: {news:?}");
-        told.push(Told { woke: true, ..news[0].told.clone() });
+        told.push(DeliveredNews { woke: true, ..news[0].told.clone() });
     }
     told.extend(vec![told[0].clone(); limits::TOLD_MAX - told.len()]);
-    let tell = Command::Meeting(MeetingCommand::Told { told });
+    let tell = Command::Meeting(MeetingCommand::MarkDelivered { told });
     let changed = cluster.cost("", tell).changed;
     assert!((200..=limits::COMMAND_ROWS_MAX).contains(&changed), "telling changed {changed} rows");
     for (number, id) in members.iter().enumerate() {
@@ -146,7 +146,7 @@ fn the_fullest_meeting_changes_few_rows_at_once() {
         let news = meetings::news(&cluster.store, id, &[]).unwrap();
         assert!(news[0].ended && news[0].wakes, "{id}: {news:?}");
         let told = news.into_iter().map(|news| news.told).collect();
-        cluster.run("", Command::Meeting(MeetingCommand::Told { told }));
+        cluster.run("", Command::Meeting(MeetingCommand::MarkDelivered { told }));
     }
     let changed = cluster.cost("claude:a", reopen(&plan)).changed;
     assert!((200..=limits::COMMAND_ROWS_MAX).contains(&changed), "reopening changed {changed}");
@@ -156,7 +156,7 @@ fn the_fullest_meeting_changes_few_rows_at_once() {
     assert!(cluster.cost("", goes).changed < 30, "letting go is marked at once");
     assert_eq!(meetings::list(&cluster.store, None, None, 10).unwrap(), []);
     let mut steps = 0;
-    let is_rest = |first: due::Due| first.kind == DueKind::MeetingRest;
+    let is_rest = |first: due::Due| first.kind == DueKind::MeetingCleanup;
     while due::first(&cluster.store).unwrap().is_some_and(is_rest) {
         let rest = cluster.first_due().unwrap();
         let changed = cluster.cost("", rest).changed;
@@ -293,7 +293,7 @@ fn sequences_reach_every_end() {
         let happened = if let Command::Meeting(MeetingCommand::Stance { opinion, .. }) = command {
             if *opinion == Opinion::Object { 3 } else { 0 }
         } else if let Command::System(SystemCommand::Fire { kind, .. }) = command
-            && [DueKind::Reminder, DueKind::MeetingRest].contains(kind)
+            && [DueKind::Reminder, DueKind::MeetingCleanup].contains(kind)
         {
             if *kind == DueKind::Reminder { 1 } else { 2 }
         } else {

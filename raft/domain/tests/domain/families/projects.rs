@@ -124,7 +124,7 @@ fn costs(cluster: &Cluster) -> Vec<(&'static str, usize)> {
     vec![
         ("project", cluster.look(|state| projects::project(state, "web_a"))),
         ("notes", cluster.look(|state| projects::internal_docs(state, "web_a"))),
-        ("surroundings", cluster.look(|state| projects::surroundings(state, "web_a"))),
+        ("surroundings", cluster.look(|state| projects::project_graph(state, "web_a"))),
         ("assets", cluster.look(|state| projects::assets(state, "web_a"))),
         ("asset", cluster.look(|state| projects::asset(state, "web_a", "logo"))),
         ("list", cluster.look(|state| documents::list(state, None, 3))),

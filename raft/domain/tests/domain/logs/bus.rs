@@ -1,8 +1,8 @@
 //! A log of the bus, with each command and each deed.
 
 use nexus_domain::Entry;
-use nexus_domain::command::board::{Evidence, Move, Plan, When};
-use nexus_domain::command::bus::{Deed, Marks};
+use nexus_domain::command::board::{Evidence, Move, Plan, TimeSpec};
+use nexus_domain::command::bus::{BusAction, ReadPositions};
 use nexus_domain::command::{
     BoardCommand, BusCommand, Client, Command, ConversationCommand, DecisionCommand, MailCommand,
     ReminderCommand, Room, SystemCommand,
@@ -10,24 +10,24 @@ use nexus_domain::command::{
 
 use super::{base, v4};
 
-/// The number of commands, counting each `Deed`.
+/// The number of commands, counting each `BusAction`.
 pub(crate) const COMMANDS: usize = 11;
 
 /// Returns a number for each.
 pub(crate) fn number(command: &BusCommand) -> usize {
     match command {
-        BusCommand::Arrive { .. } => 0,
-        BusCommand::Depart { .. } => 1,
+        BusCommand::Register { .. } => 0,
+        BusCommand::Unregister { .. } => 1,
         BusCommand::Open { .. } => 2,
         BusCommand::Close(_) => 3,
         BusCommand::Acknowledge(_) => 4,
-        BusCommand::Send { deed, .. } => match deed {
-            Deed::Say { .. } => 5,
-            Deed::Mail(_) => 6,
-            Deed::Move { .. } => 7,
-            Deed::Decide(_) => 8,
-            Deed::Remind(_) => 9,
-            Deed::Answer(_) => 10,
+        BusCommand::Send { action, .. } => match action {
+            BusAction::Say { .. } => 5,
+            BusAction::Mail(_) => 6,
+            BusAction::Move { .. } => 7,
+            BusAction::Decide(_) => 8,
+            BusAction::Remind(_) => 9,
+            BusAction::Answer(_) => 10,
         },
     }
 }
@@ -40,7 +40,7 @@ pub(crate) fn log() -> Vec<Entry> {
         let register =
             ConversationCommand::Register { client: Client::Other, cwd: "".into(), incarnation: 0 };
         let arrive =
-            BusCommand::Arrive { name: name.into(), url: "u".into(), card: Some("{}".into()) };
+            BusCommand::Register { name: name.into(), url: "u".into(), card: Some("{}".into()) };
         let open = BusCommand::Open { room: "team".into(), channel: "team".into() };
         said.push((id, Command::Conversation(register)));
         said.extend([arrive, open].map(|command| (id, Command::Bus(command))));
@@ -48,37 +48,46 @@ pub(crate) fn log() -> Vec<Entry> {
     let (criteria, owner) = (vec!["it sums".into()], Some("a".into()));
     let plan = Plan { title: "Cart".into(), criteria, owner, ..Plan::default() };
     said.push(("person:anna", Command::Board(BoardCommand::Create(Box::new(plan)))));
-    for (hash, deed) in (1..).zip(deeds()) {
-        said.push(("bus:a", Command::Bus(BusCommand::Send { id: "i".into(), hash, deed })));
+    for (hash, action) in (1..).zip(actions()) {
+        said.push(("bus:a", Command::Bus(BusCommand::Send { id: "i".into(), hash, action })));
     }
     let ends = [
-        BusCommand::Acknowledge(Marks { mail: 1, rooms: vec![("team".into(), 1)] }),
+        BusCommand::Acknowledge(ReadPositions { mail: 1, rooms: vec![("team".into(), 1)] }),
         BusCommand::Close("team".into()),
-        BusCommand::Depart { is_evicted: true },
+        BusCommand::Unregister { is_evicted: true },
     ];
     said.extend(ends.map(|command| ("bus:b", Command::Bus(command))));
     base::entries((2u64..).zip(said), u64::MAX)
 }
 
-fn deeds() -> [Deed; 6] {
-    let (text, at) = (|| String::from("t"), When { millis: 9_000, is_from_now: true });
+fn actions() -> [BusAction; 6] {
+    let (text, at) = (|| String::from("t"), TimeSpec { millis: 9_000, is_from_now: true });
     [
-        Deed::Say { room: Room::Meeting("team".into()), text: text(), envelope: Some("{}".into()) },
-        Deed::Mail(MailCommand::Send {
+        BusAction::Say {
+            room: Room::Meeting("team".into()),
+            text: text(),
+            envelope: Some("{}".into()),
+        },
+        BusAction::Mail(MailCommand::Send {
             to: "b".into(),
             text: text(),
             expects_reply: true,
             wake: true,
             notify_when_idle: false,
         }),
-        Deed::Move {
+        BusAction::Move {
             task: 1,
             epoch: Some(1),
             text: text(),
-            what: Move::HandIn(Evidence::default()),
+            what: Move::Submit(Evidence::default()),
         },
-        Deed::Decide(DecisionCommand::Vote { decision: 1, round: 2, option: text(), why: text() }),
-        Deed::Remind(ReminderCommand::Set { to: None, text: text(), at }),
-        Deed::Answer("{}".into()),
+        BusAction::Decide(DecisionCommand::Vote {
+            decision: 1,
+            round: 2,
+            option: text(),
+            why: text(),
+        }),
+        BusAction::Remind(ReminderCommand::Set { to: None, text: text(), at }),
+        BusAction::Answer("{}".into()),
     ]
 }

@@ -1,7 +1,7 @@
 //! A log with every command of meetings, about two meetings, from entry 600 on, after the first
 //! families.
 
-use nexus_domain::command::meetings::{Approver, Mode, Opinion, Since, Told};
+use nexus_domain::command::meetings::{Approver, DeliveredNews, Mode, Opinion, Since};
 use nexus_domain::command::{Category, ChatCommand, Command, DueKind, Room, SystemCommand};
 use nexus_domain::{Entry, MeetingCommand};
 
@@ -22,7 +22,7 @@ pub(crate) fn number(command: &MeetingCommand) -> usize {
         MeetingCommand::Post { .. } => 6,
         MeetingCommand::Draft { .. } => 7,
         MeetingCommand::Stance { .. } => 8,
-        MeetingCommand::Told { .. } => 9,
+        MeetingCommand::MarkDelivered { .. } => 9,
     };
     600 + number
 }
@@ -46,8 +46,8 @@ fn stance(meeting: &str, proposal: u64, opinion: Opinion, note: &str) -> Command
     Command::Meeting(MeetingCommand::Stance { meeting, proposal, opinion, note })
 }
 
-fn told(meeting: &str, woke: bool) -> Told {
-    Told {
+fn told(meeting: &str, woke: bool) -> DeliveredNews {
+    DeliveredNews {
         meeting: meeting.into(),
         conversation: "codex:2".into(),
         messages: 1,
@@ -79,7 +79,7 @@ fn said() -> Vec<Said> {
     });
     let end = MeetingCommand::End { meeting: TALK.into(), summary: "we talked".into() };
     let post = MeetingCommand::Post { text: "here?".into(), category: Category::Decision };
-    let told = MeetingCommand::Told { told: vec![told(PLAN, true), told(TALK, false)] };
+    let told = MeetingCommand::MarkDelivered { told: vec![told(PLAN, true), told(TALK, false)] };
     let archive = MeetingCommand::Archive { meeting: PLAN.into() };
     let reopen = MeetingCommand::Reopen { meeting: TALK.into() };
     let leave = MeetingCommand::Leave { meeting: TALK.into() };
@@ -102,7 +102,7 @@ fn said() -> Vec<Said> {
         ("mcp-3", Command::Meeting(archive)),
         ("mcp-3", Command::Meeting(end)),
         ("claude:1", Command::Meeting(reopen)),
-        ("claude:1", join(TALK, Mode::Active, Approver::Required, Since::Unsaid)),
+        ("claude:1", join(TALK, Mode::Active, Approver::Required, Since::Unspecified)),
         ("codex:2", draft("", "talk more", 10)),
         ("codex:2", Command::Meeting(leave)),
     ]

@@ -158,7 +158,7 @@ pub(crate) fn log() -> Vec<Entry> {
     let mut all = vec![(false, found), (true, Command::Conversation(register))];
     all.push((true, sync(full(), "# Notes\n")));
     all.push((true, sync(small("api_orders", FeatureTier::Standard), "")));
-    all.push((true, sync(small("lib_old", FeatureTier::Unsaid), "old")));
+    all.push((true, sync(small("lib_old", FeatureTier::Unspecified), "old")));
     all.extend(projects().into_iter().map(|command| (true, Command::Project(command))));
     all.extend(documents().into_iter().map(|command| (true, Command::Document(command))));
     let quota = ProjectCommand::SetQuota { bytes: 2 << 30 };

@@ -131,7 +131,7 @@ fn chat() -> Vec<Said> {
         meeting: meeting.into(),
         mode: Mode::Active,
         approver: Approver::Required,
-        since: Since::Unsaid,
+        since: Since::Unspecified,
     };
     vec![
         ("codex:2", take()),

@@ -1,7 +1,7 @@
 //! A log of state version 4: coding agents, and the timer that closes what they wait for.
 
 use nexus_domain::Entry;
-use nexus_domain::command::agents::{AgentCommand, End, Level, Outcome, Verdict, Who};
+use nexus_domain::command::agents::{AgentCommand, End, Grantee, Level, Outcome, Verdict};
 use nexus_domain::command::{
     Client, ClusterCommand, Command, ConversationCommand, DueKind, SystemCommand,
 };
@@ -19,9 +19,9 @@ pub(crate) fn number(command: &AgentCommand) -> usize {
         AgentCommand::Ask { .. } => 2,
         AgentCommand::Answer { .. } => 3,
         AgentCommand::Close { .. } => 4,
-        AgentCommand::Began { .. } => 5,
-        AgentCommand::Ended { .. } => 6,
-        AgentCommand::HandOver { .. } => 7,
+        AgentCommand::RunStarted { .. } => 5,
+        AgentCommand::RunEnded { .. } => 6,
+        AgentCommand::MoveSession { .. } => 7,
         AgentCommand::Permit { .. } => 8,
         AgentCommand::AllowFor { .. } => 9,
     }
@@ -66,10 +66,10 @@ fn permissions() -> Vec<Said> {
         ("person:anna", Command::Agents(command))
     };
     vec![
-        allow(Who::Everybody, Level::Read),
-        allow(Who::Member(1), Level::Read),
-        allow(Who::Person("person:ben".into()), Level::Steer),
-        ("person:anna", Command::Agents(AgentCommand::Deny { who: Who::Everybody })),
+        allow(Grantee::Everybody, Level::Read),
+        allow(Grantee::Member(1), Level::Read),
+        allow(Grantee::Person("person:ben".into()), Level::Steer),
+        ("person:anna", Command::Agents(AgentCommand::Deny { who: Grantee::Everybody })),
     ]
 }
 
@@ -104,9 +104,9 @@ fn approvals() -> Vec<Said> {
 
 fn runs() -> Vec<Said> {
     let (run, agent, session) = ("r1".into(), "codex".into(), "0b1e".into());
-    let began = AgentCommand::Began { run, agent, session, by: "person:anna".into() };
+    let began = AgentCommand::RunStarted { run, agent, session, by: "person:anna".into() };
     let ended = |run: &str, outcome| {
-        let command = AgentCommand::Ended { run: run.into(), agent: "codex".into(), outcome };
+        let command = AgentCommand::RunEnded { run: run.into(), agent: "codex".into(), outcome };
         ("", Command::Agents(command))
     };
     vec![
@@ -120,6 +120,6 @@ fn runs() -> Vec<Said> {
 fn moves() -> Vec<Said> {
     let (agent, session) = ("codex".into(), "0b1e".into());
     // Its machine has left the cluster.
-    let hand_over = AgentCommand::HandOver { agent, session, from: 2, to: 1 };
-    vec![("person:anna", Command::Agents(hand_over))]
+    let move_session = AgentCommand::MoveSession { agent, session, from: 2, to: 1 };
+    vec![("person:anna", Command::Agents(move_session))]
 }

@@ -1,7 +1,7 @@
 //! A log of state version 5: rooms, the board, decisions, reminders and principles. The cluster's
 //! notifications are among its rows, so their texts are pinned too.
 
-use nexus_domain::command::board::{Evidence, Move, Offer, Plan, Sighting, When};
+use nexus_domain::command::board::{Evidence, Move, Observation, Offer, Plan, TimeSpec};
 use nexus_domain::command::decisions::Motion;
 use nexus_domain::command::meetings::Mode;
 use nexus_domain::command::tasks::Metadata;
@@ -9,7 +9,7 @@ use nexus_domain::command::{
     BoardCommand, Category, ChatCommand, Client, Command, ConversationCommand, DecisionCommand,
     DueKind, PrincipleCommand, ReminderCommand, Room, RoomCommand, SystemCommand,
 };
-use nexus_domain::rejection::Thing;
+use nexus_domain::rejection::EntityKind;
 use nexus_domain::reply::IdRange;
 use nexus_domain::rooms::gates::Gate;
 use nexus_domain::tasks::Stage;
@@ -17,7 +17,7 @@ use nexus_domain::{Entry, MemoryStore, Rejection, Reply, due, testing};
 
 use super::{Said, base, v4};
 
-/// The number of team commands, counting each `Move` and `Sighting`.
+/// The number of team commands, counting each `Move` and `Observation`.
 pub(crate) const COMMANDS: usize = 34;
 
 const ANNA: &str = "person:anna";
@@ -59,22 +59,22 @@ pub(crate) fn board(command: &BoardCommand) -> usize {
     match command {
         BoardCommand::Create(_) => 11,
         BoardCommand::Offer(_) => 12,
-        BoardCommand::Limit(_) => 13,
-        BoardCommand::Rest(_) => 14,
-        BoardCommand::Saw { what, .. } => match what {
-            Sighting::Progress => 15,
-            Sighting::Cost => 16,
-            Sighting::Began(_) => 17,
-            Sighting::Ended { .. } => 18,
-            Sighting::Failed { .. } => 19,
-            Sighting::Prepared(_) => 33,
+        BoardCommand::SetTokenLimit(_) => 13,
+        BoardCommand::SetOverBudget(_) => 14,
+        BoardCommand::Observe { what, .. } => match what {
+            Observation::Progress => 15,
+            Observation::Cost => 16,
+            Observation::Began(_) => 17,
+            Observation::Ended { .. } => 18,
+            Observation::Failed { .. } => 19,
+            Observation::Prepared(_) => 33,
         },
         BoardCommand::Move { what, .. } => match what {
             Move::Confirm => 20,
             Move::Claim => 21,
             Move::Renew => 22,
             Move::Release => 23,
-            Move::HandIn(_) => 24,
+            Move::Submit(_) => 24,
             Move::Accept => 25,
             Move::Return => 26,
             Move::Assign { .. } => 27,
@@ -109,12 +109,12 @@ pub(crate) fn replies() -> Vec<Reply> {
 /// Returns the refusals that did.
 pub(crate) fn refusals() -> [Rejection; 6] {
     [
-        Thing::Decision,
-        Thing::Reminder,
-        Thing::Lesson,
-        Thing::Owner,
-        Thing::Approver,
-        Thing::Dependency,
+        EntityKind::Decision,
+        EntityKind::Reminder,
+        EntityKind::Lesson,
+        EntityKind::Owner,
+        EntityKind::Approver,
+        EntityKind::Dependency,
     ]
     .map(|thing| Rejection::NotFound { id: "x".into(), thing: Some(thing) })
 }
@@ -145,8 +145,8 @@ fn dev() -> Room {
     Room::Meeting("dev".into())
 }
 
-fn after(millis: u64) -> When {
-    When { millis, is_from_now: true }
+fn after(millis: u64) -> TimeSpec {
+    TimeSpec { millis, is_from_now: true }
 }
 
 fn evidence() -> Evidence {
@@ -210,34 +210,38 @@ fn by_hand() -> Vec<Said> {
         step(ADA, 1, Move::Promise { by: None, at: None }),
         step(ADA, 1, Move::Release),
         step(ADA, 1, Move::Claim),
-        step(ADA, 1, Move::HandIn(Evidence::default())),
-        step(ADA, 1, Move::HandIn(evidence())),
+        step(ADA, 1, Move::Submit(Evidence::default())),
+        step(ADA, 1, Move::Submit(evidence())),
         step(ANNA, 1, Move::Return),
-        step(ADA, 1, Move::HandIn(evidence())),
+        step(ADA, 1, Move::Submit(evidence())),
         step(ANNA, 1, Move::Accept),
     ]
 }
 
 fn by_machine() -> Vec<Said> {
     let (project, folder, agent) = ("shop".into(), "/shop".into(), "codex".into());
-    let offer = Offer { project, folder, agent, most: 2, is_free: true };
-    let fire =
-        SystemCommand::Fire { due: 0, kind: DueKind::HandOut, id: "board".into(), generation: 0 };
+    let offer = Offer { project, folder, agent, max_agents: 2, skips_approvals: true };
+    let fire = SystemCommand::Fire {
+        due: 0,
+        kind: DueKind::AssignTasks,
+        id: "board".into(),
+        generation: 0,
+    };
     let saw = |epoch, what| {
-        ("", Command::Board(BoardCommand::Saw { task: 2, epoch, tokens: Some(70), what }))
+        ("", Command::Board(BoardCommand::Observe { task: 2, epoch, tokens: Some(70), what }))
     };
     vec![
         plan(Plan { needs: vec![1], approver: Some(ADA.into()), ..Plan::default() }),
         (ANNA, Command::Board(BoardCommand::Offer(offer))),
         ("", Command::System(fire)),
-        saw(1, Sighting::Prepared("5a".repeat(20))),
-        saw(1, Sighting::Began("codex:new".into())),
-        saw(1, Sighting::Progress),
-        saw(1, Sighting::Cost),
-        saw(1, Sighting::Ended { text: "Here.".into(), evidence: evidence() }),
+        saw(1, Observation::Prepared("5a".repeat(20))),
+        saw(1, Observation::Began("codex:new".into())),
+        saw(1, Observation::Progress),
+        saw(1, Observation::Cost),
+        saw(1, Observation::Ended { text: "Here.".into(), evidence: evidence() }),
         step(ADA, 2, Move::Accept),
         step(ANNA, 2, Move::Reopen),
-        saw(2, Sighting::Failed { why: "stopped".into(), was_stopped: true }),
+        saw(2, Observation::Failed { why: "stopped".into(), was_stopped: true }),
     ]
 }
 
@@ -253,8 +257,8 @@ fn open_tasks() -> Vec<Said> {
         plan(Plan::default()),
         step(ANNA, 5, Move::Cancel),
         plan(Plan { owner: Some(ADA.into()), lease_ticks: Some(40_000), ..Plan::default() }),
-        (ANNA, Command::Board(BoardCommand::Limit(Some(70_000)))),
-        ("", Command::Board(BoardCommand::Rest(true))),
+        (ANNA, Command::Board(BoardCommand::SetTokenLimit(Some(70_000)))),
+        ("", Command::Board(BoardCommand::SetOverBudget(true))),
     ]
 }
 
@@ -301,7 +305,7 @@ fn notes() -> Vec<Said> {
     vec![
         remind(after(5_000)),
         remind(after(6_000)),
-        remind(When { millis: 1_800_000_000_000, is_from_now: false }),
+        remind(TimeSpec { millis: 1_800_000_000_000, is_from_now: false }),
         (ADA, Command::Reminder(ReminderCommand::Cancel(2))),
         learn("Test first."),
         learn("Test last."),

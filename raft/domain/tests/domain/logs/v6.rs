@@ -1,7 +1,7 @@
 //! A log of state version 6: fine-grained permissions for coding agents.
 
 use nexus_domain::Entry;
-use nexus_domain::command::agents::{AgentCommand, Level, Right, Terms, Who};
+use nexus_domain::command::agents::{AgentCommand, Grantee, Level, Right, Terms};
 use nexus_domain::command::{Command, SystemCommand};
 
 use super::{base, v4};
@@ -15,17 +15,17 @@ pub(crate) fn log() -> Vec<Entry> {
         let terms = Terms { rights: rights.into(), agents: owned(agents), folders: owned(folders) };
         anna(AgentCommand::Permit { who, terms })
     };
-    let ben = || Who::Person("person:ben".into());
+    let ben = || Grantee::Person("person:ben".into());
     let limited = [Right::Read, Right::Send, Right::Stop, Right::Full];
     let rights = vec![
         upgrade(5),
         upgrade(6),
         anna(AgentCommand::Allow { who: ben(), level: Level::Steer }),
         permit(ben(), &limited, &["codex"], &["/srv/shop", "/srv/kiln"]),
-        permit(Who::Member(1), &[Right::Approve, Right::Steer], &[], &[]),
-        permit(Who::Everybody, &[Right::Steer], &["codex"], &[]),
-        permit(Who::Everybody, &[Right::Stop], &[], &[]),
-        anna(AgentCommand::Deny { who: Who::Everybody }),
+        permit(Grantee::Member(1), &[Right::Approve, Right::Steer], &[], &[]),
+        permit(Grantee::Everybody, &[Right::Steer], &["codex"], &[]),
+        permit(Grantee::Everybody, &[Right::Stop], &[], &[]),
+        anna(AgentCommand::Deny { who: Grantee::Everybody }),
     ];
     base::entries((2u64..).zip([v4::begin(6), rights].concat()), u64::MAX)
 }

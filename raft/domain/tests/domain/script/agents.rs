@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 
 use goldenscript::ArgumentConsumer;
 use nexus_domain::command::agents::{
-    AgentCommand, End, Level, Outcome, Right, Terms, Verdict, Who,
+    AgentCommand, End, Grantee, Level, Outcome, Right, Terms, Verdict,
 };
 use nexus_domain::{MemoryStore, agents};
 
@@ -65,13 +65,13 @@ pub(super) fn command(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Opt
                 _ => End::Gone,
             },
         },
-        "run-began" => AgentCommand::Began {
+        "run-began" => AgentCommand::RunStarted {
             agent: agent(),
             session: text(args.take_key("session").unwrap_or_default()),
             by: text(args.take_key("by").unwrap_or("person:anna")),
             run: text(args.next_pos().unwrap_or_default()),
         },
-        "run-ended" => AgentCommand::Ended {
+        "run-ended" => AgentCommand::RunEnded {
             agent: agent(),
             run: text(args.next_pos().unwrap_or_default()),
             outcome: match args.next_pos() {
@@ -81,7 +81,7 @@ pub(super) fn command(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Opt
             },
         },
         // The session, the machines.
-        "hand-over" => AgentCommand::HandOver {
+        "hand-over" => AgentCommand::MoveSession {
             agent: agent(),
             session: position(args, "session")?,
             from: position(args, "from")?,
@@ -112,16 +112,16 @@ fn right(word: &str) -> Result<Right> {
     })
 }
 
-fn who(word: &str) -> Who {
+fn who(word: &str) -> Grantee {
     if let Some((person, node)) = word.split_once('/')
         && let Ok(node) = node.parse()
     {
-        return Who::PersonAt(text(person), node);
+        return Grantee::PersonAt(text(person), node);
     }
     match word.parse() {
-        Ok(node) => Who::Member(node),
-        Err(_) if word == "everybody" => Who::Everybody,
-        Err(_) => Who::Person(text(word)),
+        Ok(node) => Grantee::Member(node),
+        Err(_) if word == "everybody" => Grantee::Everybody,
+        Err(_) => Grantee::Person(text(word)),
     }
 }
 
@@ -134,12 +134,12 @@ pub(super) fn query(
     let mut out = String::new();
     let found = match name {
         "allowed" => {
-            let allowed = agents::permissions(state, position(args, "machine")?)?;
+            let allowed = agents::access_levels(state, position(args, "machine")?)?;
             writeln!(out, "{allowed:?}")?;
             return Ok(Some(out));
         }
         "permits" => {
-            for (who, terms) in agents::permits(state, position(args, "machine")?)? {
+            for (who, terms) in agents::permanent_grants(state, position(args, "machine")?)? {
                 writeln!(out, "{who:?}: {terms:?}")?;
             }
             return Ok(Some(if out.is_empty() { "none\n".into() } else { out }));
@@ -161,7 +161,7 @@ pub(super) fn query(
         }
         "holder" => {
             let session: String = position(args, "session")?;
-            writeln!(out, "{:?}", agents::holder(state, "claude", &session)?)?;
+            writeln!(out, "{:?}", agents::session_owner(state, "claude", &session)?)?;
             return Ok(Some(out));
         }
         "all-waiting" => agents::waiting(state)?,

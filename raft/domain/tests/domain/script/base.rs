@@ -62,7 +62,7 @@ fn due_kind(word: Option<&str>) -> DueKind {
         Some("events") => DueKind::Events,
         Some("node-down") => DueKind::NodeDown,
         Some("approval") => DueKind::Approval,
-        Some("hand-out") => DueKind::HandOut,
+        Some("hand-out") => DueKind::AssignTasks,
         Some("decision") => DueKind::Decision,
         Some("alarm") => DueKind::Alarm,
         _ => DueKind::Requests,

@@ -3,8 +3,8 @@
 use std::fmt::Write as _;
 
 use goldenscript::ArgumentConsumer;
-use nexus_domain::chat::Gist;
-use nexus_domain::command::meetings::{Approver, Mode, Opinion, Since, Told};
+use nexus_domain::chat::MessageSummary;
+use nexus_domain::command::meetings::{Approver, DeliveredNews, Mode, Opinion, Since};
 use nexus_domain::command::{Category, Room};
 use nexus_domain::meetings::{self, Approvals, Phase, View};
 use nexus_domain::{Direction, KeyRange, MeetingCommand, MemoryStore, Read};
@@ -92,7 +92,7 @@ fn join(state: &MemoryStore, args: &mut ArgumentConsumer<'_>) -> Result<MeetingC
             _ => Approver::Required,
         },
         since: match args.take_key("since") {
-            None => Since::Unsaid,
+            None => Since::Unspecified,
             Some("latest") => Since::Latest,
             Some("beginning") => Since::After(0),
             Some(number) => Since::After(number.parse()?),
@@ -106,14 +106,14 @@ fn told(state: &MemoryStore, args: &mut ArgumentConsumer<'_>) -> Result<MeetingC
     let mut all = Vec::new();
     while let Some(id) = args.next_pos() {
         let news = meetings::news(state, id, &[])?;
-        all.extend(news.into_iter().map(|news| Told { woke, ..news.told }));
+        all.extend(news.into_iter().map(|news| DeliveredNews { woke, ..news.told }));
     }
-    Ok(MeetingCommand::Told { told: all })
+    Ok(MeetingCommand::MarkDelivered { told: all })
 }
 
 /// Reports a single item as given, `fill` times.
 fn tell(state: &MemoryStore, args: &mut ArgumentConsumer<'_>) -> Result<MeetingCommand> {
-    let one = Told {
+    let one = DeliveredNews {
         meeting: first(state, args)?,
         conversation: position(args, "conversation")?,
         messages: key(args, "messages")?.unwrap_or(0),
@@ -122,7 +122,7 @@ fn tell(state: &MemoryStore, args: &mut ArgumentConsumer<'_>) -> Result<MeetingC
         ended: key(args, "ended")?.unwrap_or(0),
         woke: key(args, "woke")?.unwrap_or(false),
     };
-    Ok(MeetingCommand::Told { told: vec![one; key(args, "fill")?.unwrap_or(1)] })
+    Ok(MeetingCommand::MarkDelivered { told: vec![one; key(args, "fill")?.unwrap_or(1)] })
 }
 
 /// Answers a query about meetings; `None` if the word is not one.
@@ -243,7 +243,7 @@ fn show_approvals(out: &mut String, shown: &Approvals) -> Result<()> {
 fn show_news(out: &mut String, state: &MemoryStore, conversation: String) -> Result<()> {
     let all = meetings::news(state, &conversation, &[])?;
     for news in &all {
-        let Gist { count, more, first, last, senders, .. } = &news.messages;
+        let MessageSummary { count, more, first, last, senders, .. } = &news.messages;
         writeln!(
             out,
             "{} ({:?}): {count} messages #{first}-#{last} more={more} from {senders:?} wakes={}",

@@ -42,7 +42,7 @@ pub(super) fn run(
         }
         "surroundings" => {
             let id: String = position(args, "id")?;
-            let Some(found) = projects::surroundings(state, &id)? else {
+            let Some(found) = projects::project_graph(state, &id)? else {
                 return Ok(Some("none\n".into()));
             };
             let ids: Vec<_> = found.projects.iter().map(|project| project.id.as_str()).collect();

@@ -187,7 +187,7 @@ fn patch(args: &mut ArgumentConsumer<'_>) -> Result<Patch> {
             Some("standard") => FeatureTier::Standard,
             Some("advanced") => FeatureTier::Advanced,
             Some("team") => FeatureTier::Team,
-            _ => FeatureTier::Unsaid,
+            _ => FeatureTier::Unspecified,
         },
     })
 }

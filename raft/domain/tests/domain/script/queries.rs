@@ -75,7 +75,7 @@ pub(super) fn run(
                     invite.expires_tick,
                     invite.expires_at,
                     invite.by,
-                    invite.burned_by
+                    invite.used_by
                 )?;
             }
         }

@@ -3,7 +3,7 @@
 //! Lists are written as `"one|two"`, moments as `after=` (from now) or `at=`, in milliseconds.
 
 use goldenscript::ArgumentConsumer;
-use nexus_domain::command::board::{Evidence, Move, Offer, Plan, Sighting, When};
+use nexus_domain::command::board::{Evidence, Move, Observation, Offer, Plan, TimeSpec};
 use nexus_domain::command::decisions::Motion;
 use nexus_domain::command::meetings::Mode;
 use nexus_domain::command::{
@@ -128,28 +128,28 @@ fn board(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<BoardComm
             tokens_max: key(args, "tokens")?,
             metadata: None,
         })),
-        "saw" => BoardCommand::Saw {
+        "saw" => BoardCommand::Observe {
             task: position(args, "task")?,
             epoch: key(args, "epoch")?.unwrap_or(1),
             tokens: key(args, "tokens")?,
             what: match words(args).as_str() {
-                "progress" => Sighting::Progress,
-                "cost" => Sighting::Cost,
-                "began" => Sighting::Began(words(args)),
-                "prepared" => Sighting::Prepared(words(args)),
-                "ended" => Sighting::Ended { text: words(args), evidence: evidence(args) },
-                word => Sighting::Failed { why: words(args), was_stopped: word == "stopped" },
+                "progress" => Observation::Progress,
+                "cost" => Observation::Cost,
+                "began" => Observation::Began(words(args)),
+                "prepared" => Observation::Prepared(words(args)),
+                "ended" => Observation::Ended { text: words(args), evidence: evidence(args) },
+                word => Observation::Failed { why: words(args), was_stopped: word == "stopped" },
             },
         },
         "offer" => BoardCommand::Offer(Offer {
             project: words(args),
             folder: given(args, "folder", "/shop"),
             agent: given(args, "agent", "codex"),
-            most: key(args, "most")?.unwrap_or(1),
-            is_free: false,
+            max_agents: key(args, "most")?.unwrap_or(1),
+            skips_approvals: false,
         }),
-        "day-limit" => BoardCommand::Limit(key(args, "tokens")?),
-        "rest" => BoardCommand::Rest(words(args) == "on"),
+        "day-limit" => BoardCommand::SetTokenLimit(key(args, "tokens")?),
+        "rest" => BoardCommand::SetOverBudget(words(args) == "on"),
         _ => {
             let Some(what) = step(name, args)? else { return Ok(None) };
             let (task, epoch) = (position(args, "task")?, key(args, "epoch")?);
@@ -164,7 +164,7 @@ fn step(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<Move>> {
         "claim" => Move::Claim,
         "renew" => Move::Renew,
         "release" => Move::Release,
-        "hand-in" => Move::HandIn(evidence(args)),
+        "hand-in" => Move::Submit(evidence(args)),
         "accept" => Move::Accept,
         "return" => Move::Return,
         "assign" => Move::Assign {
@@ -201,7 +201,7 @@ fn evidence(args: &mut ArgumentConsumer<'_>) -> Evidence {
     Evidence { files: list(args, "files", ""), diff, output }
 }
 
-fn when(args: &mut ArgumentConsumer<'_>) -> Result<Option<When>> {
+fn when(args: &mut ArgumentConsumer<'_>) -> Result<Option<TimeSpec>> {
     let after = key(args, "after")?;
-    Ok(after.or(key(args, "at")?).map(|millis| When { millis, is_from_now: after.is_some() }))
+    Ok(after.or(key(args, "at")?).map(|millis| TimeSpec { millis, is_from_now: after.is_some() }))
 }

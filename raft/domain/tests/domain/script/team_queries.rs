@@ -53,14 +53,14 @@ pub(super) fn run(
         "steps" => {
             for step in tasks::steps(state, position(args, "task")?) {
                 let step = step?;
-                lines.push(format!("{:?} by {} {:?}", step.did, step.by, step.text));
+                lines.push(format!("{:?} by {} {:?}", step.kind, step.by, step.text));
             }
         }
         "focus" => {
             let id = id_of(state, args.next_pos().unwrap_or_default())?;
-            lines.push(tasks::is_in_focus(state, &id)?.to_string());
+            lines.push(tasks::has_task_in_progress(state, &id)?.to_string());
         }
-        "workshops" => lines.push(format!("{:?}", tasks::workshops(state)?)),
+        "workshops" => lines.push(format!("{:?}", tasks::worker_configs(state)?)),
         // The whole text of the cluster's last letter.
         "letter" => {
             for sent in mail::sent(state, chat::CLUSTER, None, 1)? {
@@ -121,8 +121,8 @@ fn card(state: &MemoryStore, id: u64) -> Result<String> {
         ("started", work.started.map(|it| format!("{}/{}", it.node, it.project))),
         ("reviewer", work.reviewer),
         ("until", work.until_tick.map(|tick| tick.to_string())),
-        ("promise", work.promise.map(|it| format!("{:?}/{}/{}", it.standing, it.by, it.at))),
-        ("trouble", work.trouble),
+        ("promise", work.promise.map(|it| format!("{:?}/{}/{}", it.status, it.by, it.at))),
+        ("trouble", work.attention_reason),
         ("reason", work.reason),
     ];
     let parts = parts.into_iter().filter_map(|(name, part)| Some(format!(" {name}={}", part?)));

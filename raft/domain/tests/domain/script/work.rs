@@ -251,8 +251,9 @@ fn conversation_query(
         "inbox" => {
             let reader = args.next_pos().unwrap_or_default();
             let waiting = mail::waiting(state, reader, 0, key(args, "limit")?.unwrap_or(5))?;
-            let (unread, open) = (mail::unread(state, reader)?, mail::is_open(state, reader)?);
-            let handed = mail::handed(state, reader)?.map(|handed| handed.upto);
+            let (unread, open) =
+                (mail::unread(state, reader)?, mail::has_unconfirmed(state, reader)?);
+            let handed = mail::unconfirmed(state, reader)?.map(|handed| handed.upto);
             assert_eq!(handed, open.then_some(waiting.taken));
             writeln!(
                 out,
