@@ -244,7 +244,7 @@ fn run(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         .build()
         .map_err(|error| anyhow::Error::new(error).context("the runtime cannot be started"))?;
     let ended = runtime.block_on(async {
-        nexus_rt::begin_beats();
+        nexus_rt::init_aligned_ticks();
         dispatch(verb, out).await
     });
     // Dropping the runtime would wait forever for work that is blocked, for example by a dead disk.

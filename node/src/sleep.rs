@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_raft::Cluster;
-use nexus_rt::{Clock, next_beat};
+use nexus_rt::{Clock, next_aligned_tick};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -34,7 +34,7 @@ pub(crate) async fn notice_wakes(
     let work = async {
         let mut before = (Instant::now(), clock.boot_millis());
         loop {
-            tokio::time::sleep_until(next_beat(CLOCK_CHECK_INTERVAL)).await;
+            tokio::time::sleep_until(next_aligned_tick(CLOCK_CHECK_INTERVAL)).await;
             let now = (Instant::now(), clock.boot_millis());
             if let Some(slept) = slept(before, now) {
                 woke(slept);

@@ -156,7 +156,7 @@ impl Live {
                         Err(RecvError::Closed) => return None,
                     },
                     () = &mut news => return Some(()),
-                    () = tokio::time::sleep_until(nexus_rt::next_beat(POLL_INTERVAL)) => {
+                    () = tokio::time::sleep_until(nexus_rt::next_aligned_tick(POLL_INTERVAL)) => {
                         let has_changed = seen.as_ref() != Some(&LocalStatus::of(&node));
                         if has_changed || !browsers.is_valid(browser) {
                             return Some(());

@@ -15,7 +15,7 @@ use nexus_discovery::interfaces;
 use nexus_node_http::socket::{ClientConnection, Connection, HttpListener};
 use nexus_node_http::tls::TlsListener;
 use nexus_raft::identity::NodeIdentity;
-use nexus_rt::{Jobs, next_beat};
+use nexus_rt::{Jobs, next_aligned_tick};
 use rustls::ServerConfig;
 use sha2::{Digest as _, Sha256};
 use tokio::net::TcpListener;
@@ -145,7 +145,7 @@ fn close_after_last(
     async move {
         let last = async {
             loop {
-                tokio::time::sleep_until(next_beat(POLL_INTERVAL)).await;
+                tokio::time::sleep_until(next_aligned_tick(POLL_INTERVAL)).await;
                 let mut open = open.lock().await;
                 if !web.browsers.has_phones() {
                     *open = None;

@@ -15,7 +15,7 @@ use std::time::Duration;
 use crate::lock;
 
 /// Under this target the log says how many of its lines were lost, whatever else is filtered out.
-pub const LOST_LINES: &str = "nexus_log";
+pub const LOST_LINES_TARGET: &str = "nexus_log";
 
 /// How many bytes may wait: thousands of lines, as a node writes in hours.
 const WAITING_BYTES_MAX: usize = 1 << 20;
@@ -138,7 +138,7 @@ impl Console {
             self.changed.notify_all();
             if lost > 0 {
                 tracing::warn!(
-                    target: LOST_LINES,
+                    target: LOST_LINES_TARGET,
                     lines = lost,
                     "lines of this log were lost, since nobody read them or the disk was full"
                 );

@@ -9,7 +9,7 @@
 //! - [`Jobs`]: named tasks with one token that stops them, and a shutdown that reports which of
 //!   them did not end in time.
 //! - [`Backoff`]: growing pauses with jitter between attempts.
-//! - [`next_beat`]: when to look at something that is looked at now and then.
+//! - [`next_aligned_tick`]: a deadline for periodic work, shared so that jobs wake together.
 //! - [`unique_bytes`]: randomness without a seed.
 //! - [`lock`]: locks a mutex, poisoned or not.
 //! - [`error_chain`]: an error and its causes on one line.
@@ -22,9 +22,9 @@
 //! - [`platform`]: everything else that differs between Linux and macOS.
 //! - [`terminal`]: other people's text without anything that a terminal takes as a command.
 
+mod aligned_ticks;
 mod atomic_file;
 mod backoff;
-mod beat;
 mod clock;
 pub mod console;
 mod error;
@@ -39,9 +39,9 @@ mod random;
 pub mod state_file;
 pub mod terminal;
 
+pub use aligned_ticks::{init_aligned_ticks, next_aligned_tick};
 pub use atomic_file::{StagedFile, write_atomic};
 pub use backoff::Backoff;
-pub use beat::{begin_beats, next_beat};
 pub use clock::{Clock, ManualClock, SystemClock};
 pub use error::error_chain;
 pub use jobs::{JobError, Jobs};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use nexus_domain::command::ClusterCommand;
 use nexus_domain::{Actor, Command, NodeId, SUPPORTED, SystemCommand};
-use nexus_rt::{lock, next_beat};
+use nexus_rt::{lock, next_aligned_tick};
 
 use crate::calls::propose::Request;
 use crate::core::{Core, Sighting};
@@ -78,7 +78,7 @@ pub(crate) async fn run_leader_duties(core: Arc<Core>) {
 /// asked too, and its answer ends the use of a relay.
 pub(crate) async fn seek(core: Arc<Core>) {
     for round in 1_u64.. {
-        tokio::time::sleep_until(next_beat(SEEK_INTERVAL)).await;
+        tokio::time::sleep_until(next_aligned_tick(SEEK_INTERVAL)).await;
         if core.leads() && round.is_multiple_of(SILENT_POLL_ROUNDS) {
             // A member that has founded another cluster reports that in its answer.
             core.ask_all(core.silent_members(), SILENT_POLL_TIMEOUT).await;

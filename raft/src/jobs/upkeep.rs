@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_rt::next_beat;
+use nexus_rt::next_aligned_tick;
 use openraft::EntryPayload;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::Instant;
@@ -40,7 +40,7 @@ pub(crate) async fn run(core: Arc<Core>) {
     let newest = core.newest_snapshot();
     let mut state = UpkeepState { newest, quiet_since: None, aged: 0, aged_at: None };
     loop {
-        tokio::time::sleep_until(next_beat(CHECK_INTERVAL)).await;
+        tokio::time::sleep_until(next_aligned_tick(CHECK_INTERVAL)).await;
         core.peers.note_applied(core.applied());
         core.note_acknowledgements();
         core.record_gauges();

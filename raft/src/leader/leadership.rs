@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nexus_domain::NodeId;
 use nexus_domain::command::Role;
-use nexus_rt::next_beat;
+use nexus_rt::next_aligned_tick;
 use openraft::ChangeMembers;
 use tokio::time::Instant;
 
@@ -23,7 +23,7 @@ const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// node applies no entry that its own disk does not have, and so answers nobody.
 pub(crate) async fn watch_disk(core: Arc<Core>) {
     loop {
-        tokio::time::sleep_until(next_beat(DISK_CHECK_INTERVAL)).await;
+        tokio::time::sleep_until(next_aligned_tick(DISK_CHECK_INTERVAL)).await;
         let limit = core.profile().failover;
         let hangs = core.log.flusher().busy_for().is_some_and(|busy| busy >= limit);
         let changed =

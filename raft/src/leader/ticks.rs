@@ -9,7 +9,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_rt::next_beat;
+use nexus_rt::next_aligned_tick;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, sleep_until};
@@ -33,7 +33,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         let profile = core.profile();
         let quiet = Duration::from_millis(profile.election_max_millis);
         let until = if leads {
-            Some(next_beat(profile.heartbeat()))
+            Some(next_aligned_tick(profile.heartbeat()))
         } else {
             let rest = quiet.checked_sub(core.reach.leader_silent_for()).filter(|_| follows);
             rest.map(|rest| Instant::now() + rest)

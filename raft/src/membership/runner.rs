@@ -7,7 +7,7 @@ use std::time::Duration;
 use nexus_domain::command::ClusterCommand;
 use nexus_domain::command::presence::NodeState;
 use nexus_domain::{Actor, Command, Fault, NodeId};
-use nexus_rt::{lock, next_beat};
+use nexus_rt::{lock, next_aligned_tick};
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{ChangeMembers, EmptyNode};
@@ -36,7 +36,8 @@ pub(crate) async fn run(core: Arc<Core>) {
     let mut leads = false;
     let mut members = core.progress.members.subscribe();
     loop {
-        let _earlier = tokio::time::timeout_at(next_beat(CHECK_INTERVAL), members.changed()).await;
+        let _earlier =
+            tokio::time::timeout_at(next_aligned_tick(CHECK_INTERVAL), members.changed()).await;
         let now_leads = core.leads();
         if now_leads != leads {
             leads = now_leads;

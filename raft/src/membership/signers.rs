@@ -13,7 +13,7 @@ use std::time::Duration;
 use nexus_domain::cluster::{ClusterInfo, Signers};
 use nexus_domain::command::{ClusterCommand, Role};
 use nexus_domain::{Actor, Command, NodeId, VERSION_SIGNERS};
-use nexus_rt::{error_chain, lock, next_beat};
+use nexus_rt::{error_chain, lock, next_aligned_tick};
 use rustls::pki_types::CertificateDer;
 use tokio::time::timeout_at;
 
@@ -67,7 +67,7 @@ pub(crate) async fn run(core: Arc<Core>, data: PathBuf) {
                 RETRY_DELAY
             }
         };
-        if matches!(timeout_at(next_beat(pause), members.changed()).await, Ok(Err(_))) {
+        if matches!(timeout_at(next_aligned_tick(pause), members.changed()).await, Ok(Err(_))) {
             return;
         }
     }

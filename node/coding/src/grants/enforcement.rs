@@ -6,7 +6,7 @@ use std::time::Duration;
 use nexus_domain::Event;
 use nexus_node_core::Context;
 use nexus_raft::Hint;
-use nexus_rt::{CancellationToken, next_beat};
+use nexus_rt::{CancellationToken, next_aligned_tick};
 use tokio::sync::Notify;
 
 use super::Grants;
@@ -66,7 +66,7 @@ impl GrantEnforcer {
                     () = changed => {}
                     () = self.control.expiries.changed.notified() => {}
                     () = self.wait_until(deadline) => {}
-                    () = tokio::time::sleep_until(next_beat(RETRY_INTERVAL)) => {}
+                    () = tokio::time::sleep_until(next_aligned_tick(RETRY_INTERVAL)) => {}
                 }
                 tokio::task::yield_now().await;
             }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use nexus_rt::{lock, next_beat};
+use nexus_rt::{lock, next_aligned_tick};
 use quinn::crypto::rustls::HandshakeData;
 use quinn::{Connection, Incoming, RecvStream, SendStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -145,7 +145,7 @@ impl Acceptor {
                 biased;
                 () = acceptor.shared.stop.cancelled() => break,
                 Some(()) = ends.recv() => open = open.saturating_sub(1),
-                () = sleep_until(next_beat(ADDRESS_POLL_INTERVAL)), if open > 0 => {
+                () = sleep_until(next_aligned_tick(ADDRESS_POLL_INTERVAL)), if open > 0 => {
                     acceptor.follow_moves();
                 }
                 incoming = acceptor.shared.endpoint.accept() => {

@@ -13,9 +13,9 @@ use tokio::time::Instant;
 /// them.
 const STEP: Duration = Duration::from_millis(6 * 64);
 
-/// Has the moments of [`next_beat`] begin with tokio's own: called first thing in its runtime, it
+/// Has the moments of [`next_aligned_tick`] begin with tokio's own: called first thing in its runtime, it
 /// makes them fall on the steps of its wheel.
-pub fn begin_beats() {
+pub fn init_aligned_ticks() {
     // A due time is rounded up to the next millisecond.
     first_beat(Instant::now().checked_sub(Duration::from_millis(1)));
 }
@@ -31,7 +31,7 @@ fn first_beat(begin: Option<Instant>) -> Instant {
 /// Jobs that look at something now and then wake the machine together in this way. An idle laptop
 /// has little else to do: what costs is each wake-up, not the look.
 #[must_use]
-pub fn next_beat(period: Duration) -> Instant {
+pub fn next_aligned_tick(period: Duration) -> Instant {
     let now = Instant::now();
     let steps = period.as_nanos().div_ceil(STEP.as_nanos()).max(1);
     let period = STEP.saturating_mul(u32::try_from(steps).unwrap_or(u32::MAX));
@@ -46,19 +46,19 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn jobs_with_periods_that_fit_wake_together() {
-        begin_beats();
+        init_aligned_ticks();
         let periods = [250, 500, 1_000].map(Duration::from_millis);
         for pause in [0, 1, 250, 499, 700, 1_000] {
             tokio::time::sleep(Duration::from_millis(pause)).await;
             let now = Instant::now();
-            let soon = next_beat(periods[0]);
+            let soon = next_aligned_tick(periods[0]);
             assert!(soon > now && soon <= now + STEP);
             for period in periods {
-                let later = next_beat(period);
+                let later = next_aligned_tick(period);
                 assert!(later >= soon && later <= now + period + STEP);
                 assert_eq!((later - soon).as_millis() % STEP.as_millis(), 0);
             }
         }
-        assert!(next_beat(Duration::ZERO) <= Instant::now() + STEP);
+        assert!(next_aligned_tick(Duration::ZERO) <= Instant::now() + STEP);
     }
 }
