@@ -137,7 +137,7 @@ impl Bound {
             Arc::new(shifted_clock::ShiftedClock::new(config.folder.path()));
         let jobs = Jobs::new();
         let started_at = clock.wall_millis();
-        config.folder.make()?;
+        config.folder.create()?;
         let lock = config.folder.lock(started_at)?;
         let token = config.folder.token()?;
         let (listener, bus) = (port::bind(config.http).await?, bind_bus(&config).await?);
@@ -236,14 +236,14 @@ impl App {
             pid: std::process::id(),
             started_at,
         })?;
-        lock.serves_at(&url)?;
+        lock.set_http_address(&url)?;
         Ok(Running { url, node, config, lock, jobs, served })
     }
 }
 
 /// Returns the configuration of a node's log.
 fn raft_config(config: &Config, clock: &Arc<dyn Clock>, jobs: &Jobs) -> nexus_raft::Config {
-    let bind = config.place.bind();
+    let bind = config.cluster_bind.bind();
     nexus_raft::Config {
         data: config.folder.path().to_owned(),
         name: config.name.clone(),
@@ -252,7 +252,7 @@ fn raft_config(config: &Config, clock: &Arc<dyn Clock>, jobs: &Jobs) -> nexus_ra
         // Port 0 cannot be advertised. The port that is picked reaches the log later.
         advertise: match bind.port() {
             0 => Vec::new(),
-            _ => lan::advertised(config.place, bind, &config.advertise),
+            _ => lan::advertised(config.cluster_bind, bind, &config.advertise),
         },
         portable: config.portable,
         keeps_votes: config.keeps_votes,
@@ -382,7 +382,7 @@ impl Running {
     async fn stop(self) {
         let Self { url: _, node, config, mut lock, jobs, mut served } = self;
         tracing::info!("stopping: calls end, then the log is closed; a second signal ends at once");
-        if let Err(error) = lock.serves_no_more() {
+        if let Err(error) = lock.clear_http_address() {
             tracing::warn!("{}", nexus_rt::error_chain(&error));
         }
         node.stopping.cancel();

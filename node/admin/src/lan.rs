@@ -14,7 +14,7 @@ use nexus_discovery::{
     Search, interfaces,
 };
 use nexus_domain::cluster::{self, InviteState, Member};
-use nexus_node_config::{Advertised, Config, GivenSeed, Place, Settings, SettingsError};
+use nexus_node_config::{Advertised, ClusterBind, Config, GivenSeed, Settings, SettingsError};
 use nexus_raft::{Cluster, MemberRole, OpenError, ProposeError, ReadError};
 use nexus_rt::{Clock, Jobs};
 use serde_json::Value;
@@ -98,9 +98,13 @@ pub async fn check_seeds(seeds: Vec<GivenSeed>, token: CancellationToken) {
 }
 
 /// Returns the addresses to advertise for a port that is bound at `bound`.
-pub fn advertised(place: Place, bound: SocketAddr, settings: &[Advertised]) -> Vec<SocketAddr> {
+pub fn advertised(
+    place: ClusterBind,
+    bound: SocketAddr,
+    settings: &[Advertised],
+) -> Vec<SocketAddr> {
     let port = bound.port();
-    if place == Place::Silent {
+    if place == ClusterBind::Loopback {
         return vec![bound];
     }
     if !settings.is_empty() {
@@ -108,16 +112,18 @@ pub fn advertised(place: Place, bound: SocketAddr, settings: &[Advertised]) -> V
         return settings.iter().map(whole).collect();
     }
     match place {
-        Place::Given(address) if !address.ip().is_unspecified() => {
+        ClusterBind::Explicit(address) if !address.ip().is_unspecified() => {
             vec![SocketAddr::new(address.ip(), port)]
         }
-        Place::Given(_) | Place::Lan | Place::Silent => match interfaces::advertised() {
-            Ok(found) => found.into_iter().map(|ip| SocketAddr::new(ip, port)).collect(),
-            Err(error) => {
-                tracing::warn!(%error, "this machine's addresses cannot be listed");
-                Vec::new()
+        ClusterBind::Explicit(_) | ClusterBind::Lan | ClusterBind::Loopback => {
+            match interfaces::advertised() {
+                Ok(found) => found.into_iter().map(|ip| SocketAddr::new(ip, port)).collect(),
+                Err(error) => {
+                    tracing::warn!(%error, "this machine's addresses cannot be listed");
+                    Vec::new()
+                }
             }
-        },
+        }
     }
 }
 
@@ -146,7 +152,7 @@ pub struct Lan {
     wanted: std::sync::Mutex<Option<String>>,
     /// The unique id of this machine.
     host: String,
-    place: watch::Sender<Place>,
+    place: watch::Sender<ClusterBind>,
     /// Signals that this machine has woken from sleep.
     woken: Notify,
     /// Serializes opening and closing.
@@ -165,7 +171,7 @@ impl Lan {
             mdns: config.mdns,
             wanted: std::sync::Mutex::new(config.name_given.then(|| config.name.clone())),
             host: config.host.clone(),
-            place: watch::Sender::new(config.place),
+            place: watch::Sender::new(config.cluster_bind),
             woken: Notify::new(),
             changing: Mutex::new(()),
         }
@@ -183,9 +189,9 @@ impl Lan {
     pub async fn open(&self) -> Result<(), LanError> {
         let _one = self.changing.lock().await;
         let mut changes = vec![("clusterId", Value::from(self.cluster.cluster_id()))];
-        if *self.place.borrow() == Place::Silent {
-            let address = self.bind(Place::Lan).await?;
-            self.place.send_replace(Place::Lan);
+        if *self.place.borrow() == ClusterBind::Loopback {
+            let address = self.bind(ClusterBind::Lan).await?;
+            self.place.send_replace(ClusterBind::Lan);
             changes.push(("lan", Value::from(true)));
             tracing::info!(%address, "the LAN is open: other machines can reach this node");
         }
@@ -193,7 +199,7 @@ impl Lan {
         Ok(())
     }
 
-    async fn bind(&self, place: Place) -> Result<SocketAddr, LanError> {
+    async fn bind(&self, place: ClusterBind) -> Result<SocketAddr, LanError> {
         let address = place.bind();
         let bound = self.cluster.rebind(address).await;
         bound.map_err(|source| LanError::Rebind { address, source })
@@ -265,19 +271,19 @@ impl Lan {
     pub async fn close(&self, members: usize) -> Result<(), LanError> {
         let _one = self.changing.lock().await;
         let place = *self.place.borrow();
-        if let Place::Given(address) = place {
+        if let ClusterBind::Explicit(address) = place {
             return Err(LanError::Given(address));
         }
         let others = members.saturating_sub(1);
         if others > 0 {
             return Err(LanError::Shared { others });
         }
-        if place == Place::Lan {
+        if place == ClusterBind::Lan {
             // The endpoint keeps its former socket until the next change, so that late packets
             // still arrive: only the second change leaves nothing on the LAN.
-            self.bind(Place::Silent).await?;
-            self.bind(Place::Silent).await?;
-            self.place.send_replace(Place::Silent);
+            self.bind(ClusterBind::Loopback).await?;
+            self.bind(ClusterBind::Loopback).await?;
+            self.place.send_replace(ClusterBind::Loopback);
         }
         Settings::change(&self.settings, &[("lan", Value::Null)])?;
         tracing::info!("the LAN is closed: this node listens on loopback only");
@@ -313,7 +319,7 @@ impl Lan {
                 let present = *place.borrow();
                 let open = present.is_open() && self.mdns;
                 // Seeds also work on loopback, but the search must send nothing to the LAN then.
-                let at_seeds = self.has_seeds && present != Place::Silent && !self.mdns;
+                let at_seeds = self.has_seeds && present != ClusterBind::Loopback && !self.mdns;
                 let looks = open || at_seeds;
                 let cluster = ClusterHint::of(self.cluster.cluster_id());
                 match (&search, looks) {
@@ -410,8 +416,8 @@ impl Lan {
         let place = *self.place.borrow();
         let addresses = match place {
             // Otherwise mDNS gives the addresses of each interface that it uses.
-            Place::Given(address) if !address.ip().is_unspecified() => vec![address.ip()],
-            Place::Given(_) | Place::Lan | Place::Silent => Vec::new(),
+            ClusterBind::Explicit(address) if !address.ip().is_unspecified() => vec![address.ip()],
+            ClusterBind::Explicit(_) | ClusterBind::Lan | ClusterBind::Loopback => Vec::new(),
         };
         Announcement {
             record: Record { cluster, node: own, role, boot: self.cluster.nonce(), invites },
@@ -432,7 +438,7 @@ impl Lan {
             tracing::debug!("the cluster could not be asked for a name: {error}");
             return false;
         }
-        if own.addresses == texts || *self.place.borrow() == Place::Silent {
+        if own.addresses == texts || *self.place.borrow() == ClusterBind::Loopback {
             return true;
         }
         match self.describe().await {
@@ -483,18 +489,18 @@ mod tests {
     #[test]
     fn advertised_addresses_follow_the_bind_address() {
         let bound = at("127.0.0.1:7000");
-        assert_eq!(advertised(Place::Silent, bound, &[]), [bound]);
-        let given = Place::Given(at("127.0.0.1:0"));
+        assert_eq!(advertised(ClusterBind::Loopback, bound, &[]), [bound]);
+        let given = ClusterBind::Explicit(at("127.0.0.1:0"));
         assert_eq!(advertised(given, bound, &[]), [at("127.0.0.1:7000")]);
         let settings = [
             Advertised { ip: at("10.0.0.1:1").ip(), port: Some(9) },
             Advertised { ip: at("10.0.0.2:1").ip(), port: None },
         ];
         let told = [at("10.0.0.1:9"), at("10.0.0.2:7000")];
-        assert_eq!(advertised(Place::Lan, bound, &settings), told);
+        assert_eq!(advertised(ClusterBind::Lan, bound, &settings), told);
         assert_eq!(advertised(given, bound, &settings), told);
-        assert_eq!(advertised(Place::Silent, bound, &settings), [bound]);
-        let found = advertised(Place::Lan, bound, &[]);
+        assert_eq!(advertised(ClusterBind::Loopback, bound, &settings), [bound]);
+        let found = advertised(ClusterBind::Lan, bound, &[]);
         assert!(found.iter().all(|address| address.port() == 7000), "{found:?}");
         assert!(!found.iter().any(|address| address.ip().is_loopback()), "{found:?}");
     }

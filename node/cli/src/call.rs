@@ -41,7 +41,7 @@ pub struct CallArgs {
     #[arg(default_value = "{}")]
     args: String,
     /// The instance to act as [default: cli-USER]
-    #[arg(long, value_name = "ID", value_parser = value::some_instance)]
+    #[arg(long, value_name = "ID", value_parser = value::instance_id)]
     instance: Option<String>,
     /// The person to act as, who can also join meetings, approve drafts and get messages
     #[arg(long = "as", value_name = "NAME", value_parser = value::person)]
@@ -49,7 +49,7 @@ pub struct CallArgs {
     person: Option<String>,
     /// An id under which the call takes effect once, however often it is sent [default: a random
     /// one]
-    #[arg(long, value_name = "ID", value_parser = value::request)]
+    #[arg(long, value_name = "ID", value_parser = value::request_id)]
     request_id: Option<String>,
     #[command(flatten)]
     local: Local,

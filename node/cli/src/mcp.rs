@@ -14,7 +14,7 @@ use crate::{Exit, Failure, Local};
 pub struct McpArgs {
     /// The instance id [env: `NEXUS_INSTANCE_ID`] [default: made from host, working directory and
     /// client]
-    #[arg(long, value_name = "ID", value_parser = value::some_instance)]
+    #[arg(long, value_name = "ID", value_parser = value::instance_id)]
     id: Option<String>,
     /// The tools that the client sees and may call: all, or core, the ten that let agents talk and
     /// share work [default: tools in settings.json, else all]
@@ -36,9 +36,9 @@ pub async fn run(args: McpArgs, out: &mut Out) -> Result<Exit, Failure> {
         );
     }
     // An empty variable means none, an empty flag is a mistake; so the variable is read here.
-    let id = match (args.id, nexus_node_config::instance_given()) {
+    let id = match (args.id, nexus_node_config::instance_id_from_env()) {
         (Some(id), _) => Some(id),
-        (None, Some(given)) => Some(value::some_instance(&given).map_err(|error| {
+        (None, Some(given)) => Some(value::instance_id(&given).map_err(|error| {
             Failure::Usage(format!("NEXUS_INSTANCE_ID is {given:?}: it {error}"))
         })?),
         (None, None) => None,

@@ -35,7 +35,7 @@ impl CodingTool {
         run_control: &Arc<RunControl>,
     ) -> Arc<Self> {
         let actions = Actions::new(router, lists);
-        let confirmations = rules.confirms_orders.then(|| Confirmations::new(components, &actions));
+        let confirmations = rules.confirms_runs.then(|| Confirmations::new(components, &actions));
         Arc::new(Self { run_control: Arc::clone(run_control), actions, confirmations })
     }
 

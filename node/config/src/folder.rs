@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 /// The file that a running node holds locked.
 const LOCK_FILE: &str = "lock";
 /// The folder in which a restore or recovery builds the new cluster.
-pub const REFOUNDING: &str = "refounding";
+pub const REBUILD_FOLDER: &str = "refounding";
 /// The number of random bytes in the token.
 const TOKEN_BYTES: usize = 32;
 
@@ -66,7 +66,7 @@ pub(super) fn advice(error: &std::io::Error) -> &'static str {
 
 /// Returns a function that adds the path to an I/O error. `verb` names the operation, such as
 /// `written`.
-pub fn failed(path: &Path, verb: &'static str) -> impl FnOnce(std::io::Error) -> FolderError {
+pub fn file_error(path: &Path, verb: &'static str) -> impl FnOnce(std::io::Error) -> FolderError {
     move |source| FolderError::File { path: path.to_owned(), verb, source }
 }
 
@@ -110,7 +110,7 @@ impl Folder {
     /// If no folder is given and the platform has no data folder.
     pub fn find(given: Option<&Path>) -> Result<Self, FolderError> {
         if let Some(given) = given.filter(|given| !given.as_os_str().is_empty()) {
-            let whole = std::path::absolute(given).map_err(failed(given, "found"))?;
+            let whole = std::path::absolute(given).map_err(file_error(given, "found"))?;
             return Ok(Self(whole));
         }
         default_data().ok_or(FolderError::Unknown).map(Self)
@@ -134,14 +134,14 @@ impl Folder {
     ///
     /// # Errors
     /// If the folder cannot be created.
-    pub fn make(&self) -> Result<(), FolderError> {
+    pub fn create(&self) -> Result<(), FolderError> {
         if self.0.is_dir() {
             return Ok(());
         }
         let mut builder = std::fs::DirBuilder::new();
         builder.recursive(true);
         std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-        builder.create(&self.0).map_err(failed(&self.0, "created"))
+        builder.create(&self.0).map_err(file_error(&self.0, "created"))
     }
 
     /// Locks the folder for this process.
@@ -156,7 +156,7 @@ impl Folder {
             .create(true)
             .truncate(false)
             .open(&path)
-            .map_err(failed(&path, "opened"))?;
+            .map_err(file_error(&path, "opened"))?;
         match file.try_lock() {
             Ok(()) => {
                 let holder = Holder { pid: std::process::id(), since, http: None };
@@ -197,8 +197,8 @@ impl Folder {
     pub fn write_endpoint(&self, endpoint: &EndpointFile) -> Result<(), FolderError> {
         let path = self.endpoint();
         let text = serde_json::to_vec(endpoint)
-            .map_err(|error| failed(&path, "written")(std::io::Error::other(error)))?;
-        write_whole(&path, &text, 0o644)
+            .map_err(|error| file_error(&path, "written")(std::io::Error::other(error)))?;
+        replace_file(&path, &text, 0o644)
     }
 
     /// Removes the endpoint file, if it exists.
@@ -229,7 +229,7 @@ impl Folder {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 let bytes = nexus_rt::unique_bytes::<TOKEN_BYTES>();
                 let token = data_encoding::HEXLOWER.encode(&bytes);
-                write_whole(&path, format!("{token}\n").as_bytes(), 0o600)?;
+                replace_file(&path, format!("{token}\n").as_bytes(), 0o600)?;
                 Ok(token)
             }
             Err(source) => Err(FolderError::File { path, verb: "read", source }),
@@ -245,13 +245,13 @@ impl Folder {
         let mut name = self.0.as_os_str().to_owned();
         name.push(format!(".before-{verb}-{stamp}"));
         let aside = PathBuf::from(name);
-        std::fs::rename(&self.0, &aside).map_err(failed(&self.0, "moved aside"))?;
-        self.make()?;
+        std::fs::rename(&self.0, &aside).map_err(file_error(&self.0, "moved aside"))?;
+        self.create()?;
         for file in ["settings.json", TOKEN_FILE] {
             let (from, to) = (aside.join(file), self.0.join(file));
             match std::fs::copy(&from, &to) {
                 Err(error) if error.kind() != ErrorKind::NotFound => {
-                    return Err(failed(&to, "written")(error));
+                    return Err(file_error(&to, "written")(error));
                 }
                 Ok(_) | Err(_) => {}
             }
@@ -267,10 +267,10 @@ impl Folder {
         let mut name = aside.as_os_str().to_owned();
         name.push(".refused");
         let refused = PathBuf::from(name);
-        std::fs::rename(&self.0, &refused).map_err(failed(&self.0, "moved away"))?;
+        std::fs::rename(&self.0, &refused).map_err(file_error(&self.0, "moved away"))?;
         if let Err(error) = std::fs::rename(aside, &self.0) {
             std::fs::rename(&refused, &self.0).ok();
-            return Err(failed(aside, "put back")(error));
+            return Err(file_error(aside, "put back")(error));
         }
         for file in ["settings.json", TOKEN_FILE, LOCK_FILE] {
             std::fs::remove_file(refused.join(file)).ok();
@@ -296,7 +296,7 @@ impl Lock {
     ///
     /// # Errors
     /// If the file cannot be written.
-    pub fn serves_at(&mut self, http: &str) -> Result<(), FolderError> {
+    pub fn set_http_address(&mut self, http: &str) -> Result<(), FolderError> {
         self.holder.http = Some(http.to_owned());
         self.write()
     }
@@ -305,7 +305,7 @@ impl Lock {
     ///
     /// # Errors
     /// If the file cannot be written.
-    pub fn serves_no_more(&mut self) -> Result<(), FolderError> {
+    pub fn clear_http_address(&mut self) -> Result<(), FolderError> {
         self.holder.http = None;
         self.write()
     }
@@ -320,7 +320,7 @@ impl Lock {
             self.file.write_all(&text)?;
             self.file.sync_data()
         };
-        write().map_err(failed(&path, "written"))
+        write().map_err(file_error(&path, "written"))
     }
 }
 
@@ -336,8 +336,8 @@ fn read_holder(file: &mut File) -> Holder {
 ///
 /// # Errors
 /// If the file cannot be written.
-pub fn write_whole(path: &Path, bytes: &[u8], mode: u32) -> Result<(), FolderError> {
-    nexus_rt::write_atomic(path, bytes, mode).map_err(failed(path, "written"))
+pub fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> Result<(), FolderError> {
+    nexus_rt::write_atomic(path, bytes, mode).map_err(file_error(path, "written"))
 }
 
 /// The folder of the daily backups, in the data folder.

@@ -74,33 +74,33 @@ pub struct Flags {
 
 /// The address that the cluster's port is bound to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum ClusterBind {
     /// Loopback: no machine has been invited yet.
-    Silent,
+    Loopback,
     /// All interfaces: an invite or a join has opened the LAN.
     Lan,
     /// An address that the user gave, which may be loopback.
-    Given(SocketAddr),
+    Explicit(SocketAddr),
 }
 
-impl Place {
+impl ClusterBind {
     /// Returns the address to bind.
     pub fn bind(self) -> SocketAddr {
         match self {
             // This port is not advertised, so any will do. The default port stays free for the LAN
             // socket, which is opened before the loopback socket is closed.
-            Self::Silent => SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 0),
+            Self::Loopback => SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 0),
             Self::Lan => SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), CLUSTER_PORT),
-            Self::Given(address) => address,
+            Self::Explicit(address) => address,
         }
     }
 
     /// Returns whether this node is reachable from the LAN.
     pub fn is_open(self) -> bool {
         match self {
-            Self::Silent => false,
+            Self::Loopback => false,
             Self::Lan => true,
-            Self::Given(address) => !address.ip().is_loopback(),
+            Self::Explicit(address) => !address.ip().is_loopback(),
         }
     }
 }
@@ -155,7 +155,7 @@ pub struct AgentRules {
     /// Permissions in addition to those in the log, by lower-case grantee name.
     pub rights: Vec<(String, Terms)>,
     /// Requires a person's confirmation before a local agent starts or stops a run.
-    pub confirms_orders: bool,
+    pub confirms_runs: bool,
     /// The maximum duration of a run.
     pub(crate) run_limit: Option<Duration>,
     /// The longest time that a run may produce no output.
@@ -205,7 +205,7 @@ pub struct Config {
     /// The HTTP listen address.
     pub http: SocketAddr,
     /// The address of the cluster's port.
-    pub place: Place,
+    pub cluster_bind: ClusterBind,
     /// Addresses to advertise instead of the detected ones.
     pub advertise: Vec<Advertised>,
     /// Additional host names to accept in HTTP requests.
@@ -287,7 +287,7 @@ impl Config {
         let settings = Settings::read(&folder.settings())?;
         let join = match &flags.join {
             Some(code) => {
-                let code = value::code(code);
+                let code = value::invite_code(code);
                 Some(
                     nexus_transport::identity::InviteCode::parse(code)
                         .map_err(ConfigError::Code)?,
@@ -295,10 +295,10 @@ impl Config {
             }
             None => None,
         };
-        let place = match flags.cluster.or(settings.cluster) {
-            Some(address) => Place::Given(address),
-            None if join.is_some() || settings.lan => Place::Lan,
-            None => Place::Silent,
+        let cluster_bind = match flags.cluster.or(settings.cluster) {
+            Some(address) => ClusterBind::Explicit(address),
+            None if join.is_some() || settings.lan => ClusterBind::Lan,
+            None => ClusterBind::Loopback,
         };
         let of_flag = |seed| GivenSeed { seed, field: "--seed".to_owned() };
         let mut seeds: Vec<GivenSeed> = flags.seeds.into_iter().map(of_flag).collect();
@@ -311,7 +311,7 @@ impl Config {
             name: name.unwrap_or_else(host_name),
             host: settings.host_id.unwrap_or_else(host_id),
             http: flags.http.or(settings.http).unwrap_or(HTTP_DEFAULT),
-            place,
+            cluster_bind,
             advertise: settings.advertise,
             allowed_hosts: settings.allowed_hosts,
             local_trust: settings.local_trust,
@@ -393,7 +393,7 @@ fn host_id() -> String {
 }
 
 /// Returns the instance id that the environment gives (`NEXUS_INSTANCE_ID`), if any.
-pub fn instance_given() -> Option<String> {
+pub fn instance_id_from_env() -> Option<String> {
     environment("NEXUS_INSTANCE_ID")
 }
 

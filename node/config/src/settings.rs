@@ -22,7 +22,7 @@ use nexus_domain::command::Timing;
 use nexus_domain::limits;
 use serde_json::{Map, Value};
 
-use crate::folder::{FolderError, advice as advice_for, write_whole};
+use crate::folder::{FolderError, advice as advice_for, replace_file};
 use crate::{
     Advertised, AgentRules, Bus, GivenSeed, HTTP_DEFAULT, LocalTrust, check_cluster, check_name,
     predecessor,
@@ -276,7 +276,7 @@ impl Settings {
         let mode = if after.contains_key("busToken") { 0o600 } else { 0o644 };
         let text = file::edit(&bytes, changes);
         let text = text.unwrap_or_else(|| format!("{:#}\n", Value::Object(after)));
-        write_whole(path, text.as_bytes(), mode).map_err(SettingsError::Write)
+        replace_file(path, text.as_bytes(), mode).map_err(SettingsError::Write)
     }
 }
 

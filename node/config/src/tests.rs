@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::*;
-use crate::folder::write_whole;
+use crate::folder::replace_file;
 
 fn folder(settings: &str) -> (tempfile::TempDir, Folder) {
     let place = tempfile::tempdir().unwrap();
@@ -22,8 +22,8 @@ fn default_config_binds_loopback() {
     let place = tempfile::tempdir().unwrap();
     let folder = Folder::find(Some(&place.path().join("new"))).unwrap();
     let config = Config::load(folder, Flags::default()).unwrap();
-    assert_eq!((config.http, config.place), (HTTP_DEFAULT, Place::Silent));
-    assert!(config.place.bind().ip().is_loopback() && !config.place.is_open());
+    assert_eq!((config.http, config.cluster_bind), (HTTP_DEFAULT, ClusterBind::Loopback));
+    assert!(config.cluster_bind.bind().ip().is_loopback() && !config.cluster_bind.is_open());
     assert_eq!((config.rate_limit, config.rate_burst, config.mdns), (20, 60, true));
     assert_eq!((config.stance_reminder_minutes, config.max_auto_turns), (10, 0));
     assert_eq!(config.local_trust, LocalTrust::Token);
@@ -42,7 +42,7 @@ fn every_setting_is_read_and_flags_win() {
     let (_place, folder) = folder(text);
     let config = Config::load(folder.clone(), Flags::default()).unwrap();
     assert_eq!(config.http.to_string(), "127.0.0.1:1");
-    assert_eq!(config.place, Place::Given("10.0.0.1:2".parse().unwrap()));
+    assert_eq!(config.cluster_bind, ClusterBind::Explicit("10.0.0.1:2".parse().unwrap()));
     assert_eq!((config.name.as_str(), config.host.as_str()), ("desk", "h"));
     assert_eq!(config.advertise.len(), 2);
     assert_eq!(config.allowed_hosts, ["desk.lan"]);
@@ -63,8 +63,8 @@ fn every_setting_is_read_and_flags_win() {
     };
     let config = Config::load(folder, flags).unwrap();
     assert_eq!((config.name.as_str(), config.http.port()), ("other", 0));
-    assert_eq!(config.place, Place::Given("127.0.0.1:0".parse().unwrap()));
-    assert!(!config.place.is_open(), "loopback is heard by nobody");
+    assert_eq!(config.cluster_bind, ClusterBind::Explicit("127.0.0.1:0".parse().unwrap()));
+    assert!(!config.cluster_bind.is_open(), "loopback is heard by nobody");
 }
 
 #[test]
@@ -102,9 +102,9 @@ fn n2n_nexus_database_causes_a_warning() {
 fn an_opened_lan_stays_open() {
     let (_place, folder) = folder(r#"{"lan": true}"#);
     let config = Config::load(folder, Flags::default()).unwrap();
-    assert_eq!(config.place, Place::Lan);
-    assert!(config.place.bind().ip().is_unspecified());
-    assert_eq!(config.place.bind().port(), CLUSTER_PORT);
+    assert_eq!(config.cluster_bind, ClusterBind::Lan);
+    assert!(config.cluster_bind.bind().ip().is_unspecified());
+    assert_eq!(config.cluster_bind.bind().port(), CLUSTER_PORT);
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn folder_lock_is_exclusive_and_names_its_holder() {
     let held = folder.lock(0).unwrap_err().to_string();
     assert!(held.contains(&format!("process id {}", std::process::id())), "{held}");
     assert!(held.contains("still starting"), "{held}");
-    lock.serves_at("http://127.0.0.1:7").unwrap();
+    lock.set_http_address("http://127.0.0.1:7").unwrap();
     let held = folder.lock(0).unwrap_err().to_string();
     assert!(held.contains("at http://127.0.0.1:7"), "{held}");
     assert_eq!(folder.holder().unwrap().pid, std::process::id());
@@ -219,7 +219,7 @@ fn token_is_created_once_and_private() {
 fn set_aside_keeps_data_and_copies_settings_and_token() {
     let place = tempfile::tempdir().unwrap();
     let folder = Folder::find(Some(&place.path().join("data"))).unwrap();
-    folder.make().unwrap();
+    folder.create().unwrap();
     let token = folder.token().unwrap();
     std::fs::write(folder.settings(), "{}").unwrap();
     std::fs::write(folder.path().join("member"), "x").unwrap();
@@ -236,9 +236,9 @@ fn write_error_includes_its_cause() {
     let file = place.path().join("file");
     std::fs::write(&file, "").unwrap();
     let folder = Folder::find(Some(&file.join("below"))).unwrap();
-    let text = folder.make().unwrap_err().to_string();
+    let text = folder.create().unwrap_err().to_string();
     assert!(text.contains("cannot be created: there is a file where a folder should be"), "{text}");
-    let text = write_whole(Path::new("/proc/nexus"), b"", 0o644).unwrap_err().to_string();
+    let text = replace_file(Path::new("/proc/nexus"), b"", 0o644).unwrap_err().to_string();
     assert!(text.starts_with("/proc/nexus cannot be written"), "{text}");
 }
 
@@ -251,11 +251,11 @@ fn invite_code_is_extracted_from_pasted_text() {
         format!("\"{code}\"."),
         format!("nexus up --join {code} --seed 10.0.0.1:5689"),
     ] {
-        assert_eq!(value::code(&text), code, "{text}");
+        assert_eq!(value::invite_code(&text), code, "{text}");
     }
     // Wrapped or invalid codes are left to the parser.
     for text in ["nex us1.voter.ab.cd.ef", "nexus2.voter", "", "\u{e9}\u{e9}"] {
-        let rest = value::code(text);
+        let rest = value::invite_code(text);
         assert!(text.starts_with(rest), "{text}: {rest}");
     }
 }
@@ -269,7 +269,7 @@ fn agent_settings_are_validated() {
     let limits = rules.limits();
     assert_eq!((limits.whole.as_secs(), limits.silence.as_secs()), (1_200, 180));
     let rights: Vec<_> = rules.rights.iter().map(|(who, may)| format!("{who}: {may}")).collect();
-    assert_eq!((rules.confirms_orders, rights), (true, vec!["laptop: send in /not/yet".into()]));
+    assert_eq!((rules.confirms_runs, rights), (true, vec!["laptop: send in /not/yet".into()]));
     assert!(refused(r#"{"runMinutes": 0}"#).contains("minutes from 1"));
     for (entry, remedy) in [
         (r#""rights": ["steer"]"#, "nexus agents allow"),

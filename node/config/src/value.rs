@@ -14,7 +14,7 @@ use nexus_contract::validate::Violation;
 ///
 /// # Errors
 /// A message that says which values are valid.
-pub fn whole(text: &str) -> Result<u64, String> {
+pub fn whole_number(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_not_one| "give a whole number, 0 or more".to_owned())
 }
 
@@ -105,7 +105,7 @@ pub fn tools(text: &str) -> Result<ToolSet, String> {
 ///
 /// # Errors
 /// A message that says which values are valid.
-pub fn some_instance(text: &str) -> Result<String, String> {
+pub fn instance_id(text: &str) -> Result<String, String> {
     checked(text, ids::check_instance)
 }
 
@@ -113,7 +113,7 @@ pub fn some_instance(text: &str) -> Result<String, String> {
 ///
 /// # Errors
 /// A message that says which values are valid.
-pub fn request(text: &str) -> Result<String, String> {
+pub fn request_id(text: &str) -> Result<String, String> {
     checked(text, ids::check_request)
 }
 
@@ -151,7 +151,7 @@ fn checked(
 
 /// Strips text that is often copied with an invite code: brackets, quotes, punctuation, or the
 /// surrounding command.
-pub(crate) fn code(text: &str) -> &str {
+pub(crate) fn invite_code(text: &str) -> &str {
     const PREFIX: &str = "nexus1.";
     let starts = |at: &usize| {
         text.get(*at..at + PREFIX.len()).is_some_and(|found| found.eq_ignore_ascii_case(PREFIX))

@@ -17,7 +17,7 @@ pub use message::GeneratedId;
 pub use message::Post;
 pub use message::QueuedMessage;
 pub use message::Sender;
-use nexus_node_config::folder::{FolderError, failed, write_whole};
+use nexus_node_config::folder::{FolderError, file_error, replace_file};
 use nexus_rt::{Jobs, JsonFile, lock};
 use tokio::sync::watch;
 
@@ -260,10 +260,10 @@ impl Shared {
     }
 
     fn write(&self, message: &QueuedMessage) -> Result<(), FolderError> {
-        std::fs::create_dir_all(&self.folder).map_err(failed(&self.folder, "made"))?;
+        std::fs::create_dir_all(&self.folder).map_err(file_error(&self.folder, "made"))?;
         let path = self.path(message.number);
-        let text = message.to_json().map_err(failed(&path, "written"))?;
-        write_whole(&path, text.as_bytes(), 0o600)
+        let text = message.to_json().map_err(file_error(&path, "written"))?;
+        replace_file(&path, text.as_bytes(), 0o600)
     }
 
     /// Removes finished messages that are past their retention or over the limit.

@@ -13,8 +13,8 @@ use nexus_discovery::{Discovery, Hint as Wanted};
 use nexus_domain::command::Room;
 use nexus_domain::{chat, cluster};
 use nexus_node_cli::out::Out;
-use nexus_node_config::folder::{Lock, REFOUNDING};
-use nexus_node_config::{Config, FolderError, Place, Settings, SettingsError};
+use nexus_node_config::folder::{Lock, REBUILD_FOLDER};
+use nexus_node_config::{ClusterBind, Config, FolderError, Settings, SettingsError};
 use nexus_node_format::time::file_timestamp;
 use nexus_raft::identity::Fingerprint;
 use nexus_raft::transport::quic::{JoinError, StartError};
@@ -96,7 +96,7 @@ impl EntryError {
             )),
             Self::Unfinished(path) => Some(format!(
                 "run `nexus restore FILE` again; or, to start without it, delete {}",
-                path.join(REFOUNDING).display()
+                path.join(REBUILD_FOLDER).display()
             )),
             Self::Other { .. } => Some(
                 "give that cluster's folder with --data; or, if this folder is the right one, \
@@ -270,10 +270,10 @@ pub(super) async fn enter(
 ) -> Result<Entered, EntryError> {
     let config = parts.config;
     let path = config.folder.path();
-    let address = config.place.bind();
+    let address = config.cluster_bind.bind();
     let held = nexus_raft::inspect(path).map_err(|source| not_opened(path, address, source))?;
     match (plan(&held, config)?, &config.join) {
-        (Plan::Found, _) if path.join(REFOUNDING).exists() => {
+        (Plan::Found, _) if path.join(REBUILD_FOLDER).exists() => {
             Err(EntryError::Unfinished(path.to_owned()))
         }
         (Plan::Found, _) => {
@@ -303,7 +303,7 @@ impl Parts<'_> {
     }
 
     async fn open(&self, start: Start) -> Result<Cluster, EntryError> {
-        let (path, address) = (self.config.folder.path(), self.config.place.bind());
+        let (path, address) = (self.config.folder.path(), self.config.cluster_bind.bind());
         Cluster::open(self.raft(), start).await.map_err(|source| not_opened(path, address, source))
     }
 
@@ -359,7 +359,8 @@ impl Parts<'_> {
                         tracing::info!("not joined yet: {}", nexus_rt::error_chain(&error));
                     }
                     Err(source @ OpenError::Transport(_)) => {
-                        let (path, address) = (self.config.folder.path(), self.config.place.bind());
+                        let (path, address) =
+                            (self.config.folder.path(), self.config.cluster_bind.bind());
                         return Err(not_opened(path, address, source));
                     }
                     Err(source) => {
@@ -429,7 +430,7 @@ impl Parts<'_> {
     /// Writes down which cluster this folder belongs to, and that the LAN is open.
     fn remember(&self, cluster: &Cluster) -> Result<(), EntryError> {
         let mut changes = vec![("clusterId", Value::from(cluster.cluster_id()))];
-        if self.config.place == Place::Lan {
+        if self.config.cluster_bind == ClusterBind::Lan {
             changes.push(("lan", Value::from(true)));
         }
         Settings::change(&self.config.folder.settings(), &changes)?;

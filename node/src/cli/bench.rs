@@ -56,15 +56,15 @@ pub(crate) struct BenchArgs {
           allow_negative_numbers = true)]
     rounds: usize,
     /// How many seconds each measurement lasts
-    #[arg(long, value_name = "S", default_value_t = 5, value_parser = value::whole,
+    #[arg(long, value_name = "S", default_value_t = 5, value_parser = value::whole_number,
           allow_negative_numbers = true)]
     seconds: u64,
     /// Messages on the node whose start-up is measured; 0 skips that
-    #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = value::whole,
+    #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = value::whole_number,
           allow_negative_numbers = true)]
     messages: u64,
     /// How many seconds that node is idle before its memory is measured
-    #[arg(long, value_name = "S", default_value_t = 60, value_parser = value::whole,
+    #[arg(long, value_name = "S", default_value_t = 60, value_parser = value::whole_number,
           allow_negative_numbers = true)]
     idle: u64,
     /// Where to put the nodes' folders: it is this disk that is measured [default: the working
@@ -214,7 +214,7 @@ fn hook() -> anyhow::Result<Program> {
 pub(crate) struct ScaleArgs {
     /// Messages on the full node
     #[arg(long, value_name = "N", default_value_t = Amounts::MUCH.messages,
-          value_parser = value::whole, allow_negative_numbers = true)]
+          value_parser = value::whole_number, allow_negative_numbers = true)]
     messages: u64,
     /// How often to go through all calls
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = value::count,
@@ -225,7 +225,7 @@ pub(crate) struct ScaleArgs {
           allow_negative_numbers = true)]
     calls: usize,
     /// How many seconds both nodes are idle before that
-    #[arg(long, value_name = "S", default_value_t = 60, value_parser = value::whole,
+    #[arg(long, value_name = "S", default_value_t = 60, value_parser = value::whole_number,
           allow_negative_numbers = true)]
     idle: u64,
     #[command(flatten)]
@@ -257,7 +257,7 @@ pub(crate) struct FileArgs {
     #[arg(long)]
     three: bool,
     /// How many seconds the chat is measured without a file
-    #[arg(long, value_name = "S", default_value_t = 10, value_parser = value::whole,
+    #[arg(long, value_name = "S", default_value_t = 10, value_parser = value::whole_number,
           allow_negative_numbers = true)]
     seconds: u64,
     #[command(flatten)]
@@ -285,7 +285,7 @@ pub(crate) struct WakeArgs {
           allow_negative_numbers = true)]
     rounds: usize,
     /// How many seconds fifty conversations are idle; 0 skips that
-    #[arg(long, value_name = "S", default_value_t = 600, value_parser = value::whole,
+    #[arg(long, value_name = "S", default_value_t = 600, value_parser = value::whole_number,
           allow_negative_numbers = true)]
     idle: u64,
     #[command(flatten)]
@@ -309,19 +309,19 @@ async fn wake(args: WakeArgs, out: &mut Out) -> Result<Exit, Failure> {
 #[derive(Debug, clap::Args)]
 pub(crate) struct LidsArgs {
     /// How often to kill the leader
-    #[arg(long, value_name = "N", default_value_t = 100, value_parser = value::whole,
+    #[arg(long, value_name = "N", default_value_t = 100, value_parser = value::whole_number,
           allow_negative_numbers = true)]
     kills: u64,
     /// How often to stop it in order
-    #[arg(long, value_name = "N", default_value_t = 20, value_parser = value::whole,
+    #[arg(long, value_name = "N", default_value_t = 20, value_parser = value::whole_number,
           allow_negative_numbers = true)]
     stops: u64,
     /// How often to let another one sleep and wake
-    #[arg(long, value_name = "N", default_value_t = 20, value_parser = value::whole,
+    #[arg(long, value_name = "N", default_value_t = 20, value_parser = value::whole_number,
           allow_negative_numbers = true)]
     sleeps: u64,
     /// How many seconds the nodes are idle; 0 skips that
-    #[arg(long, value_name = "S", default_value_t = 60, value_parser = value::whole,
+    #[arg(long, value_name = "S", default_value_t = 60, value_parser = value::whole_number,
           allow_negative_numbers = true)]
     idle: u64,
     #[command(flatten)]

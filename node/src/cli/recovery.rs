@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use nexus_node_cli::out::Out;
 use nexus_node_cli::{Exit, Failure, progress};
-use nexus_node_config::folder::{Lock, REFOUNDING};
+use nexus_node_config::folder::{Lock, REBUILD_FOLDER};
 use nexus_node_config::{Config, Flags, Folder, FolderError, Settings, value};
 use nexus_node_core::outbox;
 use nexus_node_format::time::{self, file_timestamp, local_time};
@@ -145,7 +145,7 @@ impl LockedFolder {
     /// Locks the folder. `running` is the hint for a folder in which a node runs.
     fn open(here: &Here, running: &str) -> Result<Self, Failure> {
         let folder = Folder::find(here.data.as_deref())?;
-        folder.make()?;
+        folder.create()?;
         let lock = folder.lock(SystemClock.wall_millis()).map_err(|error| {
             if matches!(error, FolderError::Held { .. }) {
                 return Failure::Usage(format!("{error}: {running}"));
@@ -160,7 +160,7 @@ impl LockedFolder {
 
     /// Returns where to begin, in a new folder inside this one.
     fn beginning(&self) -> Result<RebuildTarget, Failure> {
-        let data = self.folder.path().join(REFOUNDING);
+        let data = self.folder.path().join(REBUILD_FOLDER);
         self.clear()?;
         std::fs::create_dir(&data).with_context(|| format!("{} cannot be made", data.display()))?;
         Ok(RebuildTarget {
@@ -174,7 +174,7 @@ impl LockedFolder {
 
     /// Deletes the staging folder of an earlier attempt.
     fn clear(&self) -> Result<(), Failure> {
-        let data = self.folder.path().join(REFOUNDING);
+        let data = self.folder.path().join(REBUILD_FOLDER);
         match std::fs::remove_dir_all(&data) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                 let text = format!("{} cannot be deleted", data.display());
@@ -299,7 +299,7 @@ pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Fa
     let stamp = file_timestamp(SystemClock.wall_millis());
     let aside = site.folder.set_aside("recover", &stamp)?;
     let made = &recovered.cluster;
-    site.adopt(&aside.join(REFOUNDING), &made.cluster)?;
+    site.adopt(&aside.join(REBUILD_FOLDER), &made.cluster)?;
     if out.is_json() {
         out.value(&NewCluster {
             complete: Some(recovered.is_complete),

@@ -72,7 +72,7 @@ impl Manager {
     pub(super) fn install(&self, unit: &Unit<'_>) -> anyhow::Result<()> {
         let folder = self.file.parent().unwrap_or_else(|| Path::new("/"));
         std::fs::create_dir_all(folder).with_context(|| folder.display().to_string())?;
-        nexus_node_config::folder::write_whole(&self.file, self.text(unit).as_bytes(), 0o644)?;
+        nexus_node_config::folder::replace_file(&self.file, self.text(unit).as_bytes(), 0o644)?;
         match self.kind {
             Kind::Systemd { .. } => {
                 self.systemctl(&["daemon-reload"])?;

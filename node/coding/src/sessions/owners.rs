@@ -7,7 +7,7 @@ use nexus_adapter::hook::closed;
 use nexus_contract::agents::{AgentKind, Session};
 use nexus_contract::{ApiError, Reason};
 use nexus_domain::{NodeId, agents};
-use nexus_node_config::folder::write_whole;
+use nexus_node_config::folder::replace_file;
 use nexus_node_core::Context;
 use nexus_node_core::machines::Machines;
 
@@ -73,7 +73,7 @@ impl SessionOwners {
         };
         // If this fails, the write below reports the error.
         std::fs::create_dir_all(self.context.data.join(closed::FOLDER)).ok();
-        if let Err(error) = write_whole(&file, why.as_bytes(), 0o600) {
+        if let Err(error) = replace_file(&file, why.as_bytes(), 0o600) {
             tracing::warn!(%error, session, "a moved session is closed only while this node runs");
         }
     }

@@ -22,7 +22,7 @@ impl Keys<'_> {
         };
         Ok(AgentRules {
             rights: self.agent_rights()?,
-            confirms_orders: self.switch("confirmOrders")?.unwrap_or(false),
+            confirms_runs: self.switch("confirmOrders")?.unwrap_or(false),
             run_limit: minutes("runMinutes")?,
             silence_limit: minutes("runSilenceMinutes")?,
         })
