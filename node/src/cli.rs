@@ -182,7 +182,7 @@ pub fn main() -> ExitCode {
     if stays {
         crate::allocator::release_unused_memory();
     }
-    let mut out = if stays { Out::of_service() } else { Out::new(cli.verb.json()) };
+    let mut out = if stays { Out::non_blocking() } else { Out::new(cli.verb.json()) };
     if let Verb::Hook(args) = cli.verb {
         return args.start().run();
     }
@@ -321,11 +321,11 @@ impl Verb {
             Self::Send(args) => args.json,
             Self::Inbox(args) => args.json,
             Self::Chat(args) => args.json,
-            Self::Task(args) => args.voice.json,
-            Self::Room(args) => args.voice.json,
-            Self::Decide(args) => args.voice.json,
-            Self::Remind(args) => args.voice.json,
-            Self::Principles(args) => args.voice.json,
+            Self::Task(args) => args.caller.json,
+            Self::Room(args) => args.caller.json,
+            Self::Decide(args) => args.caller.json,
+            Self::Remind(args) => args.caller.json,
+            Self::Principles(args) => args.caller.json,
             Self::Agents(args) => args.json,
             Self::Sessions(args) => args.json,
             Self::Usage(args) => args.json,

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use crate::machine::MachineArgs;
 use crate::out::Out;
-use crate::{Exit, Failure, Local};
+use crate::{Exit, Failure, LocalArgs};
 
 const AFTER_HELP: &str = "\
 Steering an agent is running commands on its machine. So the machines of your cluster see nothing
@@ -63,9 +63,9 @@ enum AgentsVerb {
     /// Look for words in the sessions of all machines
     Search(SearchArgs),
     /// Say that you leave this keyboard: Codex without its server asks on the pages then, too
-    Away(Local),
+    Away(LocalArgs),
     /// Say that you are back
-    Back(Local),
+    Back(LocalArgs),
     /// Make an agent of a model behind an OpenAI-compatible URL: it works in Codex
     Add(endpoints::AddArgs),
     /// Forget such an agent, and its key
@@ -227,7 +227,7 @@ async fn answer(given: AnswerArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(show_done(&node.post(PATH_APPROVALS, &request).await?, out))
 }
 
-async fn away(local: &Local, away: bool, out: &mut Out) -> Result<Exit, Failure> {
+async fn away(local: &LocalArgs, away: bool, out: &mut Out) -> Result<Exit, Failure> {
     Ok(show_done(&local.node()?.post(PATH_AWAY, &AwayRequest { away }).await?, out))
 }
 

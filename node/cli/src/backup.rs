@@ -14,7 +14,7 @@ use serde::Serialize;
 use tokio::sync::watch;
 
 use crate::out::Out;
-use crate::{Exit, Failure, Local, progress};
+use crate::{Exit, Failure, LocalArgs, progress};
 
 const AFTER_HELP: &str = "\
 The node goes on serving meanwhile. The file holds all messages, meetings, projects, documents and
@@ -36,7 +36,7 @@ pub struct BackupArgs {
     #[arg(long)]
     force: bool,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
     /// Print the answer as JSON
     #[arg(long)]
     pub json: bool,
@@ -107,7 +107,7 @@ fn data_folder_of(file: &Path) -> Option<PathBuf> {
 ///
 /// # Errors
 /// If the node does not answer, or the file cannot be written.
-pub async fn fetch(local: &Local, file: &Path, out: &mut Out) -> Result<Written, Failure> {
+pub async fn fetch(local: &LocalArgs, file: &Path, out: &mut Out) -> Result<Written, Failure> {
     let (sender, seen) = watch::channel((0, 0));
     let node = local.node()?;
     let work = async {

@@ -9,11 +9,11 @@ use nexus_contract::browsers::PERSON;
 use nexus_contract::http::{ToolAnswer, ToolCall};
 use nexus_contract::{ApiError, catalog, json};
 use nexus_node_config::value;
-use nexus_node_format::time::knew;
+use nexus_node_format::time::stale_notice;
 use serde_json::{Map, Value};
 
 use crate::out::Out;
-use crate::{Exit, Failure, Local};
+use crate::{Exit, Failure, LocalArgs};
 
 /// The number of random bytes in a request id.
 const REQUEST_ID_BYTES: usize = 10;
@@ -52,7 +52,7 @@ pub struct CallArgs {
     #[arg(long, value_name = "ID", value_parser = value::request_id)]
     request_id: Option<String>,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
     /// Print the whole answer as JSON, errors too
     #[arg(long)]
     pub json: bool,
@@ -127,8 +127,8 @@ fn own_instance() -> String {
 pub(crate) fn show_marks(result: &Map<String, Value>, out: &mut Out) {
     let is = |key: &str, value: bool| result.get(key).and_then(Value::as_bool) == Some(value);
     if is("stale", true) {
-        let knew = knew(result.get("asOf").and_then(Value::as_str));
-        out.warning(&format!("no majority of the voters answers: {knew}"));
+        let stale_notice = stale_notice(result.get("asOf").and_then(Value::as_str));
+        out.warning(&format!("no majority of the voters answers: {stale_notice}"));
     }
     if is("missingYourWrite", true) {
         out.warning("an acknowledged write of yours does not show in this answer yet");

@@ -7,7 +7,7 @@ use nexus_node_format::time::local_text;
 
 use crate::out::Out;
 use crate::person::PersonArgs;
-use crate::{Exit, Failure, Local, call, send, words};
+use crate::{Exit, Failure, LocalArgs, call, send, words};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -35,7 +35,7 @@ pub struct ChatArgs {
     #[command(flatten)]
     person: PersonArgs,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
     /// Print the answer as JSON
     #[arg(long)]
     pub json: bool,

@@ -4,7 +4,7 @@ use nexus_contract::decisions::{Action, Decide, DecideInput, Decision, State};
 use nexus_node_format::time::{local_text, local_times};
 
 use crate::out::Out;
-use crate::person::Voice;
+use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
@@ -22,7 +22,7 @@ pub struct DecideArgs {
     verb: Option<Verb>,
     /// The acting person and the output format.
     #[command(flatten)]
-    pub voice: Voice,
+    pub caller: CallerArgs,
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -105,7 +105,7 @@ pub async fn run(args: DecideArgs, out: &mut Out) -> Result<Exit, Failure> {
             DecideInput { text: Some(evidence), ..of(Action::Reopen, Some(id)) }
         }
     };
-    args.voice
+    args.caller
         .call::<Decide>(&input, out, |found, out| {
             if input.action != Action::List {
                 out.line(&local_times(&found.message));

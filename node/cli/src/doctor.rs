@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use crate::install::options::agent_parser;
 use crate::install::{environment, of_node};
 use crate::out::Out;
-use crate::{Exit, Failure, Local, end_it};
+use crate::{Exit, Failure, LocalArgs, kill_hint};
 
 /// Arguments of `nexus doctor`.
 #[derive(Debug, clap::Args)]
@@ -26,7 +26,7 @@ pub struct DoctorArgs {
     #[arg(value_name = "CLIENT", value_parser = agent_parser(|_| true))]
     client: Option<AgentKind>,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
     /// Print the answer as JSON
     #[arg(long)]
     pub json: bool,
@@ -68,7 +68,7 @@ pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 /// Checks the node and its cluster.
-async fn cluster(node: &LocalNode, local: &Local) -> Vec<Finding> {
+async fn cluster(node: &LocalNode, local: &LocalArgs) -> Vec<Finding> {
     let health: Health = match node.get(PATH_HEALTH).await {
         Ok(health) => health,
         Err(error) => return vec![unreachable(error, local)],
@@ -127,9 +127,9 @@ async fn cluster(node: &LocalNode, local: &Local) -> Vec<Finding> {
     found
 }
 
-fn unreachable(error: ClientError, local: &Local) -> Finding {
+fn unreachable(error: ClientError, local: &LocalArgs) -> Finding {
     if let Some(holder) = local.silent_holder(&error) {
-        return Finding::bad(format!("{holder} does not answer"), end_it(&holder));
+        return Finding::bad(format!("{holder} does not answer"), kill_hint(&holder));
     }
     let up = local.source().map_or_else(|_| "nexus up".to_owned(), |source| source.up_command());
     Finding::bad(error.into_api_error(None).to_string(), up)

@@ -9,7 +9,7 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use crate::out::Out;
-use crate::{Exit, Failure, Local, end_it};
+use crate::{Exit, Failure, LocalArgs, kill_hint};
 
 /// The timeout of a stop. Running calls end within ten seconds, and the rest is quick.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -22,7 +22,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Debug, clap::Args)]
 pub struct DownArgs {
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
     /// Print the answer as JSON
     #[arg(long)]
     pub json: bool,
@@ -48,7 +48,7 @@ pub async fn run(args: DownArgs, out: &mut Out) -> Result<Exit, Failure> {
     if let Err(error) = &told
         && let Some(holder) = args.local.silent_holder(error)
     {
-        let text = format!("{holder} does not answer; {}", end_it(&holder));
+        let text = format!("{holder} does not answer; {}", kill_hint(&holder));
         return Err(ApiError::new(ErrorCode::Stopping, text).into());
     }
     let warning = told?.warning();
@@ -61,7 +61,7 @@ pub async fn run(args: DownArgs, out: &mut Out) -> Result<Exit, Failure> {
             let text = format!(
                 "{holder} was told to stop, but still runs after {} s: look at its log, or {}",
                 STOP_TIMEOUT.as_secs(),
-                end_it(&holder)
+                kill_hint(&holder)
             );
             return Err(ApiError::new(ErrorCode::Stopping, text).into());
         }

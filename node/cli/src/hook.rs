@@ -4,7 +4,7 @@
 use nexus_adapter::hook::{Invocation, Mode};
 use nexus_contract::agents::AgentKind;
 
-use crate::Local;
+use crate::LocalArgs;
 use crate::install::options::agent_parser;
 
 /// Arguments of `nexus hook`.
@@ -23,7 +23,7 @@ pub struct HookArgs {
     #[arg(long, conflicts_with_all = ["wait", "monitor"])]
     ask: bool,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
 }
 
 impl HookArgs {

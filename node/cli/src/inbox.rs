@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::out::Out;
 use crate::person::PersonArgs;
-use crate::{Exit, Failure, Local, agents, call, percent_encoded};
+use crate::{Exit, Failure, LocalArgs, agents, call, percent_encoded};
 
 /// Arguments of `nexus inbox`.
 #[derive(Debug, clap::Args)]
@@ -20,7 +20,7 @@ pub struct InboxArgs {
     #[command(flatten)]
     person: PersonArgs,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
     /// Print the answer as JSON
     #[arg(long)]
     pub json: bool,

@@ -14,7 +14,7 @@ use nexus_vendors::install::{self, InstallError, Outcome, Plan, Setup, Step};
 use serde_json::{Value, json};
 
 use crate::out::Out;
-use crate::{Exit, Failure, Local};
+use crate::{Exit, Failure, LocalArgs};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -48,7 +48,7 @@ pub struct InstallArgs {
     #[command(flatten)]
     choice: Choice,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
     /// Where n2n-nexus was told to find Node.js
     #[arg(long, value_name = "PATH", hide = true)]
     node: Option<PathBuf>,
@@ -176,14 +176,14 @@ pub(super) fn connected_folders(client: VendorRef, home: &Path) -> Vec<PathBuf> 
 
 /// Returns the node options without the endpoint `discover`, which is n2n-nexus's word for the
 /// default behaviour.
-pub(super) fn of_node(local: &Local) -> Local {
+pub(super) fn of_node(local: &LocalArgs) -> LocalArgs {
     let is_address = |given: &String| !given.eq_ignore_ascii_case("discover");
-    Local { endpoint: local.given_endpoint().filter(is_address), ..local.clone() }
+    LocalArgs { endpoint: local.given_endpoint().filter(is_address), ..local.clone() }
 }
 
 /// Returns the variables to set in clients' configuration, since clients pass on little of their
 /// environment.
-pub(super) fn environment(local: &Local) -> Result<BTreeMap<String, String>, Failure> {
+pub(super) fn environment(local: &LocalArgs) -> Result<BTreeMap<String, String>, Failure> {
     let mut environment = BTreeMap::new();
     let folder = local.folder()?;
     if folder != Folder::find(None)? {

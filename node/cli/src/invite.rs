@@ -9,7 +9,7 @@ use nexus_node_format::join_names;
 use nexus_node_format::time::local_text;
 
 use crate::out::Out;
-use crate::{Exit, Failure, Local};
+use crate::{Exit, Failure, LocalArgs};
 
 const AFTER_HELP: &str = "\
 The first invite opens this machine to the LAN: the node then listens on UDP port 5689 and
@@ -42,7 +42,7 @@ pub struct InviteArgs {
     #[arg(long, default_value = "1h", value_parser = seconds, allow_negative_numbers = true)]
     ttl: u64,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
     /// Print the answer as JSON
     #[arg(long, global = true)]
     pub json: bool,
@@ -59,7 +59,7 @@ enum RoleWord {
 #[derive(Debug, clap::Subcommand)]
 enum InviteVerb {
     /// List the codes by id, with their state and who joined with them
-    List(Local),
+    List(LocalArgs),
     /// Revoke a code
     Withdraw(WithdrawArgs),
 }
@@ -69,7 +69,7 @@ struct WithdrawArgs {
     /// The code's id, as `nexus invite list` shows it
     id: String,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
 }
 
 /// Creates, lists or revokes invite codes.
@@ -159,7 +159,7 @@ fn who_lets_in(view: &ClusterView) -> Option<String> {
     })
 }
 
-async fn list(local: &Local, out: &mut Out) -> Result<Exit, Failure> {
+async fn list(local: &LocalArgs, out: &mut Out) -> Result<Exit, Failure> {
     let list: InviteList = local.node()?.get(PATH_INVITES).await?;
     if out.is_json() {
         out.value(&list);

@@ -3,7 +3,7 @@
 use nexus_contract::http::{Done, PATH_LAN};
 
 use crate::out::Out;
-use crate::{Exit, Failure, Local};
+use crate::{Exit, Failure, LocalArgs};
 
 /// Arguments of `nexus lan`.
 #[derive(Debug, clap::Args)]
@@ -21,7 +21,7 @@ enum LanVerb {
 #[derive(Debug, clap::Args)]
 struct OffArgs {
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
     /// Print the answer as JSON
     #[arg(long)]
     json: bool,

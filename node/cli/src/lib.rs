@@ -58,7 +58,7 @@ use out::Out;
 
 /// The options with which a command finds this machine's node.
 #[derive(Debug, Clone, Args)]
-pub struct Local {
+pub struct LocalArgs {
     /// The data folder [default: n2n-nexus in the platform's data folder]
     #[arg(long, value_name = "DIR", env = "NEXUS_ROOT")]
     pub data: Option<PathBuf>,
@@ -67,7 +67,7 @@ pub struct Local {
     pub(crate) endpoint: Option<String>,
 }
 
-impl Local {
+impl LocalArgs {
     /// Returns the data folder.
     ///
     /// # Errors
@@ -151,7 +151,7 @@ impl From<anyhow::Error> for Failure {
 }
 
 /// Returns instructions for ending a process that does not answer.
-pub fn end_it(holder: &Holder) -> String {
+pub fn kill_hint(holder: &Holder) -> String {
     if holder.pid == 0 {
         // The process id is unknown, and `kill 0` would end the user's shell.
         return "find out which process has the folder open, and end it".to_owned();

@@ -7,7 +7,7 @@ use nexus_contract::http::PATH_PEERS;
 use nexus_contract::{ApiError, ErrorCode};
 
 use crate::person::PersonArgs;
-use crate::{Failure, Local, percent_encoded};
+use crate::{Failure, LocalArgs, percent_encoded};
 
 /// The length of a complete run id.
 const RUN_ID_BYTES: usize = 12;
@@ -21,7 +21,7 @@ pub(super) struct MachineArgs {
     #[command(flatten)]
     pub(super) person: PersonArgs,
     #[command(flatten)]
-    pub(super) local: Local,
+    pub(super) local: LocalArgs,
 }
 
 impl MachineArgs {

@@ -7,7 +7,7 @@ use nexus_contract::catalog::ToolSet;
 use nexus_node_config::{Settings, value};
 
 use crate::out::Out;
-use crate::{Exit, Failure, Local};
+use crate::{Exit, Failure, LocalArgs};
 
 /// Arguments of `nexus mcp`.
 #[derive(Debug, clap::Args)]
@@ -21,7 +21,7 @@ pub struct McpArgs {
     #[arg(long, value_name = "SET", value_parser = value::tools)]
     tools: Option<ToolSet>,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
 }
 
 /// Serves until the client is gone.

@@ -4,7 +4,7 @@ use nexus_contract::http::{Done, PATH_MEMBERS};
 use nexus_node_config::value;
 
 use crate::out::Out;
-use crate::{Exit, Failure, Local};
+use crate::{Exit, Failure, LocalArgs};
 
 /// Arguments of `nexus node`.
 #[derive(Debug, clap::Args)]
@@ -28,7 +28,7 @@ struct RemoveArgs {
     #[arg(long)]
     force: bool,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
     /// Print the answer as JSON
     #[arg(long)]
     json: bool,

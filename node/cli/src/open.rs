@@ -8,7 +8,7 @@ use qrcode::render::unicode::Dense1x2;
 
 use crate::out::Out;
 use crate::person::PersonArgs;
-use crate::{Exit, Failure, Local};
+use crate::{Exit, Failure, LocalArgs};
 
 const AFTER_HELP: &str = "\
 The link works once, within ten minutes. The browser that opens it is signed in for 30 days and can
@@ -37,7 +37,7 @@ pub struct OpenArgs {
     #[command(flatten)]
     person: PersonArgs,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
     /// Print the answer as JSON
     #[arg(long, global = true)]
     pub json: bool,
@@ -46,7 +46,7 @@ pub struct OpenArgs {
 #[derive(Debug, clap::Subcommand)]
 enum OpenVerb {
     /// List the browsers that were let in on this machine
-    List(Local),
+    List(LocalArgs),
     /// Sign a browser out, and revoke the phones, login links and invites that it created
     #[command(name = "revoke", alias = "shut")]
     Shut(ShutArgs),
@@ -57,7 +57,7 @@ struct ShutArgs {
     /// The browser's id, as `nexus open list` shows it
     id: String,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
 }
 
 /// Opens the web UI, or manages its sessions.
@@ -118,7 +118,7 @@ fn show_code(link: &BrowserLink, person: &PersonArgs, out: &mut Out) -> Result<E
         return Err(anyhow::anyhow!(text).into());
     };
     let code = QrCode::new(&link.url).map_err(|error| anyhow::anyhow!("{error}"))?;
-    out.picture(&code.render::<Dense1x2>().build());
+    out.qr_code(&code.render::<Dense1x2>().build());
     out.line(&link.url);
     out.note(&format!(
         "Photograph the code with a phone in the same network. You are {} there; the link works \
@@ -132,7 +132,7 @@ fn show_code(link: &BrowserLink, person: &PersonArgs, out: &mut Out) -> Result<E
     Ok(Exit::Done)
 }
 
-async fn list(local: &Local, out: &mut Out) -> Result<Exit, Failure> {
+async fn list(local: &LocalArgs, out: &mut Out) -> Result<Exit, Failure> {
     let list: BrowserList = local.node()?.get(PATH_BROWSERS).await?;
     if out.is_json() {
         out.value(&list);

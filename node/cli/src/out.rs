@@ -9,7 +9,7 @@ use std::io::Write as _;
 
 use anstyle::AnsiColor;
 use comfy_table::{ContentArrangement, Table, presets};
-use nexus_node_format::health::Mood;
+use nexus_node_format::health::HealthLevel;
 use nexus_rt::console;
 use nexus_rt::terminal::{escaped, plain};
 use serde::Serialize;
@@ -29,7 +29,7 @@ impl Out {
     }
 
     /// Creates the non-blocking output of a long-running process.
-    pub fn of_service() -> Self {
+    pub fn non_blocking() -> Self {
         Self { json: false, waits: false }
     }
 
@@ -59,7 +59,7 @@ impl Out {
     }
 
     /// Writes a picture of blocks, black on white whatever the terminal's colours.
-    pub(crate) fn picture(&mut self, lines: &str) {
+    pub(crate) fn qr_code(&mut self, lines: &str) {
         let style = AnsiColor::Black.on(AnsiColor::BrightWhite);
         for line in lines.lines() {
             // A closed pipe is not an error.
@@ -68,8 +68,8 @@ impl Out {
     }
 
     /// Writes a health summary, in colour if the terminal supports it.
-    pub(crate) fn verdict(&mut self, mood: Mood, text: &str) {
-        let style = colour(mood).on_default();
+    pub(crate) fn health(&mut self, level: HealthLevel, text: &str) {
+        let style = colour(level).on_default();
         // A closed pipe is not an error.
         writeln!(anstream::stdout(), "{style}{}{style:#}", escaped(text)).ok();
     }
@@ -134,10 +134,10 @@ fn terminal_width() -> Option<u16> {
 }
 
 /// Returns the terminal colour of a mood.
-fn colour(mood: Mood) -> AnsiColor {
-    match mood {
-        Mood::Good => AnsiColor::Green,
-        Mood::Fair => AnsiColor::Yellow,
-        Mood::Bad => AnsiColor::Red,
+fn colour(level: HealthLevel) -> AnsiColor {
+    match level {
+        HealthLevel::Good => AnsiColor::Green,
+        HealthLevel::Fair => AnsiColor::Yellow,
+        HealthLevel::Bad => AnsiColor::Red,
     }
 }

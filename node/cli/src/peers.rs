@@ -10,13 +10,13 @@ use nexus_vendors::install::known_folders;
 use serde_json::{Map, Value};
 
 use crate::out::Out;
-use crate::{Exit, Failure, Local, call};
+use crate::{Exit, Failure, LocalArgs, call};
 
 /// Arguments of `nexus peers`.
 #[derive(Debug, clap::Args)]
 pub struct PeersArgs {
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
     /// Also show those that went offline in the last 24 hours
     #[arg(long)]
     all: bool,

@@ -7,7 +7,7 @@ use nexus_node_config::value;
 use serde_json::{Map, Value};
 
 use crate::out::Out;
-use crate::{Exit, Failure, Local, call};
+use crate::{Exit, Failure, LocalArgs, call};
 
 /// Who speaks.
 #[derive(Debug, Clone, clap::Args)]
@@ -31,7 +31,7 @@ impl PersonArgs {
     /// Calls a tool as this person.
     pub(super) async fn call<T: Tool>(
         &self,
-        local: &Local,
+        local: &LocalArgs,
         input: &T::Input,
     ) -> Result<(T::Output, Map<String, Value>), Failure> {
         let unreadable = |error| anyhow::Error::new(error).context("the answer cannot be read");
@@ -50,13 +50,13 @@ impl PersonArgs {
 /// Who speaks to which node, for verbs with verbs of their own: it may stand before or after those.
 #[derive(Debug, clap::Args)]
 #[command(mut_args = everywhere)]
-pub struct Voice {
+pub struct CallerArgs {
     /// The acting person.
     #[command(flatten)]
     pub person: PersonArgs,
     /// The node to call.
     #[command(flatten)]
-    pub local: Local,
+    pub local: LocalArgs,
     /// Print the answer as JSON
     #[arg(long)]
     pub json: bool,
@@ -67,7 +67,7 @@ fn everywhere(arg: clap::Arg) -> clap::Arg {
     arg.global(is_shared)
 }
 
-impl Voice {
+impl CallerArgs {
     /// Calls a tool, and prints its answer: as JSON, or with `show`.
     pub(super) async fn call<T: Tool>(
         &self,

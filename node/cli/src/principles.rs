@@ -3,7 +3,7 @@
 use nexus_contract::principles::{Action, Lesson, Principles, PrinciplesInput, Rank};
 
 use crate::out::Out;
-use crate::person::Voice;
+use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
@@ -20,7 +20,7 @@ pub struct PrinciplesArgs {
     verb: Option<Verb>,
     /// The acting person and the output format.
     #[command(flatten)]
-    pub voice: Voice,
+    pub caller: CallerArgs,
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -57,7 +57,7 @@ pub async fn run(args: PrinciplesArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Pin { id } => (Action::Pin, None, None, Some(id)),
         Verb::Retire { id } => (Action::Retire, None, None, Some(id)),
     };
-    args.voice
+    args.caller
         .call::<Principles>(&PrinciplesInput { action, task_id, text, id }, out, |found, out| {
             if action != Action::List || found.lessons.is_empty() {
                 return out.line(&found.message);

@@ -5,7 +5,7 @@ use nexus_contract::http::{PATH_QUOTA, QuotaRequest, QuotaView};
 use nexus_node_config::value;
 
 use crate::out::Out;
-use crate::{Exit, Failure, Local};
+use crate::{Exit, Failure, LocalArgs};
 
 /// Arguments of `nexus quota`.
 #[derive(Debug, clap::Args)]
@@ -14,7 +14,7 @@ pub struct QuotaArgs {
     #[arg(value_parser = limit)]
     size: Option<ByteSize>,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
     /// Print the answer as JSON
     #[arg(long)]
     pub json: bool,

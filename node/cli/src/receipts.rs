@@ -7,7 +7,7 @@ use nexus_node_format::time::local_text;
 use serde_json::{Map, Value};
 
 use crate::out::Out;
-use crate::{Exit, Failure, Local, call, percent_encoded};
+use crate::{Exit, Failure, LocalArgs, call, percent_encoded};
 
 /// Arguments of `nexus receipts`.
 #[derive(Debug, clap::Args)]
@@ -19,7 +19,7 @@ pub struct ReceiptsArgs {
     #[arg(long, value_name = "N", default_value_t = 20)]
     limit: u32,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
     /// Print the answer as JSON
     #[arg(long)]
     pub json: bool,

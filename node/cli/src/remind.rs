@@ -5,7 +5,7 @@ use nexus_node_format::time::{local_text, local_times};
 use nexus_node_format::when;
 
 use crate::out::Out;
-use crate::person::Voice;
+use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
@@ -28,7 +28,7 @@ pub struct RemindArgs {
     cancel: Option<u64>,
     /// The acting person and the output format.
     #[command(flatten)]
-    pub voice: Voice,
+    pub caller: CallerArgs,
 }
 
 /// Runs the command.
@@ -41,7 +41,7 @@ pub async fn run(mut args: RemindArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
     let lists = args.words.is_empty() && args.cancel.is_none();
     let input = RemindInput { cancel: args.cancel, ..read(&args.words)? };
-    args.voice
+    args.caller
         .call::<Remind>(&input, out, |found, out| {
             if !lists || found.reminders.is_empty() {
                 return out.line(&local_times(&found.message));
@@ -61,8 +61,7 @@ fn read(words: &[String]) -> Result<RemindInput, Failure> {
     let Some((whom, rest)) = words.split_first() else { return Ok(RemindInput::default()) };
     let parts = (1..rest.len()).rev().map(|count| rest.split_at(count));
     let ends_well = |at: &[String]| at.last().is_some_and(|last| !when::FILLERS.contains(&&**last));
-    let found =
-        parts.filter(|(at, _)| ends_well(at)).find(|(at, _)| when::is_moment(&at.join(" ")));
+    let found = parts.filter(|(at, _)| ends_well(at)).find(|(at, _)| when::is_valid(&at.join(" ")));
     let Some((at, text)) = found else {
         let usage = "say whom, when and what, such as: nexus remind me at 15:30 call the printer";
         return Err(Failure::Usage(usage.to_owned()));

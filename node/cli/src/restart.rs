@@ -9,7 +9,7 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use crate::out::Out;
-use crate::{Exit, Failure, Local, end_it};
+use crate::{Exit, Failure, LocalArgs, kill_hint};
 
 /// The timeout for stopping and starting. Running calls end within ten seconds.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(60);
@@ -25,7 +25,7 @@ newer program has taken the place of this one; `nexus upgrade` does it by itself
 #[command(after_help = AFTER_HELP)]
 pub struct RestartArgs {
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
     /// Print the answer as JSON
     #[arg(long)]
     pub json: bool,
@@ -55,7 +55,7 @@ pub async fn run(args: RestartArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 /// Restarts the node, waits until it is ready, and returns its health. Returns `None` without
 /// waiting if the node was given by address, because that address may change.
-pub(super) async fn restart(local: &Local) -> Result<Option<Health>, Failure> {
+pub(super) async fn restart(local: &LocalArgs) -> Result<Option<Health>, Failure> {
     let (folder, up) = (local.folder()?, local.source()?.up_command());
     let before = folder.read_endpoint().map(|endpoint| endpoint.started_at);
     let told: Result<Done, _> = local.node()?.post(PATH_RESTART, &json!({})).await;
@@ -83,7 +83,7 @@ pub(super) async fn restart(local: &Local) -> Result<Option<Health>, Failure> {
         if since.elapsed() >= RESTART_TIMEOUT {
             let what = match folder.holder() {
                 Some(holder) => {
-                    format!("does not serve yet: look at its log, or {}", end_it(&holder))
+                    format!("does not serve yet: look at its log, or {}", kill_hint(&holder))
                 }
                 None => format!("has ended: its log says why; to start it: {up}"),
             };

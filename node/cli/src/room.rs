@@ -4,7 +4,7 @@ use nexus_contract::chat::GLOBAL;
 use nexus_contract::rooms::{Action, RoomView, Rooms, RoomsInput};
 
 use crate::out::Out;
-use crate::person::Voice;
+use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
@@ -22,7 +22,7 @@ pub struct RoomArgs {
     verb: Option<Verb>,
     /// The acting person and the output format.
     #[command(flatten)]
-    pub voice: Voice,
+    pub caller: CallerArgs,
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -64,7 +64,7 @@ pub async fn run(args: RoomArgs, out: &mut Out) -> Result<Exit, Failure> {
         }
         Verb::Gates { room, .. } => (Action::GatesOff, Some(room)),
     };
-    args.voice
+    args.caller
         .call::<Rooms>(&RoomsInput { action, name, wake: false }, out, |found, out| {
             if action != Action::List {
                 return out.line(&found.message);

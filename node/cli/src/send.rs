@@ -6,7 +6,7 @@ use nexus_contract::mail::{Reply, ReplyInput, Send, SendInput};
 
 use crate::out::Out;
 use crate::person::PersonArgs;
-use crate::{Exit, Failure, Local, call};
+use crate::{Exit, Failure, LocalArgs, call};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -34,7 +34,7 @@ pub struct SendArgs {
     #[command(flatten)]
     person: PersonArgs,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
     /// Print the answer as JSON
     #[arg(long)]
     pub json: bool,

@@ -7,12 +7,12 @@ use nexus_contract::http::{
 };
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_config::{Folder, value};
-use nexus_node_format::health::{self, Mood};
-use nexus_node_format::time::{knew, local_text, local_time, local_times};
+use nexus_node_format::health::{self, HealthLevel};
+use nexus_node_format::time::{local_text, local_time, local_times, stale_notice};
 use tokio::time::Instant;
 
 use crate::out::Out;
-use crate::{Exit, Failure, Local, end_it};
+use crate::{Exit, Failure, LocalArgs, kill_hint};
 
 /// The request timeout. The node asks the leader first, which may be about to change.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -26,7 +26,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug, clap::Args)]
 pub struct StatusArgs {
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
     /// Show digests of this node's state instead, to compare nodes at an index that both have
     #[arg(long)]
     digest: bool,
@@ -98,23 +98,23 @@ async fn show(args: &StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
     let mut view: ClusterView = node.get(PATH_CLUSTER).await?;
     let since = Instant::now();
     // Right after a start or a failure, an election is in progress.
-    while !out.is_json() && health::may_pass(&view) && since.elapsed() < ELECTION_TIMEOUT {
+    while !out.is_json() && health::is_electing(&view) && since.elapsed() < ELECTION_TIMEOUT {
         tokio::time::sleep(POLL_INTERVAL).await;
         view = node.get(PATH_CLUSTER).await?;
     }
-    let (mood, sentence) = health::verdict(&view);
+    let (level, sentence) = health::summary(&view);
     if out.is_json() {
         // Scripts read the cluster's health from the JSON, not from the exit code.
         out.value(&view);
         return Ok(Exit::Done);
     }
-    out.verdict(mood, &sentence);
+    out.health(level, &sentence);
     cluster_table(&view, args.verbose, out);
-    Ok(if mood == Mood::Bad { Exit::Unavailable } else { Exit::Done })
+    Ok(if level == HealthLevel::Bad { Exit::Unavailable } else { Exit::Done })
 }
 
 fn cluster_table(view: &ClusterView, verbose: bool, out: &mut Out) {
-    if let Some(text) = health::who_may_go(view) {
+    if let Some(text) = health::describe_tolerance(view) {
         out.line(&text);
     }
     // In a stale view, the last known leader may be gone.
@@ -143,7 +143,7 @@ fn cluster_table(view: &ClusterView, verbose: bool, out: &mut Out) {
     let header: Vec<&str> = columns.into_iter().filter(|column| shown(column)).collect();
     out.table(&header, rows.collect());
     if view.stale == Some(true) {
-        out.warning(&format!("no leader answers: {}", knew(view.as_of.as_deref())));
+        out.warning(&format!("no leader answers: {}", stale_notice(view.as_of.as_deref())));
     }
     for warning in &view.warnings {
         out.warning(&local_times(warning));
@@ -196,7 +196,7 @@ fn what_is_wrong(folder: &Folder, up: &str) -> String {
     match (folder.holder(), folder.read_endpoint()) {
         (Some(holder), Some(_)) => format!(
             "{path} is in use by {holder}, which does not answer; look at its log, or {}",
-            end_it(&holder)
+            kill_hint(&holder)
         ),
         (Some(holder), None) => format!(
             "{path} is in use by {holder}, or is waiting to join; look at its log, or try again \

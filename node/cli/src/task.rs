@@ -9,7 +9,7 @@ use nexus_contract::tasks::{CreateTask, CreateTaskInput, ListTasks, ListTasksInp
 use nexus_node_format::time::local_times;
 
 use crate::out::Out;
-use crate::person::Voice;
+use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
@@ -32,7 +32,7 @@ pub struct TaskArgs {
     verb: Option<Verb>,
     /// The acting person and the output format.
     #[command(flatten)]
-    pub voice: Voice,
+    pub caller: CallerArgs,
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -174,7 +174,7 @@ struct AddArgs {
 /// # Errors
 /// If the node is unreachable or refuses the request.
 pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let voice = &args.voice;
+    let caller = &args.caller;
     let of = |action, id: String| BoardInput { action, task_id: Some(id), ..BoardInput::default() };
     let said = |action, which: Which| BoardInput {
         text: Some(which.text.join(" ")),
@@ -182,20 +182,20 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
     };
     let input = match args.verb.unwrap_or(Verb::List { all: false }) {
         Verb::List { all: false } => {
-            return voice.call::<Board>(&BoardInput::default(), out, show::board).await;
+            return caller.call::<Board>(&BoardInput::default(), out, show::board).await;
         }
         Verb::List { all: true } => {
             let input = ListTasksInput { limit: limits::TASKS_MAX, ..ListTasksInput::default() };
-            return voice.call::<ListTasks>(&input, out, show::all).await;
+            return caller.call::<ListTasks>(&input, out, show::all).await;
         }
         Verb::Show { id, diff } => {
             let shown = if diff { show::diff } else { show::task };
-            return voice.call::<Board>(&of(Action::Show, id), out, shown).await;
+            return caller.call::<Board>(&of(Action::Show, id), out, shown).await;
         }
-        Verb::Add(new) => return add(voice, *new, out).await,
-        Verb::Offer(wanted) => return offer::change(voice, Some(wanted), None, out).await,
-        Verb::Limit { tokens } => return offer::change(voice, None, Some(tokens), out).await,
-        Verb::Machines => return offer::change(voice, None, None, out).await,
+        Verb::Add(new) => return add(caller, *new, out).await,
+        Verb::Offer(wanted) => return offer::change(caller, Some(wanted), None, out).await,
+        Verb::Limit { tokens } => return offer::change(caller, None, Some(tokens), out).await,
+        Verb::Machines => return offer::change(caller, None, None, out).await,
         Verb::Confirm(which) => said(Action::Confirm, which),
         Verb::Claim(which) => said(Action::Claim, which),
         Verb::Release(which) => said(Action::Release, which),
@@ -217,10 +217,10 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Depend { id, after } => BoardInput { depends_on: after, ..of(Action::Depend, id) },
         Verb::Promise { id, at, ask } => BoardInput { at, owner: ask, ..of(Action::Promise, id) },
     };
-    voice.call::<Board>(&input, out, |done, out| out.line(&local_times(&done.message))).await
+    caller.call::<Board>(&input, out, |done, out| out.line(&local_times(&done.message))).await
 }
 
-async fn add(voice: &Voice, new: AddArgs, out: &mut Out) -> Result<Exit, Failure> {
+async fn add(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Result<Exit, Failure> {
     let mut input = CreateTaskInput {
         title: Some(new.title.trim().to_owned()),
         text: piped(new.text)?,
@@ -237,7 +237,7 @@ async fn add(voice: &Voice, new: AddArgs, out: &mut Out) -> Result<Exit, Failure
     if let Some(owner) = &new.owner {
         input.assign_to(owner);
     }
-    voice.call::<CreateTask>(&input, out, show::created).await
+    caller.call::<CreateTask>(&input, out, show::created).await
 }
 
 /// Returns the given text, or reads standard input for `-`. Trailing whitespace is kept, because a

@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::out::Out;
-use crate::{Exit, Failure, Local, progress, restart};
+use crate::{Exit, Failure, LocalArgs, progress, restart};
 
 /// The time to wait for other machines that are restarting.
 const PEER_RESTART_TIMEOUT: Duration = Duration::from_secs(20);
@@ -61,7 +61,7 @@ pub struct UpgradeArgs {
     #[arg(long, value_name = "HASH")]
     sha256: Option<String>,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
     /// Print the answer as JSON
     #[arg(long)]
     pub json: bool,
@@ -184,7 +184,7 @@ fn confirm(
 
 /// Downloads the archive, and returns its path.
 async fn fetch(
-    local: &Local,
+    local: &LocalArgs,
     offer: &BinaryOffer,
     staging: &Staging,
     out: &mut Out,
@@ -211,7 +211,7 @@ async fn fetch(
 }
 
 /// Waits for machines that have just stopped. Restarting one at a time keeps the quorum.
-async fn await_others(local: &Local, out: &mut Out) -> Result<(), Failure> {
+async fn await_others(local: &LocalArgs, out: &mut Out) -> Result<(), Failure> {
     let (since, node) = (Instant::now(), local.node()?);
     let mut said = false;
     loop {

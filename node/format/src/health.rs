@@ -5,7 +5,7 @@ use nexus_contract::http::{ClusterView, MemberState, MemberView, Role};
 use crate::join_names;
 
 /// Returns the cluster's health, with a sentence that says whether writes are possible.
-pub fn verdict(view: &ClusterView) -> (Mood, String) {
+pub fn summary(view: &ClusterView) -> (HealthLevel, String) {
     let voters = |up: bool| {
         let of = view.members.iter().filter(move |member| {
             member.role == Role::Voter && (member.state == MemberState::Up) == up
@@ -15,7 +15,7 @@ pub fn verdict(view: &ClusterView) -> (Mood, String) {
     let (up, away) = (voters(true), voters(false));
     let quorum = usize::try_from(view.quorum).unwrap_or(usize::MAX);
     if !view.members.is_empty() && view.members.iter().all(|member| member.name != view.node) {
-        return (Mood::Bad, "This machine is no longer a member of the cluster.".to_owned());
+        return (HealthLevel::Bad, "This machine is no longer a member of the cluster.".to_owned());
     }
     let missing = quorum.saturating_sub(up.len());
     if missing > 0 && !away.is_empty() {
@@ -24,13 +24,19 @@ pub fn verdict(view: &ClusterView) -> (Mood, String) {
             1 => join_names(&away, "or"),
             some => format!("{some} of {}", join_names(&away, "and")),
         };
-        return (Mood::Bad, format!("Writing is blocked: wake {who}, or check the network."));
+        return (
+            HealthLevel::Bad,
+            format!("Writing is blocked: wake {who}, or check the network."),
+        );
     }
     if view.stale == Some(true) {
-        return (Mood::Bad, "Writing is blocked: no leader answers this machine.".to_owned());
+        return (
+            HealthLevel::Bad,
+            "Writing is blocked: no leader answers this machine.".to_owned(),
+        );
     }
     if !away.is_empty() {
-        return (Mood::Fair, format!("Writing works without {}.", join_names(&away, "and")));
+        return (HealthLevel::Fair, format!("Writing works without {}.", join_names(&away, "and")));
     }
     let (count, spare) = (view.members.len(), view.tolerance);
     let text = match spare {
@@ -40,11 +46,11 @@ pub fn verdict(view: &ClusterView) -> (Mood, String) {
         1 => format!("All is well: any one of {count} machines may go."),
         more => format!("All is well: any {more} of {count} machines may go."),
     };
-    (Mood::Good, text)
+    (HealthLevel::Good, text)
 }
 
 /// Returns whether the view is stale although a quorum is up, so an election should fix it.
-pub fn may_pass(view: &ClusterView) -> bool {
+pub fn is_electing(view: &ClusterView) -> bool {
     let is_up =
         |member: &&MemberView| member.role == Role::Voter && member.state == MemberState::Up;
     let up = view.members.iter().filter(is_up).count();
@@ -60,7 +66,7 @@ fn names<'a>(members: impl Iterator<Item = &'a MemberView>) -> Vec<&'a str> {
 ///
 /// "With notice" means `nexus down` or a sleep that the system announces: the sole vote then moves
 /// to a machine that stays online.
-pub fn who_may_go(view: &ClusterView) -> Option<String> {
+pub fn describe_tolerance(view: &ClusterView) -> Option<String> {
     let up = |role: Role| {
         let up = view.members.iter().filter(|member| member.state == MemberState::Up);
         up.filter(|member| member.role == role).map(|it| it.name.as_str()).collect::<Vec<_>>()
@@ -95,7 +101,7 @@ pub fn who_may_go(view: &ClusterView) -> Option<String> {
 
 /// The health of the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mood {
+pub enum HealthLevel {
     /// Healthy.
     Good,
     /// Working, but degraded.
@@ -151,37 +157,37 @@ mod tests {
         let (far, copy, d) = (("lap", Learner, Up), ("copy", Learner, Up), ("d", Learner, Up));
         let gone = |name| (name, Voter, Down);
         let three = "All is well: any one of 3 machines may go.";
-        for (tolerance, members, mood, text, may_go) in [
-            (0, vec![desk], Mood::Good, "All is well: desk is the only machine.", ""),
-            (0, vec![desk, far], Mood::Good, "All is well.", "lap; only with notice: desk"),
-            (0, vec![desk, copy], Mood::Good, "All is well.", "copy; must stay: desk"),
+        for (tolerance, members, level, text, may_go) in [
+            (0, vec![desk], HealthLevel::Good, "All is well: desk is the only machine.", ""),
+            (0, vec![desk, far], HealthLevel::Good, "All is well.", "lap; only with notice: desk"),
+            (0, vec![desk, copy], HealthLevel::Good, "All is well.", "copy; must stay: desk"),
             (
                 0,
                 vec![desk, ("lap", Learner, Asleep)],
-                Mood::Good,
+                HealthLevel::Good,
                 "All is well.",
                 "nobody; must stay: desk",
             ),
-            (1, vec![desk, bx, lap], Mood::Good, three, "one of desk, box and lap"),
+            (1, vec![desk, bx, lap], HealthLevel::Good, three, "one of desk, box and lap"),
             (
                 1,
                 vec![desk, bx, lap, d],
-                Mood::Good,
+                HealthLevel::Good,
                 "All is well.",
                 "d, and one of desk, box and lap",
             ),
             (
                 0,
                 vec![desk, bx, gone("lap")],
-                Mood::Fair,
+                HealthLevel::Fair,
                 "Writing works without lap.",
                 "nobody; must stay: desk and box",
             ),
         ] {
             let view = cluster(tolerance, &members);
-            assert_eq!(verdict(&view), (mood, text.to_owned()));
+            assert_eq!(summary(&view), (level, text.to_owned()));
             let may_go = (!may_go.is_empty()).then(|| format!("may go at any time: {may_go}"));
-            assert_eq!(who_may_go(&view), may_go, "{text}");
+            assert_eq!(describe_tolerance(&view), may_go, "{text}");
         }
     }
 
@@ -204,11 +210,11 @@ mod tests {
             (vec![bx], "This machine is no longer a member of the cluster."),
         ] {
             let view = cluster(0, &members);
-            assert_eq!(verdict(&view), (Mood::Bad, text.to_owned()));
+            assert_eq!(summary(&view), (HealthLevel::Bad, text.to_owned()));
         }
         let cut_off = ClusterView { stale: Some(true), ..cluster(1, &[desk, bx, lap]) };
-        let (mood, text) = verdict(&cut_off);
-        assert_eq!((mood, text.contains("no leader answers")), (Mood::Bad, true), "{text}");
-        assert!(may_pass(&cut_off) && !may_pass(&cluster(1, &[desk, bx, lap])));
+        let (level, text) = summary(&cut_off);
+        assert_eq!((level, text.contains("no leader answers")), (HealthLevel::Bad, true), "{text}");
+        assert!(is_electing(&cut_off) && !is_electing(&cluster(1, &[desk, bx, lap])));
     }
 }

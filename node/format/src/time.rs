@@ -48,7 +48,7 @@ pub fn local_time(millis: u64) -> String {
 }
 
 /// Describes the age of a stale read. `as_of` is a timestamp, or the reason why there is none.
-pub fn knew(as_of: Option<&str>) -> String {
+pub fn stale_notice(as_of: Option<&str>) -> String {
     let Some(as_of) = as_of else {
         return "this is the last that this node knew, and its age is not known".to_owned();
     };

@@ -9,7 +9,7 @@ use nexus_domain::command::board::TimeSpec;
 pub const FILLERS: [&str; 3] = ["in", "at", "on"];
 
 /// Returns whether a text is a valid time or duration.
-pub fn is_moment(text: &str) -> bool {
+pub fn is_valid(text: &str) -> bool {
     moment(text, 0, TimeZone::UTC).is_some()
 }
 

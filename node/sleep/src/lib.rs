@@ -12,15 +12,15 @@ mod windows;
 
 /// What the system says of the machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Notice {
+pub enum SleepEvent {
     /// It is about to sleep.
-    Sleeps,
+    WillSleep,
     /// It is awake again. This may be said twice.
     Woke,
 }
 
 /// What to call with each notice, on a thread that waits for it.
-type Tell = Box<dyn Fn(Notice) + Send + Sync>;
+type Tell = Box<dyn Fn(SleepEvent) + Send + Sync>;
 
 /// Calls `tell` with each notice until the process ends. The machine sleeps once `tell` has
 /// returned; Windows waits for two seconds at most, and macOS for thirty.
@@ -30,12 +30,12 @@ type Tell = Box<dyn Fn(Notice) + Send + Sync>;
 /// # Errors
 ///
 /// If the system refuses.
-pub fn follow(tell: impl Fn(Notice) + Send + Sync + 'static) -> io::Result<()> {
+pub fn subscribe(tell: impl Fn(SleepEvent) + Send + Sync + 'static) -> io::Result<()> {
     let tell: Tell = Box::new(tell);
     #[cfg(target_os = "macos")]
-    macos::follow(tell)?;
+    macos::subscribe(tell)?;
     #[cfg(windows)]
-    windows::follow(tell)?;
+    windows::subscribe(tell)?;
     #[cfg(not(any(target_os = "macos", windows)))]
     drop(tell);
     Ok(())

@@ -13,7 +13,7 @@ use objc2_io_kit::{
     IOAllowPowerChange, IONotificationPort, IORegisterForSystemPower, io_connect_t, io_service_t,
 };
 
-use crate::{Notice, Tell};
+use crate::{SleepEvent, Tell};
 
 /// `kIOMessageCanSystemSleep`: the machine has been idle, and asks whether it may sleep.
 const CAN_SLEEP: u32 = 0xe000_0270;
@@ -28,7 +28,7 @@ struct Follower {
     power: OnceLock<io_connect_t>,
 }
 
-pub(crate) fn follow(tell: Tell) -> io::Result<()> {
+pub(crate) fn subscribe(tell: Tell) -> io::Result<()> {
     let (answer, answered) = mpsc::channel();
     thread::Builder::new().name("nexus-sleep".to_owned()).spawn(move || {
         let registered = register(tell);
@@ -79,8 +79,8 @@ unsafe extern "C-unwind" fn on_message(
     // SAFETY: `register` gave this context, which is never freed or changed.
     let follower = unsafe { &*context.cast_const().cast::<Follower>() };
     match message {
-        WILL_SLEEP => (follower.tell)(Notice::Sleeps),
-        HAS_POWERED_ON => (follower.tell)(Notice::Woke),
+        WILL_SLEEP => (follower.tell)(SleepEvent::WillSleep),
+        HAS_POWERED_ON => (follower.tell)(SleepEvent::Woke),
         _ => {}
     }
     if let (CAN_SLEEP | WILL_SLEEP, Some(power)) = (message, follower.power.get()) {

@@ -14,9 +14,9 @@ use windows_sys::Win32::UI::WindowsAndMessaging::{
     DEVICE_NOTIFY_CALLBACK, PBT_APMRESUMEAUTOMATIC, PBT_APMRESUMESUSPEND, PBT_APMSUSPEND,
 };
 
-use crate::{Notice, Tell};
+use crate::{SleepEvent, Tell};
 
-pub(crate) fn follow(tell: Tell) -> io::Result<()> {
+pub(crate) fn subscribe(tell: Tell) -> io::Result<()> {
     // Windows may call until the process ends, so this is never freed.
     let tell: &'static Tell = Box::leak(Box::new(tell));
     let mut whom = DEVICE_NOTIFY_SUBSCRIBE_PARAMETERS {
@@ -45,12 +45,12 @@ unsafe extern "system" fn on_event(
     event: u32,
     _setting: *const c_void,
 ) -> u32 {
-    // SAFETY: `follow` gave this context, which is never freed or changed.
+    // SAFETY: `subscribe` gave this context, which is never freed or changed.
     let tell = unsafe { &*context.cast::<Tell>() };
     match event {
-        PBT_APMSUSPEND => tell(Notice::Sleeps),
+        PBT_APMSUSPEND => tell(SleepEvent::WillSleep),
         // The second one follows when somebody uses the machine.
-        PBT_APMRESUMEAUTOMATIC | PBT_APMRESUMESUSPEND => tell(Notice::Woke),
+        PBT_APMRESUMEAUTOMATIC | PBT_APMRESUMESUSPEND => tell(SleepEvent::Woke),
         _ => {}
     }
     ERROR_SUCCESS

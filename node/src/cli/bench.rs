@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use nexus_node_cli::out::Out;
-use nexus_node_cli::{Exit, Failure, Local};
+use nexus_node_cli::{Exit, Failure, LocalArgs};
 use nexus_node_config::value;
 use nexus_ops::bench::{
     self, Amounts, FileOptions, LidOptions, Options, Place, Program, ScaleOptions, ToolCalls,
@@ -75,7 +75,7 @@ pub(crate) struct BenchArgs {
     #[arg(long)]
     tools: bool,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
     /// Print the answer as JSON
     #[arg(long)]
     json: bool,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use nexus_node_admin::export::{self, ExportCounts};
 use nexus_node_cli::out::Out;
-use nexus_node_cli::{Exit, Failure, Local, backup, progress};
+use nexus_node_cli::{Exit, Failure, LocalArgs, backup, progress};
 use nexus_rt::Jobs;
 use serde::Serialize;
 use tokio::sync::watch;
@@ -29,7 +29,7 @@ pub(crate) struct ExportArgs {
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
     /// Print the answer as JSON
     #[arg(long)]
     pub(crate) json: bool,

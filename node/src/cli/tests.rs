@@ -1,9 +1,9 @@
 //! Tests of argument parsing, help, error hints and exit codes.
 
 use nexus_contract::ErrorCode;
-use nexus_node_cli::{end_it, percent_encoded};
+use nexus_node_cli::{kill_hint, percent_encoded};
 use nexus_node_config::Holder;
-use nexus_node_format::time::{knew, local_text};
+use nexus_node_format::time::{local_text, stale_notice};
 
 use super::*;
 
@@ -202,14 +202,14 @@ fn stale_warning_works_with_and_without_a_time() {
     let time = "2026-12-01T04:00:00.007Z";
     let local = local_text(time);
     assert_ne!(local, time);
-    assert_eq!(knew(Some(time)), format!("this is what this node knew at {local}"));
+    assert_eq!(stale_notice(Some(time)), format!("this is what this node knew at {local}"));
     let words = "not known since this node's start; its last entry is of";
     assert_eq!(
-        knew(Some(&format!("{words} {time}"))),
+        stale_notice(Some(&format!("{words} {time}"))),
         format!("this is the last that this node knew, and its age is {words} {local}")
     );
     let bare = "this is the last that this node knew, and its age is not known";
-    assert_eq!(knew(None), bare);
+    assert_eq!(stale_notice(None), bare);
 }
 
 #[test]
@@ -233,6 +233,6 @@ fn a_name_is_one_segment_of_a_path() {
 #[test]
 fn never_suggests_killing_process_0() {
     let holder = |pid| Holder { pid, since: 0, http: None };
-    assert!(end_it(&holder(7)).contains("kill -9 7 "));
-    assert!(!end_it(&holder(0)).contains("kill"));
+    assert!(kill_hint(&holder(7)).contains("kill -9 7 "));
+    assert!(!kill_hint(&holder(0)).contains("kill"));
 }

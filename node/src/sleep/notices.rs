@@ -6,7 +6,7 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
 use nexus_raft::Cluster;
-use nexus_sleep::Notice;
+use nexus_sleep::SleepEvent;
 use tokio::sync::mpsc;
 
 use super::LIMIT;
@@ -20,7 +20,7 @@ const WAIT_MAX: Duration = Duration::from_secs(2);
 /// Follows the system's notices, if it gives any.
 pub(super) async fn follow(cluster: &Cluster) {
     let (tell, mut notices) = mpsc::channel(NOTICES_MAX);
-    let followed = nexus_sleep::follow(move |notice| {
+    let followed = nexus_sleep::subscribe(move |notice| {
         let (done, wait) = channel::<()>();
         // After the node has stopped, the send fails, and `done` is dropped at once.
         let taken = tell.try_send((notice, done)).is_ok();
@@ -34,11 +34,11 @@ pub(super) async fn follow(cluster: &Cluster) {
     }
     while let Some((notice, done)) = notices.recv().await {
         match notice {
-            Notice::Sleeps => {
+            SleepEvent::WillSleep => {
                 tracing::info!("this machine goes to sleep: the others go on");
                 cluster.fall_asleep(LIMIT).await;
             }
-            Notice::Woke => {
+            SleepEvent::Woke => {
                 tracing::info!("this machine is awake again");
                 cluster.wake_up();
             }

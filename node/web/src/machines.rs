@@ -6,7 +6,7 @@ use nexus_contract::http::{
     ClusterView, InviteList, InviteState, InviteView, MemberState, MemberView, NewInvite, Role,
 };
 use nexus_node_admin::{invites, status};
-use nexus_node_format::health::{Mood, verdict, who_may_go};
+use nexus_node_format::health::{HealthLevel, describe_tolerance, summary};
 use nexus_node_format::versions;
 
 use crate::frame::View;
@@ -20,24 +20,24 @@ async fn look(visit: &Visit<'_>) -> ClusterView {
 
 /// Returns the one-sentence summary of the cluster's health.
 pub(crate) async fn sentence(visit: &Visit<'_>) -> String {
-    verdict(&look(visit).await).1
+    summary(&look(visit).await).1
 }
 
 /// `/machines`
 pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let cluster = look(visit).await;
     let invites = invites::list(&visit.node().cluster).await?;
-    let (mood, sentence) = verdict(&cluster);
-    let class = match mood {
-        Mood::Good => "good",
-        Mood::Fair => "fair",
-        Mood::Bad => "bad",
+    let (level, sentence) = summary(&cluster);
+    let class = match level {
+        HealthLevel::Good => "good",
+        HealthLevel::Fair => "fair",
+        HealthLevel::Bad => "bad",
     };
     let body = html! {
         h1 { "Machines" }
         p.card.(class) {
             b { (sentence) }
-            @if let Some(text) = who_may_go(&cluster) { br; (text) }
+            @if let Some(text) = describe_tolerance(&cluster) { br; (text) }
         }
         (members(&cluster))
         @if !cluster.warnings.is_empty() {

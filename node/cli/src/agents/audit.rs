@@ -5,7 +5,7 @@ use nexus_node_config::value;
 use nexus_node_format::time::local_text;
 
 use crate::out::Out;
-use crate::{Exit, Failure, Local};
+use crate::{Exit, Failure, LocalArgs};
 
 /// The maximum length of a message in a row.
 const TEXT_CHARS: usize = 40;
@@ -18,7 +18,7 @@ pub(super) struct AuditArgs {
     #[arg(value_parser = value::count)]
     count: usize,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
 }
 
 /// Shows the latest entries, newest first.

@@ -8,7 +8,7 @@ use nexus_agents::endpoints::{CONTEXT_TOKENS_MIN, PROBE_LIMIT};
 use nexus_contract::endpoints::{Api, EndpointRequest, EndpointView, Key, PATH_ENDPOINTS};
 
 use crate::out::Out;
-use crate::{Exit, Failure, Local, percent_encoded};
+use crate::{Exit, Failure, LocalArgs, percent_encoded};
 
 /// The maximum number of bytes to read for an API key, more than the node accepts.
 const KEY_BYTES_MAX: u64 = 10_000;
@@ -43,7 +43,7 @@ pub(super) struct AddArgs {
     #[arg(long, value_name = "SECONDS", value_parser = number)]
     patience: Option<u32>,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
 }
 
 /// Arguments of `nexus agents remove`.
@@ -53,7 +53,7 @@ pub(super) struct RemoveArgs {
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     name: String,
     #[command(flatten)]
-    local: Local,
+    local: LocalArgs,
 }
 
 pub(super) async fn add(args: AddArgs, out: &mut Out) -> Result<Exit, Failure> {

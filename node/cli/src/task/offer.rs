@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use nexus_contract::workers::{Offer, PATH_WORKERS, WorkerList, WorkerRequest};
 
 use crate::out::Out;
-use crate::person::Voice;
+use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
 #[derive(Debug, clap::Args)]
@@ -27,7 +27,7 @@ pub(super) struct OfferArgs {
 
 /// Applies the given settings, and shows those of all machines.
 pub(super) async fn change(
-    voice: &Voice,
+    caller: &CallerArgs,
     wanted: Option<OfferArgs>,
     tokens_a_day: Option<u64>,
     out: &mut Out,
@@ -36,8 +36,8 @@ pub(super) async fn change(
         let folder = std::path::absolute(folder).context("the folder cannot be found")?;
         anyhow::Ok(Offer { folder: folder.display().to_string(), agent, most, free: full })
     });
-    let request = WorkerRequest { by: voice.person.id(), offer: offer.transpose()?, tokens_a_day };
-    let list: WorkerList = voice.local.node()?.post(PATH_WORKERS, &request).await?;
+    let request = WorkerRequest { by: caller.person.id(), offer: offer.transpose()?, tokens_a_day };
+    let list: WorkerList = caller.local.node()?.post(PATH_WORKERS, &request).await?;
     if out.is_json() {
         out.value(&list);
         return Ok(Exit::Done);

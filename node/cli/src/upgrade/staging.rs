@@ -16,7 +16,7 @@ use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use tempfile::TempDir;
 
-use crate::{Failure, Local};
+use crate::{Failure, LocalArgs};
 
 /// The names of the binaries in the archive.
 const PROGRAM: &str = "nexus";
@@ -41,7 +41,7 @@ pub(super) struct Staging {
 
 impl Staging {
     /// Creates the folder, which shows before the download that the binary can be replaced.
-    pub(super) fn beside(program: &Path, local: &Local) -> Result<Self, Failure> {
+    pub(super) fn beside(program: &Path, local: &LocalArgs) -> Result<Self, Failure> {
         let parent = program.parent().unwrap_or_else(|| Path::new("/"));
         let folder = tempfile::Builder::new().prefix(".nexus-").tempdir_in(parent);
         let folder = folder.map_err(|error| {
