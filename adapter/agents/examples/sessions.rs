@@ -1,7 +1,7 @@
-//! Compares how long lists of sessions take: `cargo run -p nexus-agents --example sessions`.
+//! Benchmarks session lists: `cargo run -p nexus-agents --example sessions`.
 //!
-//! It writes 1,000 invented sessions of Claude Code and lists them: with nothing known, again, and
-//! after one of them has grown. To compare, it parses each line into a `serde_json::Value`.
+//! Writes 1,000 generated Claude Code sessions and lists them: with an empty cache, with a full
+//! one, and after one session has grown. The baseline parses each line into a `serde_json::Value`.
 #![expect(clippy::disallowed_methods, reason = "it measures real time")]
 #![expect(clippy::print_stdout, reason = "it is a program that prints")]
 
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 const SESSIONS: usize = 1000;
 const TURNS: usize = 10;
-/// How long the output of a tool is: most of a session consists of it.
+/// Size of one tool output. Tool output is most of a session.
 const OUTPUT_BYTES: usize = 4000;
 
 fn main() -> io::Result<()> {

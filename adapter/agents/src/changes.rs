@@ -1,4 +1,4 @@
-//! What has changed in a folder since its last commit, for people who look at it.
+//! The uncommitted changes of a repository, as a file list and a diff for display.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -9,22 +9,22 @@ use nexus_contract::agents::{ChangedFile, Changes, FileStatus};
 
 use crate::git::{Checkout, Git, GitError, listed, quoted, records, scratch_folder, top_folder};
 
-/// How long the differences are together at most: a page shows no more.
+/// Maximum size of the whole diff; the web UI shows no more.
 const DIFF_BYTES_MAX: u64 = 512 * 1024;
-/// How many files are listed at most.
+/// Maximum number of listed files.
 const FILES_MAX: usize = 500;
-/// How much is read of a list of files: enough for the longest names.
+/// Size limit of git's file list, large enough for the longest names.
 const LIST_BYTES_MAX: u64 = 4 * 1024 * 1024;
-/// Files that are longer are only named: nobody reads them here.
+/// Larger files are listed without a diff.
 const WHOLE_FILE_MAX: &str = "2m";
 
-/// Why the changes cannot be told.
+/// A failure to read the changes.
 #[derive(Debug, thiserror::Error)]
 pub enum ChangesError {
-    /// No git keeps the folder.
+    /// The folder is not in a git repository.
     #[error("the folder is no repository of git, so nothing tells what has changed in it")]
     NoRepository,
-    /// git did not answer.
+    /// git failed.
     #[error(transparent)]
     Git(#[from] GitError),
     /// The repository is not within the allowed folders.
@@ -32,10 +32,10 @@ pub enum ChangesError {
     NotAllowed,
 }
 
-/// Says what has changed in a repository since its last commit, new files included.
+/// Returns the changes in a repository since its last commit, including untracked files.
 ///
-/// Nothing changes there, not even the index. For a folder below its top, it is still the whole
-/// repository.
+/// Writes nothing to the repository, not even the index. For a subfolder, the result still covers
+/// the whole repository.
 ///
 /// # Errors
 ///
@@ -108,7 +108,7 @@ fn compare(git: &Git, root: &Path) -> Result<Changes, GitError> {
     truncated |= is_cut;
     let mut diff = String::from_utf8_lossy(&patch).into_owned();
     if diff.len() as u64 >= DIFF_BYTES_MAX {
-        // Half a line would look like a change that is none.
+        // A truncated line would look like a real change.
         diff.truncate(diff.rfind('\n').map_or(0, |end| end + 1));
     }
     let submodules =
@@ -154,14 +154,14 @@ fn add_new(git: &Git) -> Result<(bool, Vec<PathBuf>), GitError> {
     if !names.is_empty() {
         let add = ["--literal-pathspecs", "add", "--intent-to-add", "--ignore-errors"];
         let from = ["--pathspec-from-file=-", "--pathspec-file-nul"];
-        // It complains of those that it cannot read, and adds the others.
+        // git reports the files that it cannot read, and adds the others.
         git.ask(&[&add[..], &from].concat(), &names.join(&0), u64::MAX)?;
     }
     let nested = nested.into_iter().map(|name| OsStr::from_bytes(name).into());
     Ok((names.len() > FILES_MAX, nested.collect()))
 }
 
-/// Reads what `--raw --numstat -z` prints: first what became of each file, then the lines.
+/// Parses the output of `--raw --numstat -z`: first the status of each file, then the line counts.
 fn files(list: &[u8]) -> Vec<ChangedFile> {
     let mut files = BTreeMap::new();
     let mut fields = list.split(|byte| *byte == 0).map(String::from_utf8_lossy);
@@ -174,7 +174,7 @@ fn files(list: &[u8]) -> Vec<ChangedFile> {
                 _ => FileStatus::Modified,
             };
             let path = fields.next().unwrap_or_default().into_owned();
-            // One that is in conflict comes twice.
+            // A file with a conflict is listed twice.
             files.entry(path.clone()).or_insert(ChangedFile {
                 path,
                 status,

@@ -39,9 +39,9 @@ pub const CONTEXT_TOKENS_MIN: u32 = 16_000;
 /// A model with a smaller context gets only the core tools of nexus, saving about 4,000 tokens.
 const ALL_TOOLS_TOKENS_MIN: u32 = 32_000;
 const NAME_BYTES_MAX: usize = 32;
-/// For the URL and the model, which are shown in lists.
+/// Maximum length of the URL and the model name, which are shown in lists.
 const WORD_BYTES_MAX: usize = 200;
-/// Servers take no longer header.
+/// Servers reject longer headers.
 const KEY_BYTES_MAX: usize = 8_000;
 
 /// An added model whose endpoint has passed the probe.
@@ -58,7 +58,7 @@ pub struct Endpoint {
 /// The reason why an endpoint was not added. It never contains the API key.
 #[derive(Debug, thiserror::Error)]
 pub enum EndpointError {
-    /// Something is wrong in what was given.
+    /// The request is invalid.
     #[error("{0}")]
     Check(&'static str),
     /// The model does not answer.
@@ -72,7 +72,8 @@ impl Endpoint {
     /// # Errors
     /// If the request is invalid, or the model does not answer.
     pub async fn probe(request: EndpointRequest) -> Result<Self, EndpointError> {
-        // Many servers know both, but only plain functions as tools: `chat` makes such of all.
+        // Many servers support both APIs, but only function tools. `chat` converts all tools to
+        // functions, so it is tried first.
         let apis = request.api.map_or(vec![Api::Chat, Api::Responses], |api| vec![api]);
         let mut endpoint = Self::checked(request).map_err(EndpointError::Check)?;
         let client =
@@ -103,7 +104,7 @@ impl Endpoint {
         Err(EndpointError::Probe(causes.join("; ")))
     }
 
-    /// Returns how long a whole answer may take.
+    /// Returns the timeout of a whole response.
     pub(crate) fn answer_limit(&self) -> Duration {
         self.idle_timeout() * RESPONSE_TIMEOUT_FACTOR
     }

@@ -26,7 +26,7 @@ pub(crate) use checkout::{Checkout, top_folder};
 use listen::{Said, listen};
 use tempfile::TempDir;
 
-/// How long git may take for one thing: a long history is packed in minutes.
+/// Timeout for one git command. Packing a long history takes minutes.
 const LIMIT: Duration = Duration::from_secs(600);
 /// The oldest supported git. Older ones ignore `GIT_CONFIG_GLOBAL`.
 const VERSION_MIN: (u32, u32) = (2, 32);
@@ -43,7 +43,7 @@ const SETTINGS: [&str; 14] = [
     // Before git 2.36, `false` would be the name of a command.
     "core.fsmonitor=",
     "core.untrackedCache=false",
-    // Else a part of a copied index would be written beside the original.
+    // Otherwise part of a copied index would be written beside the original.
     "core.splitIndex=false",
     "core.askPass=",
     "credential.helper=",
@@ -54,14 +54,14 @@ const SETTINGS: [&str; 14] = [
     "submodule.recurse=false",
     "advice.detachedHead=false",
     "color.ui=false",
-    // Otherwise a changed name would hide a file that another one has to get.
+    // Rename detection would hide the old path of a renamed file.
     "diff.renames=false",
 ];
 
 /// The parent of git's private files, if not the system's temporary folder.
 static SCRATCH_FOLDER: Mutex<Option<PathBuf>> = Mutex::new(None);
 
-/// What would lead git to another repository than the one of its folder, or to other programs.
+/// Variables that would point git to another repository, or make it run other programs.
 const NOT_PASSED_ON: [&str; 19] = [
     "GIT_ALTERNATE_OBJECT_DIRECTORIES",
     "GIT_ASKPASS",
@@ -84,8 +84,8 @@ const NOT_PASSED_ON: [&str; 19] = [
     "SSH_ASKPASS",
 ];
 
-/// The environment that it gets instead. The author is always the same, so that the same files are
-/// always the same commit.
+/// Variables that git always gets. Author and date are fixed, so that the same files always give
+/// the same commit.
 const ENVIRONMENT: [(&str, &str); 15] = [
     ("GIT_TERMINAL_PROMPT", "0"),
     ("GIT_OPTIONAL_LOCKS", "0"),
@@ -106,10 +106,10 @@ const ENVIRONMENT: [(&str, &str); 15] = [
     ("LANGUAGE", "C"),
 ];
 
-/// Why git did not do something.
+/// A failure of a git operation.
 #[derive(Debug, thiserror::Error)]
 pub enum GitError {
-    /// There is none on this machine.
+    /// git is not installed.
     #[error("git is not installed on this machine: install it")]
     Missing,
     /// The installed git is too old.
@@ -138,28 +138,28 @@ pub enum GitError {
         /// The cause.
         source: io::Error,
     },
-    /// It took too long.
+    /// The command timed out.
     #[error("`git {command}` took longer than {} s and was ended", limit.as_secs())]
     Late {
-        /// What it was to do.
+        /// The git subcommand.
         command: String,
-        /// How long it had.
+        /// The timeout.
         limit: Duration,
     },
-    /// It ended with an error.
+    /// The command exited with an error.
     #[error("`git {command}` failed: {said}")]
     Failed {
-        /// What it was to do.
+        /// The git subcommand.
         command: String,
-        /// What it said.
+        /// The command's standard error.
         said: String,
     },
-    /// It could not be started or listened to.
+    /// git could not be started, or its output could not be read.
     #[error("git could not be run")]
     Run(#[source] io::Error),
 }
 
-/// A way to run git in a folder.
+/// Runs git commands in a folder, with fixed settings and environment.
 #[derive(Debug, Clone)]
 pub(crate) struct Git {
     folder: PathBuf,
@@ -318,12 +318,12 @@ impl Git {
         Ok(String::from_utf8_lossy(&self.run(arguments)?).trim_end().to_owned())
     }
 
-    /// Returns what git prints; it has to succeed.
+    /// Returns the output of a command that has to succeed.
     pub(crate) fn run(&self, arguments: &[&str]) -> Result<Vec<u8>, GitError> {
         self.feed(arguments, &[])
     }
 
-    /// Returns what git prints after it has read this; it has to succeed.
+    /// Like [`Self::run`], with this standard input.
     pub(crate) fn feed(&self, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, GitError> {
         let said = self.ask(arguments, input, u64::MAX)?;
         if said.code == Some(0) {
@@ -343,14 +343,15 @@ impl Git {
         }
     }
 
-    /// Returns the one line that git prints; `None` if it fails, which is how it says no.
+    /// Returns the output without its final newline; `None` if git exits with an error, which for a
+    /// query means "no".
     pub(crate) fn line(&self, arguments: &[&str]) -> Result<Option<String>, GitError> {
         let said = self.ask(arguments, &[], u64::MAX)?;
         let line = String::from_utf8(said.output).ok().filter(|_| said.code == Some(0));
         Ok(line.map(|line| line.strip_suffix('\n').unwrap_or(&line).to_owned()))
     }
 
-    /// Returns what git prints, up to so many bytes, and how it ended.
+    /// Returns up to `bytes_max` bytes of output, and the exit code, which may be nonzero.
     pub(crate) fn ask(
         &self,
         arguments: &[&str],
@@ -368,7 +369,7 @@ impl Git {
 
     fn start(&self, arguments: &[&str], input: &[u8], bytes_max: u64) -> Result<Said, GitError> {
         let child = self.command(arguments).spawn().map_err(|error| {
-            // A folder that is gone looks the same.
+            // A missing working directory causes the same error.
             let is_missing = error.kind() == ErrorKind::NotFound && self.folder.is_dir();
             if is_missing { GitError::Missing } else { GitError::Run(error) }
         })?;
@@ -410,9 +411,9 @@ impl Git {
     }
 }
 
-/// Copies one of git's files with the time of its last change; returns whether there is one.
+/// Copies a file together with its modification time; returns false if it does not exist.
 ///
-/// By the time of an index, git knows which files it has to look at again.
+/// git uses the modification time of an index to decide which files to compare again.
 pub(crate) fn copy_with_time(from: &Path, to: &Path) -> io::Result<bool> {
     let modified = match fs::metadata(from) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
@@ -423,13 +424,13 @@ pub(crate) fn copy_with_time(from: &Path, to: &Path) -> io::Result<bool> {
     Ok(true)
 }
 
-/// Writes a path as git reads it in a list of folders with objects.
+/// Quotes a path for a list of alternate object directories.
 pub(crate) fn quoted(path: &Path) -> String {
     let path = path.to_string_lossy().replace('\\', "\\\\").replace('"', "\\\"");
     format!("\"{}\"", path.replace('\n', "\\n"))
 }
 
-/// Returns the path that git has printed.
+/// Parses a path from git's output.
 fn path(mut output: Vec<u8>) -> PathBuf {
     output.pop_if(|last| *last == b'\n');
     OsString::from_vec(output).into()

@@ -49,7 +49,7 @@ const SCRATCH: &str = ".nexus-parcel-";
 /// A description of a folder, for the machine that may receive it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offer {
-    /// The folder whose files go along: the top of the repository, if there is one.
+    /// The folder whose files are transferred: the repository root, if there is one.
     pub root: PathBuf,
     /// The user's home.
     pub home: PathBuf,
@@ -57,9 +57,9 @@ pub struct Offer {
     pub is_repository: bool,
     /// The checked-out branch; `None` for a detached HEAD.
     pub branch: Option<String>,
-    /// The commit that is checked out; none before the first one.
+    /// The checked-out commit; `None` before the first commit.
     pub commit: Option<String>,
-    /// Up to 200 of the newest commits, the present one first.
+    /// Up to 200 of the newest commits, starting with HEAD.
     pub commits: Vec<String>,
 }
 
@@ -75,7 +75,7 @@ pub struct Manifest {
     pub title: String,
     /// The working directory on the source machine.
     pub folder: PathBuf,
-    /// The folder whose files go along: the top of the repository, if there is one.
+    /// The folder whose files are transferred: the repository root, if there is one.
     pub root: PathBuf,
     /// The user's home on the source machine.
     pub home: PathBuf,
@@ -100,7 +100,7 @@ pub struct Placed {
     pub session: String,
     /// The working directory in which to resume.
     pub folder: PathBuf,
-    /// The folder into which the files went: the same, or one above it.
+    /// The folder that received the files: `folder`, or an ancestor of it.
     pub root: PathBuf,
     /// The session's file.
     pub file: PathBuf,
@@ -109,7 +109,7 @@ pub struct Placed {
     /// Changes to the folder that its user should know of, and where replaced content is kept.
     #[serde(default)]
     pub notes: Vec<String>,
-    /// What stayed on the old machine.
+    /// Short notes on the content that stayed on the source machine.
     #[serde(default)]
     pub left_out: Vec<String>,
 }
@@ -181,7 +181,7 @@ pub enum HandoverError {
 pub fn offer(homes: &Homes, folder: &Path) -> Result<Offer, HandoverError> {
     let repository = match Repository::find(folder) {
         Err(GitError::Missing) => None,
-        // Then there is nothing to offer, and the session goes alone.
+        // The folder is missing, so only the session is transferred.
         Err(_) if !folder.is_dir() => None,
         found => found?,
     };
@@ -295,7 +295,7 @@ impl Manifest {
 /// when its prompts are blocked.
 ///
 /// # Errors
-/// If something is in the way, or the archive is damaged.
+/// If local content conflicts with the archive, or the archive is damaged.
 pub fn place(
     parcel: &Path,
     homes: &Homes,

@@ -36,7 +36,7 @@ const VERSION_CHARACTERS_MAX: usize = 60;
 /// Number of output bytes that are searched for the version.
 const VERSION_BYTES_MAX: u64 = 4_096;
 
-/// The programs of the coding agents on this machine.
+/// The binaries of the coding agents on this machine.
 #[derive(Debug)]
 pub struct Programs {
     homes: Homes,
@@ -171,7 +171,7 @@ impl Programs {
     }
 }
 
-/// Returns the first line that a program prints when it is asked for its version.
+/// Returns the first line of a binary's `--version` output.
 async fn version(program: &Path, path: &OsString) -> String {
     let mut command = Command::new(program);
     command.arg("--version").env("PATH", path).process_group(0).kill_on_drop(true);

@@ -124,7 +124,7 @@ impl Runs {
         Self::with_limits(folder, programs, jobs, clock, Limits::default())
     }
 
-    /// Does the same as [`Runs::open`], with other limits.
+    /// Like [`Runs::open`], with other timeouts.
     #[must_use]
     pub fn with_limits(
         folder: PathBuf,
@@ -286,7 +286,7 @@ impl Runs {
         }
     }
 
-    /// Stops a run, or takes it out of the queue; returns whether there was something to stop.
+    /// Stops an active or queued run; returns false if there is no such run.
     ///
     /// The session is free once its processes have ended.
     pub fn stop(&self, run: &str) -> bool {
@@ -336,7 +336,7 @@ impl Runs {
         self.0.changes.subscribe()
     }
 
-    /// Stops all runs, and returns when their processes have ended. No other run begins.
+    /// Stops all runs, refuses new ones, and waits for their processes to exit.
     pub async fn shutdown(&self) {
         let mut changes = self.changes();
         lock(&self.0.table).close(self.0.now());
@@ -348,7 +348,7 @@ impl Runs {
         self.0.save().await;
     }
 
-    /// Takes over a run of an earlier process of the node.
+    /// Recovers a run of an earlier node process.
     fn take_over(&self, mut run: Run) {
         let shared = &self.0;
         // A record with an end time and an active status would otherwise look active forever.

@@ -42,7 +42,7 @@ const PAGE_MESSAGES_MAX: usize = 400;
 /// Batch size for reading sessions when a filter may drop most of them.
 const TOGETHER: usize = 32;
 
-/// The sessions of all programs on this machine.
+/// The sessions of all agents on this machine.
 #[derive(Debug)]
 pub struct Sessions {
     homes: Homes,
@@ -51,7 +51,7 @@ pub struct Sessions {
     folders: Mutex<BTreeMap<String, NewFolder>>,
 }
 
-/// The folder of a session that came from another machine, whose file still names the one there.
+/// The local working directory of a moved session, whose file still records the source machine's.
 #[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]
 pub struct NewFolder {
     /// The folder that the file records. If that changes, the override no longer applies.
@@ -98,14 +98,14 @@ pub struct Origin {
     pub file: PathBuf,
     /// The working directory, from which the agent finds the session.
     pub folder: Option<PathBuf>,
-    /// The session, as it was when something was last written.
+    /// The session's description at the time of the last write.
     pub session: Session,
     /// Its last two messages.
     pub last: Vec<SessionMessage>,
 }
 
 impl Sessions {
-    /// Reads nothing yet.
+    /// Creates an empty cache, without reading any file.
     #[must_use]
     pub fn new(homes: Homes) -> Self {
         Self {
@@ -125,7 +125,7 @@ impl Sessions {
         Some(new)
     }
 
-    /// Takes the folders that were set before, by the ids of their sessions.
+    /// Restores the results of [`Self::set_folder`], by session id.
     pub fn restore_folders(&self, folders: BTreeMap<String, NewFolder>) {
         *nexus_rt::lock(&self.folders) = folders;
     }
@@ -194,8 +194,8 @@ impl Sessions {
         self.list_named("", wanted, None, now).found
     }
 
-    /// Lists the sessions whose ids start with `begin`. Of an invisible session, only the first
-    /// lines are read.
+    /// Lists the sessions whose ids start with `prefix`. Only the first lines of an invisible
+    /// session are read.
     #[must_use]
     pub fn list_named(
         &self,
@@ -266,7 +266,7 @@ impl Sessions {
         Some(Origin { file: file.path.clone(), folder, session, last })
     }
 
-    /// Returns the titles of sessions, in the same order; an empty one for each that is not there.
+    /// Returns the titles of sessions, in the same order. A missing session has an empty title.
     #[must_use]
     pub fn titles(&self, sessions: &[(AgentKind, String)]) -> Vec<String> {
         let (describer, files) = (Describer::new(&self.homes, &self.folders), self.files(None));
@@ -329,7 +329,7 @@ impl Sessions {
         Some(known).filter(|known| !known.scan.metadata.is_hidden)
     }
 
-    /// Returns those of the files whose folder fits, by their first lines.
+    /// Filters files by their working directory, reading only their first lines.
     fn about(
         &self,
         fits: Visible<'_>,
@@ -361,7 +361,7 @@ fn length(message: &SessionMessage) -> usize {
     message.text.len() + message.steps.iter().map(String::len).sum::<usize>()
 }
 
-/// Returns a page of a session's messages, and which one is the first.
+/// Returns the index of a page's first message, and its messages.
 fn messages(known: &Scanned, page: Page) -> Option<(u32, Vec<SessionMessage>)> {
     let all = known.scan.outline.messages();
     let end = page.before.map_or(all, |before| before.min(all));

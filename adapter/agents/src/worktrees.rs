@@ -1,7 +1,7 @@
-//! A git worktree and a branch for each task, so that agents are in nobody's way.
+//! A git worktree and a branch for each task, so that agents do not interfere with other work.
 //!
 //! The repository's own files and branches stay as they are: nothing is merged into them, and
-//! nothing is pushed. Every step can be taken again after a crash.
+//! nothing is pushed. Every step can be repeated after a crash.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,34 +9,34 @@ use std::path::{Path, PathBuf};
 use crate::git::{Checkout, Entry, Git, GitError, IGNORED, at, listed};
 use crate::preserve::{self, SetAside};
 
-/// What stands for bytes that are no UTF-8.
+/// The replacement for invalid UTF-8.
 const UNREADABLE: char = char::REPLACEMENT_CHARACTER;
 
 /// The worktree of a task.
 #[derive(Debug, Clone)]
 pub struct Worktree {
-    /// Where it is.
+    /// The worktree's path.
     pub folder: PathBuf,
-    /// Its branch.
+    /// The task's branch.
     pub branch: String,
-    /// The date of its commits, seconds since 1970.
+    /// The date of new commits, in seconds since 1970.
     pub now: u64,
     /// The folder that receives files which are in no commit when the worktree is removed.
     pub aside: PathBuf,
 }
 
-/// The result of a task on which another one builds.
+/// The result of a task that another task depends on.
 #[derive(Debug, Clone)]
 pub struct Groundwork {
-    /// What it is called.
+    /// The task's name.
     pub name: String,
-    /// Its branch, if it was done on this machine.
+    /// The task's branch, if it ran on this machine.
     pub branch: Option<String>,
-    /// Its changes.
+    /// The task's changes.
     pub diff: String,
 }
 
-/// What an agent has left in its worktree.
+/// The changes that an agent made in its worktree.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Left {
     /// The files that were changed.
@@ -49,7 +49,8 @@ pub struct Left {
     pub notes: Vec<String>,
 }
 
-/// Returns the repository in which a folder is; `None` if it is in none that has a commit.
+/// Returns the root of the repository that contains a folder; `None` if there is none, or it has no
+/// commit.
 ///
 /// # Errors
 /// If git cannot be run, or refuses the repository.
@@ -60,8 +61,9 @@ pub fn repository(folder: &Path) -> Result<Option<PathBuf>, GitError> {
 }
 
 impl Worktree {
-    /// Makes it from what a repository has checked out, with earlier results on top; one that was
-    /// made before goes on as it was left. Returns the names of the results that are missing.
+    /// Creates the worktree from the repository's HEAD, and applies the results of earlier tasks.
+    /// An existing worktree is reused as it is. Returns the names of the results that could not be
+    /// applied.
     ///
     /// # Errors
     /// If git fails.
@@ -124,7 +126,7 @@ impl Worktree {
         Ok(pointers.into_iter().chain(empty).collect())
     }
 
-    /// Commits what was changed, and returns all that differs from how it was prepared.
+    /// Commits pending changes, and returns the difference from the base commit.
     ///
     /// # Errors
     /// If git fails.
@@ -150,7 +152,7 @@ impl Worktree {
             Ok::<_, GitError>(is_whole.then(|| String::from_utf8_lossy(&diff).into_owned()))
         };
         let diff = match diff_of(git.clone())? {
-            // With this setting, git takes files for binary.
+            // With this setting, git treats files as binary.
             Some(text) if text.contains(UNREADABLE) => {
                 diff_of(git.clone().set("diff.default.binary", "true"))?
                     .map(|binary| readable(&text, &binary))
@@ -161,9 +163,9 @@ impl Worktree {
         Ok(Left { files, diff: diff.filter(is_good), nested: self.nested(git)?, notes })
     }
 
-    /// Commits what is left, sets aside all files that the branch lacks, and removes the folder.
-    /// Returns sentences on what is kept where. A folder that is a repository of its own, as a
-    /// moved agent brings it along, is left as it is.
+    /// Commits pending changes, sets aside all files that the branch lacks, and removes the folder.
+    /// Returns notes on where content is kept. A folder that is a repository of its own, as after a
+    /// session move, is left as it is.
     ///
     /// # Errors
     /// If git fails, or the folder is locked or holds another repository. Then it stays.
@@ -191,7 +193,7 @@ impl Worktree {
         Ok(notes)
     }
 
-    /// Returns the commit from which the agent began.
+    /// Returns the commit from which the agent started.
     ///
     /// # Errors
     /// If git cannot be run.
@@ -199,10 +201,10 @@ impl Worktree {
         self.open()?.git.line(&["rev-parse", "--verify", &self.base()])
     }
 
-    /// Takes the folder as it has come from another machine, where it began at this commit.
+    /// Adopts a folder that was moved from another machine, where the task started at this commit.
     ///
     /// # Errors
-    /// If it lacks that commit.
+    /// If the repository lacks that commit.
     pub fn adopt(&self, beginning: &str) -> Result<(), GitError> {
         self.open()?.git.run(&["update-ref", &self.base(), beginning]).map(drop)
     }
@@ -251,7 +253,7 @@ impl Worktree {
         Ok(checkout)
     }
 
-    /// Adds an earlier result, and returns whether it is there now.
+    /// Applies the result of an earlier task; returns false if that fails.
     fn build_on(&self, checkout: &Checkout, result: &Groundwork) -> Result<bool, GitError> {
         let git = &checkout.git;
         if let Some(branch) = &result.branch
@@ -261,7 +263,7 @@ impl Worktree {
         }
         let end = if result.diff.ends_with('\n') { "" } else { "\n" };
         let diff = format!("{}{end}", result.diff);
-        // Somebody may have merged it already.
+        // The changes may have been merged already.
         if git.feed(&["apply", "--reverse", "--check"], diff.as_bytes()).is_ok() {
             return Ok(true);
         }
@@ -301,7 +303,7 @@ impl Worktree {
         }
         if has_strayed {
             if has(git, &own)? {
-                // What only the branch has stays in its history.
+                // Keeps the commits that only the task's branch has in its history.
                 git.run(&["merge", "--strategy=ours", "--no-ff", "--no-edit", &own])?;
             }
             git.run(&["checkout", "-q", "-B", &self.branch])?;
@@ -310,7 +312,8 @@ impl Worktree {
     }
 }
 
-/// Returns a diff in which the files of other encodings are binary, and the rest is text.
+/// Combines two diffs: the binary form for files that are not UTF-8, and the text form for the
+/// rest.
 fn readable(text: &str, binary: &str) -> String {
     const NEXT: &str = "\ndiff --git ";
     let files = text.split(NEXT).zip(binary.split(NEXT));

@@ -1,4 +1,4 @@
-//! Moving a session to another machine: which files travel, and where they belong there.
+//! Moving a session to another machine: the files to transfer, and their destinations.
 //!
 //! A vendor only decides. `nexus_agents::handover` packs the archive, sets replaced files aside and
 //! renames the new ones into place.
@@ -62,7 +62,7 @@ pub trait Transfer: Sync {
     ) -> Result<Merge, TransferError>;
 }
 
-/// The place of an arriving file.
+/// The destination of an arriving file.
 #[derive(Debug)]
 pub struct Destination {
     /// The final path.

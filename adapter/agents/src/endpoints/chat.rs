@@ -1,6 +1,6 @@
-//! A request of the Responses API as one for chat completions, and their chunks as its events.
+//! Translates Responses API requests to chat completions, and the response chunks back to events.
 //!
-//! All tools become plain functions; those that the endpoint would have to run itself are left out.
+//! All tools become plain functions. Tools that the endpoint would have to run itself are dropped.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 use super::call::CallError;
 use super::thinking::Splitter;
 
-/// How many tools a model may call at once: more is nonsense.
+/// Maximum number of tool calls in one response. A response with more is invalid.
 const CALLS_MAX: usize = 128;
 
-/// An answer, as far as it has come.
+/// A response that is being assembled from chunks.
 pub(super) struct Reply<'a> {
     tools: BTreeMap<String, Tool<'a>>,
     id: String,
@@ -22,7 +22,7 @@ pub(super) struct Reply<'a> {
     text: String,
     calls: Vec<Called>,
     usage: Option<Value>,
-    /// Why it has ended.
+    /// The finish reason; empty until the response ends.
     finish: String,
 }
 
@@ -33,7 +33,7 @@ struct Tool<'a> {
 }
 
 impl Tool<'_> {
-    /// Returns whether it takes a text instead of arguments.
+    /// Returns whether the tool takes free-form text instead of JSON arguments.
     fn takes_text(&self) -> bool {
         text(self.about, "/type") == "custom"
     }
@@ -51,7 +51,7 @@ struct Called {
 struct Message<'a> {
     role: &'a str,
     content: Value,
-    /// Models that think want it back while they use tools.
+    /// Reasoning models need their earlier reasoning while they use tools.
     #[serde(skip_serializing_if = "String::is_empty")]
     reasoning_content: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -93,7 +93,7 @@ impl<'a> Reply<'a> {
         Self { tools: tools(asked), id, splitter, thought, text, calls, usage, finish }
     }
 
-    /// Takes in a chunk, and returns the events that it stands for.
+    /// Adds a chunk, and returns the corresponding events.
     pub(super) fn push_chunk(&mut self, chunk: &Value) -> Result<Vec<Value>, CallError> {
         self.usage = usage(chunk).or(self.usage.take());
         if self.finish.is_empty() {
@@ -130,7 +130,7 @@ impl<'a> Reply<'a> {
         (is_cut && !self.text.is_empty()).then(|| done(self.message()))
     }
 
-    /// Returns the last events. No tool is called by an answer that is not whole.
+    /// Returns the final events. An incomplete response is an error, and calls no tool.
     pub(super) fn end(mut self) -> Result<Vec<Value>, CallError> {
         if self.finish.is_empty() {
             return Err(CallError::Truncated);
@@ -149,7 +149,7 @@ impl<'a> Reply<'a> {
     }
 
     fn push_tool_call(&mut self, part: &Value) -> Result<(), CallError> {
-        // Some number their calls, and others only name them.
+        // Some servers identify a call by its index, others only by its id.
         let (index, id) = (part.get("index").and_then(Value::as_u64), text(part, "/id"));
         let is_it = |call: &Called| call.index == index && (id.is_empty() || call.id == id);
         if !self.calls.iter().any(is_it) && self.calls.len() < CALLS_MAX {
@@ -176,7 +176,7 @@ impl<'a> Reply<'a> {
         let read: Value = serde_json::from_str(arguments).map_err(|_where| {
             CallError::InvalidResponse(format!("the arguments for {} are no JSON", call.name))
         })?;
-        // Of one that it does not know, Codex tells the model.
+        // An unknown tool is passed on, and Codex reports the error to the model.
         let tool = self.tools.get(&call.name);
         let name = tool.map_or(call.name.as_str(), |tool| text(tool.about, "/name"));
         let namespace = tool.map(|tool| tool.namespace).filter(|name| !name.is_empty());
@@ -201,7 +201,7 @@ impl<'a> Reply<'a> {
     }
 }
 
-/// Returns a text at a place in a value; an empty one if there is none.
+/// Returns the string at a JSON pointer; empty if there is none.
 pub(super) fn text<'a>(value: &'a Value, pointer: &str) -> &'a str {
     value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
@@ -239,7 +239,8 @@ fn flat(namespace: &str, name: &str) -> String {
     if namespace.is_empty() { name.to_owned() } else { format!("{namespace}__{name}") }
 }
 
-/// Many models take one system message only, at the beginning, and results only next to their call.
+/// Converts the input items to chat messages. Many models accept only one system message, at the
+/// start, and a tool result only directly after its call.
 fn messages(asked: &Value) -> Vec<Message<'_>> {
     let mut system = text(asked, "/instructions").to_owned();
     let mut all: Vec<Message<'_>> = Vec::new();
@@ -280,7 +281,7 @@ fn messages(asked: &Value) -> Vec<Message<'_>> {
     all
 }
 
-/// Adds what the model has thought, said or called to its message.
+/// Adds an item with reasoning, text or a tool call to an assistant message.
 fn with_own<'a>(mut message: Message<'a>, item: &Value) -> Message<'a> {
     let call = |arguments: &str| {
         let name = flat(text(item, "/namespace"), text(item, "/name"));
@@ -311,7 +312,7 @@ fn user(words: String, mut pictures: Vec<Value>) -> Message<'static> {
     Message { role: "user", content, ..Message::default() }
 }
 
-/// Returns what is a text, or the texts of a list of parts.
+/// Returns the string at a JSON pointer, or the joined texts of a list of parts.
 fn words(item: &Value, pointer: &str) -> String {
     let parts = list(item, pointer).iter().map(|part| text(part, "/text"));
     let texts = parts.chain([text(item, pointer)]).filter(|text| !text.is_empty());

@@ -1,4 +1,4 @@
-//! Endpoints that behave and misbehave, played by a socket of the test.
+//! Tests of the relay and the API translation, against a mock endpoint.
 
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -13,7 +13,8 @@ fn given(url: &str) -> EndpointRequest {
     EndpointRequest { name, url, model, key, patience_seconds: Some(2), ..Default::default() }
 }
 
-/// Returns what Codex gets from an endpoint that says `first`, and then `again` without an end.
+/// Returns the response that Codex gets from an endpoint that sends `first`, and then repeats
+/// `again` forever.
 async fn relayed(first: &str, again: Option<&str>, token: Option<&str>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/v1", listener.local_addr().unwrap());

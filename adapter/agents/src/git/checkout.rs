@@ -21,7 +21,7 @@ const SHARED: [&str; 8] =
 pub(crate) struct Checkout {
     /// The top of the work tree.
     pub(crate) root: PathBuf,
-    /// Its git directory; that of a linked worktree has little more than an index.
+    /// The worktree's git directory. That of a linked worktree has little more than an index.
     pub(crate) own: PathBuf,
     /// The git directory with the objects.
     pub(crate) common: PathBuf,

@@ -112,7 +112,7 @@ impl Config {
             let is_allowed = match split(name) {
                 Some(("filter", filter, _)) => !blocked.contains(filter),
                 Some(("merge", _, _)) => setting.is_trusted,
-                // Without an address, this only tells git that objects may be missing.
+                // Without a URL, this only tells git that objects may be missing.
                 Some(("remote", _, "promisor")) => true,
                 _ => HARMLESS.contains(&name.as_str()),
             };

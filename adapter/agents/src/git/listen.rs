@@ -1,4 +1,4 @@
-//! Listening to a program until it ends or is ended.
+//! Captures the output of a child process, with a timeout and a size limit.
 
 use std::io::{self, Read, Write as _};
 use std::process::Child;
@@ -8,21 +8,21 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 
-/// How much of what a program complains about is kept.
+/// Number of bytes of standard error that are kept.
 const ERRORS_BYTES_MAX: u64 = 4_000;
 
-/// What came of a call.
+/// The output and the exit code of a command.
 #[derive(Debug)]
 pub(crate) struct Said {
     pub(crate) output: Vec<u8>,
-    /// Whether there was more of it than was wanted.
+    /// True if the output exceeded the size limit.
     pub(crate) is_cut: bool,
     pub(crate) errors: String,
-    /// The exit code; none if git was ended because there was enough output.
+    /// The exit code; `None` if git was killed, for example because of the size limit.
     pub(crate) code: Option<i32>,
 }
 
-/// Returns what a program said; `None` if it was ended because it took too long.
+/// Waits for a child process and returns its output; `None` if it timed out and was killed.
 pub(super) fn listen(
     mut child: Child,
     input: &[u8],
@@ -31,7 +31,7 @@ pub(super) fn listen(
 ) -> io::Result<Option<Said>> {
     let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
     let id = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
-    // It has a group of its own, so nothing that it started stays behind either.
+    // The child has its own process group, so this kills its descendants too.
     let end = || id.map(|id| kill_process_group(id, Signal::KILL));
     let (over, is_over) = mpsc::channel::<()>();
     let said = thread::scope(|scope| {
@@ -42,20 +42,21 @@ pub(super) fn listen(
             }
             is_late
         });
-        // git may have enough before it has read all: then writing fails, and its code counts.
+        // git may exit before it has read all input. The write then fails, and the exit code
+        // decides.
         scope.spawn(move || stdin.map(|mut stdin| stdin.write_all(input)));
         let errors = scope.spawn(move || stderr.map(read_errors).unwrap_or_default());
         let mut output = Vec::new();
         let read = stdout.map(|stdout| {
             let read = stdout.take(bytes_max.saturating_add(1)).read_to_end(&mut output);
-            // More than that is not waited for.
+            // Stops the child instead of waiting for output beyond the limit.
             if read.is_err() || output.len() as u64 > bytes_max {
                 end();
             }
             read
         });
         let errors = errors.join().unwrap_or_default();
-        // It is still there as long as nobody has asked how it ended, so `end` hits nobody else.
+        // The child is not reaped yet, so its PID cannot be reused while the watchdog may kill it.
         if let Some(id) = id {
             waitid(WaitId::Pid(id), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).ok();
         }
@@ -73,7 +74,7 @@ pub(super) fn listen(
 
 fn read_errors(mut stderr: impl Read) -> String {
     let mut errors = Vec::new();
-    // The rest is read as well, or git would wait for it.
+    // Drains the rest, or git would block on the pipe.
     let read = stderr.by_ref().take(ERRORS_BYTES_MAX).read_to_end(&mut errors);
     let read = read.and_then(|_| io::copy(&mut stderr, &mut io::sink()));
     let text = String::from_utf8_lossy(&errors).trim().to_owned();

@@ -1,4 +1,4 @@
-//! Brings an existing repository to the state of an archive without losing any of its content.
+//! Updates an existing repository to the state in an archive, without losing any of its content.
 //!
 //! Only paths that differ are touched. A failure restores the files, the index and the branch.
 
@@ -20,7 +20,7 @@ use crate::preserve::{SetAside, keep_commit};
 /// The message of entries in the reflog.
 const REASON: &str = "nexus move";
 
-/// A checked plan for a repository.
+/// A validated plan for updating a repository.
 #[derive(Debug)]
 pub(super) struct Advance {
     repository: Repository,
@@ -30,7 +30,7 @@ pub(super) struct Advance {
     /// A commit with the uncommitted changes, if they are an earlier state of the incoming ones.
     older: Option<String>,
     branch: Option<String>,
-    /// Where that branch was; none if it is new.
+    /// The local commit of that branch; `None` if the branch is new.
     was: Option<String>,
     commit: Option<String>,
     files: Snapshot,
@@ -46,7 +46,7 @@ pub(super) struct Advance {
 }
 
 impl Advance {
-    /// Checks that it can be done; `None` if the repository is in that state already.
+    /// Plans and validates the update; `None` if the repository is up to date.
     pub(super) fn new(
         repository: Repository,
         manifest: &Manifest,
@@ -142,7 +142,7 @@ impl Advance {
         Ok(())
     }
 
-    /// Carries the plan out, and returns what the folder's user should know.
+    /// Applies the plan, and returns notes for the user.
     pub(super) fn finish(&self, aside: &mut SetAside) -> Result<Vec<String>, HandoverError> {
         let checkout = &self.repository.checkout;
         let mut swap = Swap::new(&checkout.root)?;
@@ -220,7 +220,8 @@ impl Advance {
         copy_with_time(&file, to).map(drop).map_err(at(to))
     }
 
-    /// Gives a reference to commits and changes that would have none, and says what changes.
+    /// Creates references for commits and changes that would become unreachable. Returns notes for
+    /// the user.
     fn keep_history(&self) -> Result<Vec<String>, GitError> {
         let Repository { checkout, commit, branch } = &self.repository;
         let mut notes = Vec::new();
@@ -310,7 +311,7 @@ fn check_branch(
     Ok(Some(was))
 }
 
-/// Reads the objects of the parcel, and returns why they do not fit to the repository.
+/// Imports the bundle, and returns the reason if its history does not match the repository's.
 fn stranger(
     repository: &Repository,
     manifest: &Manifest,
@@ -329,7 +330,7 @@ fn stranger(
         (Some(here), Some(commit)) => {
             repository.checkout.git.line(&["merge-base", here, commit])?.is_some()
         }
-        // Without commits, it has no other history.
+        // A repository without commits has no history that could conflict.
         (here, _) => here.is_none(),
     };
     Ok((!is_related).then_some("is a repository with another history: move it away"))

@@ -1,4 +1,4 @@
-//! A folder that is made from a parcel: beside its place, to which it is moved at the end.
+//! Creates a new folder from an archive. It is staged near its destination, and renamed at the end.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,15 +13,15 @@ use super::state::State;
 use super::{HandoverError, Manifest, at, scratch};
 use crate::git::{Git, GitError};
 
-/// A folder that is ready.
+/// A complete folder at a temporary path.
 #[derive(Debug)]
 pub(super) struct Fresh {
-    /// It is gone if the folder never comes to its place.
+    /// Deleted on drop, with the folder unless that was moved.
     scratch: TempDir,
 }
 
 impl Fresh {
-    /// Makes one for this place.
+    /// Stages the folder for the destination `root`.
     pub(super) fn new(
         manifest: &Manifest,
         state: &State,
@@ -37,7 +37,7 @@ impl Fresh {
                         .to_owned(),
             });
         }
-        // On the same disk, or it could not be moved; folders on the way are made at the end.
+        // A rename needs the same file system. Missing parent folders are created at the end.
         let parent = root.ancestors().skip(1).find(|folder| folder.is_dir()).unwrap_or(root);
         let scratch = scratch(parent).map_err(|error| HandoverError::Folder {
             folder: root.to_owned(),
@@ -60,7 +60,7 @@ impl Fresh {
         self.scratch.path().join("folder")
     }
 
-    /// Moves it to its place, which has to be free.
+    /// Moves the folder to its destination, which must be missing or empty.
     pub(super) fn finish(&self, root: &Path) -> Result<(), HandoverError> {
         if let Some(parent) = root.parent() {
             fs::create_dir_all(parent).map_err(at(parent))?;
@@ -69,7 +69,7 @@ impl Fresh {
     }
 }
 
-/// Reads the objects of a bundle.
+/// Imports the objects of a bundle.
 pub(super) fn unbundle(git: &Git, bundle: &Path) -> Result<(), GitError> {
     git.run(&["bundle", "unbundle", &bundle.to_string_lossy()]).map(|_| ())
 }
@@ -118,13 +118,13 @@ fn head(git: &Git, manifest: &Manifest) -> Result<(), GitError> {
     Ok(())
 }
 
-/// Brings the uncommitted changes into a repository whose files are as in its last commit.
+/// Applies the uncommitted changes to a clean checkout.
 fn changes(repository: &Repository, files: &Snapshot) -> Result<(), HandoverError> {
     let shadow = Shadow::new(&repository.checkout.root, Some(repository))?;
     let before = shadow.base(repository)?;
     shadow.git.run(&["read-tree", "-m", "-u", &before, &files.work])?;
     repository.checkout.git.run(&["read-tree", "--reset", &files.index])?;
-    // It says no if there are changes.
+    // The exit code is nonzero if there are changes.
     repository.checkout.git.ask(&["update-index", "-q", "--refresh"], &[], u64::MAX)?;
     Ok(())
 }

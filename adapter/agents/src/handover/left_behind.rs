@@ -1,4 +1,4 @@
-//! Names the parts of a repository that a move does not take along. They stay on the old machine.
+//! Lists the parts of a repository that a move leaves on the source machine.
 
 use std::fs;
 
@@ -6,7 +6,7 @@ use super::flags::Flags;
 use super::repository::Repository;
 use crate::git::{Checkout, GitError, listed};
 
-/// Returns one line for each kind of thing that stays.
+/// Returns one line for each kind of content that stays behind.
 pub(super) fn of(repository: &Repository) -> Result<Vec<String>, GitError> {
     let (checkout, git) = (&repository.checkout, &repository.checkout.git);
     let mut left = Vec::new();
@@ -19,7 +19,7 @@ pub(super) fn of(repository: &Repository) -> Result<Vec<String>, GitError> {
     );
     let (mut clean, mut changed) = (Vec::new(), Vec::new());
     for (path, entry) in git.index()?.into_iter().filter(|(_, entry)| entry.is_gitlink()) {
-        // One that git cannot read may have changes.
+        // A submodule that git cannot read may have changes.
         let has_changes = has_changes(&checkout.root.join(&path), &entry.id).unwrap_or(true);
         if has_changes { &mut changed } else { &mut clean }.push(path);
     }

@@ -60,7 +60,7 @@ pub(super) fn place(
         Some(state) => step(&manifest, state, &root, scratch.path())?,
         None => Step::Done,
     };
-    // Until here, nothing has changed. What can still fail comes first.
+    // No existing file has changed so far. The steps that can still fail come first.
     files.make_folders()?;
     let mut kept = SetAside::new(aside);
     // Files beside the session, such as those of its subagents, are replaced too.
@@ -81,7 +81,7 @@ pub(super) fn place(
     if let (Some(state), Some(repository)) = (&manifest.state, repository_at(&root)?) {
         state.remember(&repository, &manifest)?;
     }
-    // A folder that is ignored or empty does not travel, but a program has to start there.
+    // An ignored or empty folder is not transferred, but the agent has to start there.
     fs::create_dir_all(&folder).map_err(at(&folder))?;
     for (name, place) in files.places.iter().filter(|(_, place)| !unchanged.contains(place)) {
         fs::rename(ready(name), place).map_err(at(place))?;
@@ -113,7 +113,7 @@ fn would_lose(old: &Path, new: &Path) -> bool {
     old.is_file() && is_prefix() != Some(true)
 }
 
-/// Returns where a folder of another machine belongs on this one.
+/// Maps a folder of another machine to a local path, relative to the home if it is inside it.
 pub(super) fn destination(root: &Path, home: &Path, here: &Path) -> PathBuf {
     match root.strip_prefix(home) {
         Ok(below) if below.as_os_str().is_empty() => here.to_owned(),
@@ -122,9 +122,9 @@ pub(super) fn destination(root: &Path, home: &Path, here: &Path) -> PathBuf {
     }
 }
 
-/// Returns the repository whose top is this folder.
+/// Returns the repository whose root is this folder.
 pub(super) fn repository_at(folder: &Path) -> Result<Option<Repository>, GitError> {
-    // Without a folder to run in, git could not even say that there is no repository.
+    // git cannot start in a missing folder.
     let Ok(folder) = folder.canonicalize() else { return Ok(None) };
     Ok(Repository::find(&folder)?.filter(|found| found.checkout.root == folder))
 }
@@ -168,12 +168,13 @@ fn is_plain(path: &Path) -> bool {
     path.components().all(|part| matches!(part, Component::Normal(_)))
 }
 
-/// Resolves the links in as much of a path as is there: programs name a folder by its real path.
+/// Resolves symbolic links in the existing part of a path. Agents identify a folder by its
+/// canonical path.
 pub(super) fn real(path: &Path) -> PathBuf {
     path.ancestors()
         .find_map(|there| {
             let (real, below) = (there.canonicalize().ok()?, path.strip_prefix(there).ok()?);
-            // Joined with nothing, it would end with a separator.
+            // Joining an empty path would add a trailing separator.
             Some(if below.as_os_str().is_empty() { real } else { real.join(below) })
         })
         .unwrap_or_else(|| path.to_owned())

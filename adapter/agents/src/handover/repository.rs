@@ -1,4 +1,4 @@
-//! Which repository a folder belongs to, and where it stands.
+//! The repository of a folder: its HEAD, history, remotes and settings.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -6,9 +6,9 @@ use std::path::Path;
 
 use crate::git::{Checkout, GitError};
 
-/// How many commits are offered: two machines that work on the same rarely differ by more.
+/// Limits the offered commits. Two clones of one project rarely differ by more.
 const OFFERED_MAX: &str = "--max-count=200";
-/// What git leaves while something goes on, and what that is.
+/// The marker files of operations in progress, each with the operation's name.
 const GOING_ON: [(&str, &str); 6] = [
     ("MERGE_HEAD", "merge"),
     ("rebase-merge", "rebase"),
@@ -17,7 +17,7 @@ const GOING_ON: [(&str, &str); 6] = [
     ("REVERT_HEAD", "revert"),
     ("BISECT_LOG", "bisection"),
 ];
-/// Settings that decide how files look on the disk.
+/// Settings that affect how files are checked out.
 const OF_FILES: [&str; 7] = [
     "core.filemode",
     "core.ignorecase",
@@ -27,20 +27,20 @@ const OF_FILES: [&str; 7] = [
     "core.autocrlf",
     "core.eol",
 ];
-/// Those of them that decide about the ends of lines.
+/// The settings for line endings.
 pub(super) const LINE_ENDS: [&str; 2] = ["core.autocrlf", "core.eol"];
 
-/// A repository with its files.
+/// A repository with a work tree.
 #[derive(Debug)]
 pub(super) struct Repository {
     pub(super) checkout: Checkout,
     pub(super) commit: Option<String>,
-    /// None if the commit was checked out by itself.
+    /// `None` for a detached HEAD.
     pub(super) branch: Option<String>,
 }
 
 impl Repository {
-    /// Returns the one to which a folder belongs; `None` if there is none.
+    /// Returns the repository that contains a folder; `None` if there is none.
     pub(super) fn find(folder: &Path) -> Result<Option<Self>, GitError> {
         let Some(checkout) = Checkout::find(folder)? else { return Ok(None) };
         let git = &checkout.git;
@@ -52,7 +52,7 @@ impl Repository {
         }))
     }
 
-    /// Returns the newest commits, the present one first.
+    /// Returns the newest commits, starting with HEAD.
     pub(super) fn commits(&self) -> Result<Vec<String>, GitError> {
         if self.commit.is_none() {
             return Ok(Vec::new());
@@ -60,7 +60,7 @@ impl Repository {
         Ok(lines(&self.checkout.git.run(&["rev-list", OFFERED_MAX, "HEAD"])?))
     }
 
-    /// Returns those of the commits that it has with all that came before them.
+    /// Returns those of the commits that the repository has with their complete history.
     pub(super) fn known(&self, commits: &[String]) -> Result<Vec<String>, GitError> {
         let ask: String =
             commits.iter().filter(|id| is_id(id)).map(|id| format!("{id}\n")).collect();
@@ -74,14 +74,14 @@ impl Repository {
         if there.is_empty() {
             return Ok(Vec::new());
         }
-        // Some may be left from what was deleted since, and lack what was before them.
+        // An unreachable commit may be left from a deleted branch, and lack its ancestors.
         let wanted = there.join("\n") + "\n--not\n--all\n";
         let lost = lines(&self.checkout.git.feed(&["rev-list", "--stdin"], wanted.as_bytes())?);
         there.retain(|id| !lost.iter().any(|lost| lost == id));
         Ok(there.into_iter().map(str::to_owned).collect())
     }
 
-    /// Returns what goes on in it, such as a merge.
+    /// Returns the name of the operation in progress, such as a merge.
     pub(super) fn going_on(&self) -> Option<&'static str> {
         GOING_ON
             .into_iter()
@@ -89,37 +89,37 @@ impl Repository {
             .map(|(_, what)| what)
     }
 
-    /// Returns whether its commits are made with SHA-256.
+    /// Returns whether the object format is SHA-256.
     pub(super) fn is_sha256(&self) -> bool {
         self.checkout.config.get("extensions.objectformat") == Some("sha256")
     }
 
-    /// Returns the settings that decide how files look on the disk.
+    /// Returns the settings that affect how files are checked out.
     pub(super) fn settings(&self) -> BTreeMap<String, String> {
         let value = |name: &str| Some((name.to_owned(), self.checkout.config.get(name)?.into()));
         OF_FILES.into_iter().filter_map(value).collect()
     }
 
-    /// Returns the addresses of other copies, without what only their user should know.
+    /// Returns the URLs of the remotes, without credentials.
     pub(super) fn remotes(&self) -> BTreeMap<String, String> {
         let urls = self.checkout.config.each("remote", "url");
         urls.map(|(name, url)| (name.to_owned(), without_secrets(url))).collect()
     }
 
-    /// Returns how the ends of lines are written, where that is set.
+    /// Returns the line-ending settings that are set.
     pub(super) fn line_ends(&self) -> BTreeMap<String, String> {
         let mut settings = self.settings();
         settings.retain(|name, _| LINE_ENDS.contains(&name.as_str()));
         settings
     }
 
-    /// Returns the commits before which its history was cut off.
+    /// Returns the boundary commits of a shallow clone.
     pub(super) fn shallow(&self) -> Vec<String> {
         lines(&fs::read(self.checkout.common.join("shallow")).unwrap_or_default())
     }
 }
 
-/// Returns whether this can be the id of an object: nothing else may come to git's arguments.
+/// Returns whether a text is an object id. Other text must not reach git's arguments.
 pub(super) fn is_id(text: &str) -> bool {
     matches!(text.len(), 40 | 64) && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
@@ -130,7 +130,7 @@ fn without_secrets(url: &str) -> String {
     let (host, path) = rest.split_at(end);
     let Some((user, host)) = host.rsplit_once('@') else { return url.to_owned() };
     match user.split(':').next() {
-        // Who logs in is no secret there, and without it nothing works.
+        // An SSH user name is no secret, and the URL does not work without it.
         Some(user) if scheme.ends_with("ssh") => format!("{scheme}://{user}@{host}{path}"),
         _ => format!("{scheme}://{host}{path}"),
     }

@@ -1,8 +1,8 @@
-//! A git directory of its own for files that belong to another one, or to none.
+//! A temporary git directory for the files of another repository, or of a plain folder.
 //!
-//! It reads the objects of the other one and writes its own, so nothing there is touched: no index,
-//! no reference, no setting. It knows no filters and no ends of lines, so it stores files byte for
-//! byte, and writes them so.
+//! It reads the repository's objects and writes its own, so the repository's index, references and
+//! settings stay untouched. Filters and line-ending conversion are disabled, so files are stored
+//! and written byte for byte.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -13,22 +13,22 @@ use super::snapshot::text;
 use super::{HandoverError, SCRATCH, at};
 use crate::git::{Git, GitError, copy_with_time, quoted, scratch_folder};
 
-/// Wins over every `.gitattributes`.
+/// Attributes that disable all conversions. They override every `.gitattributes`.
 const AS_THEY_ARE: &str = "* -text !eol !crlf !filter !ident !working-tree-encoding\n";
-/// How much newer than its files an index is made, so that git believes what it says of them.
+/// Added to the modification time of a copied index, so that git trusts its cached file metadata.
 const NEWER: Duration = Duration::from_secs(3600);
 
-/// The git directory with an index.
+/// A temporary git directory with its own index.
 #[derive(Debug)]
 pub(super) struct Shadow {
-    /// Runs at the top of the files.
+    /// Runs in `root`.
     pub(super) git: Git,
     pub(super) root: PathBuf,
     _folder: tempfile::TempDir,
 }
 
 impl Shadow {
-    /// Makes one for the files in `root`, with a copy of the repository's index.
+    /// Creates the directory for the files in `root`, with a copy of the repository's index.
     pub(super) fn new(root: &Path, repository: Option<&Repository>) -> Result<Self, HandoverError> {
         let scratch = scratch_folder()?;
         let folder = scratch.path();
@@ -60,7 +60,7 @@ impl Shadow {
         Ok(Self { git, root: root.to_owned(), _folder: scratch })
     }
 
-    /// Returns the files of the last commit; before the first one, there are none.
+    /// Returns the tree of HEAD, or the empty tree before the first commit.
     pub(super) fn base(&self, repository: &Repository) -> Result<String, GitError> {
         let Some(commit) = &repository.commit else {
             return self.git.run(&["hash-object", "-w", "-t", "tree", "/dev/null"]).map(text);
@@ -69,7 +69,7 @@ impl Shadow {
     }
 }
 
-/// Makes an empty repository without anything of the user's templates.
+/// Creates an empty repository, without the user's templates.
 pub(super) fn init(folder: &Path, is_sha256: bool) -> Result<(), HandoverError> {
     let format = is_sha256.then_some("--object-format=sha256");
     let arguments: Vec<_> = ["init", "-q", "--template="].into_iter().chain(format).collect();
@@ -77,17 +77,17 @@ pub(super) fn init(folder: &Path, is_sha256: bool) -> Result<(), HandoverError> 
     Ok(())
 }
 
-/// Copies the index, and brings it up to date with the repository's own rules for files.
+/// Copies the index, and refreshes it with the repository's own conversion rules.
 ///
-/// git compares a file that was written in the same second as the index with what it should be.
-/// Here it would do so byte for byte, and take files for changed that are not.
+/// git compares the content of a file that was written in the same second as the index. The shadow
+/// directory would do that byte for byte, and report converted files as changed.
 fn copy_index(repository: &Repository, index: &Path) -> Result<(), HandoverError> {
     if !copy(&repository.checkout.own.join("index"), index)? {
         return Ok(());
     }
     let git = repository.checkout.git.clone().skipping_blocked_filters();
     let git = git.env("GIT_INDEX_FILE", index);
-    // It says no if files were changed; what else may be wrong comes up at the next step.
+    // The exit code is nonzero if files have changed. Other errors show in the next step.
     git.ask(
         &["update-index", "-q", "--unmerged", "--refresh", "--force-write-index"],
         &[],

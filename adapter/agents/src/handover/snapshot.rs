@@ -1,4 +1,4 @@
-//! The files of a folder as they are now, committed or not.
+//! A snapshot of the files in a folder, including uncommitted ones.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -12,28 +12,28 @@ use super::repository::Repository;
 use super::shadow::Shadow;
 use crate::git::{GitError, IGNORED, joined, listed};
 
-/// How much of a list of files is read.
+/// Size limit of git's file list.
 const LIST_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
-/// How much may come along of files that git does not know.
+/// Limits for the untracked files in a snapshot.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Limits {
     pub(super) files: usize,
     pub(super) bytes: u64,
 }
 
-/// Files as trees of git: equal names mean equal files.
+/// The ids of two git trees. Equal ids mean equal files.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Snapshot {
-    /// What is on the disk, without what is ignored.
+    /// The work tree, without ignored files.
     pub(super) work: String,
-    /// What the next commit would have.
+    /// The staged files.
     pub(super) index: String,
 }
 
 impl Snapshot {
-    /// Takes it, and says what is not in it; `None` if there is too much in a folder that is no
-    /// repository.
+    /// Takes a snapshot, and adds notes on omitted files to `left_out`. `None` if a folder that is
+    /// not a repository exceeds the limits.
     pub(super) fn take(
         shadow: &Shadow,
         repository: Option<&Repository>,
@@ -41,7 +41,7 @@ impl Snapshot {
         left_out: &mut Vec<String>,
     ) -> Result<Option<Self>, HandoverError> {
         let git = &shadow.git;
-        // While something is merged, the index has no single state.
+        // An index with merge conflicts cannot be written as a tree.
         let index = match (git.line(&["write-tree"])?, repository) {
             (None, Some(repository)) => shadow.base(repository)?,
             (index, _) => index.unwrap_or_default(),
@@ -77,7 +77,7 @@ impl std::fmt::Display for Limits {
     }
 }
 
-/// Returns whether the files that git does not know are few and small enough.
+/// Returns whether the untracked files are within the limits.
 fn fits(shadow: &Shadow, limits: Limits) -> Result<bool, GitError> {
     let list = ["ls-files", "-z", "--others", "--exclude-standard"];
     let list = shadow.git.ask(&list, &[], LIST_BYTES_MAX)?;
@@ -91,7 +91,7 @@ fn fits(shadow: &Shadow, limits: Limits) -> Result<bool, GitError> {
         }))
 }
 
-/// Returns the one thing that git has printed.
+/// Converts git's output to a string, without trailing white space.
 pub(super) fn text(output: Vec<u8>) -> String {
     String::from_utf8_lossy(&output).trim_end().to_owned()
 }

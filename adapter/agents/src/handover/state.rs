@@ -1,6 +1,6 @@
-//! The state of a folder, as it travels: a bundle of git with one commit that has all files.
+//! The state of a folder in an archive: a git bundle with one commit that has all files.
 //!
-//! Its parents are the commit that was checked out and one with the index, as in a stash.
+//! As in a stash, that commit's parents are HEAD and a commit of the index.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,42 +14,42 @@ use super::snapshot::{Limits, Snapshot, text};
 use super::{HandoverError, Manifest, at};
 use crate::git::GitError;
 
-/// The one reference in a bundle.
+/// The only reference in a bundle.
 const REFERENCE: &str = "refs/nexus/state";
 /// The name of the bundle in its folder.
 pub(super) const BUNDLE: &str = "folder.bundle";
-/// What goes along of a folder that is no repository: more is hardly a project.
+/// Limits for a folder that is not a repository. A larger one is unlikely to be a project.
 pub(super) const PLAIN: Limits = Limits { files: 20_000, bytes: 200_000_000 };
-/// What goes along of files that are in no commit yet.
+/// Limits for the untracked files of a repository.
 pub(super) const NEW: Limits = Limits { files: 100_000, bytes: 2_000_000_000 };
 
-/// The file in a git directory that says what was handed over to it.
+/// The file in a git directory that records the states it has received.
 const STAGES: &str = "nexus-handover.json";
-/// How many times are remembered: a folder that went through more machines is rare.
+/// Number of states that are recorded. A folder is rarely moved more often.
 const STAGES_MAX: usize = 50;
 
-/// What is needed to make the folder again.
+/// The data needed to recreate a folder.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct State {
-    /// The commit that has everything.
+    /// The commit that has all files.
     pub(super) id: String,
     #[serde(flatten)]
     pub(super) files: Snapshot,
     pub(super) is_repository: bool,
     pub(super) is_sha256: bool,
-    /// Whether the whole history is there; else only what the other machine lacked.
+    /// True if the bundle has the whole history, not only the commits that the target lacked.
     pub(super) is_whole: bool,
-    /// The commits before which the history was cut off when it was cloned.
+    /// The boundary commits of a shallow clone.
     pub(super) shallow: Vec<String>,
-    /// The addresses of other copies, by their names.
+    /// The URLs of the remotes, by name.
     pub(super) remotes: BTreeMap<String, String>,
-    /// How the ends of lines are written.
+    /// The line-ending settings.
     pub(super) settings: BTreeMap<String, String>,
-    /// What the folder was when it was handed over before: whoever has that has nothing newer.
+    /// The folder's states at earlier moves. A target in one of them has no newer work.
     pub(super) earlier: Vec<Stage>,
 }
 
-/// What a folder was when it was handed over.
+/// The state of a folder at an earlier move.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Stage {
     pub(super) commit: Option<String>,
@@ -57,7 +57,8 @@ pub(super) struct Stage {
     pub(super) files: Snapshot,
 }
 
-/// Packs the files of the session's folder, and writes down what they are or why they stay.
+/// Packs the files of the session's folder. The manifest gets their state, or the reason why they
+/// stay behind.
 ///
 /// Returns the bundle, which is in `scratch`.
 pub(super) fn pack(
@@ -76,7 +77,7 @@ pub(super) fn pack(
     Ok(None)
 }
 
-/// Returns why the files stay, if they do.
+/// Returns the reason if the files stay behind.
 fn try_pack(
     manifest: &mut Manifest,
     known: &[String],
@@ -157,8 +158,7 @@ pub(super) fn bundle(
 }
 
 impl State {
-    /// Returns whether nothing in it does more than it should: all of it becomes arguments of git,
-    /// and with some settings, git starts programs.
+    /// Validates the values. They become arguments of git, and some settings make git run programs.
     pub(super) fn is_sound(&self, manifest: &Manifest) -> bool {
         let ids = [&self.id, &self.files.work, &self.files.index];
         ids.into_iter().chain(&self.shallow).chain(&manifest.commit).all(|id| is_id(id))
@@ -166,7 +166,7 @@ impl State {
             && self.settings.keys().all(|name| LINE_ENDS.contains(&name.as_str()))
     }
 
-    /// Notes in a repository that it was in this state, for when it is handed back.
+    /// Records this state in the repository, so that a later move back can recognise it.
     pub(super) fn remember(
         &self,
         repository: &Repository,

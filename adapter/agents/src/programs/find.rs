@@ -59,7 +59,7 @@ impl Search {
             .filter(|program| is_program(program))
     }
 
-    /// Returns the folders of nvm, by name from the last to the first.
+    /// Returns the `bin` folders of nvm, in descending order of their names.
     fn node_versions(&self) -> Vec<PathBuf> {
         let entries = std::fs::read_dir(self.home.join(NVM_FOLDER)).into_iter().flatten();
         let mut folders: Vec<_> = entries.flatten().map(|entry| entry.path().join("bin")).collect();

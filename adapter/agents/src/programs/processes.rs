@@ -58,8 +58,8 @@ fn base_name(path: &str) -> String {
     path.rsplit('/').next().unwrap_or(path).to_lowercase()
 }
 
-/// Counts the processes of each agent, in the order of [`Homes::vendors`]. One that was started by
-/// another of the same agent, through whatever is between them, belongs to that one.
+/// Counts the processes of each agent, in the order of [`Homes::vendors`]. A descendant of a
+/// process of the same agent is not counted again.
 pub(super) fn count(homes: &Homes, processes: &[Process]) -> Vec<u32> {
     let parents: BTreeMap<i32, i32> =
         processes.iter().map(|process| (process.id, process.parent)).collect();

@@ -43,7 +43,7 @@ pub(super) enum Input {
     Decided { id: String, decision: Decision },
 }
 
-/// The conversation with one program.
+/// The exchange with one agent process.
 #[derive(Debug)]
 pub(super) struct Conversation {
     agent: AgentKind,
@@ -168,7 +168,7 @@ impl Conversation {
                 }
             };
             let Some(decision) = gone.run_until_cancelled(decided).await else { return };
-            // A program that has ended needs no answer.
+            // An agent that has exited needs no answer.
             inputs.send(Input::Decided { id: request.id, decision }).await.ok();
         });
     }

@@ -90,7 +90,7 @@ fn guard(group: Pid) -> Option<Child> {
     shell.process_group(0).kill_on_drop(true).spawn().ok()
 }
 
-/// Writes lines to a program, and closes its input at their end.
+/// Writes lines to the agent's standard input, and closes it after the last one.
 async fn feed(input: Option<ChildStdin>, lines: Option<mpsc::UnboundedReceiver<String>>) {
     let (Some(mut input), Some(mut lines)) = (input, lines) else { return };
     while let Some(line) = lines.recv().await {

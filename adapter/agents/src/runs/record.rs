@@ -16,7 +16,7 @@ const ERROR_CHARACTERS_MAX: usize = 300;
 const EVENTS_MAX: usize = 1_000;
 const EVENT_BYTES_MAX: usize = 1024 * 1024;
 
-/// How a run ended.
+/// The outcome of a run.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     Done,
@@ -42,7 +42,7 @@ impl Record {
         Self { run, last: watch::Sender::new(0), events, event_bytes: 0, message: None }
     }
 
-    /// Returns the events that came after one.
+    /// Returns the events after number `seq`.
     pub(super) fn after(&self, seq: u64) -> Vec<RunEvent> {
         self.events.iter().filter(|event| event.seq > seq).cloned().collect()
     }
@@ -94,7 +94,7 @@ impl Record {
         self.cut_output();
     }
 
-    /// Notes a remark of the node.
+    /// Adds a remark of the node as a step.
     pub(super) fn note(&mut self, text: String) {
         self.message = None;
         self.tool(Phase::Note, text);
@@ -210,7 +210,7 @@ fn excess(text: &str) -> usize {
     text.char_indices().nth(characters).map_or(0, |(at, _)| at)
 }
 
-/// Returns what a text says after `before`, if it begins with that; white space does not count.
+/// Strips the prefix `before` from a text, ignoring white space; `None` if it does not match.
 fn rest_after<'a>(text: &'a str, before: &str) -> Option<&'a str> {
     let mut letters = text.chars();
     for letter in before.chars().filter(|letter| !letter.is_whitespace()) {

@@ -32,7 +32,7 @@ const REOPEN_LIMIT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const BUFFER_BYTES: usize = 64 * 1024;
 
-/// A connection to such a server.
+/// A connection to a shared server.
 #[derive(Debug)]
 pub(super) struct Server(WebSocketStream<UnixStream>);
 
@@ -136,7 +136,7 @@ pub(super) async fn sessions(programs: &Programs, agent: AgentKind) -> Option<BT
 }
 
 impl Server {
-    /// Connects; nothing if no server is there.
+    /// Connects; `None` if no server listens.
     pub(super) async fn connect(socket: &Path) -> Option<Self> {
         let connecting = async {
             // The path is a link, because a socket's own path must be short.

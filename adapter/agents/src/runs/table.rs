@@ -95,7 +95,7 @@ impl RunTable {
         self.forget_oldest();
     }
 
-    /// Stops a run; returns whether there was something to stop.
+    /// Stops a run; returns false if it is neither running nor queued.
     pub(super) fn stop(&mut self, run: &str, now: f64) -> bool {
         let Some(entry) = self.entries.iter_mut().find(|entry| entry.record.run.id == run) else {
             return false;
@@ -135,7 +135,7 @@ impl RunTable {
         })
     }
 
-    /// Stops all runs, and takes no more.
+    /// Stops all runs, and refuses new ones.
     pub(super) fn close(&mut self, now: f64) {
         self.is_closed = true;
         let runs: Vec<_> = self.entries.iter().map(|entry| entry.record.run.id.clone()).collect();
@@ -197,7 +197,7 @@ impl RunTable {
         self.entries.iter().map(|entry| &entry.record.run)
     }
 
-    /// Returns whether no process of a run is left.
+    /// Returns true if no run is active.
     pub(super) fn is_quiet(&self) -> bool {
         self.live().next().is_none()
     }
@@ -206,7 +206,7 @@ impl RunTable {
         self.entries.iter().filter(|entry| matches!(entry.place, Place::Live(_)))
     }
 
-    /// Returns the live run behind which a new one has to wait.
+    /// Returns the active run that a new one has to wait for.
     fn first_in_session(&self, new: &Run) -> Option<String> {
         let session = Some(&new.asked_session_id).filter(|session| !session.is_empty())?;
         self.entries.iter().rev().find_map(|entry| {

@@ -15,9 +15,9 @@ use serde::de::IgnoredAny;
 pub(super) struct Walked {
     /// The position after the last complete line.
     pub(super) end: u64,
-    /// Whether a line was left out because it is too long.
+    /// True if a line was skipped because it is too long.
     pub(super) is_cut: bool,
-    /// Whether the last line is not finished.
+    /// True if the last line is incomplete.
     pub(super) is_half: bool,
 }
 
@@ -33,11 +33,11 @@ pub(super) fn walk(
 ) -> Walked {
     let mut walked = Walked { end: from, is_cut: false, is_half: false };
     let mut line = Vec::new();
-    // An error ends the file: what comes after it may be readable the next time.
+    // A read error counts as the end of the file. The next scan tries again.
     while let Ok(bytes @ 1..) = next(&mut lines, &mut line) {
         let record = take_line(reader, metadata, &line);
         if record.is_none() && !line.is_empty() && !line.ends_with(b"\n") {
-            // The program is still writing it.
+            // The agent is still writing this line.
             walked.is_half = true;
             break;
         }
@@ -73,7 +73,7 @@ pub(super) fn each_object(mut lines: impl BufRead, mut take: impl FnMut(&[u8]) -
     end
 }
 
-/// Reads a line, and returns how many bytes it has; one that is too long stays empty.
+/// Reads a line, and returns its length in bytes. An overlong line leaves `line` empty.
 fn next(lines: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<u64> {
     line.clear();
     let mut bytes = lines.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', line)? as u64;
@@ -140,7 +140,7 @@ fn repaired(line: &[u8]) -> Vec<u8> {
     valid
 }
 
-/// Returns the JSON values in a line that is more than one, and where they begin.
+/// Splits a line into its JSON values, each with its offset.
 fn objects(line: &[u8]) -> Vec<(u64, &[u8])> {
     let mut found = Vec::new();
     let mut start = 0;

@@ -169,7 +169,7 @@ impl Outline {
     }
 }
 
-/// Puts messages together.
+/// Assembles messages from records.
 #[derive(Debug, Default)]
 pub(super) struct Messages {
     /// The latest message, which may continue.

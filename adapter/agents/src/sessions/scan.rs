@@ -54,7 +54,7 @@ pub(super) struct Scan {
 }
 
 impl Scan {
-    /// Returns whether something was left out.
+    /// Returns true if part of the session was not read.
     pub(super) fn is_cut(&self) -> bool {
         self.is_partial || self.is_damaged
     }
@@ -82,13 +82,13 @@ impl Scan {
         if depth == Depth::Head {
             self.part(file, self.end, HEAD_BYTES)?;
             if self.metadata.folder.is_empty() {
-                // The line that names it may be long: with a picture, or with instructions.
+                // The line with the folder may be long, because of an image or instructions.
                 return self.read_on(file, Depth::Summary, index);
             }
         } else if is_packed {
             let bytes = if depth == Depth::Whole { UNPACKED_BYTES_MAX } else { WHOLE_BYTES_MAX };
             let to = self.lineage.bytes().saturating_add(bytes);
-            // A packed file does not grow, so half a line means that the rest was not unpacked.
+            // A compressed file does not grow, so a partial line means that the limit was reached.
             if self.part(file, self.end, to)? || self.end >= to {
                 self.is_partial = depth == Depth::Summary;
                 self.is_damaged |= depth == Depth::Whole;
@@ -176,7 +176,7 @@ impl Scan {
         Ok(())
     }
 
-    /// Reads the messages from one place on, up to another.
+    /// Reads a range of messages, and passes each to `each` with its index.
     pub(super) fn messages(
         &self,
         file: &SessionFile,

@@ -56,7 +56,7 @@ struct Candidates {
 impl Sessions {
     /// Returns the sessions with a message that has all these words, the newest ones first.
     ///
-    /// Each comes once, with the last such message. The case of letters does not matter.
+    /// Each session appears once, with its last matching message. Matching ignores case.
     #[must_use]
     pub fn search(
         &self,

@@ -30,8 +30,8 @@ struct Counted {
 }
 
 impl Sessions {
-    /// Returns the answers since a time by their sessions, without those given `abroad`. Files that
-    /// were not written since then are not read.
+    /// Returns the answers since a time, by session, except those within `remote_periods`. Files
+    /// that were not written since then are not read.
     #[must_use]
     pub fn spent(
         &self,
@@ -75,7 +75,8 @@ impl Sessions {
         files.flat_map(|file| self.ledgers.read(&file).answers.clone()).collect()
     }
 
-    /// Returns the tokens of the last turn in a file, unless that is too long to wait for.
+    /// Returns the tokens of the last turn in a file; `None` if the file is too large to read
+    /// quickly.
     pub(super) fn last_turn(&self, file: &SessionFile) -> Option<Usage> {
         let ledger = (file.size <= WHOLE_BYTES_MAX).then(|| self.ledgers.read(file))?;
         let mut cost = Cost::default();

@@ -1,4 +1,4 @@
-//! Sessions as their programs write them down, read through the public functions.
+//! Tests that read the agents' session formats through the public functions.
 
 mod claude;
 mod codex;
@@ -22,7 +22,7 @@ use super::{Page, Sessions, Wanted};
 
 const ALL: Page = Page { before: None, limit: 400 };
 
-/// A home with files of the programs.
+/// A temporary home with session files.
 struct Home {
     folder: tempfile::TempDir,
     sessions: Sessions,
@@ -39,7 +39,7 @@ impl Home {
         self.folder.path().join(name)
     }
 
-    /// Writes a file that is some seconds old.
+    /// Writes a file that was modified `age` seconds ago.
     fn write(&self, name: &str, text: impl AsRef<[u8]>, age: u64) {
         let path = self.path(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -84,23 +84,23 @@ fn texts(messages: &[SessionMessage]) -> Vec<&str> {
     messages.iter().map(|message| message.text.as_str()).collect()
 }
 
-/// A line of Claude Code's.
+/// Returns a line in Claude Code's format.
 fn claude(kind: &str, content: impl Into<Value>) -> Value {
     json!({"type": kind, "message": {"role": kind, "content": content.into()}})
 }
 
-/// A line of Codex's.
+/// Returns a line in Codex's format.
 fn codex(kind: &str, payload: &Value) -> Value {
     json!({"timestamp": "2026-03-02T10:00:00.000Z", "type": kind, "payload": payload})
 }
 
-/// A message in Codex's lines.
+/// Returns a message in Codex's format.
 fn item(role: &str, text: &str) -> Value {
     let content = json!([{"type": "input_text", "text": text}]);
     codex("response_item", &json!({"type": "message", "role": role, "content": content}))
 }
 
-/// A line of Cursor's.
+/// Returns a line in Cursor's format.
 fn cursor(role: &str, text: &str) -> Value {
     json!({"role": role, "message": {"content": [{"type": "text", "text": text}]}})
 }

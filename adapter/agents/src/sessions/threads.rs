@@ -7,7 +7,7 @@ use std::thread;
 /// Maximum number of threads. More would only wait for the disk.
 const THREADS_MAX: usize = 8;
 
-/// Does the work for each item, and returns the results in the order of the items.
+/// Maps the items in parallel, and returns the results in the same order.
 pub(super) fn on_threads<T: Sync, R: Send>(items: &[T], work: impl Fn(&T) -> R + Sync) -> Vec<R> {
     let processors = thread::available_parallelism().map_or(1, usize::from);
     let threads = processors.min(THREADS_MAX).min(items.len());

@@ -1,4 +1,4 @@
-//! Sessions that go from one home to another, with their folders, by the real git.
+//! Tests of moving sessions and their folders between two homes, with real git.
 
 mod any;
 mod changes;

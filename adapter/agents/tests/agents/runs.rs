@@ -1,4 +1,4 @@
-//! Runs of programs that do what a test wants: stream, hang, flood, leave children behind.
+//! Tests of runs with scripted agents, which stream, hang, flood, or leave children behind.
 
 mod asking;
 mod bounds;

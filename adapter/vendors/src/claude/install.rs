@@ -36,7 +36,7 @@ const STATE: &str = ".claude.json";
 /// The key of the per-project state, by project path.
 const PROJECTS: &str = "projects";
 
-/// The tools that the node must hear about before they run: MCP tools, whose calls do not name
+/// The tools that must be reported to the node before they run: MCP tools, whose calls do not name
 /// their session, and tools that wait for the user.
 const BEFORE_TOOLS: &str = "mcp__.*|AskUserQuestion|ExitPlanMode";
 

@@ -87,13 +87,13 @@ struct AppServerTurn {
     /// The id of the current turn.
     turn: String,
     text: String,
-    /// The most that the thread may do. A shared thread keeps its own permissions.
+    /// The highest permission mode that the thread may have. A shared thread keeps its own.
     freedom: PermissionMode,
     confinement: Option<Arc<Confinement>>,
     /// The result of the last turn, held back until the server has released the thread.
     over: Option<Result<String, String>>,
     is_interrupted: bool,
-    /// Its terminals share it: what they are asked, `ApprovalWatcher` hears.
+    /// True if terminals share the thread. `ApprovalWatcher` then handles its approval requests.
     is_shared: bool,
     approvals: Approvals,
     /// The thread's latest token total.

@@ -23,7 +23,7 @@ fn is_nexus(words: &[&str], is_after_launcher: bool) -> bool {
     let line = if SHELLS.contains(&name) {
         rest.iter().find(|word| !word.starts_with('-'))
     } else {
-        // Some people write the whole line as the command.
+        // Some users put the whole command line into the command field.
         Some(first).filter(|first| rest.is_empty() && first.contains(char::is_whitespace))
     };
     if let Some(line) = line {

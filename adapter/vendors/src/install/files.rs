@@ -228,13 +228,13 @@ pub(crate) fn has_copy(path: &Path) -> bool {
     beside(path, BACKUP_SUFFIX).exists()
 }
 
-/// Returns a file as text, or nothing if it is not there.
+/// Reads a file as text; `None` if it does not exist.
 pub(crate) fn read_text(path: &Path) -> Result<Option<String>, InstallError> {
     let Some(bytes) = read(path)? else { return Ok(None) };
     Ok(Some(decode(path, &bytes)?.1.to_owned()))
 }
 
-/// Returns a file as JSON, or nothing if it is not there.
+/// Reads a file as JSON; `None` if it does not exist.
 pub(crate) fn read_json(path: &Path) -> Result<Option<Value>, InstallError> {
     let Some(text) = read_text(path)? else { return Ok(None) };
     super::json::read(&text).map(Some).map_err(|error| error.of(path))

@@ -21,7 +21,7 @@ const END: &str = "<!-- n2n-nexus:end -->";
 pub struct Leftover {
     /// The file, and what it contains.
     pub text: String,
-    /// Whether `nexus install` removes it. If not, the user has to.
+    /// True if `nexus install` removes it. Otherwise the user has to.
     pub is_removable: bool,
 }
 

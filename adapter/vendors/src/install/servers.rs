@@ -78,7 +78,7 @@ impl Server {
         }
     }
 
-    /// Returns whether an entry of that name brings the tools of nexus or n2n-nexus.
+    /// Returns whether an entry with this name provides the tools of nexus or n2n-nexus.
     fn is_nexus(&self, name: &str) -> bool {
         let words = std::iter::once(&self.command).chain(&self.args).map(String::as_str);
         let is_on = || {
@@ -100,8 +100,8 @@ impl Server {
             && is_same("NEXUS_ENDPOINT")
     }
 
-    /// Returns whether an entry of that name looks like what [`super::install`] writes, by whatever
-    /// path it was.
+    /// Returns whether an entry with this name looks like one that [`super::install`] wrote, with
+    /// any path to the binary.
     pub(crate) fn is_installed(&self, name: &str) -> bool {
         let program = Path::new(&self.command);
         name == NAME

@@ -263,7 +263,7 @@ fn an_inline_server_table_is_edited_and_restored() {
             "mcp_servers = { b = { url = \"x\" } , n2n-nexus = { command = \"n2n-nexus\" } }\n",
             "mcp_servers = { b = { url = \"x\" }, OURS }\n",
         ),
-        // One of them has a line of its own, and so has ours.
+        // If another server has its own line, the new one gets its own table.
         (
             "mcp_servers.other = { command = \"db\" }\n",
             "mcp_servers.other = { command = \"db\" }\n\n[mcp_servers.n2n-nexus]\n\
@@ -356,8 +356,8 @@ fn codex_keeps_its_hook_command_until_it_is_reinstalled() {
     assert_eq!((count("/nexus hook codex"), count("/nexus-hook codex")), (0, 8));
 }
 
-/// Codex asks its user to review each hook that is not what it was, by a hash of its definition. If
-/// this test fails, everybody has to do that again.
+/// Codex asks its user to review each hook whose definition hash has changed. If this test fails,
+/// every user has to review the hooks again.
 #[test]
 fn hooks_of_codex_stay_the_same_from_version_to_version() {
     let home = Home::new(&[]);

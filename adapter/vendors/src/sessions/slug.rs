@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn a_project_has_the_name_that_claude_code_gives_it() {
-        // As version 2.1.332 has named them.
+        // The names that Claude Code 2.1.332 created.
         assert_eq!(project("/srv/tea pot/e\u{301}_1"), "-srv-tea-pot-e--1");
         assert_eq!(project("/srv/käse_lab/v1.2"), "-srv-k-se-lab-v1-2");
         assert_eq!(project(r"C:\Users\ana\app"), "C--Users-ana-app");

@@ -71,9 +71,9 @@ pub(crate) fn is_injected(text: &str) -> bool {
     INJECTED_PREFIXES.iter().any(|begin| text.starts_with(begin))
 }
 
-/// Leaves out the elements that `context_tag` knows, and optionally all empty ones.
+/// Removes the elements that `context_tag` recognises, and optionally all empty ones.
 ///
-/// It looks at each tag once: messages can be megabytes long.
+/// Each tag is visited once, because messages can be megabytes long.
 fn without_context_tags(
     text: &str,
     context_tag: impl Fn(&str) -> Option<&'static str>,

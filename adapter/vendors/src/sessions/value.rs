@@ -236,7 +236,7 @@ impl<'de> Visitor<'de> for Blocks {
 impl Content {
     fn add(&mut self, block: &Block<'_>) {
         let text = match block.kind.text() {
-            // Codex writes the first of them with a capital letter in some lines.
+            // Codex capitalises `Text` in some lines.
             "text" | "Text" | "input_text" | "output_text" => Cow::Borrowed(block.text.text()),
             "tool_use" => {
                 self.has_tool_call = true;

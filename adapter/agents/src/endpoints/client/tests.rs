@@ -1,4 +1,4 @@
-//! TLS and proxies, against servers of the test.
+//! Tests of TLS and proxies, against local servers.
 
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use rustls::ServerConfig;

@@ -1,4 +1,4 @@
-//! What a run shows of what its program says.
+//! Tests of how a record assembles the agent's events.
 
 use nexus_contract::agents::AgentKind;
 

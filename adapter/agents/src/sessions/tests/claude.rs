@@ -1,4 +1,4 @@
-//! What Claude Code writes.
+//! Tests of Claude Code's session format.
 
 use std::path::Path;
 

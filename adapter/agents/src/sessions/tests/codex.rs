@@ -1,4 +1,4 @@
-//! What Codex writes.
+//! Tests of Codex's session formats.
 
 use nexus_contract::agents::{AgentKind, SessionStatus};
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
@@ -206,7 +206,7 @@ fn packed_and_archived_sessions_are_read_like_others() {
     home.write(FILE, &plain, 10);
     let unpacked = home.read(AgentKind::Codex, ID);
     let packed = compress_to_vec(plain.as_bytes(), CompressionLevel::Fastest);
-    // Both are there while Codex packs: then the packed one may be half.
+    // Both files exist while Codex compresses, and the compressed one may be incomplete.
     home.write(&format!("{FILE}.zst"), &packed[..packed.len() / 2], 5);
     assert_eq!(home.only(), unpacked.session);
 

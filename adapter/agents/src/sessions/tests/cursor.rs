@@ -1,4 +1,4 @@
-//! What Cursor writes.
+//! Tests of Cursor's session format.
 
 use std::path::PathBuf;
 
@@ -60,7 +60,7 @@ fn a_chat_of_the_command_line_has_its_title_and_folder_beside_it() {
     assert_eq!(home.sessions.list(&wanted("/srv/tea-pot"), now()), [session]);
     assert!(home.sessions.list(&wanted("/srv/teapot"), now()).is_empty());
 
-    // Older programs have no such file, but their database.
+    // Older versions have only the database.
     std::fs::remove_file(home.path(".cursor/chats/0a1b/c1/meta.json")).unwrap();
     assert!(!home.only().resumable);
     home.write(".cursor/chats/0a1b/c1/store.db", "", 0);
@@ -118,7 +118,7 @@ fn a_named_pipe_in_the_place_of_a_file_holds_nobody_up() {
     assert_eq!(home.ids(), ["c1"]);
 }
 
-/// Makes folders that differ only in what the name of a project loses, and a transcript in that.
+/// Creates three folders with the same project name, and a transcript in that project.
 fn namesakes(home: &Home) -> [String; 3] {
     let folders = ["tea-pot", "tea.pot", "tea/pot"].map(|name| {
         std::fs::create_dir_all(home.path(name)).unwrap();
@@ -129,7 +129,7 @@ fn namesakes(home: &Home) -> [String; 3] {
     folders
 }
 
-/// Returns where the chat is kept if it was begun in a folder.
+/// Returns the path of a file of the chat, if the chat was started in `folder`.
 fn kept(folder: &str, name: &str) -> String {
     let sum: String = Md5::digest(folder).iter().map(|byte| format!("{byte:02x}")).collect();
     format!(".cursor/chats/{sum}/c1/{name}")
@@ -152,7 +152,7 @@ fn the_checksum_of_a_chat_tells_which_folder_of_one_name_it_is_about() {
 fn a_folder_with_the_checksum_wins_over_one_that_is_only_stated() {
     let home = Home::new();
     home.write(FILE, teapot(), 10);
-    // The sum of `/srv/tea.pot`, as `md5sum` tells it.
+    // The output of `md5sum` for `/srv/tea.pot`.
     let meta = ".cursor/chats/d0e011edd32d63be6eb93652f769979f/c1/meta.json";
     home.write(meta, json!({"cwd": "/srv/other"}).to_string(), 0);
     assert_eq!((home.only().workspace.as_str(), home.only().resumable), ("/srv/other", true));

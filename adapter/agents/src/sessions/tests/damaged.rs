@@ -1,4 +1,4 @@
-//! Files that are damaged, of another program, or very long.
+//! Tests of session files that are damaged, very large, or in another agent's format.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -55,7 +55,7 @@ fn of_a_very_long_file_the_beginning_and_the_end_are_read() {
     let mut file = File::options().append(true).open(home.path(CLAUDE)).unwrap();
     let first = lines(&[claude("user", "the first"), claude("assistant", "well")]);
     file.write_all(first.as_bytes()).unwrap();
-    // A hole of NUL bytes takes no room on the disk.
+    // A sparse range takes no disk space.
     let hole = file.metadata().unwrap().len() + 90 * 1024 * 1024;
     file.set_len(hole).unwrap();
     let last = lines(&[claude("user", "the last"), claude("assistant", "bye")]);
@@ -66,7 +66,7 @@ fn of_a_very_long_file_the_beginning_and_the_end_are_read() {
     assert_eq!((read.session.title.as_str(), read.session.truncated), ("the first", true));
     assert_eq!(texts(&read.transcript), ["the first", "well", "the last", "bye"]);
 
-    // It goes on from there, even if what comes next is one long line.
+    // The scan resumes from there, even if the next line is very long.
     let long = claude("user", "x".repeat(20 * 1024 * 1024));
     let more = lines(&[long, claude("user", "more")]);
     file.write_all(more.as_bytes()).unwrap();
@@ -119,7 +119,7 @@ fn nul_bytes_and_two_objects_in_a_line_lose_no_message_of_any_program() {
     }
 }
 
-/// Writes a message at a place of the file; what was never written takes no room on the disk.
+/// Writes a message at an offset of a sparse file.
 fn say_at(home: &Home, at: u64, text: &str) {
     let file = File::options().write(true).open(home.path(CLAUDE)).unwrap();
     file.write_all_at(format!("\n{}\n", claude("user", text)).as_bytes(), at).unwrap();

@@ -1,4 +1,4 @@
-//! What is true of the sessions of every program.
+//! Tests of the session fields that all agents share.
 
 use std::time::UNIX_EPOCH;
 
@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 use super::{Home, claude, codex, cursor, item, lines, now, texts};
 use crate::sessions::{Sessions, Wanted};
 
-/// How a program writes a message, given its role and its text.
+/// Formats a message for one agent, given its role and its text.
 type Says = fn(&str, &str) -> Value;
 
-/// Returns the file of a session of each program, with that.
+/// Returns a session path and the message format of each agent.
 fn each_program() -> [(&'static str, Says); 3] {
     [
         (".claude/projects/-void/a.jsonl", |role, text| claude(role, text)),

@@ -1,4 +1,4 @@
-//! Lists, pages and searches, whosever sessions they are.
+//! Tests of lists, pages and searches, independent of the agent.
 
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -54,7 +54,7 @@ fn reading_changes_nothing() {
     assert_eq!(tree(home.folder.path()), before);
 }
 
-/// Returns all that is in a folder, with its size and when it was changed.
+/// Lists a folder recursively, with sizes and modification times.
 fn tree(folder: &Path) -> Vec<(PathBuf, u64, SystemTime)> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(folder).unwrap() {
@@ -207,7 +207,7 @@ fn only_what_was_added_is_read_and_a_rewritten_file_from_its_beginning() {
     let before = home.sessions.changed(AgentKind::Claude, "a").unwrap();
     record.push(claude("user", "three"));
     let text = lines(&record);
-    // The program is in the middle of a line.
+    // The agent is still writing the last line.
     home.write(&path("a"), &text[..text.len() - 9], 8);
     assert_eq!((home.only().messages, home.only().last_user.as_str()), (2, "one"));
     home.write(&path("a"), &text, 7);

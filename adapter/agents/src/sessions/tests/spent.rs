@@ -1,4 +1,4 @@
-//! What sessions have cost.
+//! Tests of token usage by session.
 
 use nexus_contract::agents::AgentKind;
 use nexus_contract::usage::{Cost, Grouping};
@@ -57,7 +57,8 @@ fn only_what_was_added_is_counted_anew_unless_the_file_is_another_one() {
     let asked = at(5, claude("user", "long ".repeat(20)));
     home.write(file, lines(&[answer(1, "m1", 1), asked.clone()]), 9);
     assert_eq!(spent(&home, 0, &none), ["a 110 1 1000 unknown"]);
-    // No program changes an old line: that this one is not seen shows that it is not read.
+    // Agents never edit old lines. The edit is not counted, which shows that the line is not
+    // reread.
     home.write(file, lines(&[answer(1, "m1", 9), asked, answer(6, "m2", 2)]), 8);
     assert_eq!(spent(&home, 0, &none), ["a 220 3 2000 0:00:01"]);
     home.write(file, lines(&[answer(1, "m4", 4)]), 7);

@@ -1,4 +1,4 @@
-//! Any set of files arrives as it is.
+//! A property test: any set of files arrives unchanged.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -21,13 +21,13 @@ enum Kind {
 fn name() -> impl Strategy<Value = Vec<u8>> {
     let byte = prop_oneof![4 => 0x20..0x7f_u8, 1 => any::<u8>()];
     let is_name = |name: &Vec<u8>| {
-        // git takes none of its own names, however they are written.
+        // git refuses its reserved names in any letter case.
         let text = String::from_utf8_lossy(name).to_lowercase();
         !name.contains(&0) && !name.contains(&b'/') && name != b"." && name != b".."
             && !text.starts_with(".git") && !text.starts_with("git~")
             // macOS refuses names that are not UTF-8.
             && (cfg!(target_os = "linux") || name.is_ascii())
-            // Those lead down on Windows.
+            // A backslash is a path separator on Windows.
             && !name.contains(&b'\\')
     };
     vec(byte, 1..12).prop_filter("is no name", is_name)
@@ -43,7 +43,7 @@ fn kind() -> impl Strategy<Value = Kind> {
     ]
 }
 
-/// Puts something into place of whatever is there, as far as folders allow it.
+/// Replaces or deletes the file at a path, unless the path conflicts with existing entries.
 fn put(folder: &Path, names: &[Vec<u8>], kind: &Kind) {
     let path =
         names.iter().fold(folder.to_owned(), |path, name| path.join(OsStr::from_bytes(name)));

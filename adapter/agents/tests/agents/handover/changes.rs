@@ -1,4 +1,4 @@
-//! What has changed in a folder.
+//! Tests of the uncommitted changes of a folder.
 
 use std::fs;
 

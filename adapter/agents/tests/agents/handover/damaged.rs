@@ -1,4 +1,4 @@
-//! Parcels that are damaged or made to do harm change nothing.
+//! Damaged or malicious archives change nothing.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::support::{ID, Machines, change, everything};
 
-/// Writes the parcel anew, with another manifest and with files under other names.
+/// Rewrites the archive with another manifest and other file names.
 fn rewrite(machines: &Machines, manifest: &Value, rename: impl Fn(&str) -> String) {
     let old = fs::read(machines.parcel()).unwrap();
     let mut new = tar::Builder::new(Vec::new());
@@ -22,7 +22,7 @@ fn rewrite(machines: &Machines, manifest: &Value, rename: impl Fn(&str) -> Strin
             new.append_data(&mut header, name, text.as_bytes()).unwrap();
             continue;
         }
-        // The usual way refuses such names.
+        // `append_data` refuses such names.
         let name = rename(&name);
         let field = &mut header.as_old_mut().name;
         field.fill(0);
@@ -37,7 +37,7 @@ fn refused(machines: &Machines) -> String {
     let before = everything(&machines.there.user);
     let error = machines.place(None).unwrap_err().to_string();
     let mut after = everything(&machines.there.user);
-    // The program's own folder may have been made.
+    // The agent's own folder may have been created.
     after.retain(|line| !line.ends_with("/.claude") && !line.ends_with("/projects"));
     let mut before = before;
     before.retain(|line| !line.ends_with("/.claude") && !line.ends_with("/projects"));
@@ -63,7 +63,7 @@ fn a_parcel_that_was_cut_off_is_refused() {
         let mut damaged = whole.clone();
         damaged[at] ^= 0x55;
         fs::write(machines.parcel(), damaged).unwrap();
-        // What is damaged may be a word of the conversation, which nobody can notice.
+        // Damage to the text of a message cannot be detected.
         if machines.place(None).is_ok() {
             fs::remove_dir_all(&machines.there.user).unwrap();
             fs::create_dir(&machines.there.user).unwrap();

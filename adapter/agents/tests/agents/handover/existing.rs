@@ -1,4 +1,4 @@
-//! Folders that are there already: brought forward if nothing is lost, else refused.
+//! An existing target folder is updated if nothing is lost, and refused otherwise.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use nexus_contract::agents::AgentKind;
 
 use super::support::{ID, Machines, change, commit, everything, files, git, status, write};
 
-/// A repository here, and a clone of it there.
+/// Creates a repository on the source machine, and a clone on the target.
 fn both(machines: &Machines) -> (PathBuf, PathBuf) {
     let here = machines.repository("pot");
     git(&machines.there.user, &["clone", "-q", here.to_str().unwrap(), "pot"]);

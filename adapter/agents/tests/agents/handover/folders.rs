@@ -1,4 +1,4 @@
-//! Folders of all kinds that arrive where there was nothing.
+//! Tests of moving all kinds of folders to a new location.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
@@ -9,7 +9,7 @@ use nexus_vendors::Homes;
 
 use super::support::{Machines, change, commit, everything, files, git, status, write};
 
-/// Hands a folder over, and checks that it is the same there, and as it was here.
+/// Moves a folder, and checks that the target matches and the source is unchanged.
 fn arrives(machines: &Machines, folder: &Path) -> std::path::PathBuf {
     let before = everything(folder);
     let there = machines.hand_over(folder);
@@ -46,7 +46,7 @@ fn a_commit_without_a_branch_stays_one() {
     let folder = machines.repository("pot");
     commit(&folder, "second");
     git(&folder, &["checkout", "-q", "--detach", "HEAD~1"]);
-    // Then most of the index is in another file.
+    // Most of a split index is in another file.
     git(&folder, &["config", "core.splitIndex", "true"]);
     git(&folder, &["update-index", "--split-index"]);
     change(&folder);

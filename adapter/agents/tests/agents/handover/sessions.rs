@@ -1,4 +1,4 @@
-//! Where sessions arrive, and what of them is kept.
+//! Tests of where session files are placed, and which local copies are kept.
 
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -95,7 +95,7 @@ fn codex_may_have_packed_it() {
     codex(&machines, &name, "{}\n");
     pack_codex(&machines);
     machines.place(None).unwrap();
-    // It went on, and was packed.
+    // The session continued, and was then compressed.
     codex(&machines, &name, "{}\n{\"more\": 1}\n");
     let text = fs::read(machines.here.of(AgentKind::Codex).join(&name)).unwrap();
     let level = ruzstd::encoding::CompressionLevel::Fastest;

@@ -1,4 +1,4 @@
-//! Machines with homes, repositories and sessions, between which parcels travel.
+//! Fixtures: two machines with homes, repositories and sessions.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -37,7 +37,7 @@ impl Machines {
         self.folder.path().join("a.parcel")
     }
 
-    /// Writes a session of Claude Code about a folder.
+    /// Writes a Claude Code session with this working directory.
     pub(crate) fn talk(&self, folder: &Path) -> PathBuf {
         let slug =
             folder.to_str().unwrap().replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
@@ -47,7 +47,7 @@ impl Machines {
         file
     }
 
-    /// Packs the session about a folder.
+    /// Writes and packs a session with this working directory.
     pub(crate) fn pack(&self, folder: &Path, known: &[String]) -> Manifest {
         self.talk(folder);
         let sessions = Sessions::new(self.here.clone());
@@ -58,7 +58,7 @@ impl Machines {
         place(&self.parcel(), &self.there, folder, &self.there.user.join("aside"))
     }
 
-    /// Packs and places, and returns the folder there.
+    /// Packs and places a session, and returns the target folder.
     pub(crate) fn hand_over(&self, folder: &Path) -> PathBuf {
         let manifest = self.pack(folder, &[]);
         assert!(manifest.has_files(), "{manifest:?}");
@@ -91,7 +91,7 @@ pub(crate) fn write(path: &Path, text: impl AsRef<[u8]>) {
     fs::write(path, text).unwrap();
 }
 
-/// Changes files in all the ways that there are.
+/// Makes every kind of uncommitted change.
 pub(crate) fn change(folder: &Path) {
     write(&folder.join("pot.txt"), "one\n2\n");
     git(folder, &["add", "pot.txt"]);
@@ -112,7 +112,7 @@ pub(crate) fn commit(folder: &Path, message: &str) {
     git(folder, &["commit", "-q", "--allow-empty", "-m", message]);
 }
 
-/// Runs git as a user does, who has set nothing but a name.
+/// Runs git like a user who has configured only a name.
 pub(crate) fn git(folder: &Path, arguments: &[&str]) -> String {
     let mut command = Command::new("git");
     command.current_dir(folder).env("GIT_CONFIG_GLOBAL", "/dev/null");
@@ -123,13 +123,13 @@ pub(crate) fn git(folder: &Path, arguments: &[&str]) -> String {
     String::from_utf8_lossy(&said.stdout).into_owned()
 }
 
-/// What git says of a repository: commit, branch, and each change with its kind.
+/// Returns `git status`: commit, branch, and each change with its kind.
 pub(crate) fn status(folder: &Path) -> String {
     let status = git(folder, &["status", "--porcelain=v2", "--branch", "-z", "-uall"]);
     status.replace('\0', "\n")
 }
 
-/// All files with their rights and contents, without those of git and those that are ignored.
+/// Returns all files with their executable bit and content, except `.git` and `target`.
 pub(crate) fn files(folder: &Path) -> BTreeMap<PathBuf, (u32, Vec<u8>)> {
     let mut found = BTreeMap::new();
     let mut folders = vec![folder.to_owned()];
@@ -155,7 +155,7 @@ pub(crate) fn files(folder: &Path) -> BTreeMap<PathBuf, (u32, Vec<u8>)> {
     found
 }
 
-/// Everything in a folder, byte for byte, to see that nothing was changed.
+/// Returns all paths and checksums in a folder, to check that nothing changed.
 pub(crate) fn everything(folder: &Path) -> Vec<String> {
     let list = Command::new("sh")
         .current_dir(folder)

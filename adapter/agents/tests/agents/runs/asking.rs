@@ -1,4 +1,4 @@
-//! An agent asks before it does something.
+//! Tests of approval requests, and of messages during a turn.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::runs::support::{Machine, assert_done, order};
 
-/// Reads its message, asks, and says what it was told.
+/// Saves its prompt, requests an approval, and saves the decision.
 const ASKS: &str = r#"
 printf '%s\n' "$message" > message
 begin s-1
@@ -51,7 +51,7 @@ async fn an_agent_is_told_what_somebody_allows() {
         let answer: Value = serde_json::from_str(&machine.written("answer").await).unwrap();
         assert_eq!(answer["response"]["response"], told);
         assert_eq!(answer["response"]["request_id"], "r-1");
-        // When its turn is over, nothing more comes, and it can end.
+        // Standard input closes after the turn, so that the agent can exit.
         machine.written("closed").await;
     }
 }
@@ -63,7 +63,7 @@ async fn without_anybody_to_ask_an_agent_is_refused() {
     assert!(machine.written("answer").await.contains("Nobody can be asked"));
 }
 
-/// Repeats each message when it begins to work on it, and takes a second one during its turn.
+/// Echoes each message when it starts to work on it, and accepts a second one during its turn.
 const JOINS: &str = r#"
 again() { echo '{"type":"user","isReplay":true}'; }
 begin s-1; again

@@ -1,4 +1,4 @@
-//! Runs that may work in some folders only.
+//! Tests of runs that are restricted to some folders.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -129,7 +129,7 @@ async fn a_shared_server_gets_no_turn_for_a_session_that_works_outside() {
     assert_outside(&finish(Some(&outside)).await, &outside);
     let unknown = finish(None).await;
     assert!(unknown.error.contains("a folder that is not known"), "{unknown:?}");
-    // On this one thread, the run does nothing before the test waits.
+    // On this single-threaded runtime, the run starts only when the test awaits.
     let late = machine.runs.start(bounded(&machine, &inside, codex(Some(&inside)))).unwrap();
     replace_by_link(&inside, &outside);
     assert_outside(&machine.ended(&late.id).await, &inside);

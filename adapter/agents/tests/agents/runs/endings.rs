@@ -1,4 +1,4 @@
-//! How a run ends: well, badly, late, or with a program that will not end.
+//! Tests of outcomes: success, failure, timeouts, and agents that do not exit.
 
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ async fn without_a_result_the_best_reason_is_told() {
     assert_failed(&run("begin s; kill -9 $$").await, "a signal");
     let long = run("printf '%0999d' 1 >&2; exit 1").await;
     assert_eq!(long.error.len(), 300);
-    // Cursor asks in this way whether it may trust a folder.
+    // This is how Cursor asks whether it may trust a folder.
     let asked = run_of(AgentKind::Cursor, "echo 'Trust this folder first'").await;
     assert_failed(&asked, "Trust this folder first");
 }
@@ -61,7 +61,7 @@ async fn a_child_that_holds_the_output_does_not_hold_the_run() {
         let run = machine.finish(order(AgentKind::Claude, "x")).await;
         assert_done(&run, "a");
         let process = machine.written("child").await;
-        // It may be a server that somebody has asked for; but nobody reads any longer what it says.
+        // The child may be a server that the user asked for, so it stays. Its output is closed.
         assert!(child != "sleep 60" || !is_gone(&process));
         end(&process);
     }

@@ -1,4 +1,4 @@
-//! A session with which the program cannot go on.
+//! Tests of sessions that the agent cannot resume.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use nexus_contract::agents::{AgentKind, Phase, Role, SessionMessage};
 
 use crate::runs::support::{Machine, SESSION, assert_done, assert_failed, further, order};
 
-/// Counts its starts, and does not know any session.
+/// Counts its starts, and rejects every session id.
 const UNKNOWN: &str = r#"
 echo >> starts
 case "$*" in *resume*) echo "No conversation found with session ID: x" >&2; exit 1;; esac

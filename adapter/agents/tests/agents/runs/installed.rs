@@ -1,4 +1,4 @@
-//! Which agents a machine has.
+//! Tests of detecting the installed agents.
 
 use nexus_contract::agents::{Agent, AgentKind};
 
@@ -20,7 +20,7 @@ async fn a_program_is_known_with_its_version_and_its_sessions() {
     assert_eq!((codex.installed, codex.cli, codex.version.as_str()), (true, None, ""));
     assert_eq!(codex.sessions_root, machine.home(".codex/sessions").to_str().unwrap());
 
-    // What is installed is believed for a while, unless somebody asks anew.
+    // The list of installed agents is cached, unless the caller asks for a fresh one.
     std::fs::remove_file(machine.path("bin/cursor-agent")).unwrap();
     assert_eq!(machine.programs.agents(false).await[2].cli, cursor.cli);
     let cursor = machine.programs.agents(true).await.remove(2);
@@ -56,7 +56,7 @@ async fn programs_that_run_are_counted() {
     std::fs::write(machine.home("go"), "").unwrap();
     gone(&process).await;
     child.wait().unwrap();
-    // Others may run on this machine.
+    // Other agents may run on this machine.
     assert!(running >= 1);
     assert_eq!(without_program, 0);
 }
@@ -99,7 +99,7 @@ async fn each_agent_has_its_id_its_name_and_its_folder_of_sessions() {
         serde_json::json!({"id": id, "name": name, "installed": true, "cli": machine.path(program),
             "version": "1.2", "sessions_root": machine.home(root), "running": 0})
     });
-    // Others may run on this machine.
+    // Other agents may run on this machine.
     let agents = machine.programs.agents(false).await.into_iter();
     let agents = agents.map(|agent| serde_json::json!(Agent { running: 0, ..agent }));
     assert_eq!(agents.collect::<Vec<_>>(), expected);

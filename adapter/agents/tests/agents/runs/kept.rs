@@ -1,4 +1,4 @@
-//! What the next node knows of the runs.
+//! Tests of the runs that a restarted node loads.
 
 use std::os::unix::fs::PermissionsExt as _;
 

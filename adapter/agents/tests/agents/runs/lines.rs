@@ -1,4 +1,4 @@
-//! The rarer lines of the programs, and what a run shows of them.
+//! Tests of uncommon output lines, and how a run shows them.
 
 use nexus_contract::agents::{AgentKind, Run};
 use serde_json::{Value, json};

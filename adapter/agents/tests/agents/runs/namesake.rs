@@ -1,4 +1,4 @@
-//! A program called `agent`, which may be Cursor's or anybody's.
+//! Tests of a binary called `agent`, which may be Cursor's or unrelated.
 
 use std::fs;
 
@@ -9,7 +9,7 @@ use crate::runs::support::{Machine, assert_done, assert_failed, gone, order};
 
 const CURSOR: AgentKind = AgentKind::Cursor;
 
-/// A machine whose only program for Cursor is called `agent`, and notes how it is started.
+/// Returns a machine whose only Cursor binary is called `agent`, and logs how it is started.
 fn machine(version: &str, help: &str) -> Machine {
     let machine = Machine::new(&act(version, help));
     fs::rename(machine.path("bin/cursor-agent"), machine.path("bin/agent")).unwrap();
@@ -35,7 +35,7 @@ async fn a_program_called_agent_is_cursors_if_its_version_or_its_help_says_so() 
         assert_eq!(cursor.cli.as_deref(), listed.path("bin/agent").to_str(), "{help}");
         assert_eq!(Some(cursor.version.as_str()), version.strip_prefix("echo "));
         assert_eq!(listed.programs.cli(CURSOR), Some(listed.path("bin/agent")));
-        // Nobody has to look at the list first.
+        // A run identifies the binary without an earlier listing.
         assert_done(&machine(version, help).finish(order(CURSOR, "x")).await, "hello");
     }
 }

@@ -1,4 +1,4 @@
-//! The process of a program: where it stands among others, and what becomes of it without its node.
+//! Tests of an agent's process group and session, and of its cleanup when the node dies.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
@@ -55,7 +55,7 @@ async fn a_node_that_is_killed_takes_its_programs_along_and_the_next_one_shows_t
     let machine = Machine::new("");
     let mut node = Command::new(std::env::current_exe().unwrap());
     node.args(["--exact", "runs::processes::node_that_is_killed", "--ignored", "--nocapture"]);
-    // It cannot clear its folder away itself.
+    // The killed process cannot delete its temporary folder.
     let mut node = node.env("TMPDIR", machine.home("")).stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(node.stdout.take().unwrap()).lines().map_while(Result::ok);
     let folder = lines.find_map(|line| Some(PathBuf::from(line.split_once("works in ")?.1)));

@@ -1,11 +1,11 @@
-//! Several messages for one session, and many sessions.
+//! Tests of queued runs, and of the limits on them.
 
 use nexus_agents::runs::{Order, RunError};
 use nexus_contract::agents::{AgentKind, RunStatus};
 
 use crate::runs::support::{Machine, assert_done, further, order};
 
-/// Writes down its message, and works until there is a file of that name.
+/// Logs its prompt, and works until a file of that name exists.
 const WORK: &str = r#"
 echo "begin $last" >> log
 until test -e "$last"; do sleep 0.01; done

@@ -1,4 +1,4 @@
-//! The fields of a run and of its events, as other programs read them.
+//! Tests of the JSON fields of a run and of its events.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -77,7 +77,7 @@ async fn the_file_is_a_list_with_the_oldest_run_first_and_is_replaced_as_a_whole
     let machine = Machine::new("success");
     machine.finish(order(AgentKind::Claude, "old")).await;
     let file = machine.path("node/runs.json");
-    // While it is open, no other file gets its number.
+    // While the file is open, its inode number cannot be reused.
     let before = fs::File::open(&file).unwrap();
     machine.finish(order(AgentKind::Claude, "new")).await;
     machine.jobs.shutdown(LIMIT).await;

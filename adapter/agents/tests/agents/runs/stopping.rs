@@ -1,4 +1,4 @@
-//! Runs that somebody stops.
+//! Tests of stopping runs.
 
 use std::time::Duration;
 
@@ -15,8 +15,8 @@ fn patient() -> Limits {
 #[tokio::test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs the setsid command")]
 async fn everything_that_belongs_to_a_run_ends_with_it() {
-    // A plain child; one in a group of its own, with an environment of its own; one in a group of
-    // its own whose parent has ended; and a program that does not want to end.
+    // A plain child; one with its own group and environment; an orphan with its own group; and an
+    // agent that ignores `SIGTERM`.
     let machine = Machine::with_limits(
         "trap '' TERM
          sleep 300 & echo $! > plain

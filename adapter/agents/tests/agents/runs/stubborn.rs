@@ -1,4 +1,4 @@
-//! Programs that do not end when they should.
+//! Tests of agents that do not exit when they should.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A machine with agents of our own making, and waits for what happens there.
+//! Fixtures: a machine with fake agents, and functions that wait for its runs.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,11 +16,11 @@ use tempfile::TempDir;
 use tokio::net::{UnixListener, UnixStream};
 use tokio_tungstenite::tungstenite::Message;
 
-/// How long a test waits for something that must happen.
+/// Timeout for a condition that must become true.
 pub(crate) const LIMIT: Duration = Duration::from_secs(30);
 pub(crate) const SESSION: &str = "5f0c1d2e-0000-4000-8000-0000000000a1";
 
-/// A home, a folder with programs, and the runs of a node.
+/// A home, a folder with fake binaries, and the runs of a node.
 pub(crate) struct Machine {
     pub(crate) runs: Runs,
     pub(crate) programs: Arc<Programs>,
@@ -29,7 +29,7 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    /// Makes one whose agents do what a shell script says.
+    /// Creates a machine whose agents run this shell script.
     pub(crate) fn new(act: &str) -> Self {
         Self::with_limits(act, Limits::default())
     }
@@ -51,8 +51,8 @@ impl Machine {
         Self { runs, programs, jobs, folder }
     }
 
-    /// Lets Codex have a server that its terminals share, with [`SESSION`] open. It refuses all but
-    /// the greeting and the list; returns what it was asked.
+    /// Starts a mock of Codex's shared server, with [`SESSION`] open. It rejects all requests
+    /// except `initialize` and the thread list. Returns the log of requested methods.
     pub(crate) fn shared_server(&self) -> Arc<Mutex<Vec<String>>> {
         let folder = self.home(".codex/app-server-control");
         fs::create_dir_all(&folder).unwrap();
@@ -67,7 +67,7 @@ impl Machine {
         asked
     }
 
-    /// Lets the next node of this machine begin, as if the present one had died.
+    /// Opens the runs again, as if the node had died and restarted.
     pub(crate) fn next_node(&self) -> Runs {
         open(self.folder.path(), &self.programs, &Jobs::new(), Limits::default())
     }
@@ -91,13 +91,13 @@ impl Machine {
         self.until(run, |run| run.ended_at.is_some()).await
     }
 
-    /// Waits until a run is as it should be.
+    /// Waits until a run meets a condition.
     pub(crate) async fn until(&self, run: &str, is_so: impl Fn(&Run) -> bool) -> Run {
         let get = || self.runs.get(run).unwrap();
         until(|| Some(get()).filter(&is_so), || format!("{:?}", get())).await
     }
 
-    /// Waits until the programs have written a file, and returns its text.
+    /// Waits until an agent has written a file, and returns its text.
     pub(crate) async fn written(&self, name: &str) -> String {
         let path = self.home(name);
         let read = || fs::read_to_string(&path).ok().filter(|text| text.ends_with('\n'));
@@ -137,7 +137,7 @@ async fn serve(stream: UnixStream, log: Arc<Mutex<Vec<String>>>) {
 
 fn programs(folder: &Path) -> Programs {
     let home = folder.join("home");
-    // The shell's own programs are elsewhere, and no agent of this machine is found.
+    // The path has only the fake agents, so that no real one is found.
     let path = std::env::join_paths([folder.join("bin")]).unwrap();
     Programs::new(Homes::find(&home, |_| None), Some(path), &home)
 }
@@ -147,7 +147,7 @@ fn open(folder: &Path, programs: &Arc<Programs>, jobs: &Jobs, limits: Limits) ->
     Runs::with_limits(folder.join("node"), programs, jobs.clone(), clock, limits)
 }
 
-/// Waits until there is something; else fails with the last state.
+/// Polls until there is a value. Panics with the last state after the timeout.
 pub(crate) async fn until<T>(look: impl Fn() -> Option<T>, state: impl Fn() -> String) -> T {
     let looking = async {
         loop {
@@ -179,7 +179,7 @@ pub(crate) fn order(agent: AgentKind, text: &str) -> Order {
     }
 }
 
-/// An order for Claude Code to go on with a session.
+/// Returns a request for Claude Code to resume [`SESSION`].
 pub(crate) fn further(text: &str) -> Order {
     Order { session_id: Some(SESSION.to_owned()), ..order(AgentKind::Claude, text) }
 }
@@ -193,7 +193,7 @@ pub(crate) async fn gone(process: &str) {
     until(|| is_gone(process).then_some(()), || format!("process {process} lives")).await;
 }
 
-/// Returns whether a run ended well.
+/// Asserts that a run succeeded with this output.
 #[track_caller]
 pub(crate) fn assert_done(run: &Run, output: &str) {
     assert_eq!(

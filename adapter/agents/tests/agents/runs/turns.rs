@@ -1,4 +1,4 @@
-//! What a program is told, and what is seen of its work.
+//! Tests of an agent's prompt, arguments and environment, and of its streamed output.
 
 use std::process::Command;
 
@@ -8,7 +8,7 @@ use nexus_contract::agents::{AgentKind, PermissionMode, RunEventKind, RunStatus}
 use crate::runs::skip::skip;
 use crate::runs::support::{LIMIT, Machine, SESSION, assert_done, further, order};
 
-/// Writes down what it is told, and ends well.
+/// Saves its prompt and arguments, and succeeds.
 const WRITE_TEXT: &str = r#"
 printf '%s' "$last" > text
 say ok; success
@@ -191,7 +191,7 @@ async fn root_does_not_write_into_the_files_of_somebody_else() {
     assert_eq!(error, RunError::OtherUser(files));
 }
 
-/// The environment of a test cannot be changed, so this one starts another.
+/// A test cannot change its own environment, so this one runs another test in a child process.
 #[test]
 fn a_program_gets_an_environment_without_secrets_of_others() {
     let mut inner = Command::new(std::env::current_exe().unwrap());
