@@ -6,7 +6,7 @@
 //! 1. [`sessions`]: lists, transcripts, searches and token counts.
 //! 2. [`programs`]: installed agents, and their running processes.
 //! 3. [`runs`]: prompts that nexus gives to an agent; [`confinement`]: the restrictions of a run.
-//! 4. [`handover`]: moves a session and its folder to another machine.
+//! 4. [`transfer`]: moves a session and its folder to another machine.
 //! 5. [`changes`]: uncommitted changes in a folder; [`worktrees`]: a folder for each task. Files in
 //!    a user's folder are deleted only through `preserve`.
 //! 6. [`terminals`]: stops agents that run in a user's terminal.
@@ -16,12 +16,12 @@ pub mod changes;
 pub mod confinement;
 pub mod endpoints;
 mod git;
-pub mod handover;
 mod preserve;
 pub mod programs;
 pub mod runs;
 pub mod sessions;
 pub mod terminals;
+pub mod transfer;
 pub mod worktrees;
 
 pub use git::{GitError, set_git_scratch_folder};

@@ -11,7 +11,7 @@
 //! | run a turn | [`driver::Driver`] | `nexus_agents::runs` |
 //! | edit the agent's settings | [`install::Installer`] | `nexus install`, `nexus doctor` |
 //! | hooks (optional) | [`hooks::Hooks`] | `nexus_adapter::hook`, the node |
-//! | move a session (optional) | [`transfer::Transfer`] | `nexus_agents::handover` |
+//! | move a session (optional) | [`transfer::Transfer`] | `nexus_agents::transfer` |
 //! | other models (optional) | [`driver::Endpoints`] | `nexus agents add` |
 //!
 //! # How to add an agent

@@ -1,6 +1,6 @@
 //! Moving a session to another machine: the files to transfer, and their destinations.
 //!
-//! A vendor only decides. `nexus_agents::handover` packs the archive, sets replaced files aside and
+//! A vendor only decides. `nexus_agents::transfer` packs the archive, sets replaced files aside and
 //! renames the new ones into place.
 
 use std::collections::BTreeSet;

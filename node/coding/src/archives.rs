@@ -10,8 +10,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use nexus_agents::handover::{self, Offer};
 use nexus_agents::sessions::Sessions;
+use nexus_agents::transfer::{self, Offer};
 use nexus_contract::ApiError;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::rights::Access;
@@ -59,7 +59,7 @@ impl SessionArchives {
         let sessions = Arc::clone(&self.sessions);
         let offer = move || {
             let homes = sessions.homes();
-            handover::offer(homes, folder.as_deref().unwrap_or(&homes.user)).map_err(internal_error)
+            transfer::offer(homes, folder.as_deref().unwrap_or(&homes.user)).map_err(internal_error)
         };
         self.context.jobs.blocking("inspect folder", offer).await.map_err(internal_error).flatten()
     }
@@ -68,7 +68,7 @@ impl SessionArchives {
     pub(crate) async fn known_commits(&self, offer: Offer) -> Result<Vec<String>, ApiError> {
         let sessions = Arc::clone(&self.sessions);
         let read =
-            move || handover::known_commits(&offer.destination(sessions.homes()), &offer.commits);
+            move || transfer::known_commits(&offer.destination(sessions.homes()), &offer.commits);
         self.context.jobs.blocking("inspect folder", read).await.map_err(internal_error)
     }
 

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use nexus_agents::handover::Placed;
+use nexus_agents::transfer::Placed;
 use nexus_contract::agents::{AgentKind, Run, RunStatus, Transcript};
 use nexus_contract::coding::{AgentsView, SendRequest};
 use nexus_contract::moving::{CopyList, CopyView, MoveRequest, Moved};

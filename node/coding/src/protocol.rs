@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
-use nexus_agents::handover::{Manifest, Offer};
 use nexus_agents::sessions::Listing;
+use nexus_agents::transfer::{Manifest, Offer};
 use nexus_contract::agents::{AgentKind, PermissionMode, Run, Session};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::SendRequest;
@@ -208,7 +208,7 @@ pub enum TransferStep {
     /// Returns the commits of an [`Offer`] that the target already has.
     #[serde(rename = "know")]
     KnownCommits(Offer),
-    /// Fetches and installs a session: [`nexus_agents::handover::Placed`].
+    /// Fetches and installs a session: [`nexus_agents::transfer::Placed`].
     #[serde(rename = "take")]
     Install {
         /// The source machine.
@@ -219,7 +219,7 @@ pub enum TransferStep {
         /// The target folder; by default the same as on the source.
         folder: Option<String>,
     },
-    /// Installs a copy that the target keeps: [`nexus_agents::handover::Placed`].
+    /// Installs a copy that the target keeps: [`nexus_agents::transfer::Placed`].
     #[serde(rename = "takeCopy")]
     InstallCopy {
         /// The session's agent.

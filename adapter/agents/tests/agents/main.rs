@@ -1,5 +1,5 @@
 //! Runs of agents and session transfers, with real processes and real git.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-mod handover;
 mod runs;
+mod transfer;

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
-use nexus_agents::handover;
 use nexus_agents::sessions::Sessions;
+use nexus_agents::transfer;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::{ApiError, Reason};
 use nexus_domain::NodeId;
@@ -62,7 +62,7 @@ impl ArchiveStore {
         let packing = move || {
             std::fs::create_dir_all(&folder).map_err(internal_error)?;
             check_space(free_bytes(&folder), 0)?;
-            let manifest = handover::pack(&sessions, agent, &id, &known_commits, &file)
+            let manifest = transfer::pack(&sessions, agent, &id, &known_commits, &file)
                 .map_err(internal_error)?;
             let bytes = file.metadata().map_err(internal_error)?.len();
             check_space(free_bytes(&folder), 0)

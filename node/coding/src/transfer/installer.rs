@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use nexus_agents::handover::{self, Placed};
 use nexus_agents::runs::Runs;
 use nexus_agents::sessions::{Answer, Sessions};
+use nexus_agents::transfer::{self, Placed};
 use nexus_contract::ApiError;
 use nexus_contract::agents::AgentKind;
 use nexus_domain::command::Status;
@@ -60,7 +60,7 @@ impl Installer {
         self.peers.catch_up().await?;
         let before = self.store.model_responses(agent, id).await?;
         let mut parents = Vec::new();
-        for parent in handover::Manifest::read(&archive).map_err(internal_error)?.parents() {
+        for parent in transfer::Manifest::read(&archive).map_err(internal_error)?.parents() {
             parents.push((self.store.model_responses(agent, &parent).await?, parent));
         }
         let aside = self.context.data.join("coding/set-aside");
@@ -69,12 +69,12 @@ impl Installer {
         // Resolve relative paths against the home folder, not the node's working directory.
         let in_home = |folder: String| sessions.homes().user.join(folder.trim_start_matches("~/"));
         let folder = folder.filter(|folder| !folder.is_empty()).map(in_home);
-        let target = handover::target_folder(&archive, sessions.homes(), folder.as_deref());
+        let target = transfer::target_folder(&archive, sessions.homes(), folder.as_deref());
         if let Some(target) = target.map_err(internal_error)? {
             Box::pin(self.check_work_tree_is_idle(&target, id)).await?;
         }
         let place = move || {
-            handover::place(&archive, sessions.homes(), folder.as_deref(), &aside)
+            transfer::place(&archive, sessions.homes(), folder.as_deref(), &aside)
                 .map_err(internal_error)
         };
         let place = async { self.context.jobs.blocking("install session", place).await };
@@ -133,7 +133,7 @@ impl Installer {
             }
         }
         let conflicts = |(_, id, folder): &(_, String, String)| {
-            id != moving && handover::is_in_work_tree(Path::new(folder), root)
+            id != moving && transfer::is_in_work_tree(Path::new(folder), root)
         };
         let Some((agent, id, _)) = working.into_iter().find(conflicts) else { return Ok(()) };
         let text = format!(

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use nexus_agents::handover::{self, Placed};
+use nexus_agents::transfer::{self, Placed};
 use nexus_contract::ApiError;
 use nexus_contract::agents::AgentKind;
 use nexus_domain::NodeId;
@@ -107,8 +107,8 @@ impl MoveTarget {
 
 /// Checks that this version can read archives of a format.
 pub(crate) fn check_format(format: u32) -> Result<(), ApiError> {
-    if format > handover::FORMAT {
-        return Err(internal_error(handover::HandoverError::Newer(format)));
+    if format > transfer::FORMAT {
+        return Err(internal_error(transfer::MoveError::Newer(format)));
     }
     Ok(())
 }

@@ -6,10 +6,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use nexus_agents::handover::{self, HandoverError};
 use nexus_agents::programs::Programs;
 use nexus_agents::runs::{Order, Prior, Runs};
 use nexus_agents::sessions::{Page, Sessions, Wanted};
+use nexus_agents::transfer::{self, MoveError};
 use nexus_contract::agents::{AgentKind, PermissionMode, Run, RunStatus};
 use nexus_rt::{Jobs, SystemClock};
 use nexus_vendors::Homes;
@@ -99,8 +99,8 @@ async fn a_new_vendor_is_detected_run_listed_and_searched() {
     assert_eq!(texts, ["kiln", "echo kiln", "glaze", "echo glaze"]);
     assert_eq!(sessions.search("glaze", None, 10, UNIX_EPOCH)[0].text, "echo glaze");
 
-    let moved = handover::pack(&sessions, AGENT, "chat-1", &[], &home.path().join("archive"));
-    assert!(matches!(moved, Err(HandoverError::Agent(_))), "{moved:?}");
+    let moved = transfer::pack(&sessions, AGENT, "chat-1", &[], &home.path().join("archive"));
+    assert!(matches!(moved, Err(MoveError::Agent(_))), "{moved:?}");
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use nexus_agents::handover::{HandoverError, Placed, pack, place};
 use nexus_agents::sessions::Sessions;
+use nexus_agents::transfer::{MoveError, Placed, pack, place};
 use nexus_contract::agents::AgentKind;
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -12,10 +12,10 @@ use proptest::test_runner::RngSeed;
 
 use super::support::{ID, Machines, commit, files, git, status, write};
 
-fn move_back(machines: &Machines) -> Result<Placed, HandoverError> {
+fn move_back(machines: &Machines) -> Result<Placed, MoveError> {
     let sessions = Sessions::new(machines.there.clone());
-    pack(&sessions, AgentKind::Claude, ID, &[], &machines.parcel())?;
-    place(&machines.parcel(), &machines.here, None, &machines.here.user.join("aside"))
+    pack(&sessions, AgentKind::Claude, ID, &[], &machines.archive())?;
+    place(&machines.archive(), &machines.here, None, &machines.here.user.join("aside"))
 }
 
 /// Runs a shell script whose commands may fail, and returns its output.
@@ -33,7 +33,7 @@ fn edits_in_flagged_files_are_kept_or_the_move_is_refused() {
         let machines = Machines::new();
         let here = machines.repository("pot");
         sh(&here, &format!("git update-index {flag} old; echo MINE > old; echo x > x"));
-        let there = machines.hand_over(&here);
+        let there = machines.move_folder(&here);
         write(&there.join("old"), "theirs");
         assert!(move_back(&machines).unwrap_err().to_string().contains("local edits in old"));
         sh(&there, "git checkout old; echo y > y");
@@ -46,7 +46,7 @@ fn edits_in_flagged_files_are_kept_or_the_move_is_refused() {
 fn a_move_names_what_stays_and_what_changes() {
     let machines = Machines::new();
     let here = machines.repository("pot");
-    let there = machines.hand_over(&here);
+    let there = machines.move_folder(&here);
     sh(&there, "git checkout --detach; git commit --allow-empty -m alone");
     sh(&here, "git checkout -b cart; git tag v1; echo a > old; git stash; mkdir target");
     sh(&here, "echo a > target/a; git update-index --assume-unchanged old; echo b > old");
@@ -62,10 +62,10 @@ fn a_move_names_what_stays_and_what_changes() {
 #[test]
 fn a_folder_that_git_cannot_pack_is_not_moved() {
     let machines = Machines::new();
-    let there = machines.hand_over(&machines.repository("pot"));
+    let there = machines.move_folder(&machines.repository("pot"));
     sh(&there, "git config uploadpack.allowFilter true; echo a > old; git commit -am a");
     sh(&machines.there.user, "mv pot full; git clone --filter=blob:none file://$PWD/full pot");
-    assert!(matches!(move_back(&machines), Err(HandoverError::Unpackable(_))));
+    assert!(matches!(move_back(&machines), Err(MoveError::Unpackable(_))));
 }
 
 /// Things that a user does in a repository. `$f` is a file and `$t` a text that is used once.
@@ -96,7 +96,7 @@ fn texts(folder: &Path) -> std::collections::BTreeSet<String> {
 fn check_move(
     (from, to): (&Path, &Path),
     fails_first: bool,
-    go: impl Fn() -> Result<Placed, HandoverError>,
+    go: impl Fn() -> Result<Placed, MoveError>,
 ) -> bool {
     let state = || (files(to), status(to), git(to, &["ls-files", "-v", "--stage"]));
     let (source, target, before) = (texts(from), texts(to), state());

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::repository::Repository;
 use super::snapshot::text;
-use super::{HandoverError, SCRATCH, at};
+use super::{MoveError, SCRATCH, at};
 use crate::git::{Git, GitError, copy_with_time, quoted, scratch_folder};
 
 /// Attributes that disable all conversions. They override every `.gitattributes`.
@@ -29,7 +29,7 @@ pub(super) struct Shadow {
 
 impl Shadow {
     /// Creates the directory for the files in `root`, with a copy of the repository's index.
-    pub(super) fn new(root: &Path, repository: Option<&Repository>) -> Result<Self, HandoverError> {
+    pub(super) fn new(root: &Path, repository: Option<&Repository>) -> Result<Self, MoveError> {
         let scratch = scratch_folder()?;
         let folder = scratch.path();
         init(folder, repository.is_some_and(Repository::is_sha256))?;
@@ -70,7 +70,7 @@ impl Shadow {
 }
 
 /// Creates an empty repository, without the user's templates.
-pub(super) fn init(folder: &Path, is_sha256: bool) -> Result<(), HandoverError> {
+pub(super) fn init(folder: &Path, is_sha256: bool) -> Result<(), MoveError> {
     let format = is_sha256.then_some("--object-format=sha256");
     let arguments: Vec<_> = ["init", "-q", "--template="].into_iter().chain(format).collect();
     Git::unconfined(folder).run(&arguments)?;
@@ -81,7 +81,7 @@ pub(super) fn init(folder: &Path, is_sha256: bool) -> Result<(), HandoverError> 
 ///
 /// git compares the content of a file that was written in the same second as the index. The shadow
 /// directory would do that byte for byte, and report converted files as changed.
-fn copy_index(repository: &Repository, index: &Path) -> Result<(), HandoverError> {
+fn copy_index(repository: &Repository, index: &Path) -> Result<(), MoveError> {
     if !copy(&repository.checkout.own.join("index"), index)? {
         return Ok(());
     }
@@ -98,6 +98,6 @@ fn copy_index(repository: &Repository, index: &Path) -> Result<(), HandoverError
     file.set_modified(now + NEWER).map_err(at(index))
 }
 
-fn copy(from: &Path, to: &Path) -> Result<bool, HandoverError> {
+fn copy(from: &Path, to: &Path) -> Result<bool, MoveError> {
     copy_with_time(from, to).map_err(at(from))
 }

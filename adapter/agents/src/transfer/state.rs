@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::repository::{LINE_ENDS, Repository, is_id};
 use super::shadow::Shadow;
 use super::snapshot::{Limits, Snapshot, text};
-use super::{HandoverError, Manifest, at};
+use super::{Manifest, MoveError, at};
 use crate::git::GitError;
 
 /// The only reference in a bundle.
@@ -65,12 +65,12 @@ pub(super) fn pack(
     manifest: &mut Manifest,
     known: &[String],
     scratch: &Path,
-) -> Result<Option<PathBuf>, HandoverError> {
+) -> Result<Option<PathBuf>, MoveError> {
     let why = match try_pack(manifest, known, scratch) {
         Ok(None) => return Ok(Some(scratch.join(BUNDLE))),
         Ok(Some(why)) => why,
-        Err(HandoverError::Git(GitError::Missing)) => "git is not installed here".to_owned(),
-        Err(HandoverError::Git(error)) => return Err(HandoverError::Unpackable(error)),
+        Err(MoveError::Git(GitError::Missing)) => "git is not installed here".to_owned(),
+        Err(MoveError::Git(error)) => return Err(MoveError::Unpackable(error)),
         Err(error) => return Err(error),
     };
     manifest.left_out = vec![format!("all files of the folder: {why}")];
@@ -82,7 +82,7 @@ fn try_pack(
     manifest: &mut Manifest,
     known: &[String],
     scratch: &Path,
-) -> Result<Option<String>, HandoverError> {
+) -> Result<Option<String>, MoveError> {
     let Ok(folder) = manifest.folder.canonicalize() else {
         return Ok(Some("it is not there any more".to_owned()));
     };
@@ -130,7 +130,7 @@ pub(super) fn bundle(
     snapshot: &Snapshot,
     known: &[String],
     scratch: &Path,
-) -> Result<String, HandoverError> {
+) -> Result<String, MoveError> {
     let commit = |tree: &str, parents: &[&str]| {
         let mut arguments = vec!["commit-tree", tree, "-m", "nexus"];
         arguments.extend(parents.iter().flat_map(|parent| ["-p", *parent]));
@@ -146,7 +146,7 @@ pub(super) fn bundle(
     let known: Vec<_> = known.iter().map(|id| format!("^{id}")).collect();
     let bundle = scratch.join(BUNDLE);
     let Some(bundle) = bundle.to_str() else {
-        return Err(HandoverError::Folder {
+        return Err(MoveError::Folder {
             folder: scratch.to_owned(),
             why: "has a name that is not UTF-8: use another data folder".to_owned(),
         });
@@ -171,7 +171,7 @@ impl State {
         &self,
         repository: &Repository,
         manifest: &Manifest,
-    ) -> Result<(), HandoverError> {
+    ) -> Result<(), MoveError> {
         let mut stages = self.earlier.clone();
         stages.push(Stage { commit: manifest.commit.clone(), files: self.files.clone() });
         stages.drain(..stages.len().saturating_sub(STAGES_MAX));

@@ -9,7 +9,7 @@ use nexus_contract::agents::AgentKind;
 use nexus_vendors::sessions::files::{is_compressed, is_id};
 use nexus_vendors::transfer::Transfer;
 
-use super::{FIRST_FORMAT, FORMAT, HandoverError, at, rules};
+use super::{FIRST_FORMAT, FORMAT, MoveError, at, rules};
 use crate::sessions::{Origin, Sessions};
 
 /// Prefix of the session's files in an archive.
@@ -31,7 +31,7 @@ pub(super) struct Part {
 
 impl Part {
     /// Describes a file at its current size.
-    pub(super) fn whole(path: &Path, name: impl Into<String>) -> Result<Self, HandoverError> {
+    pub(super) fn whole(path: &Path, name: impl Into<String>) -> Result<Self, MoveError> {
         let metadata = fs::metadata(path).map_err(at(path))?;
         let modified = metadata.modified().map_err(at(path))?;
         Ok(Self {
@@ -48,14 +48,14 @@ pub(super) fn find(
     sessions: &Sessions,
     agent: AgentKind,
     id: &str,
-) -> Result<(Origin, Vec<Part>), HandoverError> {
+) -> Result<(Origin, Vec<Part>), MoveError> {
     let homes = sessions.homes();
     let (transfer, home) = rules(homes, agent)?;
     let Some(origin) = sessions.origin(agent, id) else {
         let home = home.join(homes.vendor(agent).info().sessions_folder);
         return Err(match is_id(id).then(|| link(&home, id, 3)).flatten() {
-            Some(link) => HandoverError::Link { link, home },
-            None => HandoverError::Session { agent, id: id.to_owned() },
+            Some(link) => MoveError::Link { link, home },
+            None => MoveError::Session { agent, id: id.to_owned() },
         });
     };
     let files = transfer.files(home, id, &origin.file)?.into_iter();
@@ -70,7 +70,7 @@ pub(super) fn format(transfer: &dyn Transfer, parts: &[Part]) -> u32 {
 }
 
 /// Describes a file for the archive, without an unfinished last line.
-fn part(path: &Path, name: String) -> Result<Part, HandoverError> {
+fn part(path: &Path, name: String) -> Result<Part, MoveError> {
     let mut part = Part::whole(path, name)?;
     if !is_compressed(path) && path.extension().is_some_and(|extension| extension == "jsonl") {
         part.bytes = whole_lines(path, part.bytes).map_err(at(path))?;

@@ -14,7 +14,7 @@ use tar::{Archive, Builder, EntryType, Header};
 
 use super::session::Part;
 use super::state::BUNDLE;
-use super::{FORMAT, HandoverError, Manifest, at, damaged};
+use super::{FORMAT, Manifest, MoveError, at, damaged};
 
 const MANIFEST: &str = "manifest.json";
 /// Size limit of a manifest, which lists up to hundreds of files.
@@ -28,7 +28,7 @@ pub(super) fn write(
     bundle: Option<&Path>,
     scratch: &Path,
     to: &Path,
-) -> Result<(), HandoverError> {
+) -> Result<(), MoveError> {
     let bundle = bundle.map(|path| Part::whole(path, BUNDLE)).transpose()?;
     let parts = || parts.iter().chain(&bundle);
     manifest.files = parts().map(|part| (part.name.clone(), part.bytes)).collect();
@@ -71,12 +71,12 @@ fn append(
 }
 
 /// Reads the manifest of an archive.
-pub(super) fn manifest(parcel: &Path) -> Result<Manifest, HandoverError> {
+pub(super) fn manifest(archive_path: &Path) -> Result<Manifest, MoveError> {
     #[derive(Deserialize)]
     struct Format {
         format: u32,
     }
-    let mut archive = Archive::new(open(parcel)?);
+    let mut archive = Archive::new(open(archive_path)?);
     let mut entries = archive.entries().map_err(damaged)?;
     let first = entries.next().transpose().map_err(damaged)?;
     let first = first.filter(|entry| *entry.path_bytes() == *MANIFEST.as_bytes());
@@ -85,7 +85,7 @@ pub(super) fn manifest(parcel: &Path) -> Result<Manifest, HandoverError> {
     first.take(MANIFEST_BYTES_MAX).read_to_end(&mut text).map_err(damaged)?;
     let Format { format } = serde_json::from_slice(&text).map_err(damaged)?;
     if format > FORMAT {
-        return Err(HandoverError::Newer(format));
+        return Err(MoveError::Newer(format));
     }
     let manifest: Manifest = serde_json::from_slice(&text).map_err(damaged)?;
     match &manifest.state {
@@ -96,12 +96,12 @@ pub(super) fn manifest(parcel: &Path) -> Result<Manifest, HandoverError> {
 
 /// Unpacks the other files of an archive into new files at the paths that `place` returns.
 pub(super) fn unpack(
-    parcel: &Path,
+    archive_path: &Path,
     manifest: &Manifest,
     place: impl Fn(&str) -> PathBuf,
-) -> Result<(), HandoverError> {
+) -> Result<(), MoveError> {
     let mut missing = manifest.files.clone();
-    let mut archive = Archive::new(open(parcel)?);
+    let mut archive = Archive::new(open(archive_path)?);
     for entry in archive.entries().map_err(damaged)?.skip(1) {
         let mut entry = entry.map_err(damaged)?;
         let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
@@ -128,7 +128,7 @@ pub(super) fn unpack(
     }
 }
 
-fn open(parcel: &Path) -> Result<BufReader<File>, HandoverError> {
-    let file = File::open(parcel).map_err(at(parcel))?;
+fn open(archive_path: &Path) -> Result<BufReader<File>, MoveError> {
+    let file = File::open(archive_path).map_err(at(archive_path))?;
     Ok(BufReader::with_capacity(BUFFER_BYTES, file))
 }

@@ -6,7 +6,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::{HandoverError, at, scratch};
+use super::{MoveError, at, scratch};
 use crate::git::Checkout;
 use crate::preserve::{self, SetAside, children, is_folder};
 
@@ -22,7 +22,7 @@ pub(super) struct Swap {
 }
 
 impl Swap {
-    pub(super) fn new(root: &Path) -> Result<Self, HandoverError> {
+    pub(super) fn new(root: &Path) -> Result<Self, MoveError> {
         let folder = scratch(root)?.keep();
         for name in ["new", "old", "undone"] {
             fs::create_dir(folder.join(name)).map_err(at(&folder))?;
@@ -36,7 +36,7 @@ impl Swap {
     }
 
     /// Moves the file at a path out of the work tree, if there is one.
-    pub(super) fn remove(&mut self, path: &Path) -> Result<(), HandoverError> {
+    pub(super) fn remove(&mut self, path: &Path) -> Result<(), MoveError> {
         if is_file(&self.root, path) {
             rename(&self.root, &self.folder.join("old"), path)?;
             self.removed.push(path.to_owned());
@@ -46,7 +46,7 @@ impl Swap {
     }
 
     /// Moves a new file into the work tree. Its path has to be free.
-    pub(super) fn add(&mut self, path: &Path) -> Result<(), HandoverError> {
+    pub(super) fn add(&mut self, path: &Path) -> Result<(), MoveError> {
         rename(&self.staging(), &self.root, path)?;
         self.added.push(path.to_owned());
         Ok(())
@@ -58,7 +58,7 @@ impl Swap {
         checkout: &Checkout,
         commit: Option<&str>,
         aside: &mut SetAside,
-    ) -> Result<(), HandoverError> {
+    ) -> Result<(), MoveError> {
         preserve::clear(checkout, &self.folder.join("old"), commit, aside)?;
         fs::remove_dir_all(&self.folder).map_err(at(&self.folder))
     }
@@ -69,7 +69,7 @@ impl Swap {
         checkout: &Checkout,
         incoming: &str,
         aside: &mut SetAside,
-    ) -> Result<(), HandoverError> {
+    ) -> Result<(), MoveError> {
         let undone = self.folder.join("undone");
         for path in self.added.iter().rev().filter(|path| is_file(&self.root, path)) {
             rename(&self.root, &undone, path)?;
@@ -103,7 +103,7 @@ pub(super) fn obstacle(root: &Path, path: &Path, goes: &dyn Fn(&Path) -> bool) -
 }
 
 /// Moves `path` from one folder to another, and never replaces a file.
-fn rename(from: &Path, to: &Path, path: &Path) -> Result<(), HandoverError> {
+fn rename(from: &Path, to: &Path, path: &Path) -> Result<(), MoveError> {
     let target = to.join(path);
     if let Some(file) = obstacle(to, path, &|_| false) {
         return Err(at(&to.join(file))(std::io::ErrorKind::AlreadyExists.into()));

@@ -85,7 +85,7 @@ proptest! {
         for (which, kind) in again.iter().filter(|_| !old.is_empty()) {
             put(&folder, &which.get(&old).0, kind);
         }
-        let there = machines.hand_over(&folder);
+        let there = machines.move_folder(&folder);
         prop_assert_eq!(files(&there), files(&folder));
         if is_repository {
             prop_assert_eq!(status(&there), status(&folder));

@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use nexus_agents::handover::{known_commits, offer, pack, place};
 use nexus_agents::sessions::Sessions;
+use nexus_agents::transfer::{known_commits, offer, pack, place};
 use nexus_contract::agents::AgentKind;
 
 use super::support::{ID, Machines, change, commit, everything, files, git, status, write};
@@ -64,7 +64,7 @@ fn a_branch_that_is_not_there_is_made() {
     git(&here, &["checkout", "-q", "-b", "side"]);
     commit(&here, "second");
     write(&here.join("pot.txt"), "side\n");
-    machines.hand_over(&here);
+    machines.move_folder(&here);
     assert_eq!(status(&there), status(&here));
     assert!(git(&there, &["branch"]).contains("main"), "the old one stays");
 }
@@ -114,7 +114,7 @@ fn a_folder_can_be_handed_back() {
     let machines = Machines::new();
     let here = machines.repository("pot");
     change(&here);
-    let there = machines.hand_over(&here);
+    let there = machines.move_folder(&here);
     write(&there.join("run.sh"), "#!/bin/sh\necho there\n");
     fs::remove_file(there.join("staged")).unwrap();
     write(&there.join(".gitattributes"), "x* filter=broken\n");
@@ -125,9 +125,9 @@ fn a_folder_can_be_handed_back() {
     let sessions = Sessions::new(machines.there.clone());
     let known = known_commits(&here, &offer(&machines.there, &there).unwrap().commits);
     assert_eq!(known.len(), 1);
-    pack(&sessions, AgentKind::Claude, ID, &known, &machines.parcel()).unwrap();
+    pack(&sessions, AgentKind::Claude, ID, &known, &machines.archive()).unwrap();
     let back =
-        || place(&machines.parcel(), &machines.here, None, &machines.here.user.join("aside"));
+        || place(&machines.archive(), &machines.here, None, &machines.here.user.join("aside"));
     let newer = fs::read(here.join("pot.txt")).unwrap();
     write(&here.join("pot.txt"), "newer\n");
     let error = back().unwrap_err().to_string();

@@ -10,7 +10,7 @@ use super::repository::Repository;
 use super::shadow::{Shadow, init};
 use super::snapshot::Snapshot;
 use super::state::State;
-use super::{HandoverError, Manifest, at, scratch};
+use super::{Manifest, MoveError, at, scratch};
 use crate::git::{Git, GitError};
 
 /// A complete folder at a temporary path.
@@ -27,9 +27,9 @@ impl Fresh {
         state: &State,
         root: &Path,
         bundle: &Path,
-    ) -> Result<Self, HandoverError> {
+    ) -> Result<Self, MoveError> {
         if !state.is_whole {
-            return Err(HandoverError::Folder {
+            return Err(MoveError::Folder {
                 folder: root.to_owned(),
                 why:
                     "has nothing of the history that the parcel builds on: pack the session again \
@@ -39,7 +39,7 @@ impl Fresh {
         }
         // A rename needs the same file system. Missing parent folders are created at the end.
         let parent = root.ancestors().skip(1).find(|folder| folder.is_dir()).unwrap_or(root);
-        let scratch = scratch(parent).map_err(|error| HandoverError::Folder {
+        let scratch = scratch(parent).map_err(|error| MoveError::Folder {
             folder: root.to_owned(),
             why: format!("cannot be made: {error}"),
         })?;
@@ -61,7 +61,7 @@ impl Fresh {
     }
 
     /// Moves the folder to its destination, which must be missing or empty.
-    pub(super) fn finish(&self, root: &Path) -> Result<(), HandoverError> {
+    pub(super) fn finish(&self, root: &Path) -> Result<(), MoveError> {
         if let Some(parent) = root.parent() {
             fs::create_dir_all(parent).map_err(at(parent))?;
         }
@@ -79,7 +79,7 @@ fn repository(
     state: &State,
     folder: &Path,
     bundle: &Path,
-) -> Result<(), HandoverError> {
+) -> Result<(), MoveError> {
     init(folder, state.is_sha256)?;
     if !state.shallow.is_empty() {
         let shallow = folder.join(".git/shallow");
@@ -119,7 +119,7 @@ fn head(git: &Git, manifest: &Manifest) -> Result<(), GitError> {
 }
 
 /// Applies the uncommitted changes to a clean checkout.
-fn changes(repository: &Repository, files: &Snapshot) -> Result<(), HandoverError> {
+fn changes(repository: &Repository, files: &Snapshot) -> Result<(), MoveError> {
     let shadow = Shadow::new(&repository.checkout.root, Some(repository))?;
     let before = shadow.base(repository)?;
     shadow.git.run(&["read-tree", "-m", "-u", &before, &files.work])?;

@@ -6,8 +6,8 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use nexus_agents::handover::{HandoverError, Manifest, Placed, pack, place};
 use nexus_agents::sessions::Sessions;
+use nexus_agents::transfer::{Manifest, MoveError, Placed, pack, place};
 use nexus_contract::agents::AgentKind;
 use nexus_vendors::Homes;
 use serde_json::json;
@@ -33,8 +33,8 @@ impl Machines {
         Self { folder, here, there }
     }
 
-    pub(crate) fn parcel(&self) -> PathBuf {
-        self.folder.path().join("a.parcel")
+    pub(crate) fn archive(&self) -> PathBuf {
+        self.folder.path().join("session.tar")
     }
 
     /// Writes a Claude Code session with this working directory.
@@ -51,15 +51,15 @@ impl Machines {
     pub(crate) fn pack(&self, folder: &Path, known: &[String]) -> Manifest {
         self.talk(folder);
         let sessions = Sessions::new(self.here.clone());
-        pack(&sessions, AgentKind::Claude, ID, known, &self.parcel()).unwrap()
+        pack(&sessions, AgentKind::Claude, ID, known, &self.archive()).unwrap()
     }
 
-    pub(crate) fn place(&self, folder: Option<&Path>) -> Result<Placed, HandoverError> {
-        place(&self.parcel(), &self.there, folder, &self.there.user.join("aside"))
+    pub(crate) fn place(&self, folder: Option<&Path>) -> Result<Placed, MoveError> {
+        place(&self.archive(), &self.there, folder, &self.there.user.join("aside"))
     }
 
     /// Packs and places a session, and returns the target folder.
-    pub(crate) fn hand_over(&self, folder: &Path) -> PathBuf {
+    pub(crate) fn move_folder(&self, folder: &Path) -> PathBuf {
         let manifest = self.pack(folder, &[]);
         assert!(manifest.has_files(), "{manifest:?}");
         self.place(None).unwrap().folder

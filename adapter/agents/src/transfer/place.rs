@@ -15,7 +15,7 @@ use super::repository::Repository;
 use super::shadow::Shadow;
 use super::snapshot::Snapshot;
 use super::state::{BUNDLE, PLAIN, State};
-use super::{HandoverError, Manifest, Placed, at, damaged, parcel, rules, scratch};
+use super::{Manifest, MoveError, Placed, archive, at, damaged, rules, scratch};
 use crate::git::GitError;
 use crate::preserve::SetAside;
 
@@ -31,12 +31,12 @@ enum Step {
 
 /// Places an archive.
 pub(super) fn place(
-    parcel: &Path,
+    archive: &Path,
     homes: &Homes,
     folder: Option<&Path>,
     aside: &Path,
-) -> Result<Placed, HandoverError> {
-    let manifest = parcel::manifest(parcel)?;
+) -> Result<Placed, MoveError> {
+    let manifest = archive::manifest(archive)?;
     let root = root(&manifest, homes, folder)?;
     let below = manifest.folder.strip_prefix(&manifest.root).unwrap_or(Path::new(""));
     if !is_id(&manifest.session) || !is_plain(below) || !root.is_absolute() {
@@ -53,7 +53,7 @@ pub(super) fn place(
         let packed = if name.ends_with(".zst") { ".zst" } else { "" };
         scratch.path().join(place.map_or(BUNDLE.to_owned(), |place| format!("{place}{packed}")))
     };
-    parcel::unpack(parcel, &manifest, ready)?;
+    archive::unpack(archive, &manifest, ready)?;
     let Merge { superfluous, diverged, unchanged, updates } =
         files.merge((transfer, home), &manifest.session, ready)?;
     let step = match &manifest.state {
@@ -100,7 +100,7 @@ pub(super) fn root(
     manifest: &Manifest,
     homes: &Homes,
     folder: Option<&Path>,
-) -> Result<PathBuf, HandoverError> {
+) -> Result<PathBuf, MoveError> {
     Ok(real(&match folder {
         Some(folder) => std::path::absolute(folder).map_err(at(folder))?,
         None => destination(&manifest.root, &manifest.home, &homes.user),
@@ -135,8 +135,8 @@ fn step(
     state: &State,
     root: &Path,
     scratch: &Path,
-) -> Result<Step, HandoverError> {
-    let refuse = |why: &str| HandoverError::Folder { folder: root.to_owned(), why: why.to_owned() };
+) -> Result<Step, MoveError> {
+    let refuse = |why: &str| MoveError::Folder { folder: root.to_owned(), why: why.to_owned() };
     let bundle = scratch.join(BUNDLE);
     let is_free = match fs::read_dir(root) {
         Ok(mut entries) => entries.next().is_none(),

@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::PathBuf;
 
-use nexus_agents::handover::{HandoverError, Manifest, pack};
 use nexus_agents::sessions::Sessions;
+use nexus_agents::transfer::{Manifest, MoveError, pack};
 use nexus_contract::agents::AgentKind;
 use nexus_vendors::Homes;
 use nexus_vendors::transfer::TransferError::Incomplete;
@@ -29,8 +29,8 @@ fn rollout(base: Option<(&str, &str)>, turns: &[u32]) -> String {
     lines.map(|line: Value| format!("{line}\n")).collect()
 }
 
-fn packed(machines: &Machines) -> Result<Manifest, HandoverError> {
-    pack(&Sessions::new(machines.here.clone()), AgentKind::Codex, ID, &[], &machines.parcel())
+fn packed(machines: &Machines) -> Result<Manifest, MoveError> {
+    pack(&Sessions::new(machines.here.clone()), AgentKind::Codex, ID, &[], &machines.archive())
 }
 
 #[test]
@@ -57,9 +57,9 @@ fn a_fork_never_changes_the_history_of_its_parent_on_the_target() {
 fn an_incomplete_history_is_refused() {
     let machines = Machines::new();
     write(&path(&machines.here, ID), rollout(Some((PARENT, &rollout(None, &[1, 2]))), &[3]));
-    assert!(matches!(packed(&machines), Err(HandoverError::Transfer(Incomplete(_)))));
+    assert!(matches!(packed(&machines), Err(MoveError::Transfer(Incomplete(_)))));
     write(&path(&machines.here, PARENT), rollout(None, &[1]));
-    assert!(matches!(packed(&machines), Err(HandoverError::Transfer(Incomplete(_)))));
+    assert!(matches!(packed(&machines), Err(MoveError::Transfer(Incomplete(_)))));
 }
 
 #[test]

@@ -5,8 +5,8 @@ use std::io::Write as _;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
 
-use nexus_agents::handover::{Manifest, Placed, pack};
 use nexus_agents::sessions::Sessions;
+use nexus_agents::transfer::{Manifest, Placed, pack};
 use nexus_contract::agents::AgentKind;
 use serde_json::json;
 
@@ -20,7 +20,7 @@ fn codex(machines: &Machines, name: &str, text: &str) {
 
 fn pack_codex(machines: &Machines) -> Manifest {
     let sessions = Sessions::new(machines.here.clone());
-    pack(&sessions, AgentKind::Codex, ID, &[], &machines.parcel()).unwrap()
+    pack(&sessions, AgentKind::Codex, ID, &[], &machines.archive()).unwrap()
 }
 
 #[test]
@@ -35,8 +35,8 @@ fn claude_code_finds_it_under_the_name_of_the_new_folder() {
     symlink("/etc/hostname", beside.join("link")).unwrap();
     let manifest = machines.pack(&folder, &[]);
     assert_eq!((manifest.session.as_str(), manifest.title.as_str()), (ID, "mend the kettle"));
-    assert_eq!(machines.parcel().metadata().unwrap().permissions().mode() & 0o777, 0o600);
-    assert_eq!(Manifest::read(&machines.parcel()).unwrap(), manifest);
+    assert_eq!(machines.archive().metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    assert_eq!(Manifest::read(&machines.archive()).unwrap(), manifest);
 
     let new = machines.there.user.join("other folder");
     let placed = machines.place(Some(&new)).unwrap();
@@ -66,7 +66,7 @@ fn a_line_that_is_being_written_stays() {
     let half = "x".repeat(200_000);
     File::options().append(true).open(&file).unwrap().write_all(half.as_bytes()).unwrap();
     let sessions = Sessions::new(machines.here.clone());
-    pack(&sessions, AgentKind::Claude, ID, &[], &machines.parcel()).unwrap();
+    pack(&sessions, AgentKind::Claude, ID, &[], &machines.archive()).unwrap();
     assert_eq!(fs::read(machines.place(None).unwrap().file).unwrap(), whole);
 }
 
@@ -118,7 +118,7 @@ fn a_conversation_that_went_on_is_kept() {
     let sessions = Sessions::new(machines.here.clone());
     let again = |text: &str| {
         write(&file, text);
-        pack(&sessions, AgentKind::Claude, ID, &[], &machines.parcel()).unwrap();
+        pack(&sessions, AgentKind::Claude, ID, &[], &machines.archive()).unwrap();
         machines.place(None)
     };
     let there = again(&first).unwrap().file;
@@ -140,8 +140,8 @@ fn what_cannot_go_is_refused() {
     let machines = Machines::new();
     let sessions = Sessions::new(machines.here.clone());
     let refused = |agent, id: &str| {
-        let error = pack(&sessions, agent, id, &[], &machines.parcel()).unwrap_err();
-        assert!(!machines.parcel().exists());
+        let error = pack(&sessions, agent, id, &[], &machines.archive()).unwrap_err();
+        assert!(!machines.archive().exists());
         error.to_string()
     };
     assert!(refused(AgentKind::Cursor, ID).contains("only those of Claude Code and Codex"));

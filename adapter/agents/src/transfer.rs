@@ -12,11 +12,11 @@
 //! ones look as git checks them out on the target.
 
 mod advance;
+mod archive;
 mod arrival;
 mod flags;
 mod fresh;
 mod left_behind;
-mod parcel;
 mod place;
 mod repository;
 mod session;
@@ -116,7 +116,7 @@ pub struct Placed {
 
 /// A failed move. Nothing has changed.
 #[derive(Debug, thiserror::Error)]
-pub enum HandoverError {
+pub enum MoveError {
     /// The vendor does not support transfers.
     #[error("sessions of {0} cannot be handed over: only those of {able} can",
         able = nexus_vendors::names_with(|vendor| vendor.transfer().is_some(), " and "))]
@@ -178,7 +178,7 @@ pub enum HandoverError {
 ///
 /// # Errors
 /// If git fails. Without git, a folder counts as no repository.
-pub fn offer(homes: &Homes, folder: &Path) -> Result<Offer, HandoverError> {
+pub fn offer(homes: &Homes, folder: &Path) -> Result<Offer, MoveError> {
     let repository = match Repository::find(folder) {
         Err(GitError::Missing) => None,
         // The folder is missing, so only the session is transferred.
@@ -224,7 +224,7 @@ pub fn pack(
     id: &str,
     known: &[String],
     to: &Path,
-) -> Result<Manifest, HandoverError> {
+) -> Result<Manifest, MoveError> {
     let homes = sessions.homes();
     let (transfer, _) = rules(homes, agent)?;
     let (origin, parts) = session::find(sessions, agent, id)?;
@@ -246,7 +246,7 @@ pub fn pack(
         files: BTreeMap::new(),
     };
     let bundle = state::pack(&mut manifest, known, scratch.path())?;
-    parcel::write(&mut manifest, &parts, bundle.as_deref(), scratch.path(), to)?;
+    archive::write(&mut manifest, &parts, bundle.as_deref(), scratch.path(), to)?;
     Ok(manifest)
 }
 
@@ -255,8 +255,8 @@ impl Manifest {
     ///
     /// # Errors
     /// If the archive is damaged, or has a newer format.
-    pub fn read(parcel: &Path) -> Result<Self, HandoverError> {
-        parcel::manifest(parcel)
+    pub fn read(archive: &Path) -> Result<Self, MoveError> {
+        archive::manifest(archive)
     }
 
     /// Returns the archive format, if some versions of nexus cannot read it.
@@ -297,12 +297,12 @@ impl Manifest {
 /// # Errors
 /// If local content conflicts with the archive, or the archive is damaged.
 pub fn place(
-    parcel: &Path,
+    archive: &Path,
     homes: &Homes,
     folder: Option<&Path>,
     aside: &Path,
-) -> Result<Placed, HandoverError> {
-    place::place(parcel, homes, folder, aside)
+) -> Result<Placed, MoveError> {
+    place::place(archive, homes, folder, aside)
 }
 
 /// Returns the folder whose files [`place()`] would change; `None` if the session comes alone.
@@ -311,11 +311,11 @@ pub fn place(
 ///
 /// If the archive is damaged.
 pub fn target_folder(
-    parcel: &Path,
+    archive: &Path,
     homes: &Homes,
     folder: Option<&Path>,
-) -> Result<Option<PathBuf>, HandoverError> {
-    let manifest = parcel::manifest(parcel)?;
+) -> Result<Option<PathBuf>, MoveError> {
+    let manifest = archive::manifest(archive)?;
     manifest.has_files().then(|| place::root(&manifest, homes, folder)).transpose()
 }
 
@@ -327,21 +327,21 @@ pub fn is_in_work_tree(folder: &Path, root: &Path) -> bool {
 }
 
 /// Returns an agent's transfer rules, and its configuration folder.
-fn rules(homes: &Homes, agent: AgentKind) -> Result<(&'static dyn Transfer, &Path), HandoverError> {
-    Ok((homes.vendor(agent).transfer().ok_or(HandoverError::Agent(agent))?, homes.of(agent)))
+fn rules(homes: &Homes, agent: AgentKind) -> Result<(&'static dyn Transfer, &Path), MoveError> {
+    Ok((homes.vendor(agent).transfer().ok_or(MoveError::Agent(agent))?, homes.of(agent)))
 }
 
-fn damaged(what: impl ToString) -> HandoverError {
+fn damaged(what: impl ToString) -> MoveError {
     TransferError::Damaged(what.to_string()).into()
 }
 
 /// Creates a temporary folder.
-fn scratch(parent: &Path) -> Result<tempfile::TempDir, HandoverError> {
+fn scratch(parent: &Path) -> Result<tempfile::TempDir, MoveError> {
     let parent = std::path::absolute(parent).map_err(at(parent))?;
     tempfile::Builder::new().prefix(SCRATCH).tempdir_in(&parent).map_err(at(&parent))
 }
 
-fn at(path: &Path) -> impl FnOnce(io::Error) -> HandoverError {
+fn at(path: &Path) -> impl FnOnce(io::Error) -> MoveError {
     let path = path.to_owned();
-    |source| HandoverError::File { path, source }
+    |source| MoveError::File { path, source }
 }

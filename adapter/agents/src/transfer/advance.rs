@@ -13,7 +13,7 @@ use super::shadow::Shadow;
 use super::snapshot::Snapshot;
 use super::state::{BUNDLE, NEW, Stage, State, bundle};
 use super::swap::{Swap, is_file, obstacle};
-use super::{HandoverError, Manifest, at};
+use super::{Manifest, MoveError, at};
 use crate::git::{Entries, GitError, copy_with_time, joined, listed};
 use crate::preserve::{SetAside, keep_commit};
 
@@ -51,9 +51,9 @@ impl Advance {
         repository: Repository,
         manifest: &Manifest,
         state: &State,
-        parcel: &Path,
+        bundle_path: &Path,
         scratch: &Path,
-    ) -> Result<Option<Self>, HandoverError> {
+    ) -> Result<Option<Self>, MoveError> {
         let checkout = &repository.checkout;
         let index = fs::read(checkout.index_file()).ok();
         let shadow = Shadow::new(&checkout.root, Some(&repository))?;
@@ -83,7 +83,7 @@ impl Advance {
         } else {
             return refuse(&repository, "has uncommitted changes of its own: commit or stash them");
         };
-        if let Some(why) = stranger(&repository, manifest, parcel)? {
+        if let Some(why) = stranger(&repository, manifest, bundle_path)? {
             return refuse(&repository, why);
         }
         let mut advance = Self {
@@ -106,7 +106,7 @@ impl Advance {
     }
 
     /// Finds the paths to change, and checks that no local content is in their way.
-    fn plan(&mut self, present: &str) -> Result<(), HandoverError> {
+    fn plan(&mut self, present: &str) -> Result<(), MoveError> {
         let checkout = &self.repository.checkout;
         let (root, git) = (&checkout.root, &self.shadow.git);
         let (old, new) = (git.tree(present)?, git.tree(&self.files.work)?);
@@ -143,7 +143,7 @@ impl Advance {
     }
 
     /// Applies the plan, and returns notes for the user.
-    pub(super) fn finish(&self, aside: &mut SetAside) -> Result<Vec<String>, HandoverError> {
+    pub(super) fn finish(&self, aside: &mut SetAside) -> Result<Vec<String>, MoveError> {
         let checkout = &self.repository.checkout;
         let mut swap = Swap::new(&checkout.root)?;
         let hidden = swap.folder().display().to_string();
@@ -171,7 +171,7 @@ impl Advance {
         Ok(notes)
     }
 
-    fn apply(&self, swap: &mut Swap) -> Result<Vec<String>, HandoverError> {
+    fn apply(&self, swap: &mut Swap) -> Result<Vec<String>, MoveError> {
         let checkout = &self.repository.checkout;
         for (git, paths) in [(&checkout.git, &self.committed), (&self.shadow.git, &self.changed)] {
             let git = git.with_index(None)?.0.in_work_tree(&swap.staging());
@@ -190,7 +190,7 @@ impl Advance {
             let notes = self.keep_history()?;
             self.outgoing.iter().try_for_each(|path| swap.remove(path))?;
             self.committed.union(&self.changed).try_for_each(|path| swap.add(path))?;
-            let switched = self.switch().map_err(HandoverError::from);
+            let switched = self.switch().map_err(MoveError::from);
             let done = switched.and_then(|()| fs::rename(&lock, &index).map_err(at(&index)));
             done.inspect_err(|_| self.switch_back()).map(|()| notes)
         };
@@ -198,7 +198,7 @@ impl Advance {
     }
 
     /// Writes the incoming index, with the flags of the present one.
-    fn write_index(&self, to: &Path) -> Result<(), HandoverError> {
+    fn write_index(&self, to: &Path) -> Result<(), MoveError> {
         let checkout = &self.repository.checkout;
         let (git, file) = checkout.git.with_index(Some(&checkout.index_file()))?;
         let git = git.skipping_blocked_filters();
@@ -281,15 +281,12 @@ impl Advance {
     }
 }
 
-fn refuse<T>(repository: &Repository, why: impl Into<String>) -> Result<T, HandoverError> {
-    Err(HandoverError::Folder { folder: repository.checkout.root.clone(), why: why.into() })
+fn refuse<T>(repository: &Repository, why: impl Into<String>) -> Result<T, MoveError> {
+    Err(MoveError::Folder { folder: repository.checkout.root.clone(), why: why.into() })
 }
 
 /// Checks that the incoming branch can be fast-forwarded, and returns its present commit.
-fn check_branch(
-    repository: &Repository,
-    manifest: &Manifest,
-) -> Result<Option<String>, HandoverError> {
+fn check_branch(repository: &Repository, manifest: &Manifest) -> Result<Option<String>, MoveError> {
     let (Some(branch), Some(commit)) = (&manifest.branch, &manifest.commit) else {
         return Ok(None);
     };
@@ -316,7 +313,7 @@ fn stranger(
     repository: &Repository,
     manifest: &Manifest,
     bundle: &Path,
-) -> Result<Option<&'static str>, HandoverError> {
+) -> Result<Option<&'static str>, MoveError> {
     match unbundle(&repository.checkout.git, bundle) {
         Err(GitError::Failed { said, .. }) if said.contains("prerequisite") => {
             return Ok(Some(

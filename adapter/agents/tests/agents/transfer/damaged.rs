@@ -3,14 +3,14 @@
 use std::fs;
 use std::path::Path;
 
-use nexus_agents::handover::Manifest;
+use nexus_agents::transfer::Manifest;
 use serde_json::{Value, json};
 
 use super::support::{ID, Machines, change, everything};
 
 /// Rewrites the archive with another manifest and other file names.
 fn rewrite(machines: &Machines, manifest: &Value, rename: impl Fn(&str) -> String) {
-    let old = fs::read(machines.parcel()).unwrap();
+    let old = fs::read(machines.archive()).unwrap();
     let mut new = tar::Builder::new(Vec::new());
     for entry in tar::Archive::new(&*old).entries().unwrap() {
         let mut entry = entry.unwrap();
@@ -30,7 +30,7 @@ fn rewrite(machines: &Machines, manifest: &Value, rename: impl Fn(&str) -> Strin
         header.set_cksum();
         new.append(&header, &mut entry).unwrap();
     }
-    fs::write(machines.parcel(), new.into_inner().unwrap()).unwrap();
+    fs::write(machines.archive(), new.into_inner().unwrap()).unwrap();
 }
 
 fn refused(machines: &Machines) -> String {
@@ -51,18 +51,18 @@ fn a_parcel_that_was_cut_off_is_refused() {
     let folder = machines.repository("pot");
     change(&folder);
     machines.pack(&folder, &[]);
-    let whole = fs::read(machines.parcel()).unwrap();
+    let whole = fs::read(machines.archive()).unwrap();
     // The last blocks of a tar are empty.
     let cuts = (0..whole.len().saturating_sub(1024)).step_by(1499);
     for cut in cuts {
-        fs::write(machines.parcel(), &whole[..cut]).unwrap();
+        fs::write(machines.archive(), &whole[..cut]).unwrap();
         let error = refused(&machines);
         assert!(error.contains("try the move again"), "{cut}: {error}");
     }
     for at in (0..whole.len()).step_by(1999) {
         let mut damaged = whole.clone();
         damaged[at] ^= 0x55;
-        fs::write(machines.parcel(), damaged).unwrap();
+        fs::write(machines.archive(), damaged).unwrap();
         // Damage to the text of a message cannot be detected.
         if machines.place(None).is_ok() {
             fs::remove_dir_all(&machines.there.user).unwrap();
@@ -76,8 +76,8 @@ fn a_parcel_can_only_write_its_session() {
     let machines = Machines::new();
     let folder = machines.here.user.join("gone");
     machines.pack(&folder, &[]);
-    let whole = fs::read(machines.parcel()).unwrap();
-    let manifest = serde_json::to_value(Manifest::read(&machines.parcel()).unwrap()).unwrap();
+    let whole = fs::read(machines.archive()).unwrap();
+    let manifest = serde_json::to_value(Manifest::read(&machines.archive()).unwrap()).unwrap();
     let file = format!("session/{ID}.jsonl");
     for name in [
         format!("session/{ID}/../../../../x"),
@@ -88,7 +88,7 @@ fn a_parcel_can_only_write_its_session() {
         "session/other.jsonl".to_owned(),
         "folder.bundle".to_owned(),
     ] {
-        fs::write(machines.parcel(), &whole).unwrap();
+        fs::write(machines.archive(), &whole).unwrap();
         let mut manifest = manifest.clone();
         let bytes = manifest["files"][&file].clone();
         manifest["files"] = json!({ name.clone(): bytes });
@@ -100,7 +100,7 @@ fn a_parcel_can_only_write_its_session() {
         ("folder", json!(format!("{}/../../x", folder.display()))),
         ("agent", json!("cursor")),
     ] {
-        fs::write(machines.parcel(), &whole).unwrap();
+        fs::write(machines.archive(), &whole).unwrap();
         let mut manifest = manifest.clone();
         manifest[field] = value;
         rewrite(&machines, &manifest, str::to_owned);
@@ -112,8 +112,8 @@ fn a_parcel_can_only_write_its_session() {
 fn a_parcel_cannot_make_git_start_anything() {
     let machines = Machines::new();
     machines.pack(&machines.repository("pot"), &[]);
-    let whole = fs::read(machines.parcel()).unwrap();
-    let manifest = serde_json::to_value(Manifest::read(&machines.parcel()).unwrap()).unwrap();
+    let whole = fs::read(machines.archive()).unwrap();
+    let manifest = serde_json::to_value(Manifest::read(&machines.archive()).unwrap()).unwrap();
     for (field, value) in [
         ("/state/settings", json!({"core.fsmonitor": "touch ran"})),
         ("/state/id", json!("--upload-pack=x")),
@@ -121,7 +121,7 @@ fn a_parcel_cannot_make_git_start_anything() {
         ("/branch", json!("../../config")),
         ("/branch", json!("--orphan")),
     ] {
-        fs::write(machines.parcel(), &whole).unwrap();
+        fs::write(machines.archive(), &whole).unwrap();
         let mut manifest = manifest.clone();
         *manifest.pointer_mut(field).unwrap() = value;
         rewrite(&machines, &manifest, str::to_owned);
@@ -135,7 +135,7 @@ fn a_newer_form_asks_for_a_newer_nexus() {
     machines.pack(&machines.here.user.join("gone"), &[]);
     rewrite(&machines, &json!({"format": 3, "other": true}), str::to_owned);
     assert!(refused(&machines).contains("upgrade it"));
-    fs::write(machines.parcel(), "no tar").unwrap();
+    fs::write(machines.archive(), "no tar").unwrap();
     assert!(refused(&machines).contains("try the move again"));
     assert!(Manifest::read(Path::new("/nowhere")).is_err());
 }

@@ -12,7 +12,7 @@ use super::support::{Machines, change, commit, everything, files, git, status, w
 /// Moves a folder, and checks that the target matches and the source is unchanged.
 fn arrives(machines: &Machines, folder: &Path) -> std::path::PathBuf {
     let before = everything(folder);
-    let there = machines.hand_over(folder);
+    let there = machines.move_folder(folder);
     assert_eq!(everything(folder), before, "nothing of the user's changes");
     assert_eq!(files(&there), files(folder));
     assert_eq!(status(&there), status(folder));
@@ -84,7 +84,7 @@ fn a_linked_work_tree_and_a_folder_below_the_top_arrive() {
     let machines = Machines::new();
     let folder = machines.repository("pot");
     change(&folder);
-    let there = machines.hand_over(&folder.join("src"));
+    let there = machines.move_folder(&folder.join("src"));
     assert_eq!(there, machines.there.user.join("pot/src"));
     assert_eq!(files(there.parent().unwrap()), files(&folder));
 }
@@ -120,7 +120,7 @@ fn a_home_may_be_a_link() {
     let link = machines.here.user.with_file_name("link");
     symlink(&machines.here.user, &link).unwrap();
     machines.here = Homes::find(&link, |_| None);
-    assert_eq!(machines.hand_over(&folder), machines.there.user.join("pot"));
+    assert_eq!(machines.move_folder(&folder), machines.there.user.join("pot"));
 }
 
 #[test]
@@ -168,7 +168,7 @@ fn a_folder_without_git_arrives_as_files() {
     fs::set_permissions(folder.join("run"), fs::Permissions::from_mode(0o755)).unwrap();
     write(&folder.join("windows"), "a\r\n");
     let before = everything(&folder);
-    let there = machines.hand_over(&folder);
+    let there = machines.move_folder(&folder);
     assert_eq!(everything(&there), before);
     assert_eq!(everything(&folder), before);
     machines.place(None).unwrap();
@@ -205,7 +205,7 @@ fn a_shallow_clone_arrives() {
     git(&machines.here.user, &["clone", "-q", "--depth=1", &url, "clone"]);
     let clone = machines.here.user.join("clone");
     change(&clone);
-    let there = machines.hand_over(&clone);
+    let there = machines.move_folder(&clone);
     assert_eq!(files(&there), files(&clone));
     assert_eq!(git(&there, &["log", "--format=%s"]), "third\n");
     git(&there, &["fsck"]);
@@ -224,7 +224,7 @@ fn nothing_of_the_repository_is_run() {
     }
     git(&folder, &["config", "core.fsmonitor", ".git/hooks/watch"]);
     write(&folder.join("new"), "new");
-    machines.hand_over(&folder);
+    machines.move_folder(&folder);
     nexus_agents::changes::changes(&folder).unwrap();
     assert!(!ran.exists(), "{:?}", fs::read_to_string(ran));
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use nexus_vendors::transfer::{Incoming, Merge, Transfer, TransferError};
 
 use super::session::FOLDER;
-use super::{HandoverError, Manifest, at, damaged};
+use super::{Manifest, MoveError, at, damaged};
 
 /// The destinations of a session's files.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ impl Arrival {
         (transfer, home): (&dyn Transfer, &Path),
         manifest: &Manifest,
         folder: &Path,
-    ) -> Result<Self, HandoverError> {
+    ) -> Result<Self, MoveError> {
         let (mut places, mut stores, mut transcripts) = (Vec::new(), Vec::new(), Vec::new());
         for name in manifest.session_files() {
             let is_plain = name.split('/').all(|part| !["", ".", ".."].contains(&part));
@@ -66,7 +66,7 @@ impl Arrival {
     }
 
     /// Creates the destination folders. Refuses one that a link leads out of the agent's folder.
-    pub(super) fn make_folders(&self) -> Result<(), HandoverError> {
+    pub(super) fn make_folders(&self) -> Result<(), MoveError> {
         for ((_, place), store) in self.places.iter().zip(&self.stores) {
             let store =
                 fs::create_dir_all(store).and_then(|()| store.canonicalize()).map_err(at(store))?;
@@ -75,7 +75,7 @@ impl Arrival {
             let there = folder.ancestors().find(|folder| folder.exists()).unwrap_or(folder);
             let real = there.canonicalize().map_err(at(there))?;
             if !real.starts_with(&store) {
-                return Err(HandoverError::Link { link: there.to_owned(), home: store });
+                return Err(MoveError::Link { link: there.to_owned(), home: store });
             }
             fs::create_dir_all(folder).map_err(at(folder))?;
         }

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::HandoverError;
+use super::MoveError;
 use super::repository::Repository;
 use super::shadow::Shadow;
 use crate::git::{GitError, IGNORED, joined, listed};
@@ -39,7 +39,7 @@ impl Snapshot {
         repository: Option<&Repository>,
         limits: Limits,
         left_out: &mut Vec<String>,
-    ) -> Result<Option<Self>, HandoverError> {
+    ) -> Result<Option<Self>, MoveError> {
         let git = &shadow.git;
         // An index with merge conflicts cannot be written as a tree.
         let index = match (git.line(&["write-tree"])?, repository) {
