@@ -6,9 +6,9 @@
 //! commands that start git inside one: `status`, `diff` without `--ignore-submodules=dirty`, and
 //! `add` other than through [`Git::add_all`].
 
+mod capture;
 mod checkout;
 mod config;
-mod listen;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
@@ -22,8 +22,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use capture::{Said, capture};
 pub(crate) use checkout::{Checkout, top_folder};
-use listen::{Said, listen};
 use tempfile::TempDir;
 
 /// Timeout for one git command. Packing a long history takes minutes.
@@ -373,7 +373,7 @@ impl Git {
             let is_missing = error.kind() == ErrorKind::NotFound && self.folder.is_dir();
             if is_missing { GitError::Missing } else { GitError::Run(error) }
         })?;
-        let said = listen(child, input, bytes_max, LIMIT).map_err(GitError::Run)?;
+        let said = capture(child, input, bytes_max, LIMIT).map_err(GitError::Run)?;
         said.ok_or_else(|| GitError::Late {
             command: arguments.first().copied().unwrap_or_default().to_owned(),
             limit: LIMIT,

@@ -6,23 +6,23 @@
 //!
 //! 1. `table`: the active, queued and ended runs; `record`: the public view of one run.
 //! 2. `attempt`: starts the agent, and determines the outcome.
-//! 3. `conversation`: the vendor's protocol, further messages and approval requests.
+//! 3. `exchange`: the vendor's protocol, further messages and approval requests.
 //! 4. The three ways to reach an agent: `process` starts one, `shared` uses a shared server, and
 //!    `background` types into a background session through `terminal`.
 //! 5. `listening`: reads the output, with timeouts; `process_tree`: kills what a run leaves.
 
 mod attempt;
 mod background;
-mod conversation;
 mod environment;
+mod exchange;
 mod fallback;
 mod file;
 mod lines;
 mod listening;
-mod order;
 mod process;
 mod process_tree;
 mod record;
+mod request;
 mod shared;
 mod table;
 mod terminal;
@@ -42,12 +42,12 @@ use tokio::time::timeout;
 
 use crate::programs::Programs;
 use background::BackgroundSession;
-use conversation::Input;
-pub use conversation::{Answers, Asked};
+use exchange::Input;
+pub use exchange::{Answers, Asked};
 use file::RunsFile;
-pub use order::{Order, Prior, RunError};
 use process_tree::ProcessTree;
 use record::Record;
+pub use request::{Order, Prior, RunError};
 use table::{RunTable, Task};
 
 /// Extra time that [`Runs::shutdown`] waits for processes that have to be killed.

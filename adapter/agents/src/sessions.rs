@@ -3,16 +3,16 @@
 //! Everything here blocks on file reads. A session is found only by an id that is a file name in
 //! its agent's folder. The agents' databases are not read.
 
+mod cache;
 mod describe;
-mod known;
 mod ledger;
 mod lines;
 mod outline;
 mod scan;
 mod search;
 mod segments;
-mod spent;
 mod threads;
+mod usage;
 
 #[cfg(test)]
 mod tests;
@@ -29,13 +29,13 @@ pub use nexus_vendors::sessions::Answer;
 use nexus_vendors::sessions::files::{self, SessionFile};
 use nexus_vendors::sessions::{Activity, OpenSession};
 
+use cache::{Cache, Scanned};
 use describe::Describer;
 pub use describe::FRESH;
-use known::{Cache, Scanned};
 use ledger::Ledgers;
 use outline::TEXT_BYTES_MAX;
 use scan::Depth;
-pub use spent::Abroad;
+pub use usage::Abroad;
 
 /// Maximum number of messages in a page.
 const PAGE_MESSAGES_MAX: usize = 400;

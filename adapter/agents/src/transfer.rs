@@ -11,12 +11,11 @@
 //! Everything here blocks on files and on git. Changed files are copied byte for byte; unchanged
 //! ones look as git checks them out on the target.
 
-mod advance;
 mod archive;
-mod arrival;
+mod destinations;
 mod flags;
-mod fresh;
 mod left_behind;
+mod new_folder;
 mod place;
 mod repository;
 mod session;
@@ -24,6 +23,7 @@ mod shadow;
 mod snapshot;
 mod state;
 mod swap;
+mod update;
 
 use std::collections::BTreeMap;
 use std::io;

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::Shared;
 use super::background::BackgroundSession;
-use super::conversation::{Conversation, Input};
+use super::exchange::{Exchange, Input};
 use super::fallback::with_prior;
 use super::listening::{Controls, EndReason, Listener, Turn};
 use super::process::{Ended, Launch, live};
@@ -249,7 +249,7 @@ fn relay_arguments(
 struct RunListener<'a> {
     shared: &'a Shared,
     task: &'a Task,
-    conversation: Conversation,
+    exchange: Exchange,
     progress: Progress,
 }
 
@@ -261,9 +261,8 @@ impl<'a> RunListener<'a> {
         protocol: Box<dyn Protocol>,
     ) -> (Self, Option<mpsc::UnboundedReceiver<String>>) {
         let (agent, inputs) = (task.order.agent, task.inputs.0.clone());
-        let (conversation, input) =
-            Conversation::begin(agent, task.folder.clone(), protocol, inputs);
-        (Self { shared, task, conversation, progress: Progress::default() }, input)
+        let (exchange, input) = Exchange::begin(agent, task.folder.clone(), protocol, inputs);
+        (Self { shared, task, exchange, progress: Progress::default() }, input)
     }
 }
 
@@ -273,7 +272,7 @@ impl Listener for RunListener<'_> {
         match driver::parse_line(line) {
             Some(object) => {
                 self.progress.is_json = true;
-                for event in self.conversation.hear(&object, self.shared, &self.task.stop) {
+                for event in self.exchange.hear(&object, self.shared, &self.task.stop) {
                     self.progress.note(&event);
                     waits |= matches!(event, Event::ApprovalRequested(_));
                     self.shared.change(&self.task.run, |record| record.hear(event));
@@ -289,13 +288,13 @@ impl Listener for RunListener<'_> {
     }
 
     fn input(&mut self, input: Input) {
-        if let Some(text) = self.conversation.say(input) {
+        if let Some(text) = self.exchange.say(input) {
             self.shared.change(&self.task.run, |record| record.note(format!("told: {text}")));
         }
     }
 
     fn stop(&mut self) -> bool {
-        self.conversation.interrupt()
+        self.exchange.interrupt()
     }
 }
 

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
 use super::Limits;
-use super::conversation::Input;
+use super::exchange::Input;
 use super::lines::{Lines, Oversized};
 
 /// Number of characters of standard error that are kept.

@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 
-use super::conversation::{Conversation, Input};
+use super::exchange::{Exchange, Input};
 use super::listening::{Controls, EndReason, Listener, Sources, Turn, listen};
 use super::process::Ended;
 use super::{INPUTS_MAX, Limits, Shared};
@@ -73,9 +73,9 @@ pub(super) async fn forward_approvals(shared: &Shared, agent: AgentKind) {
     {
         let protocol = kind.request(ServerRequest::WatchApprovals);
         let (sender, mut inputs) = mpsc::channel(INPUTS_MAX);
-        let (conversation, input) = Conversation::begin(agent, PathBuf::new(), protocol, sender);
+        let (exchange, input) = Exchange::begin(agent, PathBuf::new(), protocol, sender);
         let Some(input) = input else { return };
-        let mut listener = Terminals { shared, conversation, stop: stop.clone() };
+        let mut listener = Terminals { shared, exchange, stop: stop.clone() };
         let controls = Controls { stop: &stop, inputs: &mut inputs };
         let until = Instant::now() + shared.limits.whole;
         server.live(input, controls, (&shared.limits, until), &mut listener).await;
@@ -87,21 +87,21 @@ pub(super) async fn forward_approvals(shared: &Shared, agent: AgentKind) {
 /// Listens to all terminals.
 struct Terminals<'a> {
     shared: &'a Shared,
-    conversation: Conversation,
+    exchange: Exchange,
     stop: CancellationToken,
 }
 
 impl Listener for Terminals<'_> {
     fn line(&mut self, line: &str) -> Turn {
         if let Some(line) = parse_line(line) {
-            self.conversation.hear(&line, self.shared, &self.stop);
+            self.exchange.hear(&line, self.shared, &self.stop);
         }
         // The next request can come at any time.
         Turn::Waiting
     }
 
     fn input(&mut self, input: Input) {
-        self.conversation.say(input);
+        self.exchange.say(input);
     }
 
     fn stop(&mut self) -> bool {

@@ -6,7 +6,7 @@ use nexus_contract::agents::{AgentKind, Run, RunStatus};
 use nexus_rt::CancellationToken;
 use tokio::sync::mpsc;
 
-use super::conversation::Input;
+use super::exchange::Input;
 use super::record::{Outcome, Record};
 use super::{Order, Prior, RunError};
 

@@ -18,8 +18,8 @@ use nexus_vendors::sessions::lineage::{Lineage, first_line};
 use nexus_vendors::sessions::text::one_line;
 use nexus_vendors::sessions::{Metadata, Record};
 
+use super::cache::Scanned;
 use super::describe::Describer;
-use super::known::Scanned;
 use super::lines::walk;
 use super::scan::Depth;
 use super::threads::on_threads;

@@ -6,9 +6,9 @@ mod cursor;
 mod damaged;
 mod fields;
 mod lists;
-mod spent;
 mod tool_output;
 mod typed;
+mod usage;
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};

@@ -8,13 +8,13 @@ use nexus_vendors::Homes;
 use nexus_vendors::sessions::files::is_id;
 use nexus_vendors::transfer::Merge;
 
-use super::advance::Advance;
-use super::arrival::Arrival;
-use super::fresh::Fresh;
+use super::destinations::Arrival;
+use super::new_folder::Fresh;
 use super::repository::Repository;
 use super::shadow::Shadow;
 use super::snapshot::Snapshot;
 use super::state::{BUNDLE, PLAIN, State};
+use super::update::Advance;
 use super::{Manifest, MoveError, Placed, archive, at, damaged, rules, scratch};
 use crate::git::GitError;
 use crate::preserve::SetAside;
@@ -76,7 +76,7 @@ pub(super) fn place(
     let notes = match step {
         Step::Done => Vec::new(),
         Step::Fresh(fresh) => fresh.finish(&root).map(|()| Vec::new())?,
-        Step::Advance(advance) => advance.finish(&mut SetAside::new(&aside.join("files")))?,
+        Step::Advance(update) => update.finish(&mut SetAside::new(&aside.join("files")))?,
     };
     if let (Some(state), Some(repository)) = (&manifest.state, repository_at(&root)?) {
         state.remember(&repository, &manifest)?;
@@ -149,8 +149,8 @@ fn step(
     let repository = repository_at(root)?;
     match repository {
         Some(repository) if state.is_repository => {
-            let advance = Advance::new(repository, manifest, state, &bundle, scratch)?;
-            Ok(advance.map_or(Step::Done, |advance| Step::Advance(Box::new(advance))))
+            let update = Advance::new(repository, manifest, state, &bundle, scratch)?;
+            Ok(update.map_or(Step::Done, |update| Step::Advance(Box::new(update))))
         }
         None if !state.is_repository => {
             let shadow = Shadow::new(root, None)?;

@@ -1,13 +1,13 @@
 //! Tests of runs with scripted agents, which stream, hang, flood, or leave children behind.
 
-mod asking;
-mod bounds;
-mod endings;
+mod allowed_folders;
+mod ambiguous_binary;
+mod approvals;
 mod fallback;
 mod installed;
-mod kept;
 mod lines;
-mod namesake;
+mod outcomes;
+mod persistence;
 mod processes;
 mod queue;
 mod records;
@@ -15,6 +15,6 @@ mod records;
 #[path = "../../../../tests/src/skip.rs"]
 mod skip;
 mod stopping;
-mod stubborn;
 pub(crate) mod support;
 mod turns;
+mod unresponsive;

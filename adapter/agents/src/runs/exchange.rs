@@ -45,7 +45,7 @@ pub(super) enum Input {
 
 /// The exchange with one agent process.
 #[derive(Debug)]
-pub(super) struct Conversation {
+pub(super) struct Exchange {
     agent: AgentKind,
     folder: PathBuf,
     session_id: String,
@@ -56,14 +56,14 @@ pub(super) struct Conversation {
     open: BTreeMap<String, CancellationToken>,
 }
 
-impl Drop for Conversation {
+impl Drop for Exchange {
     fn drop(&mut self) {
         // Cancels the agent's open requests.
         self.end();
     }
 }
 
-impl Conversation {
+impl Exchange {
     /// Starts an exchange. The receiver yields the agent's input; `None` if it reads none.
     pub(super) fn begin(
         agent: AgentKind,

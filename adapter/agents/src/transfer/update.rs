@@ -7,7 +7,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use super::flags::Flags;
-use super::fresh::unbundle;
+use super::new_folder::unbundle;
 use super::repository::Repository;
 use super::shadow::Shadow;
 use super::snapshot::Snapshot;
@@ -86,7 +86,7 @@ impl Advance {
         if let Some(why) = stranger(&repository, manifest, bundle_path)? {
             return refuse(&repository, why);
         }
-        let mut advance = Self {
+        let mut update = Self {
             was: check_branch(&repository, manifest)?,
             flags: Flags::read(&checkout.git)?,
             branch: manifest.branch.clone(),
@@ -101,8 +101,8 @@ impl Advance {
             index,
             older,
         };
-        advance.plan(&here.work)?;
-        Ok(Some(advance))
+        update.plan(&here.work)?;
+        Ok(Some(update))
     }
 
     /// Finds the paths to change, and checks that no local content is in their way.

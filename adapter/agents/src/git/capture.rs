@@ -23,7 +23,7 @@ pub(crate) struct Said {
 }
 
 /// Waits for a child process and returns its output; `None` if it timed out and was killed.
-pub(super) fn listen(
+pub(super) fn capture(
     mut child: Child,
     input: &[u8],
     bytes_max: u64,
@@ -100,15 +100,15 @@ mod tests {
     #[test]
     fn a_program_that_takes_too_long_is_ended_with_all_that_it_started() {
         let limit = Duration::from_millis(200);
-        let said = listen(sh("sleep 1000 & sleep 1000"), &[], u64::MAX, limit).unwrap();
+        let said = capture(sh("sleep 1000 & sleep 1000"), &[], u64::MAX, limit).unwrap();
         assert!(said.is_none(), "{said:?}");
     }
 
     #[test]
     fn only_as_much_is_read_as_is_wanted() {
-        let said = listen(sh("yes; echo never"), &[], 10, LIMIT).unwrap().unwrap();
+        let said = capture(sh("yes; echo never"), &[], 10, LIMIT).unwrap().unwrap();
         assert_eq!((said.output.len(), said.is_cut, said.code), (10, true, None));
-        let said = listen(sh("cat; echo oh >&2; exit 3"), b"words", 5, LIMIT).unwrap().unwrap();
+        let said = capture(sh("cat; echo oh >&2; exit 3"), b"words", 5, LIMIT).unwrap().unwrap();
         assert_eq!((&said.output[..], said.is_cut), (&b"words"[..], false));
         assert_eq!((said.errors.as_str(), said.code), ("oh", Some(3)));
     }
