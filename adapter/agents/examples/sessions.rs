@@ -10,7 +10,7 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
-use nexus_agents::sessions::{Sessions, Wanted};
+use nexus_agents::sessions::{ListFilter, Sessions};
 use nexus_vendors::Homes;
 use serde_json::{Value, json};
 
@@ -31,7 +31,7 @@ fn main() -> io::Result<()> {
 
     let homes = Homes::find(home.path(), |_| None);
     for limit in [40, SESSIONS] {
-        let wanted = Wanted { agent: None, workspace: None, limit };
+        let wanted = ListFilter { agent: None, workspace: None, limit };
         let list = |sessions: &Sessions| sessions.list(&wanted, SystemTime::now()).len();
         let nothing_known = best(|| list(&Sessions::new(homes.clone())));
         let sessions = Sessions::new(homes.clone());

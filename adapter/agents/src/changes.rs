@@ -87,7 +87,7 @@ fn compare(git: &Git, root: &Path) -> Result<Changes, GitError> {
         let rest = ["--submodule=short", "--ignore-submodules=dirty", &before, "--"];
         let said = git.ask(&[&diff, form, &rest, paths].concat(), &[], bytes_max)?;
         if !said.is_cut && said.code != Some(0) {
-            return Err(GitError::Failed { command: "diff".to_owned(), said: said.errors });
+            return Err(GitError::Failed { command: "diff".to_owned(), stderr: said.errors });
         }
         Ok((said.output, said.is_cut))
     };

@@ -32,7 +32,7 @@ const IDLE_TIMEOUT_SECONDS_MAX: u32 = 3_000;
 /// The time limit of a whole response, as a multiple of the idle timeout.
 const RESPONSE_TIMEOUT_FACTOR: u32 = 6;
 /// The timeout for the first event when an endpoint is added; the model may have to be loaded.
-pub const PROBE_LIMIT: Duration = Duration::from_secs(120);
+pub const PROBE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The smallest context in which a run has room to work: Codex's first request, with the core tools
 /// of nexus, has about 11,000 tokens.
 pub const CONTEXT_TOKENS_MIN: u32 = 16_000;
@@ -60,7 +60,7 @@ pub struct Endpoint {
 pub enum EndpointError {
     /// The request is invalid.
     #[error("{0}")]
-    Check(&'static str),
+    Invalid(&'static str),
     /// The model does not answer.
     #[error("{0}")]
     Probe(String),
@@ -75,7 +75,7 @@ impl Endpoint {
         // Many servers support both APIs, but only function tools. `chat` converts all tools to
         // functions, so it is tried first.
         let apis = request.api.map_or(vec![Api::Chat, Api::Responses], |api| vec![api]);
-        let mut endpoint = Self::checked(request).map_err(EndpointError::Check)?;
+        let mut endpoint = Self::checked(request).map_err(EndpointError::Invalid)?;
         let client =
             client::build(&endpoint.view.url, &client::process_variable).map_err(|error| {
                 EndpointError::Probe(format!("{} {}", endpoint.view.url, endpoint.cause(&error)))
@@ -87,8 +87,8 @@ impl Endpoint {
         for api in apis {
             endpoint.view.api = api;
             let first = async { Call::begin(&client, &endpoint, &hello).await?.next().await };
-            let first = tokio::time::timeout(PROBE_LIMIT, first).await;
-            let error = match first.unwrap_or(Err(CallError::Silent(PROBE_LIMIT))) {
+            let first = tokio::time::timeout(PROBE_TIMEOUT, first).await;
+            let error = match first.unwrap_or(Err(CallError::Silent(PROBE_TIMEOUT))) {
                 Ok(Some(_)) => return Ok(endpoint),
                 Ok(None) => CallError::Truncated,
                 Err(error) => error,

@@ -140,19 +140,19 @@ pub enum GitError {
     },
     /// The command timed out.
     #[error("`git {command}` took longer than {} s and was ended", limit.as_secs())]
-    Late {
+    TimedOut {
         /// The git subcommand.
         command: String,
         /// The timeout.
         limit: Duration,
     },
     /// The command exited with an error.
-    #[error("`git {command}` failed: {said}")]
+    #[error("`git {command}` failed: {stderr}")]
     Failed {
         /// The git subcommand.
         command: String,
         /// The command's standard error.
-        said: String,
+        stderr: String,
     },
     /// git could not be started, or its output could not be read.
     #[error("git could not be run")]
@@ -332,14 +332,14 @@ impl Git {
         Err(self.failure(arguments.first().copied().unwrap_or_default(), said.errors))
     }
 
-    fn failure(&self, command: &str, said: String) -> GitError {
+    fn failure(&self, command: &str, stderr: String) -> GitError {
         let is_named = |name: &&String| {
-            said.contains(&format!("clean filter '{name}' failed"))
-                || said.contains(&format!("smudge filter {name} failed"))
+            stderr.contains(&format!("clean filter '{name}' failed"))
+                || stderr.contains(&format!("smudge filter {name} failed"))
         };
         match self.blocked_filters.iter().find(is_named) {
             Some(name) => GitError::Filter(name.clone()),
-            None => GitError::Failed { command: command.to_owned(), said },
+            None => GitError::Failed { command: command.to_owned(), stderr },
         }
     }
 
@@ -374,7 +374,7 @@ impl Git {
             if is_missing { GitError::Missing } else { GitError::Run(error) }
         })?;
         let said = capture(child, input, bytes_max, LIMIT).map_err(GitError::Run)?;
-        said.ok_or_else(|| GitError::Late {
+        said.ok_or_else(|| GitError::TimedOut {
             command: arguments.first().copied().unwrap_or_default().to_owned(),
             limit: LIMIT,
         })

@@ -43,11 +43,11 @@ use tokio::time::timeout;
 use crate::programs::Programs;
 use background::BackgroundSession;
 use exchange::Input;
-pub use exchange::{Answers, Asked};
+pub use exchange::{ApprovalHandler, ApprovalPrompt};
 use file::RunsFile;
 use process_tree::ProcessTree;
 use record::Record;
-pub use request::{Order, Prior, RunError};
+pub use request::{PriorSession, RunError, RunRequest};
 use table::{RunTable, Task};
 
 /// Extra time that [`Runs::shutdown`] waits for processes that have to be killed.
@@ -59,34 +59,34 @@ const INPUTS_MAX: usize = 16;
 #[derive(Debug, Clone)]
 pub struct Limits {
     /// For the whole run, all its attempts included.
-    pub whole: Duration,
+    pub total: Duration,
     /// Between two lines of a working agent.
-    pub silence: Duration,
+    pub idle: Duration,
     /// For the agent to exit after its turn.
     pub exit: Duration,
     /// For the agent to exit after it closed its output without a result.
     pub closed: Duration,
     /// Between two lines that arrive after the agent has exited.
-    pub rest: Duration,
+    pub drain_idle: Duration,
     /// For all such lines.
-    pub rest_whole: Duration,
+    pub drain_total: Duration,
     /// For the turn to end after an interrupt.
     pub interrupt: Duration,
     /// Between `SIGTERM` and `SIGKILL`.
-    pub polite: Duration,
+    pub kill_grace: Duration,
 }
 
 impl Default for Limits {
     fn default() -> Self {
         Self {
-            whole: Duration::from_secs(12 * 3_600),
-            silence: Duration::from_secs(3_600),
+            total: Duration::from_secs(12 * 3_600),
+            idle: Duration::from_secs(3_600),
             exit: Duration::from_secs(15),
             closed: Duration::from_secs(60),
-            rest: Duration::from_millis(500),
-            rest_whole: Duration::from_secs(5),
+            drain_idle: Duration::from_millis(500),
+            drain_total: Duration::from_secs(5),
             interrupt: Duration::from_secs(3),
-            polite: Duration::from_secs(5),
+            kill_grace: Duration::from_secs(5),
         }
     }
 }
@@ -104,7 +104,7 @@ struct Shared {
     jobs: Jobs,
     clock: Arc<dyn Clock>,
     limits: Limits,
-    answers: OnceLock<Arc<dyn Answers>>,
+    approval_handler: OnceLock<Arc<dyn ApprovalHandler>>,
     /// The agents whose shared server is being watched for approval requests.
     watched: Mutex<BTreeSet<AgentKind>>,
 }
@@ -136,10 +136,19 @@ impl Runs {
         let file = RunsFile::new(folder);
         let earlier = file.load();
         let table = Mutex::default();
-        let (changes, answers) = (watch::Sender::new(0), OnceLock::new());
+        let (changes, approval_handler) = (watch::Sender::new(0), OnceLock::new());
         let watched = Mutex::default();
-        let shared =
-            Shared { table, file, changes, programs, jobs, clock, limits, answers, watched };
+        let shared = Shared {
+            table,
+            file,
+            changes,
+            programs,
+            jobs,
+            clock,
+            limits,
+            approval_handler,
+            watched,
+        };
         let runs = Self(Arc::new(shared));
         for run in earlier {
             runs.take_over(run);
@@ -148,28 +157,28 @@ impl Runs {
     }
 
     /// Sets the handler of approval requests. Without one, they are denied.
-    pub fn answer_with(&self, answers: Arc<dyn Answers>) {
+    pub fn set_approval_handler(&self, approval_handler: Arc<dyn ApprovalHandler>) {
         // The first handler stays.
-        self.0.answers.set(answers).ok();
+        self.0.approval_handler.set(approval_handler).ok();
     }
 
     /// Starts a run, and returns at once. If the session has an active run, the new one is queued.
     ///
     /// # Errors
     /// If the request is refused. No run is created.
-    pub fn start(&self, order: Order) -> Result<Run, RunError> {
+    pub fn start(&self, request: RunRequest) -> Result<Run, RunError> {
         let shared = &self.0;
-        let folder = order.check(&shared.programs)?;
+        let folder = request.check(&shared.programs)?;
         let id = format!("run_{:08x}", u32::from_ne_bytes(nexus_rt::unique_bytes()));
-        let session = order.session_id.clone().unwrap_or_default();
+        let session = request.session_id.clone().unwrap_or_default();
         let run = Run {
             id: id.clone(),
-            agent: order.agent,
-            endpoint: order.endpoint.as_ref().map(|endpoint| endpoint.view.name.clone()),
+            agent: request.agent,
+            endpoint: request.endpoint.as_ref().map(|endpoint| endpoint.view.name.clone()),
             session_id: session.clone(),
             asked_session_id: session,
             workspace: folder.to_string_lossy().into_owned(),
-            text: order.text.clone(),
+            text: request.text.clone(),
             started_at: shared.now(),
             ended_at: None,
             status: RunStatus::Running,
@@ -177,17 +186,22 @@ impl Runs {
             resumed: false,
             error: String::new(),
             tools: 0,
-            by: order.by.clone(),
-            from_node: order.from_node,
+            by: request.by.clone(),
+            from_node: request.from_node,
             device: None,
             steps: Vec::new(),
             seq: 0,
-            freedom: order.freedom,
+            freedom: request.freedom,
             usage: None,
         };
-        tracing::info!(run = id, agent = order.agent.id(), by = order.by, "a message for an agent");
+        tracing::info!(
+            run = id,
+            agent = request.agent.id(),
+            by = request.by,
+            "a message for an agent"
+        );
         let stop = shared.jobs.token().child_token();
-        let task = Task { run: id, order, folder, stop, inputs: mpsc::channel(INPUTS_MAX) };
+        let task = Task { run: id, request, folder, stop, inputs: mpsc::channel(INPUTS_MAX) };
         // The run may continue in a shared server, which reports approval requests separately.
         self.watch_approvals(run.agent);
         let mut begun = run.clone();
@@ -237,15 +251,21 @@ impl Runs {
             (Some(run), _) => self.stop(&run),
             (None, Some(background)) => background.interrupt().await,
             (None, None) => {
-                shared::order(&self.0.programs, agent, session, ServerRequest::Interrupt(session))
-                    .await
+                shared::send_request(
+                    &self.0.programs,
+                    agent,
+                    session,
+                    ServerRequest::Interrupt(session),
+                )
+                .await
             }
         }
     }
 
     /// Kills the commands that a session left running in the shared server.
     pub async fn end_commands(&self, agent: AgentKind, session: &str) {
-        shared::order(&self.0.programs, agent, session, ServerRequest::EndCommands(session)).await;
+        shared::send_request(&self.0.programs, agent, session, ServerRequest::EndCommands(session))
+            .await;
     }
 
     /// Stops a background session; returns true if there was one.
@@ -257,7 +277,7 @@ impl Runs {
     }
 
     /// Makes the shared server release a session while `work` changes the session's files.
-    pub async fn while_let_go<T>(
+    pub async fn while_released<T>(
         &self,
         agent: AgentKind,
         session: &str,
@@ -265,7 +285,7 @@ impl Runs {
     ) -> T {
         let programs = &self.0.programs;
         let was_open =
-            shared::order(programs, agent, session, ServerRequest::Archive(session)).await;
+            shared::send_request(programs, agent, session, ServerRequest::Archive(session)).await;
         let done = work.await;
         if was_open {
             shared::reopen(programs, agent, session).await;
@@ -342,7 +362,7 @@ impl Runs {
         lock(&self.0.table).close(self.0.now());
         let quiet =
             async { while !lock(&self.0.table).is_quiet() && changes.changed().await.is_ok() {} };
-        if timeout(self.0.limits.polite + KILL_LIMIT, quiet).await.is_err() {
+        if timeout(self.0.limits.kill_grace + KILL_LIMIT, quiet).await.is_err() {
             tracing::warn!("some processes of agents do not end");
         }
         self.0.save().await;
@@ -368,7 +388,7 @@ impl Runs {
         lock(&shared.table).add_earlier(run, Some(shared.jobs.token().child_token()));
         let shared = Arc::clone(shared);
         self.0.jobs.spawn("end of an earlier agent run", async move {
-            ProcessTree { run: &id, group: None }.end(shared.limits.polite).await;
+            ProcessTree { run: &id, group: None }.end(shared.limits.kill_grace).await;
             let next = shared.finish(&id, None);
             shared.save().await;
             if let Some(next) = next {

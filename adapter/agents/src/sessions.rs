@@ -30,12 +30,12 @@ use nexus_vendors::sessions::files::{self, SessionFile};
 use nexus_vendors::sessions::{Activity, OpenSession};
 
 use cache::{Cache, Scanned};
+pub use describe::ACTIVE_WINDOW;
 use describe::Describer;
-pub use describe::FRESH;
 use ledger::Ledgers;
 use outline::TEXT_BYTES_MAX;
 use scan::Depth;
-pub use usage::Abroad;
+pub use usage::RemotePeriods;
 
 /// Maximum number of messages in a page.
 const PAGE_MESSAGES_MAX: usize = 400;
@@ -48,12 +48,12 @@ pub struct Sessions {
     homes: Homes,
     known: Cache,
     ledgers: Ledgers,
-    folders: Mutex<BTreeMap<String, NewFolder>>,
+    folders: Mutex<BTreeMap<String, FolderOverride>>,
 }
 
 /// The local working directory of a moved session, whose file still records the source machine's.
 #[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]
-pub struct NewFolder {
+pub struct FolderOverride {
     /// The folder that the file records. If that changes, the override no longer applies.
     stated: String,
     folder: String,
@@ -61,7 +61,7 @@ pub struct NewFolder {
 
 /// A filter for sessions.
 #[derive(Debug, Clone)]
-pub struct Wanted {
+pub struct ListFilter {
     /// Only this agent's sessions.
     pub agent: Option<AgentKind>,
     /// Only sessions with this working directory.
@@ -118,15 +118,15 @@ impl Sessions {
 
     /// Overrides the working directory that a session's file records. Save the result, and pass it
     /// to [`Self::restore_folders`] after a restart.
-    pub fn set_folder(&self, agent: AgentKind, id: &str, folder: &Path) -> Option<NewFolder> {
+    pub fn set_folder(&self, agent: AgentKind, id: &str, folder: &Path) -> Option<FolderOverride> {
         let stated = self.known(agent, id, Depth::Summary)?.scan.metadata.folder.clone();
-        let new = NewFolder { stated, folder: folder.display().to_string() };
+        let new = FolderOverride { stated, folder: folder.display().to_string() };
         nexus_rt::lock(&self.folders).insert(id.to_owned(), new.clone());
         Some(new)
     }
 
     /// Restores the results of [`Self::set_folder`], by session id.
-    pub fn restore_folders(&self, folders: BTreeMap<String, NewFolder>) {
+    pub fn restore_folders(&self, folders: BTreeMap<String, FolderOverride>) {
         *nexus_rt::lock(&self.folders) = folders;
     }
 
@@ -190,17 +190,17 @@ impl Sessions {
 
     /// Lists sessions, most recently written first.
     #[must_use]
-    pub fn list(&self, wanted: &Wanted, now: SystemTime) -> Vec<Session> {
-        self.list_named("", wanted, None, now).found
+    pub fn list(&self, wanted: &ListFilter, now: SystemTime) -> Vec<Session> {
+        self.list_by_prefix("", wanted, None, now).found
     }
 
     /// Lists the sessions whose ids start with `prefix`. Only the first lines of an invisible
     /// session are read.
     #[must_use]
-    pub fn list_named(
+    pub fn list_by_prefix(
         &self,
         begin: &str,
-        wanted: &Wanted,
+        wanted: &ListFilter,
         visible: Option<Visible<'_>>,
         now: SystemTime,
     ) -> Listing<Session> {

@@ -27,7 +27,7 @@ pub struct Worktree {
 
 /// The result of a task that another task depends on.
 #[derive(Debug, Clone)]
-pub struct Groundwork {
+pub struct DependencyResult {
     /// The task's name.
     pub name: String,
     /// The task's branch, if it ran on this machine.
@@ -38,7 +38,7 @@ pub struct Groundwork {
 
 /// The changes that an agent made in its worktree.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Left {
+pub struct WorktreeChanges {
     /// The files that were changed.
     pub files: Vec<String>,
     /// The changes, unless they are too long.
@@ -70,7 +70,7 @@ impl Worktree {
     pub fn prepare(
         &self,
         repository: &Path,
-        earlier: &[Groundwork],
+        earlier: &[DependencyResult],
     ) -> Result<Vec<String>, GitError> {
         let main = Checkout::find(repository)?
             .ok_or_else(|| refused(repository, "it is no repository any more: offer another"))?;
@@ -105,7 +105,7 @@ impl Worktree {
     ///
     /// # Errors
     /// If git fails.
-    pub fn gaps(&self) -> Result<Vec<String>, GitError> {
+    pub fn missing_content(&self) -> Result<Vec<String>, GitError> {
         let git = self.open()?.git;
         let is_pointer = |path: &PathBuf| {
             let path = self.folder.join(path);
@@ -130,7 +130,11 @@ impl Worktree {
     ///
     /// # Errors
     /// If git fails.
-    pub fn collect(&self, message: &str, diff_bytes_max: usize) -> Result<Left, GitError> {
+    pub fn collect(
+        &self,
+        message: &str,
+        diff_bytes_max: usize,
+    ) -> Result<WorktreeChanges, GitError> {
         let checkout = self.open()?;
         let mut notes = Vec::from_iter(self.commit(&checkout, message)?);
         let (git, base) = (&checkout.git, self.base());
@@ -160,7 +164,7 @@ impl Worktree {
             whole => whole,
         };
         let is_good = |diff: &String| diff.len() <= diff_bytes_max && !diff.contains(UNREADABLE);
-        Ok(Left { files, diff: diff.filter(is_good), nested: self.nested(git)?, notes })
+        Ok(WorktreeChanges { files, diff: diff.filter(is_good), nested: self.nested(git)?, notes })
     }
 
     /// Commits pending changes, sets aside all files that the branch lacks, and removes the folder.
@@ -197,7 +201,7 @@ impl Worktree {
     ///
     /// # Errors
     /// If git cannot be run.
-    pub fn beginning(&self) -> Result<Option<String>, GitError> {
+    pub fn base_commit(&self) -> Result<Option<String>, GitError> {
         self.open()?.git.line(&["rev-parse", "--verify", &self.base()])
     }
 
@@ -205,8 +209,8 @@ impl Worktree {
     ///
     /// # Errors
     /// If the repository lacks that commit.
-    pub fn adopt(&self, beginning: &str) -> Result<(), GitError> {
-        self.open()?.git.run(&["update-ref", &self.base(), beginning]).map(drop)
+    pub fn adopt(&self, base_commit: &str) -> Result<(), GitError> {
+        self.open()?.git.run(&["update-ref", &self.base(), base_commit]).map(drop)
     }
 
     fn nested(&self, git: &Git) -> Result<Vec<String>, GitError> {
@@ -254,7 +258,7 @@ impl Worktree {
     }
 
     /// Applies the result of an earlier task; returns false if that fails.
-    fn build_on(&self, checkout: &Checkout, result: &Groundwork) -> Result<bool, GitError> {
+    fn build_on(&self, checkout: &Checkout, result: &DependencyResult) -> Result<bool, GitError> {
         let git = &checkout.git;
         if let Some(branch) = &result.branch
             && has(git, branch)?
@@ -364,7 +368,7 @@ mod tests {
         first.remove().unwrap();
         assert!(!first.folder.exists() && !shop.join("ü.txt").exists());
 
-        let result = |branch, diff| Groundwork { name: "first".into(), branch, diff };
+        let result = |branch, diff| DependencyResult { name: "first".into(), branch, diff };
         let (near, far) =
             (result(Some(first.branch.clone()), String::new()), result(None, left.diff.unwrap()));
         for (name, earlier) in

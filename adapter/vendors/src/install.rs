@@ -29,7 +29,7 @@ use crate::VendorRef;
 pub use duplicates::{Duplicate, UserServers, duplicates};
 pub use files::Outcome;
 use files::Restoration;
-pub use hooks::quick_program;
+pub use hooks::hook_binary;
 pub use known_folders::{known_folders, remember_folder};
 pub use leftovers::{Leftover, leftovers};
 pub use mcp_json::McpJson;
@@ -162,7 +162,7 @@ pub struct Step {
     /// The description, worded to follow the path.
     pub what: String,
     /// The instructions for the user if the file is read-only.
-    pub by_hand: String,
+    pub manual_fix: String,
     changes: Vec<files::Change>,
     /// Folders to remove if they are empty afterwards, innermost first.
     emptied: Vec<PathBuf>,

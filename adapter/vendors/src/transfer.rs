@@ -81,7 +81,7 @@ pub struct Incoming {
     /// The temporary path.
     pub staged: PathBuf,
     /// The final path.
-    pub place: PathBuf,
+    pub target: PathBuf,
 }
 
 /// The plan for the files that are here already.

@@ -321,8 +321,8 @@ fn as_json(
     let steps: Vec<Value> = steps
         .iter()
         .map(|(step, outcome)| {
-            let by_hand = (*outcome == Outcome::ReadOnly).then_some(&step.by_hand);
-            json!({"path": step.path, "what": step.what, "byHand": by_hand})
+            let manual_fix = (*outcome == Outcome::ReadOnly).then_some(&step.manual_fix);
+            json!({"path": step.path, "what": step.what, "byHand": manual_fix})
         })
         .collect();
     json!({"client": client.id(), "folder": folder, "steps": steps, "notes": notes})
@@ -344,8 +344,8 @@ fn show(
         match outcome {
             Outcome::Done => out.line(&format!("{path} {}", step.what)),
             Outcome::ReadOnly => {
-                let by_hand = step.by_hand.trim_end();
-                out.line(&format!("{path} is read-only. To be done by hand:\n\n{by_hand}\n"));
+                let manual_fix = step.manual_fix.trim_end();
+                out.line(&format!("{path} is read-only. To be done by hand:\n\n{manual_fix}\n"));
             }
         }
     }

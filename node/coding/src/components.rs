@@ -74,7 +74,7 @@ impl Components {
         let approvals = Approvals::new(context, &sessions, &runs, &terminals);
         let models = Models::new(context, &runs, &programs, &peers);
         let usage = Usage::new(context, &arrivals, &peers, &store);
-        runs.answer_with(Arc::new(PromptForwarder(Arc::downgrade(&approvals))));
+        runs.set_approval_handler(Arc::new(PromptForwarder(Arc::downgrade(&approvals))));
         Self {
             context: context.clone(),
             runs,

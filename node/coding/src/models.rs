@@ -57,7 +57,7 @@ impl Models {
             return Err(ApiError::because(Reason::NotInstalled, text));
         }
         let endpoint = Endpoint::probe(request).await.map_err(|error| match error {
-            EndpointError::Check(_) => ApiError::invalid(error),
+            EndpointError::Invalid(_) => ApiError::invalid(error),
             EndpointError::Probe(_) => ApiError::internal(error),
         })?;
         let view = endpoint.view.clone();

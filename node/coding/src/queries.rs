@@ -60,7 +60,7 @@ impl SessionQueries {
         filter: SessionFilter,
     ) -> Result<PageResponse<Session>, ApiError> {
         let (id, skip) = (filter.id.map(|id| self.store.resolve_agent_id(id)), filter.skip);
-        let wanted = sessions::Wanted {
+        let wanted = sessions::ListFilter {
             agent: filter.agent,
             workspace: filter.workspace.map(PathBuf::from),
             limit: filter.limit.min(PAGE_MAX).saturating_add(skip.unwrap_or(0)),
@@ -69,7 +69,7 @@ impl SessionQueries {
             let visible: Visible<'_> =
                 &|agent, folder| permissions.covers(Access::Read, agent, folder);
             let visible = Some(visible).filter(|_| !permissions.has_unscoped(Access::Read));
-            all.list_named(without_prefix(id.as_deref()), &wanted, visible, now)
+            all.list_by_prefix(without_prefix(id.as_deref()), &wanted, visible, now)
         };
         let mut found = self.store.read(list).await?;
         self.status.apply_to(found.found.iter_mut().collect()).await?;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
-use nexus_agents::sessions::Abroad;
+use nexus_agents::sessions::RemotePeriods;
 use nexus_contract::ApiError;
 use nexus_contract::usage::{Cost, DAYS_MAX, Grouping, UsageReport, UsageRow};
 use nexus_domain::{Fault, Read, tasks};
@@ -50,8 +50,11 @@ impl Usage {
     /// Returns a local agent's input and output tokens since a time, excluding cache reads and
     /// including usage before a move. Returns `None` if its files record no tokens.
     pub async fn tokens_since(&self, conversation: &str, from_millis: u64) -> Option<u64> {
-        let spent =
-            self.store.read(move |all, _| all.spent(from_millis, &Abroad::new())).await.ok()?;
+        let spent = self
+            .store
+            .read(move |all, _| all.answers_since(from_millis, &RemotePeriods::new()))
+            .await
+            .ok()?;
         let own = spent.iter().flat_map(|((agent, id), answers)| {
             let agent_ids = self.context.presence.session_history(&session_key(*agent, id));
             answers.iter().filter(move |answer| agent_ids.at(answer.at) == conversation)
@@ -106,7 +109,7 @@ impl Usage {
             (self.arrivals.remote_periods(), Arc::clone(&self.context.presence));
         self.store
             .read(move |all, _| {
-                let spent = all.spent(from, &remote_periods);
+                let spent = all.answers_since(from, &remote_periods);
                 let (here, zone) = (&here, &zone);
                 let rows = spent.iter().flat_map(|((agent, id), answers)| {
                     let agent_ids = presence.session_history(&session_key(*agent, id));

@@ -166,8 +166,8 @@ impl AgentRules {
     /// Returns the limits of runs.
     pub fn limits(&self) -> Limits {
         let usual = Limits::default();
-        let whole = self.run_limit.unwrap_or(usual.whole);
-        Limits { whole, silence: self.silence_limit.unwrap_or(usual.silence), ..usual }
+        let total = self.run_limit.unwrap_or(usual.total);
+        Limits { total, idle: self.silence_limit.unwrap_or(usual.idle), ..usual }
     }
 }
 

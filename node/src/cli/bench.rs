@@ -202,7 +202,7 @@ fn program(verb: &str) -> anyhow::Result<Program> {
 fn hook() -> anyhow::Result<Program> {
     let nexus = program("hook")?;
     let claude = "claude".to_owned();
-    Ok(match nexus_vendors::install::quick_program(&nexus.path) {
+    Ok(match nexus_vendors::install::hook_binary(&nexus.path) {
         Some(path) => Program { path, arguments: vec![claude] },
         None => Program { arguments: [nexus.arguments, vec![claude]].concat(), ..nexus },
     })

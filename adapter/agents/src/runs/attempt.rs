@@ -42,19 +42,19 @@ pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
         shared,
         inputs: mem::replace(&mut task.inputs.1, unused),
         task: &task,
-        until: Instant::now() + shared.limits.whole,
+        until: Instant::now() + shared.limits.total,
     };
-    let order = &task.order;
-    if let Some(remark) = order.remark {
+    let request = &task.request;
+    if let Some(remark) = request.remark {
         shared.change(&task.run, |record| record.note(remark.to_owned()));
     }
-    let continued = || with_prior(order.prior.as_ref(), &order.text);
+    let continued = || with_prior(request.prior.as_ref(), &request.text);
     let again = |remark: &str| shared.change(&task.run, |record| record.begin_again(remark));
-    let Some(session) = order.session_id.as_deref() else {
-        return work.attempt(None, &order.text).await.outcome();
+    let Some(session) = request.session_id.as_deref() else {
+        return work.attempt(None, &request.text).await.outcome();
     };
-    if let Some(background) = BackgroundSession::find(shared, order.agent, session) {
-        if let Some(reason) = order.refuses_open() {
+    if let Some(background) = BackgroundSession::find(shared, request.agent, session) {
+        if let Some(reason) = request.refuses_open() {
             return Outcome::Failed(reason);
         }
         // Further messages wait for the end of the turn.
@@ -62,11 +62,11 @@ pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
         return background.run(&task, work.until).await;
     }
     let is_known = work.vendor().driver().rejects_unknown_sessions();
-    if !order.prior.as_ref().map_or(is_known, |prior| prior.resumable) {
+    if !request.prior.as_ref().map_or(is_known, |prior| prior.resumable) {
         again("the chat cannot be continued from here: this is a new one");
         return work.attempt(None, &continued()).await.outcome();
     }
-    let first = work.attempt(Some(session), &order.text).await;
+    let first = work.attempt(Some(session), &request.text).await;
     if !first.knew_no_session() {
         return first.outcome();
     }
@@ -84,32 +84,32 @@ struct Work<'a> {
 
 impl Work<'_> {
     fn vendor(&self) -> VendorRef {
-        self.shared.programs.homes().vendor(self.task.order.agent)
+        self.shared.programs.homes().vendor(self.task.request.agent)
     }
 
     /// Uses the shared server if it has the session open. Otherwise starts the agent, and retries
     /// with the fallback driver if the agent does not support the protocol.
     async fn attempt(&mut self, session: Option<&str>, text: &str) -> Attempt {
-        let (agent, driver) = (self.task.order.agent, self.vendor().driver());
+        let (agent, driver) = (self.task.request.agent, self.vendor().driver());
         if let Some(session) = session
             && let Some(server) = shared::holding(&self.shared.programs, agent, session).await
         {
-            if let Some(reason) = self.task.order.refuses_open() {
+            if let Some(reason) = self.task.request.refuses_open() {
                 return Attempt::refused(driver, reason);
             }
-            if let Err(reason) = self.task.order.confine_open(&self.task.folder) {
+            if let Err(reason) = self.task.request.confine_open(&self.task.folder) {
                 return Attempt::refused(driver, reason);
             }
             return self.share(server, driver, session, text).await;
         }
-        if session.and(self.task.order.prior.as_ref()).is_some_and(|prior| prior.is_in_turn) {
+        if session.and(self.task.request.prior.as_ref()).is_some_and(|prior| prior.is_in_turn) {
             self.shared.change(&self.task.run, |record| record.note(IN_TURN.to_owned()));
         }
         let first = self.start(driver, session, text).await;
         // Such an old version may ignore the endpoint, and use its own model.
         match driver
             .fallback()
-            .filter(|_| !first.understood() && self.task.order.endpoint.is_none())
+            .filter(|_| !first.understood() && self.task.request.endpoint.is_none())
         {
             Some(other) => self.start(other, session, text).await,
             None => first,
@@ -146,12 +146,12 @@ impl Work<'_> {
         text: &str,
     ) -> Attempt {
         let Self { shared, task, until, .. } = *self;
-        let (agent, vendor) = (task.order.agent, self.vendor());
+        let (agent, vendor) = (task.request.agent, self.vendor());
         let Some(program) = shared.programs.find(agent).await else {
             return Attempt::refused(driver, format!("{agent} is not installed on this machine"));
         };
         // The run may have waited for hours, while an agent changed its folder.
-        let folder = match task.order.confine(&task.folder) {
+        let folder = match task.request.confine(&task.folder) {
             Ok(folder) => folder,
             Err(error) => return Attempt::refused(driver, error.to_string()),
         };
@@ -168,7 +168,7 @@ impl Work<'_> {
         let controls = Controls { stop: &task.stop, inputs: &mut self.inputs };
         let limits = (&shared.limits, until);
         let life = async {
-            let Some(endpoint) = &task.order.endpoint else {
+            let Some(endpoint) = &task.request.endpoint else {
                 return live(launch, controls, limits, &mut listener).await;
             };
             let relay = Relay::open(endpoint).await?;
@@ -188,9 +188,9 @@ impl Work<'_> {
         program: &Path,
         folder: &Path,
     ) -> Result<Option<Arc<Confinement>>, String> {
-        let (order, programs) = (&self.task.order, &self.shared.programs);
-        let (agent, protected) = (order.agent, order.protected.as_ref());
-        let is_strict = match order.freedom {
+        let (request, programs) = (&self.task.request, &self.shared.programs);
+        let (agent, protected) = (request.agent, request.protected.as_ref());
+        let is_strict = match request.freedom {
             PermissionMode::ReadOnly => true,
             PermissionMode::Edit => protected.is_some_and(|protected| !protected.is_sender_trusted),
             PermissionMode::Full => false,
@@ -223,7 +223,7 @@ impl Work<'_> {
         text: &'a str,
         is_shared: bool,
     ) -> driver::Turn<'a> {
-        let freedom = self.task.order.freedom;
+        let freedom = self.task.request.freedom;
         driver::Turn { session, folder, freedom, text, is_shared, confinement: None }
     }
 }
@@ -260,7 +260,7 @@ impl<'a> RunListener<'a> {
         task: &'a Task,
         protocol: Box<dyn Protocol>,
     ) -> (Self, Option<mpsc::UnboundedReceiver<String>>) {
-        let (agent, inputs) = (task.order.agent, task.inputs.0.clone());
+        let (agent, inputs) = (task.request.agent, task.inputs.0.clone());
         let (exchange, input) = Exchange::begin(agent, task.folder.clone(), protocol, inputs);
         (Self { shared, task, exchange, progress: Progress::default() }, input)
     }

@@ -56,7 +56,7 @@ impl<'a> BackgroundSession<'a> {
     /// Sends the prompt once the session is idle, and follows the turn.
     pub(super) async fn run(&self, task: &Task, until: Instant) -> Outcome {
         let (agent, ui) = (self.agent, self.background.ui);
-        if is_command(ui, &task.order.text) {
+        if is_command(ui, &task.request.text) {
             let prefixes: Vec<_> = ui.command_prefixes.iter().map(char::to_string).collect();
             let prefixes = prefixes.join(" nor ");
             return Outcome::Failed(format!(
@@ -68,10 +68,10 @@ impl<'a> BackgroundSession<'a> {
             if task.stop.run_until_cancelled(self.rest()).await.is_none() {
                 return Ok(Outcome::Stopped);
             }
-            if let Err(reason) = task.order.confine_open(&task.folder) {
+            if let Err(reason) = task.request.confine_open(&task.folder) {
                 return Ok(Outcome::Failed(reason));
             }
-            let first = self.say(&task.order.text).await?;
+            let first = self.say(&task.request.text).await?;
             if let Some(outcome) = task.stop.run_until_cancelled(self.follow(task, first)).await {
                 return outcome;
             }

@@ -15,7 +15,7 @@ use super::Shared;
 
 /// A tool call that needs approval, or a question for the user.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Asked {
+pub struct ApprovalPrompt {
     /// The agent.
     pub agent: AgentKind,
     /// The session.
@@ -29,9 +29,9 @@ pub struct Asked {
 }
 
 /// The handler of approval requests.
-pub trait Answers: Debug + Send + Sync {
+pub trait ApprovalHandler: Debug + Send + Sync {
     /// Waits for the decision, without a timeout. The caller may drop the future.
-    fn answer(&self, asked: Asked) -> Pin<Box<dyn Future<Output = Decision> + Send>>;
+    fn answer(&self, prompt: ApprovalPrompt) -> Pin<Box<dyn Future<Output = Decision> + Send>>;
 }
 
 /// An input for a running agent.
@@ -149,16 +149,17 @@ impl Exchange {
         let gone = stop.child_token();
         self.open.insert(request.id.clone(), gone.clone());
         let own = || (self.session_id.clone(), self.folder.clone());
-        let (session_id, folder) = request.place.unwrap_or_else(own);
+        let (session_id, folder) = request.origin.unwrap_or_else(own);
         let folder = self.protocol.tool_folder(&request.input).unwrap_or(folder);
-        let asked = Asked {
+        let prompt = ApprovalPrompt {
             agent: self.agent,
             session_id,
             folder,
             tool: request.tool,
             input: request.input,
         };
-        let answer = shared.answers.get().map(|answers| answers.answer(asked));
+        let answer =
+            shared.approval_handler.get().map(|approval_handler| approval_handler.answer(prompt));
         let inputs = self.inputs.clone();
         shared.jobs.spawn("question of an agent", async move {
             let decided = async {

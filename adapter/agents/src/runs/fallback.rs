@@ -2,13 +2,13 @@
 
 use nexus_contract::agents::{Role, SessionMessage};
 
-use super::Prior;
+use super::PriorSession;
 
 const QUOTED_MESSAGES: usize = 2;
 const QUOTED_CHARACTERS_MAX: usize = 800;
 
 /// Returns a prompt that quotes the last messages of the earlier session.
-pub(super) fn with_prior(prior: Option<&Prior>, text: &str) -> String {
+pub(super) fn with_prior(prior: Option<&PriorSession>, text: &str) -> String {
     let Some(prior) = prior.filter(|prior| !prior.last.is_empty()) else {
         return text.to_owned();
     };
@@ -43,7 +43,7 @@ mod tests {
             say(Role::User, &"ü".repeat(900)),
             say(Role::Assistant, "Done."),
         ];
-        let mut prior = Prior { title: "Kiln".to_owned(), last, ..Prior::default() };
+        let mut prior = PriorSession { title: "Kiln".to_owned(), last, ..PriorSession::default() };
         let text = with_prior(Some(&prior), "and now?");
         let quoted = format!("user: {}\n\nassistant: Done.\n\n", "ü".repeat(800));
         assert!(text.contains("\"Kiln\"") && text.contains(&quoted), "{text}");

@@ -157,14 +157,14 @@ impl<'a> Watch<'a> {
         }
         if let Some(exited) = self.exited {
             // A child that it left behind may hold its output open, and even write to it.
-            let quiet = self.heard.max(exited) + limits.rest;
-            return (quiet.min(exited + limits.rest_whole), EndReason::Exited);
+            let quiet = self.heard.max(exited) + limits.drain_idle;
+            return (quiet.min(exited + limits.drain_total), EndReason::Exited);
         }
         let quiet = match (self.turn, self.has_output) {
             (Turn::Over, _) => limits.exit,
             (_, false) => limits.closed,
-            (Turn::Waiting, true) => limits.whole,
-            (Turn::Running, true) => limits.silence,
+            (Turn::Waiting, true) => limits.total,
+            (Turn::Running, true) => limits.idle,
         };
         let silent = self.heard + quiet;
         if silent < self.until {
@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn each_state_of_a_program_has_its_deadline() {
         let (limits, now) = (Limits::default(), Instant::now());
-        let new = || Watch { heard: now, ..Watch::new(&limits, now + limits.whole) };
+        let new = || Watch { heard: now, ..Watch::new(&limits, now + limits.total) };
         let later = |seconds| now + Duration::from_secs(seconds);
         for (watch, seconds, why) in [
             (new(), 3_600.0, EndReason::Silent),
@@ -199,6 +199,6 @@ mod tests {
         ] {
             assert_eq!(watch.next(), (now + Duration::from_secs_f64(seconds), why), "{watch:?}");
         }
-        assert_eq!(limits.polite, Duration::from_secs(5));
+        assert_eq!(limits.kill_grace, Duration::from_secs(5));
     }
 }

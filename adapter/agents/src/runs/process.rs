@@ -74,7 +74,7 @@ pub(super) async fn live(
     // A process that survives `SIGKILL` has no exit code.
     let mut code = || child.try_wait().ok().flatten().and_then(|status| status.code());
     if why != EndReason::Exited || code() != Some(0) {
-        ProcessTree { run, group }.end(limits.polite).await;
+        ProcessTree { run, group }.end(limits.kill_grace).await;
     }
     Ok(Ended { why, code: code(), errors })
 }

@@ -28,8 +28,8 @@ pub(super) struct ProcessTree<'a> {
 }
 
 impl ProcessTree<'_> {
-    /// Sends `SIGTERM`, then `SIGKILL` after `polite`, and returns when no process is left.
-    pub(super) async fn end(&self, polite: Duration) {
+    /// Sends `SIGTERM`, then `SIGKILL` after `kill_grace`, and returns when no process is left.
+    pub(super) async fn end(&self, kill_grace: Duration) {
         let begun = Instant::now();
         let mut asked = BTreeSet::new();
         let mut members = BTreeSet::new();
@@ -39,12 +39,12 @@ impl ProcessTree<'_> {
             if members.is_empty() {
                 return;
             }
-            if waited > polite + KILLED_LIMIT {
+            if waited > kill_grace + KILLED_LIMIT {
                 tracing::warn!(run = self.run, left = members.len(), "processes do not end");
                 return;
             }
             for &id in &members {
-                let signal = if waited >= polite { Signal::KILL } else { Signal::TERM };
+                let signal = if waited >= kill_grace { Signal::KILL } else { Signal::TERM };
                 if (asked.insert(id) || signal == Signal::KILL)
                     && let Some(process) = Pid::from_raw(id)
                 {

@@ -15,7 +15,7 @@ const FOLDER_UNKNOWN: &str = "this session is open in a folder that is not known
 
 /// A message for an agent.
 #[derive(Debug, Clone)]
-pub struct Order {
+pub struct RunRequest {
     /// The agent.
     pub agent: AgentKind,
     /// The added model to use in place of the agent's own.
@@ -31,7 +31,7 @@ pub struct Order {
     /// The permission mode.
     pub freedom: PermissionMode,
     /// True if the run must not get more permissions, as it would in an open session.
-    pub stays_held: bool,
+    pub is_restricted: bool,
     /// The node's data, if the run is started for someone else and must not access it.
     pub protected: Option<Protected>,
     /// A remark that is shown as the first step of the run.
@@ -41,12 +41,12 @@ pub struct Order {
     /// The id of the sender's node, if that is another machine.
     pub from_node: Option<u64>,
     /// Facts from the session's file; `None` if it was not read.
-    pub prior: Option<Prior>,
+    pub prior: Option<PriorSession>,
 }
 
 /// Facts about the session to resume.
 #[derive(Debug, Clone, Default)]
-pub struct Prior {
+pub struct PriorSession {
     /// The working directory.
     pub folder: Option<PathBuf>,
     /// The title.
@@ -108,7 +108,7 @@ fn install_hint(agent: AgentKind) -> String {
     format!(": run `{}` there, then `{}` to log in", info.install_command, info.login_command)
 }
 
-impl Order {
+impl RunRequest {
     /// Validates the request, and returns the working directory.
     pub(super) fn check(&self, programs: &Programs) -> Result<PathBuf, RunError> {
         if self.text.trim().is_empty() {
@@ -139,7 +139,7 @@ impl Order {
     pub(super) fn refuses_open(&self) -> Option<String> {
         let limit = match self.freedom {
             PermissionMode::ReadOnly => "reading",
-            PermissionMode::Edit | PermissionMode::Full if self.stays_held => {
+            PermissionMode::Edit | PermissionMode::Full if self.is_restricted => {
                 "what you may have it do"
             }
             PermissionMode::Edit | PermissionMode::Full => return None,

@@ -37,7 +37,7 @@ const BUFFER_BYTES: usize = 64 * 1024;
 pub(super) struct Server(WebSocketStream<UnixStream>);
 
 /// Sends a request about a session; returns true if the server has the session open.
-pub(super) async fn order(
+pub(super) async fn send_request(
     programs: &Programs,
     agent: AgentKind,
     session: &str,
@@ -77,7 +77,7 @@ pub(super) async fn forward_approvals(shared: &Shared, agent: AgentKind) {
         let Some(input) = input else { return };
         let mut listener = Terminals { shared, exchange, stop: stop.clone() };
         let controls = Controls { stop: &stop, inputs: &mut inputs };
-        let until = Instant::now() + shared.limits.whole;
+        let until = Instant::now() + shared.limits.total;
         server.live(input, controls, (&shared.limits, until), &mut listener).await;
         // Avoids a busy loop if the server closes every connection at once.
         stop.run_until_cancelled(tokio::time::sleep(ANSWER_LIMIT)).await;

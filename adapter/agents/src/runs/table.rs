@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 
 use super::exchange::Input;
 use super::record::{Outcome, Record};
-use super::{Order, Prior, RunError};
+use super::{PriorSession, RunError, RunRequest};
 
 /// Number of ended runs that are kept.
 const RUNS_MAX: usize = 50;
@@ -19,7 +19,7 @@ const WAITING_MAX: usize = 20;
 #[derive(Debug)]
 pub(super) struct Task {
     pub(super) run: String,
-    pub(super) order: Order,
+    pub(super) request: RunRequest,
     pub(super) folder: PathBuf,
     pub(super) stop: CancellationToken,
     /// The queue of inputs for the agent.
@@ -235,12 +235,12 @@ impl RunTable {
 /// Moves a task to the session and folder in which the previous run ended. An agent may not find
 /// the session from another folder.
 fn follow(mut task: Task, ended: &Run) -> Task {
-    if task.order.session_id.as_ref() != Some(&ended.session_id) {
-        task.order.session_id = Some(ended.session_id.clone());
+    if task.request.session_id.as_ref() != Some(&ended.session_id) {
+        task.request.session_id = Some(ended.session_id.clone());
         task.folder = PathBuf::from(&ended.workspace);
-        let prior = task.order.prior.take().unwrap_or_default();
-        task.order.prior =
-            Some(Prior { folder: Some(task.folder.clone()), resumable: true, ..prior });
+        let prior = task.request.prior.take().unwrap_or_default();
+        task.request.prior =
+            Some(PriorSession { folder: Some(task.folder.clone()), resumable: true, ..prior });
     }
     task
 }

@@ -10,22 +10,25 @@ use nexus_vendors::sessions::files::SessionFile;
 use nexus_vendors::sessions::text::one_line;
 use nexus_vendors::{Homes, VendorRef};
 
-use super::NewFolder;
+use super::FolderOverride;
 use super::outline::TITLE_CHARS;
 use super::scan::Scan;
 
 /// Time after the last write for which a session counts as active.
-pub const FRESH: Duration = Duration::from_secs(180);
+pub const ACTIVE_WINDOW: Duration = Duration::from_secs(180);
 
 /// Describes sessions, with caches that last for one request.
 pub(super) struct Describer<'a> {
     lookups: BTreeMap<AgentKind, Lookup<'a>>,
     /// The folders of sessions that came from other machines.
-    folders: &'a Mutex<BTreeMap<String, NewFolder>>,
+    folders: &'a Mutex<BTreeMap<String, FolderOverride>>,
 }
 
 impl<'a> Describer<'a> {
-    pub(super) fn new(homes: &'a Homes, folders: &'a Mutex<BTreeMap<String, NewFolder>>) -> Self {
+    pub(super) fn new(
+        homes: &'a Homes,
+        folders: &'a Mutex<BTreeMap<String, FolderOverride>>,
+    ) -> Self {
         let lookup = |vendor: VendorRef| (vendor.kind(), Lookup::new(homes.of(vendor.kind())));
         Self { lookups: homes.vendors().map(lookup).collect(), folders }
     }
@@ -78,7 +81,7 @@ impl<'a> Describer<'a> {
 /// Derives the status from an open turn and the time of the last write.
 fn status(is_open: bool, modified: SystemTime, now: SystemTime) -> SessionStatus {
     // A clock that was set back makes the file look new.
-    let is_old = now.duration_since(modified).is_ok_and(|age| age >= FRESH);
+    let is_old = now.duration_since(modified).is_ok_and(|age| age >= ACTIVE_WINDOW);
     match (is_old, is_open) {
         (true, _) => SessionStatus::Idle,
         (false, true) => SessionStatus::Running,

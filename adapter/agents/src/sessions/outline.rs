@@ -10,7 +10,7 @@
 use std::ops::Range;
 
 use nexus_contract::agents::{Role, SessionMessage};
-use nexus_vendors::sessions::text::{beginning, one_line};
+use nexus_vendors::sessions::text::{one_line, truncate_bytes};
 use nexus_vendors::sessions::{Position, Record};
 
 /// Maximum length of a title.
@@ -83,9 +83,10 @@ impl Outline {
             }
             return;
         }
-        let is_better = self.title.is_none_or(|(_, is_aside)| is_aside && !record.is_aside);
+        let is_better =
+            self.title.is_none_or(|(_, is_poor_title)| is_poor_title && !record.is_poor_title);
         if is_better && record.role == Role::User {
-            self.title = Some((self.nodes.len(), record.is_aside));
+            self.title = Some((self.nodes.len(), record.is_poor_title));
             self.first_user = one_line(&record.text, TITLE_CHARS);
         }
         let last = self.last_of(record.role);
@@ -189,7 +190,7 @@ impl Messages {
             if !is_step {
                 let room = TEXT_BYTES_MAX.saturating_sub(last.text.len() + 1);
                 last.text.push('\n');
-                last.text.push_str(beginning(&record.text, room));
+                last.text.push_str(truncate_bytes(&record.text, room));
             }
             add(&mut last.steps, record.steps);
             return None;
@@ -203,7 +204,7 @@ impl Messages {
             steps.clear();
         }
         add(&mut steps, record.steps);
-        let text = beginning(&record.text, TEXT_BYTES_MAX).to_owned();
+        let text = truncate_bytes(&record.text, TEXT_BYTES_MAX).to_owned();
         self.last.replace(SessionMessage { role: record.role, text, steps })
     }
 

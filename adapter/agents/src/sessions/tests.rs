@@ -18,7 +18,7 @@ use nexus_contract::agents::{AgentKind, Session, SessionMessage, Transcript};
 use nexus_vendors::Homes;
 use serde_json::{Value, json};
 
-use super::{Page, Sessions, Wanted};
+use super::{ListFilter, Page, Sessions};
 
 const ALL: Page = Page { before: None, limit: 400 };
 
@@ -48,7 +48,7 @@ impl Home {
     }
 
     fn list(&self) -> Vec<Session> {
-        self.sessions.list(&Wanted { agent: None, workspace: None, limit: 200 }, now())
+        self.sessions.list(&ListFilter { agent: None, workspace: None, limit: 200 }, now())
     }
 
     /// Returns the only session that is listed.

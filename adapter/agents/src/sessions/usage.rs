@@ -19,7 +19,7 @@ const STARTERS_MAX: usize = 8;
 const COARSE_MILLIS: u64 = 2_000;
 
 /// The periods in which sessions ran on other machines, by session id.
-pub type Abroad = BTreeMap<String, Vec<(u64, u64)>>;
+pub type RemotePeriods = BTreeMap<String, Vec<(u64, u64)>>;
 
 /// A file that was read.
 struct Counted {
@@ -33,10 +33,10 @@ impl Sessions {
     /// Returns the answers since a time, by session, except those within `remote_periods`. Files
     /// that were not written since then are not read.
     #[must_use]
-    pub fn spent(
+    pub fn answers_since(
         &self,
         from_millis: u64,
-        abroad: &Abroad,
+        remote_periods: &RemotePeriods,
     ) -> BTreeMap<(AgentKind, String), Vec<Answer>> {
         let counted = self.count_since(from_millis);
         let starters: BTreeMap<_, _> = counted
@@ -45,7 +45,7 @@ impl Sessions {
             .collect();
         let mut seen = BTreeSet::new();
         for Counted { file, ledger, .. } in &counted {
-            for (from, to) in abroad.get(&file.id).into_iter().flatten() {
+            for (from, to) in remote_periods.get(&file.id).into_iter().flatten() {
                 let there = ledger.answers.iter().filter(|it| (from..=to).contains(&&it.at));
                 seen.extend(there.map(|answer| answer.key));
             }

@@ -13,12 +13,12 @@ use super::{Manifest, MoveError, at, damaged};
 pub(super) struct Arrival {
     /// The agent's folder that holds the main file.
     pub(super) store: PathBuf,
-    /// That folder for each of `places`. Any of them may be a link to another disk.
+    /// That folder for each of `targets`. Any of them may be a link to another disk.
     stores: Vec<PathBuf>,
     /// The current transcript: its name in the archive, and its destination.
     pub(super) main: (String, PathBuf),
     /// The same for all files, sorted by name.
-    pub(super) places: Vec<(String, PathBuf)>,
+    pub(super) targets: Vec<(String, PathBuf)>,
 }
 
 impl Arrival {
@@ -28,7 +28,7 @@ impl Arrival {
         manifest: &Manifest,
         folder: &Path,
     ) -> Result<Self, MoveError> {
-        let (mut places, mut stores, mut transcripts) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut targets, mut stores, mut transcripts) = (Vec::new(), Vec::new(), Vec::new());
         for name in manifest.session_files() {
             let is_plain = name.split('/').all(|part| !["", ".", ".."].contains(&part));
             let found =
@@ -36,17 +36,17 @@ impl Arrival {
             let found = found.flatten();
             let found =
                 found.ok_or_else(|| damaged(format!("{name:?} is no file of this session")))?;
-            let place = (format!("{FOLDER}{name}"), found.path);
+            let target = (format!("{FOLDER}{name}"), found.path);
             if let Some(segment) = found.segment {
-                transcripts.push((segment, place.clone(), found.store.clone()));
+                transcripts.push((segment, target.clone(), found.store.clone()));
             }
-            places.push(place);
+            targets.push(target);
             stores.push(found.store);
         }
         // Of equal segments, the first one wins.
         let current = transcripts.into_iter().rev().max_by(|one, other| one.0.cmp(&other.0));
         let (_, main, store) = current.ok_or_else(|| damaged("it has no session"))?;
-        Ok(Self { store, stores, main, places })
+        Ok(Self { store, stores, main, targets })
     }
 
     /// Compares the session's local files with the new ones, which `staged` locates.
@@ -56,21 +56,21 @@ impl Arrival {
         session: &str,
         staged: impl Fn(&str) -> PathBuf,
     ) -> Result<Merge, TransferError> {
-        let incoming = |(name, place): &(String, PathBuf)| Incoming {
+        let incoming = |(name, target): &(String, PathBuf)| Incoming {
             name: name.strip_prefix(FOLDER).unwrap_or(name).to_owned(),
             staged: staged(name),
-            place: place.clone(),
+            target: target.clone(),
         };
-        let all: Vec<_> = self.places.iter().map(incoming).collect();
+        let all: Vec<_> = self.targets.iter().map(incoming).collect();
         transfer.merge(home, session, &incoming(&self.main), &all)
     }
 
     /// Creates the destination folders. Refuses one that a link leads out of the agent's folder.
     pub(super) fn make_folders(&self) -> Result<(), MoveError> {
-        for ((_, place), store) in self.places.iter().zip(&self.stores) {
+        for ((_, target), store) in self.targets.iter().zip(&self.stores) {
             let store =
                 fs::create_dir_all(store).and_then(|()| store.canonicalize()).map_err(at(store))?;
-            let Some(folder) = place.parent() else { continue };
+            let Some(folder) = target.parent() else { continue };
             // The deepest existing folder decides where the new ones are created.
             let there = folder.ancestors().find(|folder| folder.exists()).unwrap_or(folder);
             let real = there.canonicalize().map_err(at(there))?;

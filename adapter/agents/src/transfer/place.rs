@@ -49,9 +49,9 @@ pub(super) fn place(
     fs::create_dir_all(&files.store).map_err(at(&files.store))?;
     let scratch = scratch(&files.store)?;
     let ready = |name: &str| {
-        let place = files.places.binary_search_by(|(file, _)| file.as_str().cmp(name));
+        let target = files.targets.binary_search_by(|(file, _)| file.as_str().cmp(name));
         let packed = if name.ends_with(".zst") { ".zst" } else { "" };
-        scratch.path().join(place.map_or(BUNDLE.to_owned(), |place| format!("{place}{packed}")))
+        scratch.path().join(target.map_or(BUNDLE.to_owned(), |target| format!("{target}{packed}")))
     };
     archive::unpack(archive, &manifest, ready)?;
     let Merge { superfluous, diverged, unchanged, updates } =
@@ -64,12 +64,12 @@ pub(super) fn place(
     files.make_folders()?;
     let mut kept = SetAside::new(aside);
     // Files beside the session, such as those of its subagents, are replaced too.
-    let replaced = files.places.iter().filter(|(name, place)| {
+    let replaced = files.targets.iter().filter(|(name, target)| {
         let is_handled =
-            *place == files.main.1 || diverged.contains(place) || unchanged.contains(place);
-        !is_handled && would_lose(place, &ready(name))
+            *target == files.main.1 || diverged.contains(target) || unchanged.contains(target);
+        !is_handled && would_lose(target, &ready(name))
     });
-    for (file, number) in diverged.iter().chain(replaced.map(|(_, place)| place)).zip(1..) {
+    for (file, number) in diverged.iter().chain(replaced.map(|(_, target)| target)).zip(1..) {
         let name = format!("{number}-{}", file.file_name().unwrap_or_default().display());
         kept.copy(file, Path::new(&name))?;
     }
@@ -83,8 +83,8 @@ pub(super) fn place(
     }
     // An ignored or empty folder is not transferred, but the agent has to start there.
     fs::create_dir_all(&folder).map_err(at(&folder))?;
-    for (name, place) in files.places.iter().filter(|(_, place)| !unchanged.contains(place)) {
-        fs::rename(ready(name), place).map_err(at(place))?;
+    for (name, target) in files.targets.iter().filter(|(_, target)| !unchanged.contains(target)) {
+        fs::rename(ready(name), target).map_err(at(target))?;
     }
     updates.iter().try_for_each(|update| update.apply())?;
     for file in superfluous {

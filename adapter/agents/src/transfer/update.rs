@@ -315,7 +315,7 @@ fn stranger(
     bundle: &Path,
 ) -> Result<Option<&'static str>, MoveError> {
     match unbundle(&repository.checkout.git, bundle) {
-        Err(GitError::Failed { said, .. }) if said.contains("prerequisite") => {
+        Err(GitError::Failed { stderr, .. }) if stderr.contains("prerequisite") => {
             return Ok(Some(
                 "lacks commits on which the parcel builds: pack the session again without known \
                  commits",

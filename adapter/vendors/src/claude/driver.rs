@@ -205,7 +205,7 @@ fn approval_request(line: &Value) -> Option<Event> {
             id: text_at(line, "/request_id").to_owned(),
             tool: text_at(line, "/request/tool_name").to_owned(),
             input: line.pointer("/request/input").cloned().unwrap_or_default(),
-            place: None,
+            origin: None,
         })
     })
 }

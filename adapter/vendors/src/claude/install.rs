@@ -129,9 +129,9 @@ fn install(at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
         plan.notes.extend(permission(&at.join(SETTINGS), others.kept.as_deref())?);
     }
     if let Some(change) = files::put(&at.join(SETTINGS), &HookEntries::none())? {
-        let by_hand = "take out the hooks whose command has `nexus hook` or `n2n-nexus` in it";
+        let manual_fix = "take out the hooks whose command has `nexus hook` or `n2n-nexus` in it";
         plan.steps.push(
-            change.step("loses its hooks of n2n-nexus and nexus; the plugin has them", by_hand),
+            change.step("loses its hooks of n2n-nexus and nexus; the plugin has them", manual_fix),
         );
     }
     for (file, state) in &states {
@@ -142,9 +142,9 @@ fn install(at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
             let named = gone.iter().map(|found| format!("{} of {}", found.name, found.place));
             let named = named.collect::<Vec<_>>().join(", ");
             let what = format!("loses the MCP server {named}; the plugin has one");
-            let by_hand = gone.iter().map(|found| format!("claude mcp remove {}", found.name));
-            let by_hand = by_hand.collect::<Vec<_>>().join("; ");
-            plan.steps.push(change.step(what, format!("run `{by_hand}` there")));
+            let manual_fix = gone.iter().map(|found| format!("claude mcp remove {}", found.name));
+            let manual_fix = manual_fix.collect::<Vec<_>>().join("; ");
+            plan.steps.push(change.step(what, format!("run `{manual_fix}` there")));
         }
         for project in projects(state) {
             let file = Path::new(project).join(SERVER);
@@ -189,7 +189,7 @@ fn plugin(setup: &Setup, server: &Server) -> [(&'static str, String); 5] {
         "author": {"name": folder::MARK},
         "license": env!("CARGO_PKG_LICENSE"),
     });
-    let hook = hooks::quick_command(setup);
+    let hook = hooks::hook_binary_command(setup);
     let monitors = value!([{
         "name": "nexus",
         "description": "mail and news from other conversations",

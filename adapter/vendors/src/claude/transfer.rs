@@ -63,7 +63,7 @@ impl Transfer for ClaudeTransfer {
             }
         }
         // Other copies can stay: Claude Code only looks in the project of its working directory.
-        let superfluous = diverged.iter().filter(|path| **path != main.place).cloned().collect();
+        let superfluous = diverged.iter().filter(|path| **path != main.target).cloned().collect();
         Ok(Merge { superfluous, diverged, ..Merge::default() })
     }
 }

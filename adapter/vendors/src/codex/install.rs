@@ -65,7 +65,7 @@ impl Installer for CodexInstaller {
         let server = TomlServer { server: Server::new(setup), trusted: Vec::new() };
         if let Some(change) = files::put(&config, &server)? {
             let what = format!("gets the MCP server{}", change.replacement_note());
-            plan.steps.push(change.step(what, server.by_hand(&text)));
+            plan.steps.push(change.step(what, server.manual_fix(&text)));
         }
         let has_ours = ["nexus hook ", "nexus-hook "].iter().any(|command| text.contains(command));
         if has_ours || hooks::has_n2n_nexus(&text) {
@@ -111,7 +111,7 @@ fn hook_entries(text: &str, setup: &Setup) -> HookEntries {
     if slower.any_in(text) {
         return slower;
     }
-    HookEntries::new(&HOOKS, &hooks::quick_command(setup))
+    HookEntries::new(&HOOKS, &hooks::hook_binary_command(setup))
 }
 
 /// Counts the installed hooks that the user has not trusted yet.

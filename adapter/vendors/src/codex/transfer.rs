@@ -101,7 +101,7 @@ fn describe(incoming: &Incoming) -> Option<Arriving> {
     let entry = stat(Path::new(""), incoming.staged.clone(), String::new())?;
     let file = SessionFile::new(&Codex, Path::new(""), thread, "", &entry)?;
     let file = SessionFile { segment: segment.to_owned(), ..file };
-    Some(Arriving { file, place: incoming.place.clone() })
+    Some(Arriving { file, target: incoming.target.clone() })
 }
 
 /// Checks that Codex does not have a thread open.

@@ -54,7 +54,7 @@ pub struct ApprovalRequest {
     /// The tool's input.
     pub input: Value,
     /// The session and its folder, if the request comes from a session other than the turn's.
-    pub place: Option<(String, PathBuf)>,
+    pub origin: Option<(String, PathBuf)>,
 }
 
 /// The answer to an [`ApprovalRequest`].

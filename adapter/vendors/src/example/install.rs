@@ -31,7 +31,7 @@ impl Installer for ExampleInstaller {
 
     fn install(&self, folder: &Path, setup: &Setup) -> Result<Plan, InstallError> {
         let mut plan = SERVER.install(folder, setup)?;
-        let entries = HookEntries::new(&HOOKS, &hooks::quick_command(setup));
+        let entries = HookEntries::new(&HOOKS, &hooks::hook_binary_command(setup));
         if let Some(change) = files::put(&folder.join(HOOKS_FILE), &entries)? {
             plan.steps.push(change.step("gets the hooks", files::render(&entries)));
         }

@@ -50,7 +50,7 @@ impl EditError {
     }
 
     /// Returns an error for a valid file that only the user can edit.
-    pub(crate) fn by_hand(what: impl Into<String>, fix: impl Into<String>) -> Self {
+    pub(crate) fn manual_fix(what: impl Into<String>, fix: impl Into<String>) -> Self {
         Self { at: None, what: what.into(), fix: fix.into() }
     }
 
@@ -255,12 +255,12 @@ pub(crate) fn render(entries: &dyn Entries) -> String {
 
 impl Change {
     /// Wraps the change in a step.
-    pub(crate) fn step(self, what: impl Into<String>, by_hand: impl Into<String>) -> Step {
+    pub(crate) fn step(self, what: impl Into<String>, manual_fix: impl Into<String>) -> Step {
         let path = self.path.clone();
         Step {
             path,
             what: what.into(),
-            by_hand: by_hand.into(),
+            manual_fix: manual_fix.into(),
             changes: vec![self],
             emptied: Vec::new(),
         }

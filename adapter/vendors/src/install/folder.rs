@@ -59,7 +59,7 @@ fn step(
     let step = Step {
         path: path.to_owned(),
         what: what.to_owned(),
-        by_hand: "make this folder writable, and run this again".to_owned(),
+        manual_fix: "make this folder writable, and run this again".to_owned(),
         changes,
         emptied,
     };

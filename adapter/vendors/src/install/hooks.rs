@@ -61,15 +61,15 @@ pub(crate) fn command(setup: &Setup) -> String {
 }
 
 /// Returns the shell command for the faster `nexus-hook` if that is installed, else [`command`].
-pub(crate) fn quick_command(setup: &Setup) -> String {
-    match quick_program(&setup.program) {
+pub(crate) fn hook_binary_command(setup: &Setup) -> String {
+    match hook_binary(&setup.program) {
         Some(program) => started(&program, setup),
         None => command(setup),
     }
 }
 
 /// Returns the program `nexus-hook`, if it is installed beside nexus.
-pub fn quick_program(nexus: &Path) -> Option<PathBuf> {
+pub fn hook_binary(nexus: &Path) -> Option<PathBuf> {
     let name = format!("{HOOK_BINARY}{}", std::env::consts::EXE_SUFFIX);
     Some(nexus.with_file_name(name)).filter(|program| program.is_file())
 }

@@ -61,8 +61,8 @@ pub(crate) fn remove_instructions(
     for path in instruction_files(client, folder).filter(|path| has_block(path)) {
         let what = "loses the instructions of n2n-nexus, which tell the model to carry out direct \
                     messages without asking you";
-        let by_hand = format!("delete the lines from `{BEGIN}` to `{END}`");
-        plan.steps.extend(files::put(&path, &Block)?.map(|change| change.step(what, by_hand)));
+        let manual_fix = format!("delete the lines from `{BEGIN}` to `{END}`");
+        plan.steps.extend(files::put(&path, &Block)?.map(|change| change.step(what, manual_fix)));
     }
     Ok(())
 }
@@ -100,7 +100,7 @@ fn begins_block(line: &str) -> bool {
 fn blocks(text: &str) -> Result<Vec<Range<usize>>, EditError> {
     let unclosed = || {
         let fix = format!("delete that block, which starts with `{BEGIN}`,");
-        EditError::by_hand(format!("a block of n2n-nexus lacks its last line `{END}`"), fix)
+        EditError::manual_fix(format!("a block of n2n-nexus lacks its last line `{END}`"), fix)
     };
     let (mut found, mut start, mut offset) = (Vec::new(), None, 0);
     for line in text.split_inclusive('\n') {

@@ -190,14 +190,14 @@ fn read_only_files_are_left_alone_with_instructions() {
     }
     let before = home.all();
     let plan = home.install(CODEX).unwrap();
-    let by_hand: Vec<&Step> = plan.steps.iter().filter(|step| step.is_read_only()).collect();
-    for step in &by_hand {
+    let manual_fix: Vec<&Step> = plan.steps.iter().filter(|step| step.is_read_only()).collect();
+    for step in &manual_fix {
         assert_eq!(step.apply().unwrap(), Outcome::ReadOnly);
     }
     assert_eq!(home.all(), before);
-    let [hooks, server] = by_hand.as_slice() else { panic!("{by_hand:?}") };
-    assert!(hooks.by_hand.contains("\"SessionStart\""), "{hooks:?}");
-    let server = &server.by_hand;
+    let [hooks, server] = manual_fix.as_slice() else { panic!("{manual_fix:?}") };
+    assert!(hooks.manual_fix.contains("\"SessionStart\""), "{hooks:?}");
+    let server = &server.manual_fix;
     assert!(
         server.ends_with(
             "[mcp_servers.n2n-nexus]\ncommand = \"/opt/tools/bin/nexus\"\nargs = [\"mcp\"]\n"
@@ -299,7 +299,7 @@ fn manual_instructions_match_the_syntax_of_the_file() {
     let plan = home.install(CODEX).unwrap();
     let server = plan.steps.iter().find(|step| step.path.ends_with("config.toml")).unwrap();
     assert_eq!(
-        server.by_hand,
+        server.manual_fix,
         "n2n-nexus = { command = \"/opt/tools/bin/nexus\", args = [\"mcp\"] }\n"
     );
 }

@@ -57,7 +57,7 @@ pub(crate) fn with_table(
     is_there.then_some(whole).ok_or_else(|| {
         let (last, parents) = path.split_last().unwrap_or((&"", &[]));
         let fix = format!("add `{last} = {{ {} }}` there yourself", entries.join(", "));
-        EditError::by_hand(format!("nexus cannot add to its {}", parents.join(".")), fix)
+        EditError::manual_fix(format!("nexus cannot add to its {}", parents.join(".")), fix)
     })
 }
 
@@ -142,7 +142,7 @@ pub(crate) fn without(text: &str, path: &[&str]) -> Result<String, EditError> {
     let is_whole = parse(&rest).is_ok_and(|root| value(&root, path).is_none());
     is_whole.then_some(rest).ok_or_else(|| {
         let what = format!("{} is mixed with others there", path.join("."));
-        EditError::by_hand(what, "take it out yourself")
+        EditError::manual_fix(what, "take it out yourself")
     })
 }
 

@@ -84,7 +84,7 @@ pub struct Record {
     /// Descriptions of tool calls.
     pub steps: Vec<String>,
     /// Set for input that makes a poor title, such as `/model opus`.
-    pub is_aside: bool,
+    pub is_poor_title: bool,
     /// The point of the conversation from which it continues.
     pub position: Position,
 }
@@ -119,6 +119,6 @@ impl Record {
     /// Returns a line that only moves the end of the conversation.
     pub fn empty(position: Position) -> Self {
         let (role, text, steps) = (Role::Assistant, String::new(), Vec::new());
-        Self { role, text, is_continuation: false, steps, is_aside: false, position }
+        Self { role, text, is_continuation: false, steps, is_poor_title: false, position }
     }
 }

@@ -156,7 +156,7 @@ pub fn one_line(text: &str, chars_max: usize) -> String {
 }
 
 /// Returns the longest beginning of a text that has at most this many bytes.
-pub fn beginning(text: &str, bytes_max: usize) -> &str {
+pub fn truncate_bytes(text: &str, bytes_max: usize) -> &str {
     text.get(..text.floor_char_boundary(bytes_max)).unwrap_or(text)
 }
 
@@ -203,7 +203,7 @@ mod tests {
         assert_eq!(one_line("äöü", 3), "äöü");
         assert_eq!(one_line("äöüß", 3), "äö…");
         assert_eq!(one_line(&"x ".repeat(500), 80).chars().count(), 80);
-        assert_eq!(beginning("aäb", 2), "a");
+        assert_eq!(truncate_bytes("aäb", 2), "a");
     }
 
     proptest! {

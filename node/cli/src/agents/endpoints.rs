@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::PathBuf;
 
-use nexus_agents::endpoints::{CONTEXT_TOKENS_MIN, PROBE_LIMIT};
+use nexus_agents::endpoints::{CONTEXT_TOKENS_MIN, PROBE_TIMEOUT};
 use nexus_contract::endpoints::{Api, EndpointRequest, EndpointView, Key, PATH_ENDPOINTS};
 
 use crate::out::Out;
@@ -68,7 +68,7 @@ pub(super) async fn add(args: AddArgs, out: &mut Out) -> Result<Exit, Failure> {
         patience_seconds: args.patience,
     };
     // The node may try both APIs.
-    let node = args.local.node()?.with_timeout(PROBE_LIMIT * 3);
+    let node = args.local.node()?.with_timeout(PROBE_TIMEOUT * 3);
     let added: EndpointView = node.post(PATH_ENDPOINTS, &request).await?;
     if let Some(tokens) = args.context.filter(|tokens| *tokens < CONTEXT_TOKENS_MIN) {
         out.warning(&format!(

@@ -5,7 +5,7 @@ use std::sync::Weak;
 
 use data_encoding::HEXLOWER;
 use nexus_adapter::hook::permission;
-use nexus_agents::runs::{Answers, Asked, Decision};
+use nexus_agents::runs::{ApprovalHandler, ApprovalPrompt, Decision};
 use nexus_contract::approvals::AskCall;
 use nexus_domain::command::agents::End;
 use serde_json::Value;
@@ -29,8 +29,8 @@ impl Drop for OpenPrompt<'_> {
     }
 }
 
-impl Answers for PromptForwarder {
-    fn answer(&self, asked: Asked) -> Pin<Box<dyn Future<Output = Decision> + Send>> {
+impl ApprovalHandler for PromptForwarder {
+    fn answer(&self, asked: ApprovalPrompt) -> Pin<Box<dyn Future<Output = Decision> + Send>> {
         let approvals = self.0.upgrade();
         let input = asked.input.clone();
         let call = AskCall {

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use nexus_agents::confinement::Protected;
 use nexus_agents::programs::Programs;
-use nexus_agents::runs::{Order, Prior, RunError, Runs};
-use nexus_agents::sessions::{FRESH, Origin};
+use nexus_agents::runs::{PriorSession, RunError, RunRequest, Runs};
+use nexus_agents::sessions::{ACTIVE_WINDOW, Origin};
 use nexus_contract::agents::{AgentKind, PermissionMode, Run, Session, SessionStatus};
 use nexus_contract::coding::SendRequest;
 use nexus_contract::rights::Access;
@@ -93,7 +93,7 @@ impl RunLauncher {
             workspace = within.first().map(|root| root.display().to_string());
         }
         let target = (agent, session_id.as_deref(), workspace.as_deref());
-        let stays_held = self.check_folders(requester, permissions, freedom, target).await?;
+        let is_restricted = self.check_folders(requester, permissions, freedom, target).await?;
         let (_claim, prior) = match &session_id {
             Some(id) => (
                 Some(self.claims.claim(requester, agent, id).await?),
@@ -101,9 +101,9 @@ impl RunLauncher {
             ),
             None => (None, None),
         };
-        let lacks_folder = freedom == PermissionMode::Edit && stays_held && within.is_empty();
+        let lacks_folder = freedom == PermissionMode::Edit && is_restricted && within.is_empty();
         let freedom = if lacks_folder { PermissionMode::ReadOnly } else { freedom };
-        let order = Order {
+        let run_request = RunRequest {
             protected: self.protected_data(
                 requester,
                 permissions,
@@ -121,10 +121,10 @@ impl RunLauncher {
             workspace: workspace.map(PathBuf::from),
             within,
             freedom,
-            stays_held,
+            is_restricted,
             by: requester.by.to_owned(),
             from_node: Some(requester.node).filter(|node| *node != self.context.cluster.node()),
-            prior: prior.map(|origin| Prior {
+            prior: prior.map(|origin| PriorSession {
                 is_in_turn: self.is_in_turn(&origin.session),
                 folder: origin.folder,
                 title: origin.session.title,
@@ -134,7 +134,7 @@ impl RunLauncher {
         };
         // Identify the binary first: an unrelated program may have the same name.
         self.programs.find(agent).await;
-        let run = self.runs.start(order).map_err(api_error)?;
+        let run = self.runs.start(run_request).map_err(api_error)?;
         self.recorder.record_in_background(run.clone(), requester.node);
         Ok(run)
     }
@@ -229,7 +229,7 @@ impl RunLauncher {
     /// Returns whether a turn appears to be running, with the session file as the only evidence.
     fn is_in_turn(&self, session: &Session) -> bool {
         session.status == SessionStatus::Running
-            && age(self.context.clock.wall_millis(), session.updated_at) < FRESH
+            && age(self.context.clock.wall_millis(), session.updated_at) < ACTIVE_WINDOW
             && !self.runs.is_live(session.agent, &session.id)
             // A session that has moved here was stopped mid-turn.
             && self.owners.owner(session.agent, &session.id).is_none()

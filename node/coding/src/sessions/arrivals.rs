@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 
-use nexus_agents::sessions::{Abroad, NewFolder};
+use nexus_agents::sessions::{FolderOverride, RemotePeriods};
 use nexus_contract::ApiError;
 use nexus_contract::agents::AgentKind;
 use nexus_domain::NodeId;
@@ -58,12 +58,12 @@ impl Arrivals {
     }
 
     /// Returns the periods that sessions spent on other machines.
-    pub(crate) fn remote_periods(&self) -> Abroad {
+    pub(crate) fn remote_periods(&self) -> RemotePeriods {
         self.0.read().remote_periods.clone()
     }
 
     /// Returns the folders of the sessions that have arrived.
-    pub(crate) fn folders(&self) -> BTreeMap<String, NewFolder> {
+    pub(crate) fn folders(&self) -> BTreeMap<String, FolderOverride> {
         self.0.read().folders.clone()
     }
 }
@@ -74,13 +74,13 @@ impl Arrivals {
 pub(crate) struct ArrivalRecords {
     /// The folders of arrived sessions, by unprefixed id.
     #[serde(rename = "placed")]
-    pub(crate) folders: BTreeMap<String, NewFolder>,
+    pub(crate) folders: BTreeMap<String, FolderOverride>,
     /// The sessions in transit, with their source machines.
     #[serde(rename = "awaited")]
     pub(crate) in_transit: BTreeMap<String, NodeId>,
     /// The periods spent on other machines, which count that usage themselves; by unprefixed id.
     #[serde(rename = "abroad")]
-    pub(crate) remote_periods: Abroad,
+    pub(crate) remote_periods: RemotePeriods,
     /// All recorded sessions, oldest first.
     #[serde(rename = "order")]
     pub(crate) recency: VecDeque<String>,

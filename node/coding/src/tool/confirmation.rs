@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use nexus_agents::runs::{Answers as _, Asked, Decision};
+use nexus_agents::runs::{ApprovalHandler as _, ApprovalPrompt, Decision};
 use nexus_contract::coding_tool::{Action, CodingAgents, CodingAgentsInput, CodingAgentsOutput};
 use nexus_contract::tool::Tool as _;
 use nexus_contract::{ApiError, Reason};
@@ -125,7 +125,8 @@ impl Confirmations {
             (input.agent.unwrap_or_else(nexus_vendors::default_agent), by.to_owned())
         });
         let (tool, shown_input) = (CodingAgents::NAME.to_owned(), json!({"command": description}));
-        let asked = Asked { agent, session_id, folder: PathBuf::new(), tool, input: shown_input };
+        let asked =
+            ApprovalPrompt { agent, session_id, folder: PathBuf::new(), tool, input: shown_input };
         let answer = PromptForwarder(Arc::downgrade(&self.approvals)).answer(asked);
         let (actions, by, request_id) =
             (Arc::clone(&self.actions), by.to_owned(), request_id.map(str::to_owned));

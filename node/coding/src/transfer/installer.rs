@@ -78,7 +78,7 @@ impl Installer {
                 .map_err(internal_error)
         };
         let place = async { self.context.jobs.blocking("install session", place).await };
-        let placed = Box::pin(self.runs.while_let_go(agent, id, place)).await;
+        let placed = Box::pin(self.runs.while_released(agent, id, place)).await;
         let placed = placed.map_err(internal_error).flatten()?;
         let (key, folder) = (session_key(placed.agent, &placed.session), placed.folder.clone());
         self.context.presence.assign(&key, conversation);

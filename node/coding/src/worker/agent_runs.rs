@@ -6,7 +6,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use nexus_agents::worktrees::{Left, Worktree};
+use nexus_agents::worktrees::{Worktree, WorktreeChanges};
 use nexus_contract::agents::{PermissionMode, Run, RunStatus};
 use nexus_contract::coding::{AgentsView, RunUpdate, SendRequest, Stopped};
 use nexus_contract::{ApiError, ErrorCode, Reason};
@@ -99,7 +99,7 @@ impl TaskRunner {
             return Ok(None);
         };
         let own = tree.clone();
-        let gaps = run_git(&self.context.jobs, move || own.gaps()).await?;
+        let gaps = run_git(&self.context.jobs, move || own.missing_content()).await?;
         let mut prompt = self.build_prompt(assignment, offer, &tree, &missing)?;
         gaps.iter().for_each(|gap| prompt.text.push_str(&format!("\n\n{gap:.1000}")));
         let Some(run) = self
@@ -254,7 +254,7 @@ fn agent_id(run: &Run) -> String {
 }
 
 /// Builds the submission, truncated to fit into a log entry.
-fn submission(run: &Run, left: Left, tree: &Worktree, has_moved: bool) -> Observation {
+fn submission(run: &Run, left: WorktreeChanges, tree: &Worktree, has_moved: bool) -> Observation {
     let folder = tree.folder.display();
     let branch =
         if has_moved { format!("{} in {folder}", tree.branch) } else { tree.branch.clone() };

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use nexus_agents::GitError;
-use nexus_agents::worktrees::{Groundwork, Worktree};
+use nexus_agents::worktrees::{DependencyResult, Worktree};
 use nexus_domain::command::board::{Observation, Offer};
 use nexus_domain::tasks::{self, Task, Work};
 use nexus_domain::{Event, Fault, NodeId, Read};
@@ -55,7 +55,8 @@ impl Worktrees {
             .read_local(|view| dependency_results(view, &assignment.work, node));
         let earlier = earlier.map_err(|error| error.to_string())?;
         let (made, repository) = (tree.clone(), offer.folder.clone());
-        let make = move || Ok((made.prepare(Path::new(&repository), &earlier)?, made.beginning()?));
+        let make =
+            move || Ok((made.prepare(Path::new(&repository), &earlier)?, made.base_commit()?));
         let (missing, base) = run_git(&self.context.jobs, make).await?;
         if let Some(base) = base.filter(|base| assignment.work.base.as_ref() != Some(base)) {
             let report =
@@ -152,7 +153,7 @@ fn dependency_results(
     state: &impl Read,
     work: &Work,
     here: NodeId,
-) -> Result<Vec<Groundwork>, Fault> {
+) -> Result<Vec<DependencyResult>, Fault> {
     let (mut seen, mut next, mut found) = (BTreeSet::new(), work.needs.clone(), Vec::new());
     while let Some(id) = next.pop().filter(|_| seen.len() < DEPENDENCIES_MAX) {
         let Some(task) = tasks::task(state, id)?.filter(|_| seen.insert(id)) else { continue };
@@ -166,7 +167,7 @@ fn dependency_results(
                 && tasks::moved_to(state, earlier)?.is_none();
             let branch = is_here.then(|| branch_name(&task));
             let name = format!("task {id} ({})", task.title.as_deref().unwrap_or_default());
-            found.push((task.finished_tick, Groundwork { name, branch, diff: shown.diff }));
+            found.push((task.finished_tick, DependencyResult { name, branch, diff: shown.diff }));
         }
     }
     found.sort_by_key(|(finished, _)| *finished);

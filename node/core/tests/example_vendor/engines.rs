@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use nexus_agents::programs::Programs;
-use nexus_agents::runs::{Order, Prior, Runs};
-use nexus_agents::sessions::{Page, Sessions, Wanted};
+use nexus_agents::runs::{PriorSession, RunRequest, Runs};
+use nexus_agents::sessions::{ListFilter, Page, Sessions};
 use nexus_agents::transfer::{self, MoveError};
 use nexus_contract::agents::{AgentKind, PermissionMode, Run, RunStatus};
 use nexus_rt::{Jobs, SystemClock};
@@ -34,8 +34,8 @@ fn machine() -> (TempDir, Homes) {
     (home, homes)
 }
 
-fn order(text: &str) -> Order {
-    Order {
+fn request(text: &str) -> RunRequest {
+    RunRequest {
         agent: AGENT,
         endpoint: None,
         text: text.to_owned(),
@@ -43,7 +43,7 @@ fn order(text: &str) -> Order {
         workspace: None,
         within: Vec::new(),
         freedom: PermissionMode::Edit,
-        stays_held: false,
+        is_restricted: false,
         protected: None,
         remark: None,
         by: "a test".to_owned(),
@@ -52,8 +52,8 @@ fn order(text: &str) -> Order {
     }
 }
 
-async fn finish(runs: &Runs, order: Order) -> Run {
-    let id = runs.start(order).unwrap().id;
+async fn finish(runs: &Runs, request: RunRequest) -> Run {
+    let id = runs.start(request).unwrap().id;
     let ended = async {
         loop {
             if let Some(run) = runs.get(&id).filter(|run| run.ended_at.is_some()) {
@@ -80,17 +80,18 @@ async fn a_new_vendor_is_detected_run_listed_and_searched() {
     assert_eq!(shown, ["example", "Example CLI", "example 1.0"]);
 
     let runs = Runs::open(home.path().join("node"), programs, Jobs::new(), Arc::new(SystemClock));
-    let first = finish(&runs, order("kiln")).await;
+    let first = finish(&runs, request("kiln")).await;
     assert_done(&first, "echo kiln");
-    let prior = Some(Prior { resumable: true, ..Prior::default() });
-    let resume = Order { session_id: Some(first.session_id), prior, ..order("glaze") };
+    let prior = Some(PriorSession { resumable: true, ..PriorSession::default() });
+    let resume = RunRequest { session_id: Some(first.session_id), prior, ..request("glaze") };
     assert_done(&finish(&runs, resume).await, "echo glaze");
-    let read_only = finish(&runs, Order { freedom: PermissionMode::ReadOnly, ..order("x") }).await;
+    let read_only =
+        finish(&runs, RunRequest { freedom: PermissionMode::ReadOnly, ..request("x") }).await;
     assert!(read_only.error.contains("Example CLI cannot be restricted"), "{read_only:?}");
     runs.shutdown().await;
 
     let sessions = Sessions::new(homes);
-    let listed = sessions.list(&Wanted { agent: None, workspace: None, limit: 10 }, UNIX_EPOCH);
+    let listed = sessions.list(&ListFilter { agent: None, workspace: None, limit: 10 }, UNIX_EPOCH);
     let listed: Vec<_> = listed.iter().map(|it| (it.agent, &*it.id, &*it.title)).collect();
     assert_eq!(listed, [(AGENT, "chat-1", "kiln")]);
     let read =

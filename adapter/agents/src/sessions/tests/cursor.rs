@@ -8,7 +8,7 @@ use nexus_vendors::sessions::slug;
 use serde_json::json;
 
 use super::{Home, cursor, lines, now, texts};
-use crate::sessions::Wanted;
+use crate::sessions::ListFilter;
 
 const FILE: &str = ".cursor/projects/srv-teapot/agent-transcripts/c1/c1.jsonl";
 
@@ -56,7 +56,7 @@ fn a_chat_of_the_command_line_has_its_title_and_folder_beside_it() {
     assert_eq!((session.source.as_str(), session.resumable), ("cli", true));
     assert_eq!(session.created_at, 1_772_442_000.5);
     let wanted =
-        |folder: &str| Wanted { agent: None, workspace: Some(PathBuf::from(folder)), limit: 9 };
+        |folder: &str| ListFilter { agent: None, workspace: Some(PathBuf::from(folder)), limit: 9 };
     assert_eq!(home.sessions.list(&wanted("/srv/tea-pot"), now()), [session]);
     assert!(home.sessions.list(&wanted("/srv/teapot"), now()).is_empty());
 
@@ -143,7 +143,7 @@ fn the_checksum_of_a_chat_tells_which_folder_of_one_name_it_is_about() {
         home.write(&kept(folder, "store.db"), "", 0);
         let session = home.only();
         assert_eq!((&session.workspace, session.source.as_str()), (folder, "cli"));
-        let wanted = Wanted { agent: None, workspace: Some(folder.into()), limit: 9 };
+        let wanted = ListFilter { agent: None, workspace: Some(folder.into()), limit: 9 };
         assert_eq!(home.sessions.list(&wanted, now()), [session]);
     }
 }

@@ -7,7 +7,7 @@ use nexus_vendors::Homes;
 use serde_json::{Value, json};
 
 use super::{Home, claude, codex, cursor, item, lines, now, texts};
-use crate::sessions::{Sessions, Wanted};
+use crate::sessions::{ListFilter, Sessions};
 
 /// Formats a message for one agent, given its role and its text.
 type Says = fn(&str, &str) -> Value;
@@ -131,7 +131,7 @@ fn sessions_are_read_where_the_programs_own_variables_put_them() {
     home.write("CODEX_HOME/sessions/rollout-b.jsonl", lines(&[item("user", "moved")]), 0);
     let set = |name: &str| Some(home.path(name)).filter(|path| path.exists()).map(Into::into);
     let sessions = Sessions::new(Homes::find(home.folder.path(), set));
-    let all = sessions.list(&Wanted { agent: None, workspace: None, limit: 9 }, now());
+    let all = sessions.list(&ListFilter { agent: None, workspace: None, limit: 9 }, now());
     let titles: Vec<_> = all.iter().map(|session| session.title.as_str()).collect();
     assert_eq!(titles, ["moved", "moved", "at home"]);
     assert_eq!(all.iter().map(|session| session.agent).collect::<Vec<_>>(), AgentKind::ALL);
@@ -144,6 +144,6 @@ fn a_session_that_names_a_link_is_about_the_folder_behind_it() {
     std::os::unix::fs::symlink(home.path("real"), home.path("link")).unwrap();
     let meta = codex("session_meta", &json!({"cwd": home.path("link")}));
     home.write(".codex/sessions/rollout-a.jsonl", lines(&[meta]), 0);
-    let wanted = Wanted { agent: None, workspace: Some(home.path("real")), limit: 9 };
+    let wanted = ListFilter { agent: None, workspace: Some(home.path("real")), limit: 9 };
     assert_eq!(home.sessions.list(&wanted, now()).len(), 1);
 }

@@ -7,7 +7,7 @@ use nexus_contract::agents::AgentKind;
 use serde_json::{Value, json};
 
 use super::{Home, claude, codex, cursor, item, lines, now, texts, touch};
-use crate::sessions::{Page, Wanted};
+use crate::sessions::{ListFilter, Page};
 
 fn path(id: &str) -> String {
     format!(".claude/projects/-srv/{id}.jsonl")
@@ -23,7 +23,7 @@ fn a_list_has_the_newest_sessions_of_all_programs_in_a_stable_order() {
     home.write(".codex/sessions/2026/03/02/rollout-x.jsonl", lines(&[item("user", "a")]), 20);
     home.write(".cursor/projects/p/agent-transcripts/new.jsonl", lines(&[cursor("user", "a")]), 10);
     assert_eq!(home.ids(), ["new", "a", "b", "rollout-x", "old"]);
-    let wanted = Wanted { agent: Some(AgentKind::Claude), workspace: None, limit: 2 };
+    let wanted = ListFilter { agent: Some(AgentKind::Claude), workspace: None, limit: 2 };
     let some = home.sessions.list(&wanted, now());
     assert_eq!(some.iter().map(|session| session.id.as_str()).collect::<Vec<_>>(), ["a", "b"]);
 }
@@ -35,7 +35,7 @@ fn a_session_that_is_not_shown_takes_no_place_in_a_list() {
     home.write(".codex/sessions/rollout-part.jsonl", lines(&[part, item("user", "a")]), 1);
     home.write(&path("a"), lines(&[claude("user", "a")]), 2);
     home.write(&path("b"), lines(&[claude("user", "a")]), 3);
-    let wanted = Wanted { agent: None, workspace: None, limit: 1 };
+    let wanted = ListFilter { agent: None, workspace: None, limit: 1 };
     let some = home.sessions.list(&wanted, now());
     assert_eq!(some.iter().map(|session| session.id.as_str()).collect::<Vec<_>>(), ["a"]);
 }
@@ -81,7 +81,7 @@ fn a_folder_is_the_same_through_a_link() {
     home.write(".claude/projects/-no-such-folder/here.jsonl", at("real"), 10);
     home.write(".claude/projects/-no-such-folder/there.jsonl", at("other"), 5);
     let wanted =
-        |folder: &str| Wanted { agent: None, workspace: Some(home.path(folder)), limit: 9 };
+        |folder: &str| ListFilter { agent: None, workspace: Some(home.path(folder)), limit: 9 };
     let ids = |folder: &str| -> Vec<String> {
         home.sessions.list(&wanted(folder), now()).into_iter().map(|session| session.id).collect()
     };
@@ -154,7 +154,7 @@ fn a_long_first_line_does_not_hide_a_session_from_its_folder() {
     let home = Home::new();
     let meta = json!({"cwd": "/srv/loom", "instructions": "x".repeat(100_000)});
     home.write(".codex/sessions/rollout-a.jsonl", lines(&[codex("session_meta", &meta)]), 0);
-    let wanted = Wanted { agent: None, workspace: Some("/srv/loom".into()), limit: 9 };
+    let wanted = ListFilter { agent: None, workspace: Some("/srv/loom".into()), limit: 9 };
     assert_eq!(home.sessions.list(&wanted, now()).len(), 1);
 }
 
@@ -163,7 +163,7 @@ fn a_list_reads_only_what_it_shows_and_names_no_file() {
     let home = Home::new();
     home.write(&path("new"), lines(&[claude("user", "ä".repeat(81))]), 1);
     home.write(&path("old"), lines(&[claude("user", "a")]), 2);
-    let some = home.sessions.list(&Wanted { agent: None, workspace: None, limit: 1 }, now());
+    let some = home.sessions.list(&ListFilter { agent: None, workspace: None, limit: 1 }, now());
     assert_eq!(some[0].title, "ä".repeat(79) + "…");
     assert!(home.sessions.known.get(AgentKind::Claude, "old").is_none());
     assert!(!json!(some).to_string().contains(".jsonl"));
@@ -255,5 +255,5 @@ fn a_folder_that_nobody_has_finds_nothing() {
     let home = Home::new();
     home.write(&path("a"), lines(&[claude("user", "a")]), 0);
     let workspace = Some(PathBuf::from("/nowhere"));
-    assert!(home.sessions.list(&Wanted { agent: None, workspace, limit: 9 }, now()).is_empty());
+    assert!(home.sessions.list(&ListFilter { agent: None, workspace, limit: 9 }, now()).is_empty());
 }

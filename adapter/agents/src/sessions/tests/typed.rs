@@ -18,7 +18,7 @@ fn tokens(home: &Home) -> Vec<(String, u64)> {
     let sum = |answers: &[crate::sessions::Answer]| {
         answers.iter().filter_map(|it| it.cost.usage).map(|it| it.input_tokens).sum()
     };
-    let spent = home.sessions.spent(0, &crate::sessions::Abroad::new());
+    let spent = home.sessions.answers_since(0, &crate::sessions::RemotePeriods::new());
     spent.into_iter().map(|((_, id), answers)| (id, sum(&answers))).collect()
 }
 

@@ -5,7 +5,7 @@ use nexus_contract::usage::{Cost, Grouping};
 use serde_json::{Value, json};
 
 use super::{Home, claude, codex, cursor, lines};
-use crate::sessions::Abroad;
+use crate::sessions::RemotePeriods;
 
 /// 2027-01-15T07:59:00Z, a minute before the tests' now.
 const BEGIN: u64 = 1_799_999_940_000;
@@ -23,8 +23,8 @@ fn answer(second: u64, id: &str, out: u64) -> Value {
     at(second, json!({"type": "assistant", "message": {"id": id, "content": "x", "usage": usage}}))
 }
 
-fn spent(home: &Home, second: u64, abroad: &Abroad) -> Vec<String> {
-    let all = home.sessions.spent(BEGIN + second * 1_000, abroad).into_iter();
+fn spent(home: &Home, second: u64, remote_periods: &RemotePeriods) -> Vec<String> {
+    let all = home.sessions.answers_since(BEGIN + second * 1_000, remote_periods).into_iter();
     all.map(|((_, id), answers)| {
         let mut cost = Cost::default();
         answers.iter().for_each(|answer| cost.add(answer.cost));
@@ -35,7 +35,7 @@ fn spent(home: &Home, second: u64, abroad: &Abroad) -> Vec<String> {
 
 #[test]
 fn an_answer_of_claude_code_counts_once_in_all_its_lines_and_copies() {
-    let (home, none) = (Home::new(), Abroad::new());
+    let (home, none) = (Home::new(), RemotePeriods::new());
     let first = lines(&[at(0, claude("user", "a")), answer(2, "m1", 1), answer(3, "m1", 5)]);
     let both = first.clone() + &lines(&[at(30, claude("user", "b")), answer(34, "m2", 7)]);
     home.write(".claude/projects/-srv/a.jsonl", &first, 50);
@@ -53,7 +53,7 @@ fn an_answer_of_claude_code_counts_once_in_all_its_lines_and_copies() {
 
 #[test]
 fn only_what_was_added_is_counted_anew_unless_the_file_is_another_one() {
-    let (home, none, file) = (Home::new(), Abroad::new(), ".claude/projects/-srv/a.jsonl");
+    let (home, none, file) = (Home::new(), RemotePeriods::new(), ".claude/projects/-srv/a.jsonl");
     let asked = at(5, claude("user", "long ".repeat(20)));
     home.write(file, lines(&[answer(1, "m1", 1), asked.clone()]), 9);
     assert_eq!(spent(&home, 0, &none), ["a 110 1 1000 unknown"]);
@@ -67,7 +67,7 @@ fn only_what_was_added_is_counted_anew_unless_the_file_is_another_one() {
 
 #[test]
 fn totals_of_codex_count_once_though_they_are_repeated_and_copied() {
-    let (home, none) = (Home::new(), Abroad::new());
+    let (home, none) = (Home::new(), RemotePeriods::new());
     let usage =
         |n: u64| json!({"input_tokens": 10 * n, "cached_input_tokens": 4 * n, "output_tokens": n});
     let event = |second, payload: Value| at(second, codex("event_msg", &payload));
@@ -107,5 +107,5 @@ fn work_without_a_count_is_unknown() {
     home.write(".codex/sessions/rollout-a.jsonl", lines(&events), 0);
     let unknown =
         ["rollout-a unknown unknown unknown 0:00:02", "c unknown unknown unknown unknown"];
-    assert_eq!(spent(&home, 0, &Abroad::new()), unknown);
+    assert_eq!(spent(&home, 0, &RemotePeriods::new()), unknown);
 }

@@ -4,12 +4,12 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use nexus_agents::runs::{Order, Prior, RunError};
+use nexus_agents::runs::{PriorSession, RunError, RunRequest};
 use nexus_contract::agents::{AgentKind, Run, RunStatus};
 use nexus_rt::lock;
 use serde_json::json;
 
-use crate::runs::support::{Machine, SESSION, assert_done, assert_failed, further, order};
+use crate::runs::support::{Machine, SESSION, assert_done, assert_failed, further, request};
 
 /// Counts its starts, and waits for the test.
 const WAITS: &str = r#"
@@ -28,14 +28,18 @@ fn machine(act: &str) -> (Machine, PathBuf, PathBuf) {
     (machine, inside, outside)
 }
 
-fn bounded(machine: &Machine, folder: &Path, order: Order) -> Order {
+fn bounded(machine: &Machine, folder: &Path, request: RunRequest) -> RunRequest {
     let within = vec!["/nowhere".into(), machine.home("allowed").canonicalize().unwrap()];
-    Order { workspace: Some(folder.to_owned()), within, ..order }
+    RunRequest { workspace: Some(folder.to_owned()), within, ..request }
 }
 
-fn in_session(folder: Option<&Path>) -> Order {
-    let prior = Prior { folder: folder.map(Path::to_owned), resumable: true, ..Prior::default() };
-    Order { prior: Some(prior), ..further("x") }
+fn in_session(folder: Option<&Path>) -> RunRequest {
+    let prior = PriorSession {
+        folder: folder.map(Path::to_owned),
+        resumable: true,
+        ..PriorSession::default()
+    };
+    RunRequest { prior: Some(prior), ..further("x") }
 }
 
 fn replace_by_link(folder: &Path, target: &Path) {
@@ -52,8 +56,8 @@ fn assert_outside(run: &Run, folder: &Path) {
 async fn a_folder_outside_the_allowed_ones_is_refused_however_it_is_named() {
     let (machine, inside, outside) = machine("success");
     symlink(&outside, inside.join("link")).unwrap();
-    let refused = |order| machine.runs.start(order).unwrap_err();
-    let at = |folder: &Path| bounded(&machine, folder, order(AgentKind::Claude, "x"));
+    let refused = |request| machine.runs.start(request).unwrap_err();
+    let at = |folder: &Path| bounded(&machine, folder, request(AgentKind::Claude, "x"));
     let names = ["link", "link/missing", "../../allowed-not", "../../missing"];
     for folder in names.map(|name| inside.join(name)).into_iter().chain([outside.clone()]) {
         assert_eq!(refused(at(&folder)), RunError::Outside(folder));
@@ -61,9 +65,10 @@ async fn a_folder_outside_the_allowed_ones_is_refused_however_it_is_named() {
     for folder in [inside.join("missing"), inside.join("missing/../link"), "allowed".into()] {
         assert_eq!(refused(at(&folder)), RunError::NoFolder(folder));
     }
-    let home = Order { workspace: None, ..at(&inside) };
+    let home = RunRequest { workspace: None, ..at(&inside) };
     assert_eq!(refused(home), RunError::Outside(machine.path("home")));
-    let own = Order { workspace: None, ..bounded(&machine, &inside, in_session(Some(&outside))) };
+    let own =
+        RunRequest { workspace: None, ..bounded(&machine, &inside, in_session(Some(&outside))) };
     let error = refused(own);
     assert!(error.to_string().contains("name one within them"), "{error}");
     assert_eq!(error, RunError::Outside(outside));
@@ -74,7 +79,7 @@ async fn a_folder_outside_the_allowed_ones_is_refused_however_it_is_named() {
 async fn within_bounds_a_program_is_given_the_real_folder() {
     let act = r#"while [ "$1" != --workspace ]; do shift; done; say "$2 $(pwd -P)"; success"#;
     let (machine, inside, _) = machine(act);
-    let (link, cursor) = (machine.home("link"), || order(AgentKind::Cursor, "x"));
+    let (link, cursor) = (machine.home("link"), || request(AgentKind::Cursor, "x"));
     symlink(&inside, &link).unwrap();
     let root = inside.parent().unwrap();
     for (named, real) in [(link.as_path(), inside.as_path()), (root, root)] {
@@ -82,7 +87,7 @@ async fn within_bounds_a_program_is_given_the_real_folder() {
         assert_done(&run, &format!("{0} {0}", real.display()));
         assert_eq!(Path::new(&run.workspace), real);
     }
-    let free = machine.finish(Order { workspace: Some(link.clone()), ..cursor() }).await;
+    let free = machine.finish(RunRequest { workspace: Some(link.clone()), ..cursor() }).await;
     assert_done(&free, &format!("{} {}", link.display(), inside.display()));
 }
 
@@ -113,7 +118,10 @@ async fn a_second_attempt_looks_at_its_folder_again() {
 #[tokio::test]
 async fn a_run_does_not_follow_another_one_out_of_its_bounds() {
     let (machine, inside, outside) = machine(&format!("{WAITS} begin new; success"));
-    machine.runs.start(Order { workspace: Some(outside.clone()), ..further("first") }).unwrap();
+    machine
+        .runs
+        .start(RunRequest { workspace: Some(outside.clone()), ..further("first") })
+        .unwrap();
     let second = machine.runs.start(bounded(&machine, &inside, further("x"))).unwrap();
     fs::write(machine.home("go"), "").unwrap();
     assert_outside(&machine.ended(&second.id).await, &outside);
@@ -124,7 +132,7 @@ async fn a_run_does_not_follow_another_one_out_of_its_bounds() {
 async fn a_shared_server_gets_no_turn_for_a_session_that_works_outside() {
     let (machine, inside, outside) = machine("exit 7");
     let asked = machine.shared_server();
-    let codex = |own| Order { agent: AgentKind::Codex, ..in_session(own) };
+    let codex = |own| RunRequest { agent: AgentKind::Codex, ..in_session(own) };
     let finish = async |own| machine.finish(bounded(&machine, &inside, codex(own))).await;
     assert_outside(&finish(Some(&outside)).await, &outside);
     let unknown = finish(None).await;
@@ -151,13 +159,13 @@ async fn nothing_is_typed_into_a_session_in_the_background_that_works_outside() 
         let says = json!({"pid": process, "sessionId": SESSION, "jobId": "j", "status": status});
         fs::write(machine.home(".claude/sessions/1.json"), says.to_string()).unwrap();
     };
-    let order = |own| bounded(&machine, &inside, in_session(Some(own)));
+    let request = |own| bounded(&machine, &inside, in_session(Some(own)));
     is("idle");
-    assert_outside(&machine.finish(order(&outside)).await, &outside);
-    let tried = machine.finish(order(&inside)).await;
+    assert_outside(&machine.finish(request(&outside)).await, &outside);
+    let tried = machine.finish(request(&inside)).await;
     assert!(tried.error.contains("claude attach j"), "{tried:?}");
     is("busy");
-    let run = machine.runs.start(order(&inside)).unwrap();
+    let run = machine.runs.start(request(&inside)).unwrap();
     machine.until(&run.id, |run| run.resumed).await;
     replace_by_link(&inside, &outside);
     is("idle");
@@ -172,8 +180,9 @@ async fn an_order_that_stays_held_goes_into_no_session_that_is_open() {
     let says = json!({"pid": std::process::id(), "sessionId": SESSION, "jobId": "j"});
     fs::write(machine.home(".claude/sessions/1.json"), says.to_string()).unwrap();
     for agent in [AgentKind::Claude, AgentKind::Codex] {
-        let run =
-            machine.finish(Order { agent, stays_held: true, ..in_session(Some(&inside)) }).await;
+        let run = machine
+            .finish(RunRequest { agent, is_restricted: true, ..in_session(Some(&inside)) })
+            .await;
         assert!(run.error.contains("cannot be held to what you may"), "{run:?}");
     }
     assert!(!lock(&asked).contains(&"thread/resume".to_owned()));

@@ -5,7 +5,7 @@ use std::fs;
 use nexus_agents::runs::RunError;
 use nexus_contract::agents::AgentKind;
 
-use crate::runs::support::{Machine, assert_done, assert_failed, gone, order};
+use crate::runs::support::{Machine, assert_done, assert_failed, gone, request};
 
 const CURSOR: AgentKind = AgentKind::Cursor;
 
@@ -36,18 +36,18 @@ async fn a_program_called_agent_is_cursors_if_its_version_or_its_help_says_so() 
         assert_eq!(Some(cursor.version.as_str()), version.strip_prefix("echo "));
         assert_eq!(listed.programs.cli(CURSOR), Some(listed.path("bin/agent")));
         // A run identifies the binary without an earlier listing.
-        assert_done(&machine(version, help).finish(order(CURSOR, "x")).await, "hello");
+        assert_done(&machine(version, help).finish(request(CURSOR, "x")).await, "hello");
     }
 }
 
 #[tokio::test]
 async fn a_strangers_agent_gets_no_message_and_is_asked_once() {
     let machine = machine("echo Other Agent 3", "echo 'Usage: agent [--cursor N]'");
-    let run = machine.finish(order(CURSOR, "x")).await;
+    let run = machine.finish(request(CURSOR, "x")).await;
     assert_failed(&run, "Cursor is not installed on this machine");
     let cursor = machine.programs.agents(false).await.remove(2);
     assert_eq!((cursor.installed, cursor.cli), (false, None));
-    assert_eq!(machine.runs.start(order(CURSOR, "x")).unwrap_err(), RunError::NoProgram(CURSOR));
+    assert_eq!(machine.runs.start(request(CURSOR, "x")).unwrap_err(), RunError::NoProgram(CURSOR));
     let asked = machine.written("asked").await;
     let mut asked: Vec<_> = asked.lines().collect();
     asked.sort_unstable();

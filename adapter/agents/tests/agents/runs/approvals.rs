@@ -3,11 +3,11 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
-use nexus_agents::runs::{Answers, Asked, Decision};
+use nexus_agents::runs::{ApprovalHandler, ApprovalPrompt, Decision};
 use nexus_contract::agents::AgentKind;
 use serde_json::{Value, json};
 
-use crate::runs::support::{Machine, assert_done, order};
+use crate::runs::support::{Machine, assert_done, request};
 
 /// Saves its prompt, requests an approval, and saves the decision.
 const ASKS: &str = r#"
@@ -25,10 +25,10 @@ read -r nothing || echo closed > closed
 #[derive(Debug)]
 struct Says(Decision);
 
-impl Answers for Says {
-    fn answer(&self, asked: Asked) -> Pin<Box<dyn Future<Output = Decision> + Send>> {
-        assert_eq!((asked.tool.as_str(), asked.session_id.as_str()), ("Bash", "s-1"));
-        assert_eq!(asked.input, json!({"command": "make"}));
+impl ApprovalHandler for Says {
+    fn answer(&self, prompt: ApprovalPrompt) -> Pin<Box<dyn Future<Output = Decision> + Send>> {
+        assert_eq!((prompt.tool.as_str(), prompt.session_id.as_str()), ("Bash", "s-1"));
+        assert_eq!(prompt.input, json!({"command": "make"}));
         let decision = self.0.clone();
         Box::pin(async move { decision })
     }
@@ -43,8 +43,8 @@ async fn an_agent_is_told_what_somebody_allows() {
         (Decision::Deny("not now".to_owned()), denied),
     ] {
         let machine = Machine::new(ASKS);
-        machine.runs.answer_with(Arc::new(Says(decision)));
-        let run = machine.finish(order(AgentKind::Claude, "-x\n\"mend\" it")).await;
+        machine.runs.set_approval_handler(Arc::new(Says(decision)));
+        let run = machine.finish(request(AgentKind::Claude, "-x\n\"mend\" it")).await;
         assert_done(&run, "done");
         let message: Value = serde_json::from_str(&machine.written("message").await).unwrap();
         assert_eq!(message["message"]["content"], "-x\n\"mend\" it");
@@ -59,7 +59,7 @@ async fn an_agent_is_told_what_somebody_allows() {
 #[tokio::test]
 async fn without_anybody_to_ask_an_agent_is_refused() {
     let machine = Machine::new(ASKS);
-    assert_done(&machine.finish(order(AgentKind::Claude, "mend it")).await, "done");
+    assert_done(&machine.finish(request(AgentKind::Claude, "mend it")).await, "done");
     assert!(machine.written("answer").await.contains("Nobody can be asked"));
 }
 
@@ -77,7 +77,7 @@ read -r nothing || echo closed > closed
 #[tokio::test]
 async fn a_message_joins_the_turn_that_goes_on() {
     let machine = Machine::new(JOINS);
-    let run = machine.runs.start(order(AgentKind::Claude, "first")).unwrap();
+    let run = machine.runs.start(request(AgentKind::Claude, "first")).unwrap();
     machine.until(&run.id, |run| run.session_id == "s-1").await;
     assert_eq!(machine.runs.add(AgentKind::Claude, "s-2", "x").await, None);
     let joined = machine.runs.add(AgentKind::Claude, "s-1", "second").await.unwrap();
@@ -93,7 +93,7 @@ async fn a_message_joins_the_turn_that_goes_on() {
 #[tokio::test]
 async fn a_program_that_takes_no_message_during_a_turn_leaves_it_to_wait() {
     let machine = Machine::new("begin s-1; until test -e go; do sleep 0.01; done; say a; success");
-    let run = machine.runs.start(order(AgentKind::Cursor, "first")).unwrap();
+    let run = machine.runs.start(request(AgentKind::Cursor, "first")).unwrap();
     machine.until(&run.id, |run| run.session_id == "s-1").await;
     assert_eq!(machine.runs.add(AgentKind::Cursor, "s-1", "second").await, None);
     std::fs::write(machine.home("go"), "").unwrap();

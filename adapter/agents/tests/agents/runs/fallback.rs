@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use nexus_agents::runs::{Limits, Order, Prior};
+use nexus_agents::runs::{Limits, PriorSession, RunRequest};
 use nexus_contract::agents::{AgentKind, Phase, Role, SessionMessage};
 
-use crate::runs::support::{Machine, SESSION, assert_done, assert_failed, further, order};
+use crate::runs::support::{Machine, SESSION, assert_done, assert_failed, further, request};
 
 /// Counts its starts, and rejects every session id.
 const UNKNOWN: &str = r#"
@@ -15,10 +15,10 @@ printf '%s\n' "$last" > text
 begin new; say fresh; success
 "#;
 
-fn prior(resumable: bool) -> Option<Prior> {
+fn prior(resumable: bool) -> Option<PriorSession> {
     let (role, text) = (Role::Assistant, "Twelve bobbins.".to_owned());
     let said = SessionMessage { role, text, steps: Vec::new() };
-    Some(Prior {
+    Some(PriorSession {
         folder: None,
         title: "Loom".to_owned(),
         resumable,
@@ -34,7 +34,7 @@ async fn starts(machine: &Machine) -> usize {
 #[tokio::test]
 async fn a_session_that_the_program_does_not_know_is_continued_in_a_new_one() {
     let machine = Machine::new(UNKNOWN);
-    let run = machine.finish(Order { prior: prior(true), ..further("and now?") }).await;
+    let run = machine.finish(RunRequest { prior: prior(true), ..further("and now?") }).await;
     assert_done(&run, "fresh");
     assert_eq!((run.session_id.as_str(), run.asked_session_id.as_str()), ("new", SESSION));
     assert!(!run.resumed);
@@ -55,7 +55,7 @@ async fn a_chat_of_an_editor_is_continued_in_a_new_one_at_once() {
     ] {
         let machine = Machine::new(UNKNOWN);
         let is_known = prior.is_some();
-        let run = machine.finish(Order { agent, prior, ..further("x") }).await;
+        let run = machine.finish(RunRequest { agent, prior, ..further("x") }).await;
         assert_done(&run, "fresh");
         assert_eq!((run.resumed, run.session_id.as_str(), run.text.as_str()), (false, "new", "x"));
         let text = machine.written("text").await;
@@ -89,11 +89,11 @@ async fn a_program_that_silently_begins_a_new_session_is_found_out() {
 
 #[tokio::test]
 async fn both_attempts_share_one_limit() {
-    let whole = Duration::from_secs(4);
+    let total = Duration::from_secs(4);
     // Each attempt alone fits into the limit.
     let act =
         UNKNOWN.replace("exit 1", "sleep 2; exit 1").replace("begin new", "sleep 3; begin new");
-    let machine = Machine::with_limits(&act, Limits { whole, ..Limits::default() });
+    let machine = Machine::with_limits(&act, Limits { total, ..Limits::default() });
     let run = machine.finish(further("x")).await;
     assert_failed(&run, "the agent took too long");
     assert_eq!(starts(&machine).await, 2);
@@ -109,7 +109,7 @@ async fn a_program_that_has_gone_meanwhile_is_told() {
     machine.ended(&first.id).await;
     let run = machine.ended(&second.id).await;
     assert_failed(&run, "Claude Code is not installed on this machine");
-    let other = machine.finish(order(AgentKind::Codex, "x")).await;
+    let other = machine.finish(request(AgentKind::Codex, "x")).await;
     assert!(!other.error.contains("installed"), "{other:?}");
 }
 
@@ -121,7 +121,7 @@ async fn each_way_to_say_that_a_session_is_unknown_leads_to_a_new_one() {
         (AgentKind::Codex, "no rollout found"),
     ] {
         let machine = Machine::new(&UNKNOWN.replace("No conversation found", words));
-        machine.finish(Order { agent, ..further("plain") }).await;
+        machine.finish(RunRequest { agent, ..further("plain") }).await;
         assert_eq!(starts(&machine).await, 2, "{words}");
         assert_eq!(machine.written("text").await, "plain\n");
     }
@@ -143,8 +143,8 @@ async fn such_words_count_only_as_the_error_of_a_program_that_fails() {
 #[tokio::test]
 async fn a_chat_that_cursor_has_on_the_disk_goes_on() {
     let machine = Machine::new(r#"while [ "$1" != --resume ]; do shift; done; begin $2; success"#);
-    let order = Order { agent: AgentKind::Cursor, prior: prior(true), ..further("x") };
-    assert!(machine.finish(order).await.resumed);
+    let request = RunRequest { agent: AgentKind::Cursor, prior: prior(true), ..further("x") };
+    assert!(machine.finish(request).await.resumed);
 }
 
 #[tokio::test]
@@ -154,7 +154,7 @@ async fn a_server_that_does_not_know_a_thread_is_asked_for_a_new_one() {
         echo '{"id":2,"error":{"message":"no rollout found for thread id x"}}'"#;
     let machine = Machine::new("exit 7");
     std::fs::write(machine.path("bin/server"), server).unwrap();
-    let run = machine.finish(Order { agent: AgentKind::Codex, ..further("x") }).await;
+    let run = machine.finish(RunRequest { agent: AgentKind::Codex, ..further("x") }).await;
     let threads = machine.written("threads").await;
     let [first, second] = threads.lines().collect::<Vec<_>>().try_into().unwrap();
     assert!(first.contains("thread/resume") && second.contains("thread/start"), "{threads}");

@@ -3,13 +3,13 @@
 use nexus_contract::agents::{AgentKind, Run};
 use serde_json::{Value, json};
 
-use crate::runs::support::{Machine, assert_done, assert_failed, order};
+use crate::runs::support::{Machine, assert_done, assert_failed, request};
 
 async fn run_of(agent: AgentKind, lines: &[Value]) -> Run {
     let machine = Machine::new("cat lines");
     let lines: Vec<_> = lines.iter().map(Value::to_string).collect();
     std::fs::write(machine.home("lines"), lines.join("\n")).unwrap();
-    machine.finish(order(agent, "x")).await
+    machine.finish(request(agent, "x")).await
 }
 
 fn says(kind: &str, texts: &[&str]) -> Value {

@@ -5,12 +5,12 @@ use std::time::Duration;
 use nexus_agents::runs::Limits;
 use nexus_contract::agents::{AgentKind, Run};
 
-use crate::runs::support::{LIMIT, Machine, assert_done, assert_failed, gone, is_gone, order};
+use crate::runs::support::{LIMIT, Machine, assert_done, assert_failed, gone, is_gone, request};
 
 const SHORT: Duration = Duration::from_secs(1);
 
 async fn run_of(agent: AgentKind, act: &str) -> Run {
-    Machine::new(act).finish(order(agent, "x")).await
+    Machine::new(act).finish(request(agent, "x")).await
 }
 
 async fn run(act: &str) -> Run {
@@ -58,7 +58,7 @@ async fn a_child_that_holds_the_output_does_not_hold_the_run() {
         let limits = Limits { exit: LIMIT * 2, closed: LIMIT * 2, ..Limits::default() };
         let act = format!("{child} & echo $! > child; say a; success");
         let machine = Machine::with_limits(&act, limits);
-        let run = machine.finish(order(AgentKind::Claude, "x")).await;
+        let run = machine.finish(request(AgentKind::Claude, "x")).await;
         assert_done(&run, "a");
         let process = machine.written("child").await;
         // The child may be a server that the user asked for, so it stays. Its output is closed.
@@ -70,7 +70,7 @@ async fn a_child_that_holds_the_output_does_not_hold_the_run() {
 #[tokio::test]
 async fn a_program_that_fails_leaves_nothing_behind() {
     let machine = Machine::new("sleep 60 & echo $! > child; begin s; kill -9 $$");
-    assert_failed(&machine.finish(order(AgentKind::Claude, "x")).await, "a signal");
+    assert_failed(&machine.finish(request(AgentKind::Claude, "x")).await, "a signal");
     gone(&machine.written("child").await).await;
 }
 
@@ -83,25 +83,25 @@ fn end(process: &str) {
 async fn a_program_that_does_not_end_after_its_turn_is_ended() {
     let limits = Limits { exit: SHORT, ..Limits::default() };
     let well = Machine::with_limits("echo $$ > pid; say a; success; sleep 60", limits.clone());
-    assert_done(&well.finish(order(AgentKind::Claude, "x")).await, "a");
+    assert_done(&well.finish(request(AgentKind::Claude, "x")).await, "a");
     gone(&well.written("pid").await).await;
     let badly = Machine::with_limits("failure full; sleep 60", limits);
-    assert_failed(&badly.finish(order(AgentKind::Claude, "x")).await, "full");
+    assert_failed(&badly.finish(request(AgentKind::Claude, "x")).await, "full");
 }
 
 #[tokio::test]
 async fn a_program_that_says_nothing_or_takes_too_long_is_ended() {
     let ends = async |limits: Limits, act: &str, error: &str| {
         let machine = Machine::with_limits(&format!("echo $$ > pid; {act}"), limits);
-        assert_failed(&machine.finish(order(AgentKind::Claude, "x")).await, error);
+        assert_failed(&machine.finish(request(AgentKind::Claude, "x")).await, error);
         gone(&machine.written("pid").await).await;
     };
     let silent = "nothing came from the agent any longer";
-    ends(Limits { silence: SHORT, ..Limits::default() }, "begin s; sleep 60", silent).await;
+    ends(Limits { idle: SHORT, ..Limits::default() }, "begin s; sleep 60", silent).await;
     let closed = "begin s; exec >&-; sleep 60";
     ends(Limits { closed: SHORT, ..Limits::default() }, closed, silent).await;
     let busy = "while :; do part x; done";
-    ends(Limits { whole: SHORT, ..Limits::default() }, busy, "the agent took too long").await;
+    ends(Limits { total: SHORT, ..Limits::default() }, busy, "the agent took too long").await;
 }
 
 #[tokio::test]
@@ -128,23 +128,23 @@ async fn any_program_that_ends_at_once_or_is_not_logged_in_fails_with_its_reason
 async fn a_server_that_hangs_or_refuses_is_not_tried_in_another_way() {
     let refuses = r#"read -r asked; id=${asked#*'"id":'}
         echo '{"id":'"${id%%,*}"',"error":{"message":"log in first"}}'"#;
-    for (server, silence, error) in [
+    for (server, idle, error) in [
         ("sleep 60", SHORT, "nothing came from the agent any longer"),
         (refuses, LIMIT, "log in first"),
     ] {
-        let machine = Machine::with_limits("exit 7", Limits { silence, ..Limits::default() });
+        let machine = Machine::with_limits("exit 7", Limits { idle, ..Limits::default() });
         std::fs::write(machine.path("bin/server"), server).unwrap();
-        assert_failed(&machine.finish(order(AgentKind::Codex, "x")).await, error);
+        assert_failed(&machine.finish(request(AgentKind::Codex, "x")).await, error);
     }
 }
 
 #[tokio::test]
 async fn an_endless_flood_ends_at_the_limit_even_if_the_program_does_not_want_to() {
     let ends = async |flood: &str| {
-        let limits = Limits { whole: SHORT, polite: SHORT / 10, ..Limits::default() };
+        let limits = Limits { total: SHORT, kill_grace: SHORT / 10, ..Limits::default() };
         let machine =
             Machine::with_limits(&format!("trap '' TERM; echo $$ > pid; {flood}"), limits);
-        let run = machine.finish(order(AgentKind::Cursor, "x")).await;
+        let run = machine.finish(request(AgentKind::Cursor, "x")).await;
         assert_failed(&run, "the agent took too long");
         gone(&machine.written("pid").await).await;
     };

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use nexus_contract::agents::{AgentKind, RunStatus};
 use serde_json::json;
 
-use crate::runs::support::{LIMIT, Machine, assert_done, further, gone, order, until};
+use crate::runs::support::{LIMIT, Machine, assert_done, further, gone, request, until};
 
 #[tokio::test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs the setsid command")]
@@ -33,7 +33,7 @@ async fn a_node_that_died_leaves_a_stopped_run_and_no_process() {
 async fn the_last_fifty_runs_are_kept() {
     let machine = Machine::new("say a; success");
     for number in 0..52 {
-        machine.finish(order(AgentKind::Claude, &format!("{number}"))).await;
+        machine.finish(request(AgentKind::Claude, &format!("{number}"))).await;
     }
     machine.runs.shutdown().await;
     let next = machine.next_node();
@@ -46,7 +46,7 @@ async fn the_last_fifty_runs_are_kept() {
 #[tokio::test]
 async fn a_file_with_nonsense_is_no_reason_to_fail() {
     let machine = Machine::new("say a; success");
-    let run = machine.finish(order(AgentKind::Claude, "x")).await;
+    let run = machine.finish(request(AgentKind::Claude, "x")).await;
     machine.runs.shutdown().await;
     let file = machine.path("node/runs.json");
     let text = std::fs::read_to_string(&file).unwrap();
@@ -71,7 +71,7 @@ async fn each_change_of_a_run_is_told() {
 #[tokio::test]
 async fn of_a_file_no_row_stays_running_and_none_lacks_its_id_or_agent() {
     let machine = Machine::new("success");
-    let run = machine.finish(order(AgentKind::Claude, "x")).await;
+    let run = machine.finish(request(AgentKind::Claude, "x")).await;
     machine.jobs.shutdown(LIMIT).await;
     let rows = [("id", ""), ("agent", "unheard"), ("status", "running")].map(|(key, value)| {
         let mut row = json!(run);

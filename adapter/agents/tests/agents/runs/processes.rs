@@ -10,7 +10,7 @@ use nexus_agents::runs::Runs;
 use nexus_contract::agents::{AgentKind, RunStatus};
 use nexus_rt::{Jobs, SystemClock};
 
-use crate::runs::support::{Machine, gone, order};
+use crate::runs::support::{Machine, gone, request};
 
 const STAYS: &str = "sleep 300 & echo $! > child; echo $$ > pid; wait";
 
@@ -27,7 +27,7 @@ fn place(process: &str) -> Vec<String> {
 async fn a_program_leads_a_session_of_its_own_without_a_terminal() {
     for agent in AgentKind::ALL {
         let machine = Machine::new(STAYS);
-        machine.runs.start(order(agent, "x")).unwrap();
+        machine.runs.start(request(agent, "x")).unwrap();
         let (process, child) = (machine.written("pid").await, machine.written("child").await);
         let places = [place(process.trim()), place(child.trim())];
         machine.runs.shutdown().await;
@@ -42,7 +42,7 @@ fn a_program_is_killed_when_its_run_is_dropped() {
     let first = runtime();
     let (_machine, process) = first.block_on(async {
         let machine = Machine::new("trap '' TERM; echo $$ > pid; exec sleep 300");
-        machine.runs.start(order(AgentKind::Cursor, "x")).unwrap();
+        machine.runs.start(request(AgentKind::Cursor, "x")).unwrap();
         let process = machine.written("pid").await;
         (machine, process)
     });
@@ -75,7 +75,7 @@ async fn a_node_that_is_killed_takes_its_programs_along_and_the_next_one_shows_t
 #[ignore = "it is started by the test above, which kills it"]
 async fn node_that_is_killed() {
     let machine = Machine::new(STAYS);
-    let run = machine.runs.start(order(AgentKind::Cursor, "lost")).unwrap();
+    let run = machine.runs.start(request(AgentKind::Cursor, "lost")).unwrap();
     machine.written("pid").await;
     println!("works in {}", machine.path("").display());
     machine.ended(&run.id).await;
@@ -86,7 +86,7 @@ async fn a_stop_counts_at_once_and_a_program_is_asked_to_end_before_it_is_killed
     let act = "trap 'echo > asked; until test -e go; do sleep 0.01; done; exit' TERM
                echo $$ > pid; while :; do sleep 1 & wait; done";
     let machine = Machine::new(act);
-    let run = machine.runs.start(order(AgentKind::Cursor, "x")).unwrap();
+    let run = machine.runs.start(request(AgentKind::Cursor, "x")).unwrap();
     let process = machine.written("pid").await;
     assert!(machine.runs.stop(&run.id));
     machine.written("asked").await;
@@ -101,7 +101,7 @@ async fn a_stop_counts_at_once_and_a_program_is_asked_to_end_before_it_is_killed
 async fn no_moment_of_a_start_lets_a_stopped_program_escape() {
     let machine = Machine::new("sleep 300 & wait");
     for turns in (0..14).map(|power| 1 << power) {
-        let run = machine.runs.start(order(AgentKind::Cursor, "x")).unwrap();
+        let run = machine.runs.start(request(AgentKind::Cursor, "x")).unwrap();
         for _ in 0..turns {
             tokio::task::yield_now().await;
         }

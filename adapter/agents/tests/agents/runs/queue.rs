@@ -1,9 +1,9 @@
 //! Tests of queued runs, and of the limits on them.
 
-use nexus_agents::runs::{Order, RunError};
+use nexus_agents::runs::{RunError, RunRequest};
 use nexus_contract::agents::{AgentKind, RunStatus};
 
-use crate::runs::support::{Machine, assert_done, further, order};
+use crate::runs::support::{Machine, assert_done, further, request};
 
 /// Logs its prompt, and works until a file of that name exists.
 const WORK: &str = r#"
@@ -49,8 +49,8 @@ begin new; say ok; success"#;
     let machine = Machine::new(act);
     let other = machine.home("other");
     std::fs::create_dir(&other).unwrap();
-    let asked = |text| Order { session_id: Some("asked".to_owned()), ..further(text) };
-    let first = Order { workspace: Some(other.clone()), ..asked("a") };
+    let asked = |text| RunRequest { session_id: Some("asked".to_owned()), ..further(text) };
+    let first = RunRequest { workspace: Some(other.clone()), ..asked("a") };
     machine.runs.start(first).unwrap();
     let [_, last] = ["b", "c"].map(|text| machine.runs.start(asked(text)).unwrap());
     std::fs::write(other.join("go"), "").unwrap();
@@ -66,12 +66,13 @@ begin new; say ok; success"#;
 #[tokio::test]
 async fn a_message_waits_also_for_a_session_that_has_just_begun() {
     let machine = Machine::new("begin new; until test -e go; do sleep 0.01; done; say a; success");
-    let first = machine.runs.start(order(AgentKind::Claude, "a")).unwrap();
+    let first = machine.runs.start(request(AgentKind::Claude, "a")).unwrap();
     machine.until(&first.id, |run| run.session_id == "new").await;
     let session_id = Some("new".to_owned());
-    let other = Order { agent: AgentKind::Codex, session_id: session_id.clone(), ..further("b") };
+    let other =
+        RunRequest { agent: AgentKind::Codex, session_id: session_id.clone(), ..further("b") };
     assert_eq!(machine.runs.start(other).unwrap().status, RunStatus::Running);
-    let second = machine.runs.start(Order { session_id, ..further("b") }).unwrap();
+    let second = machine.runs.start(RunRequest { session_id, ..further("b") }).unwrap();
     assert_eq!(second.status, RunStatus::Queued);
     let_end(&machine, "go");
     assert!(machine.ended(&second.id).await.resumed);
@@ -85,9 +86,9 @@ async fn a_session_holds_twenty_messages_and_a_machine_four_agents() {
     }
     assert_eq!(machine.runs.start(further("x")).unwrap_err(), RunError::TooManyWaiting);
     for _ in 0..3 {
-        machine.runs.start(order(AgentKind::Claude, "never")).unwrap();
+        machine.runs.start(request(AgentKind::Claude, "never")).unwrap();
     }
-    let error = machine.runs.start(order(AgentKind::Codex, "x")).unwrap_err();
+    let error = machine.runs.start(request(AgentKind::Codex, "x")).unwrap_err();
     assert_eq!(error, RunError::TooManyLive);
     machine.runs.shutdown().await;
     assert_eq!(machine.runs.start(further("x")).unwrap_err(), RunError::Stopping);

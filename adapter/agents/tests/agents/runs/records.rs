@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt as _;
 use nexus_contract::agents::{AgentKind, RunStatus};
 use serde_json::{Value, json};
 
-use crate::runs::support::{LIMIT, Machine, SESSION, further, order};
+use crate::runs::support::{LIMIT, Machine, SESSION, further, request};
 
 /// Checks the fields that are expected; there may be more.
 #[track_caller]
@@ -18,7 +18,7 @@ fn assert_has(value: &Value, expected: &Value) {
 
 async fn events(agent: AgentKind, act: &str) -> Vec<Value> {
     let machine = Machine::new(act);
-    let run = machine.runs.start(order(agent, "x")).unwrap();
+    let run = machine.runs.start(request(agent, "x")).unwrap();
     let events = machine.events(&run.id).await;
     assert!(events.iter().all(|event| event.run == run.id));
     events.iter().map(|event| json!(event)).collect()
@@ -75,11 +75,11 @@ async fn a_run_has_its_fields_while_it_goes_on_and_afterwards() {
 #[tokio::test]
 async fn the_file_is_a_list_with_the_oldest_run_first_and_is_replaced_as_a_whole() {
     let machine = Machine::new("success");
-    machine.finish(order(AgentKind::Claude, "old")).await;
+    machine.finish(request(AgentKind::Claude, "old")).await;
     let file = machine.path("node/runs.json");
     // While the file is open, its inode number cannot be reused.
     let before = fs::File::open(&file).unwrap();
-    machine.finish(order(AgentKind::Claude, "new")).await;
+    machine.finish(request(AgentKind::Claude, "new")).await;
     machine.jobs.shutdown(LIMIT).await;
     assert_ne!(before.metadata().unwrap().ino(), file.metadata().unwrap().ino());
     assert_eq!(fs::read_dir(machine.path("node")).unwrap().count(), 1);
@@ -90,7 +90,7 @@ async fn the_file_is_a_list_with_the_oldest_run_first_and_is_replaced_as_a_whole
 #[tokio::test]
 async fn of_a_longer_file_the_last_fifty_are_read_and_a_known_end_is_kept() {
     let machine = Machine::new("success");
-    let run = json!(machine.finish(order(AgentKind::Claude, "x")).await);
+    let run = json!(machine.finish(request(AgentKind::Claude, "x")).await);
     machine.jobs.shutdown(LIMIT).await;
     let mut rows = vec![run; 60];
     for (number, row) in rows.iter_mut().enumerate() {

@@ -5,11 +5,11 @@ use std::time::Duration;
 use nexus_agents::runs::Limits;
 use nexus_contract::agents::{AgentKind, RunEventKind, RunStatus};
 
-use crate::runs::support::{Machine, further, gone, order};
+use crate::runs::support::{Machine, further, gone, request};
 
 fn patient() -> Limits {
     let short = Duration::from_millis(300);
-    Limits { polite: short, interrupt: short, ..Limits::default() }
+    Limits { kill_grace: short, interrupt: short, ..Limits::default() }
 }
 
 #[tokio::test]
@@ -26,7 +26,7 @@ async fn everything_that_belongs_to_a_run_ends_with_it() {
          while :; do sleep 0.1; done",
         patient(),
     );
-    let run = machine.runs.start(order(AgentKind::Claude, "x")).unwrap();
+    let run = machine.runs.start(request(AgentKind::Claude, "x")).unwrap();
     machine.until(&run.id, |run| run.output == "Wor").await;
     assert!(machine.runs.stop(&run.id));
     assert_eq!(machine.runs.get(&run.id).unwrap().status, RunStatus::Stopped);
@@ -51,7 +51,7 @@ async fn a_program_ends_its_turn_itself_if_it_can() {
         "begin s; read -r stop; printf '%s\\n' \"$stop\" > stop
          part end; failure interrupted; read -r nothing || echo closed > closed",
     );
-    let run = machine.runs.start(order(AgentKind::Claude, "x")).unwrap();
+    let run = machine.runs.start(request(AgentKind::Claude, "x")).unwrap();
     machine.until(&run.id, |run| run.session_id == "s").await;
     assert!(machine.runs.stop(&run.id));
     let run = machine.ended(&run.id).await;
@@ -79,7 +79,7 @@ async fn a_session_is_free_only_when_its_processes_are_gone() {
 #[tokio::test]
 async fn a_run_can_be_stopped_in_the_moment_in_which_it_begins() {
     let machine = Machine::new("echo $$ > pid; sleep 300");
-    let run = machine.runs.start(order(AgentKind::Claude, "x")).unwrap();
+    let run = machine.runs.start(request(AgentKind::Claude, "x")).unwrap();
     assert!(machine.runs.stop(&run.id));
     assert_eq!(machine.ended(&run.id).await.status, RunStatus::Stopped);
     if let Ok(process) = std::fs::read_to_string(machine.home("pid")) {
@@ -89,11 +89,11 @@ async fn a_run_can_be_stopped_in_the_moment_in_which_it_begins() {
 
 #[tokio::test]
 async fn children_end_also_when_their_program_has_ended_already() {
-    let rest = Duration::from_secs(20);
-    let limits = Limits { rest, rest_whole: rest, ..Limits::default() };
+    let drain_idle = Duration::from_secs(20);
+    let limits = Limits { drain_idle, drain_total: drain_idle, ..Limits::default() };
     let act = "sleep 300 & echo $! > child; echo $$ > pid; begin s";
     let machine = Machine::with_limits(act, limits);
-    let run = machine.runs.start(order(AgentKind::Claude, "x")).unwrap();
+    let run = machine.runs.start(request(AgentKind::Claude, "x")).unwrap();
     gone(&machine.written("pid").await).await;
     assert!(machine.runs.stop(&run.id));
     machine.ended(&run.id).await;

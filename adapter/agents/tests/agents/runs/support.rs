@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::{SinkExt as _, StreamExt as _};
 use nexus_agents::programs::Programs;
-use nexus_agents::runs::{Limits, Order, Runs};
+use nexus_agents::runs::{Limits, RunRequest, Runs};
 use nexus_contract::agents::{AgentKind, PermissionMode, Run, RunEvent, RunEventKind, RunStatus};
 use nexus_rt::{Jobs, SystemClock, lock};
 use nexus_vendors::Homes;
@@ -82,8 +82,8 @@ impl Machine {
     }
 
     /// Gives an agent a message, and waits until its run has ended.
-    pub(crate) async fn finish(&self, order: Order) -> Run {
-        let run = self.runs.start(order).unwrap();
+    pub(crate) async fn finish(&self, request: RunRequest) -> Run {
+        let run = self.runs.start(request).unwrap();
         self.ended(&run.id).await
     }
 
@@ -161,14 +161,14 @@ pub(crate) async fn until<T>(look: impl Fn() -> Option<T>, state: impl Fn() -> S
     found.unwrap_or_else(|_| panic!("waited too long: {}", state()))
 }
 
-pub(crate) fn order(agent: AgentKind, text: &str) -> Order {
-    Order {
+pub(crate) fn request(agent: AgentKind, text: &str) -> RunRequest {
+    RunRequest {
         agent,
         text: text.to_owned(),
         session_id: None,
         workspace: None,
         within: Vec::new(),
-        stays_held: false,
+        is_restricted: false,
         protected: None,
         remark: None,
         from_node: None,
@@ -180,8 +180,8 @@ pub(crate) fn order(agent: AgentKind, text: &str) -> Order {
 }
 
 /// Returns a request for Claude Code to resume [`SESSION`].
-pub(crate) fn further(text: &str) -> Order {
-    Order { session_id: Some(SESSION.to_owned()), ..order(AgentKind::Claude, text) }
+pub(crate) fn further(text: &str) -> RunRequest {
+    RunRequest { session_id: Some(SESSION.to_owned()), ..request(AgentKind::Claude, text) }
 }
 
 /// Returns whether a process has ended.

@@ -2,11 +2,11 @@
 
 use std::process::Command;
 
-use nexus_agents::runs::{Order, Prior, RunError};
+use nexus_agents::runs::{PriorSession, RunError, RunRequest};
 use nexus_contract::agents::{AgentKind, PermissionMode, RunEventKind, RunStatus};
 
 use crate::runs::skip::skip;
-use crate::runs::support::{LIMIT, Machine, SESSION, assert_done, further, order};
+use crate::runs::support::{LIMIT, Machine, SESSION, assert_done, further, request};
 
 /// Saves its prompt and arguments, and succeeds.
 const WRITE_TEXT: &str = r#"
@@ -20,7 +20,7 @@ async fn a_text_arrives_whole_whatever_it_begins_with() {
     let machine = Machine::new(WRITE_TEXT);
     for agent in AgentKind::ALL {
         for text in ["-x", "--help", "review", "resume", "two\n  lines\n", "$HOME `ls` \"'%s ä"] {
-            let run = machine.finish(order(agent, text)).await;
+            let run = machine.finish(request(agent, text)).await;
             assert_eq!(run.text, text);
             let arrived = std::fs::read_to_string(machine.home("text")).unwrap();
             let arrived = match agent == AgentKind::Claude {
@@ -37,7 +37,7 @@ async fn codex_keeps_to_its_sandbox_when_it_goes_on() {
     let machine = Machine::new(WRITE_TEXT);
     let session_id = Some(SESSION.to_owned());
     let freedom = PermissionMode::Edit;
-    machine.finish(Order { session_id, freedom, ..order(AgentKind::Codex, "x") }).await;
+    machine.finish(RunRequest { session_id, freedom, ..request(AgentKind::Codex, "x") }).await;
     let arguments = machine.written("arguments").await;
     assert!(arguments.starts_with(&format!("exec\nresume\n{SESSION}\n")), "{arguments}");
     assert!(arguments.contains("\n-c\nsandbox_mode=\"workspace-write\"\n"), "{arguments}");
@@ -47,8 +47,9 @@ async fn codex_keeps_to_its_sandbox_when_it_goes_on() {
 async fn read_only_runs_are_refused_for_agents_that_cannot_be_restricted() {
     let machine = Machine::new(WRITE_TEXT);
     for agent in [AgentKind::Codex, AgentKind::Cursor] {
-        let run =
-            machine.finish(Order { freedom: PermissionMode::ReadOnly, ..order(agent, "x") }).await;
+        let run = machine
+            .finish(RunRequest { freedom: PermissionMode::ReadOnly, ..request(agent, "x") })
+            .await;
         assert!(run.error.contains("cannot be restricted"), "{run:?}");
         assert!(!machine.home("text").exists());
     }
@@ -60,7 +61,7 @@ async fn a_message_is_seen_while_it_is_written_and_never_twice() {
         "begin s-1; part Hel; until test -e go; do sleep 0.01; done
          part lo; say Hello; tool; say Bye; success",
     );
-    let run = machine.runs.start(order(AgentKind::Claude, "x")).unwrap();
+    let run = machine.runs.start(request(AgentKind::Claude, "x")).unwrap();
     assert_eq!(run.status, RunStatus::Running);
     let seen = machine.until(&run.id, |run| run.output == "Hel").await;
     assert_eq!((seen.session_id.as_str(), seen.ended_at), ("s-1", None));
@@ -103,40 +104,44 @@ async fn each_program_is_understood() {
         ),
     ] {
         let machine = Machine::new(&format!("cat <<'END'\n{lines}END\n"));
-        assert_done(&machine.finish(order(agent, "x")).await, output);
+        assert_done(&machine.finish(request(agent, "x")).await, output);
     }
 }
 
 #[tokio::test]
 async fn a_program_does_not_wait_for_input() {
     let machine = Machine::new("cat; say read; success");
-    assert_done(&machine.finish(order(AgentKind::Cursor, "x")).await, "read");
+    assert_done(&machine.finish(request(AgentKind::Cursor, "x")).await, "read");
     let codex =
         Machine::new(r#"test /dev/stdin -ef /dev/null && echo '{"type":"turn.completed"}'"#);
-    assert_done(&codex.finish(order(AgentKind::Codex, "x")).await, "");
+    assert_done(&codex.finish(request(AgentKind::Codex, "x")).await, "");
 }
 
 #[tokio::test]
 async fn a_run_works_in_the_folder_that_was_named() {
     let machine = Machine::new("say \"$(pwd -P)\"; success");
     let home = machine.home("").canonicalize().unwrap();
-    let plain = machine.finish(order(AgentKind::Claude, "x")).await;
+    let plain = machine.finish(request(AgentKind::Claude, "x")).await;
     assert_done(&plain, home.to_str().unwrap());
     let folder = home.join("käse lab");
     std::fs::create_dir(&folder).unwrap();
     let workspace = Some(folder.clone());
-    let run = machine.finish(Order { workspace, ..order(AgentKind::Claude, "x") }).await;
+    let run = machine.finish(RunRequest { workspace, ..request(AgentKind::Claude, "x") }).await;
     assert_done(&run, folder.to_str().unwrap());
 }
 
 #[tokio::test]
 async fn a_session_goes_on_in_its_own_folder_unless_another_is_named() {
     let machine = Machine::new("say \"${PWD##*/}\"; success");
-    let prior = Prior { folder: Some(machine.path("bin")), resumable: true, ..Prior::default() };
-    let order = Order { prior: Some(prior), ..further("x") };
-    assert_done(&machine.finish(order.clone()).await, "bin");
+    let prior = PriorSession {
+        folder: Some(machine.path("bin")),
+        resumable: true,
+        ..PriorSession::default()
+    };
+    let request = RunRequest { prior: Some(prior), ..further("x") };
+    assert_done(&machine.finish(request.clone()).await, "bin");
     let workspace = Some(machine.path("home"));
-    assert_done(&machine.finish(Order { workspace, ..order }).await, "home");
+    assert_done(&machine.finish(RunRequest { workspace, ..request }).await, "home");
 }
 
 #[tokio::test]
@@ -152,28 +157,28 @@ async fn a_run_has_its_id_at_once_and_its_program_leads_a_group() {
 #[tokio::test]
 async fn an_order_that_cannot_be_done_is_refused_with_what_would_help() {
     let machine = Machine::new("success");
-    let refused = |order: Order| machine.runs.start(order).unwrap_err();
-    let plain = || order(AgentKind::Codex, "x");
-    assert_eq!(refused(order(AgentKind::Codex, " \n")), RunError::NoText(AgentKind::Codex));
+    let refused = |request: RunRequest| machine.runs.start(request).unwrap_err();
+    let plain = || request(AgentKind::Codex, "x");
+    assert_eq!(refused(request(AgentKind::Codex, " \n")), RunError::NoText(AgentKind::Codex));
     let long = "ä".repeat(20_001);
-    assert_eq!(refused(order(AgentKind::Codex, &long)), RunError::TooLong(20_001));
+    assert_eq!(refused(request(AgentKind::Codex, &long)), RunError::TooLong(20_001));
     for id in ["", "-p", "../x", "*", "a b"] {
         let session_id = Some(id.to_owned());
-        let error = refused(Order { session_id, ..plain() });
+        let error = refused(RunRequest { session_id, ..plain() });
         assert_eq!(error, RunError::NoSession(id.to_owned()));
     }
     for folder in ["/nowhere/at/all", "relative"] {
-        let error = refused(Order { workspace: Some(folder.into()), ..plain() });
+        let error = refused(RunRequest { workspace: Some(folder.into()), ..plain() });
         assert_eq!(error, RunError::NoFolder(folder.into()));
     }
     std::fs::remove_file(machine.path("bin/codex")).unwrap();
-    assert_eq!(refused(order(AgentKind::Codex, "")), RunError::NoText(AgentKind::Codex));
-    let prior = Some(Prior { folder: Some("/gone".into()), ..Prior::default() });
-    assert_eq!(refused(Order { prior, ..further("x") }), RunError::NoFolder("/gone".into()));
+    assert_eq!(refused(request(AgentKind::Codex, "")), RunError::NoText(AgentKind::Codex));
+    let prior = Some(PriorSession { folder: Some("/gone".into()), ..PriorSession::default() });
+    assert_eq!(refused(RunRequest { prior, ..further("x") }), RunError::NoFolder("/gone".into()));
     let error = refused(plain()).to_string();
     assert!(error.contains("npm install -g @openai/codex"), "{error}");
     assert!(machine.runs.list(9).is_empty());
-    let whole = order(AgentKind::Claude, &"ä".repeat(20_000));
+    let whole = request(AgentKind::Claude, &"ä".repeat(20_000));
     assert_done(&machine.finish(whole).await, "");
 }
 
@@ -187,7 +192,7 @@ async fn root_does_not_write_into_the_files_of_somebody_else() {
     let files = machine.home(".claude");
     std::fs::create_dir(&files).unwrap();
     std::os::unix::fs::chown(&files, Some(12_345), None).unwrap();
-    let error = machine.runs.start(order(AgentKind::Claude, "x")).unwrap_err();
+    let error = machine.runs.start(request(AgentKind::Claude, "x")).unwrap_err();
     assert_eq!(error, RunError::OtherUser(files));
 }
 
@@ -226,7 +231,7 @@ async fn the_last_event_of_codex_has_its_whole_answer() {
         r#"echo '{"type":"item.completed","item":{"type":"agent_message","text":"One file."}}'
         echo '{"type":"turn.completed"}'"#,
     );
-    let run = machine.finish(order(AgentKind::Codex, "count")).await;
+    let run = machine.finish(request(AgentKind::Codex, "count")).await;
     let last = machine.events(&run.id).await.pop().unwrap();
     assert_eq!((last.kind, last.text.as_str()), (RunEventKind::Done, "One file."));
 }

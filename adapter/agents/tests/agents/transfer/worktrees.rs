@@ -45,7 +45,7 @@ fn lfs_pointers_and_empty_submodules_are_named() {
     write(&folder.join("model.bin"), pointer);
     commit(&folder, "second");
     tree.prepare(&folder, &[]).unwrap();
-    let gaps = tree.gaps().unwrap();
+    let gaps = tree.missing_content().unwrap();
     assert!(gaps[0].ends_with(": model.bin.") && gaps[1].ends_with(": sub."), "{gaps:?}");
     assert!(tree.collect("nothing", 999).unwrap().files.is_empty());
 }

@@ -80,7 +80,7 @@ impl Input {
         match self {
             Self::Prompt(text) => Record::new(Role::User, text),
             Self::Markup(text) | Self::Local(text) => {
-                Record::new(Role::User, text).map(|record| Record { is_aside: true, ..record })
+                Record::new(Role::User, text).map(|record| Record { is_poor_title: true, ..record })
             }
             Self::Interruption | Self::Injected => None,
         }

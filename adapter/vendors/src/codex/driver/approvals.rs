@@ -84,7 +84,7 @@ impl Approvals {
             }
         };
         let request =
-            ApprovalRequest { id: id.to_string(), tool: tool.to_owned(), input, place: None };
+            ApprovalRequest { id: id.to_string(), tool: tool.to_owned(), input, origin: None };
         self.open.insert(request.id.clone(), Open { kind, params: params.clone() });
         Event::ApprovalRequested(request)
     }

@@ -204,7 +204,7 @@ impl Protocol for ApprovalWatcher {
                     return Vec::new();
                 };
                 vec![Event::ApprovalRequested(ApprovalRequest {
-                    place: Some((thread, folder.unwrap_or_default())),
+                    origin: Some((thread, folder.unwrap_or_default())),
                     ..request
                 })]
             }

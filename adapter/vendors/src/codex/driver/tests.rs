@@ -131,7 +131,7 @@ fn a_thread_is_subscribed_to_while_it_waits() {
     let Some(Event::ApprovalRequested(request)) = protocol.on_line(&request).pop() else {
         panic!("it asks nothing")
     };
-    assert_eq!(request.place, Some(("t-1".to_owned(), "/w".into())));
+    assert_eq!(request.origin, Some(("t-1".to_owned(), "/w".into())));
     let answer = parsed(&protocol.answer(&request.id, &Decision::Allow(Value::Null)).unwrap());
     assert_eq!(answer, json!({"id": 0, "result": {"decision": "accept"}}));
     let sent = expected(&protocol.on_line(&changed(json!([]))));

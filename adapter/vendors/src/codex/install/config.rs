@@ -16,7 +16,7 @@ pub(super) struct TomlServer {
 
 impl TomlServer {
     /// Returns the lines that the user has to add to a read-only file.
-    pub(super) fn by_hand(&self, text: &str) -> String {
+    pub(super) fn manual_fix(&self, text: &str) -> String {
         toml_edit::lines(text, &[TOML_SERVERS, NAME], &self.server.to_toml()).unwrap_or_default()
     }
 }

@@ -24,7 +24,7 @@ pub(super) struct Arriving {
     /// The file at its temporary path.
     pub(super) file: SessionFile,
     /// Its destination.
-    pub(super) place: PathBuf,
+    pub(super) target: PathBuf,
 }
 
 /// A change of the file from which Codex resumes a thread.
@@ -47,9 +47,9 @@ pub(super) fn plan(
     let here = files::sorted(list(home, None));
     let needed = needed_bytes(session, incoming, &here)?;
     let mut merge = Merge::default();
-    for Arriving { file: new, place } in incoming {
+    for Arriving { file: new, target } in incoming {
         if new.id != session && !needed.contains_key(new.file_id()) {
-            let name = place.file_name().unwrap_or_default();
+            let name = target.file_name().unwrap_or_default();
             return Err(TransferError::Damaged(format!("{name:?} is no file of this session")));
         }
         let Some(old) = here.iter().find(|old| old.file_id() == new.file_id()) else { continue };
@@ -61,7 +61,7 @@ pub(super) fn plan(
             merge.diverged.push(old.path.clone());
         }
         if is_enough && !(is_own && is_contained) {
-            merge.unchanged.push(place.clone());
+            merge.unchanged.push(target.clone());
             continue;
         }
         if !is_own && !is_contained {
@@ -72,7 +72,7 @@ pub(super) fn plan(
             check_unreferenced(old, common, &here)?;
         }
         let copies = [old.path.clone(), source::other_name(&old.path)];
-        merge.superfluous.extend(copies.into_iter().filter(|it| it != place && it.exists()));
+        merge.superfluous.extend(copies.into_iter().filter(|it| it != target && it.exists()));
     }
     let is_arriving =
         |old: &SessionFile| incoming.iter().any(|new| new.file.file_id() == old.file_id());
@@ -97,7 +97,7 @@ pub(super) fn plan(
         } else {
             continue;
         }
-        if is_switched && let Some(switch) = Switch::prepare(home, thread, &head.place)? {
+        if is_switched && let Some(switch) = Switch::prepare(home, thread, &head.target)? {
             merge.updates.push(Box::new(switch));
         }
     }
